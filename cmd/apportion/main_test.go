@@ -306,6 +306,12 @@ func TestEveryCommandHasHelp(t *testing.T) {
 	walk(newRootCommand("apportion", surroundings{}))
 }
 
+func TestVersion(t *testing.T) {
+	if code, out, stderr := call(t, "--version"); code != 0 || out != "apportion version dev\n" {
+		t.Errorf("status %d, %q, %q", code, out, stderr)
+	}
+}
+
 func TestAsPluginOfKubectl(t *testing.T) {
 	var out, stderr bytes.Buffer
 	if code := run(t.Context(), []string{"/usr/bin/kubectl-apportion", "fake", "fail", "--help"}, &out, &stderr); code != 0 {

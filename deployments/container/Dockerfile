@@ -2,18 +2,29 @@
 #
 #   docker build -f deployments/container/Dockerfile -t apportion.dev/apportion:dev .
 #
-# "go run ./cmd/buildimage" in e2e makes the same image without Docker.
+# With "docker buildx build --platform linux/amd64,linux/arm64" it is one for both
+# architectures. "go run ./cmd/buildimage" in e2e makes the same image without Docker.
 
-FROM golang:1.26-bookworm AS build
+FROM --platform=$BUILDPLATFORM golang:1.26-bookworm AS build
+# Programs for the other architecture are cross-compiled: an emulated compiler is slow.
+ARG TARGETARCH
+RUN case "$TARGETARCH" in amd64) cpu=x86_64;; arm64) cpu=aarch64;; *) echo "no $TARGETARCH" >&2; exit 1;; esac && \
+    go env -w GOARCH="$TARGETARCH" CC="$cpu-linux-gnu-gcc" && \
+    if [ "$TARGETARCH" != "$(dpkg --print-architecture)" ]; then \
+      apt-get update && \
+      apt-get install -y --no-install-recommends "gcc-$(echo $cpu | tr _ -)-linux-gnu" "libc6-dev-$TARGETARCH-cross"; \
+    fi
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN --mount=type=cache,target=/go/pkg/mod go mod download
 COPY . .
+# What the programs answer to --version.
+ARG VERSION=dev
 # NVML's symbols are undefined until it is loaded. gRPC's tracing pages would make the
 # plugin half as large again.
 ENV CGO_ENABLED=1 CGO_LDFLAGS="-O2 -g -Wl,-z,lazy" GOFLAGS=-tags=grpcnotrace
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    go build -buildvcs=false -ldflags "-s -w" -o /out/ \
+    go build -buildvcs=false -ldflags "-s -w -X apportion.dev/apportion/cmd/internal/command.version=$VERSION" -o /out/ \
       ./cmd/apportion-kubelet-plugin ./cmd/apportion-cdi-hook ./cmd/apportion-mps ./cmd/apportion-exporter ./cmd/apportion-webhook ./cmd/apportion
 # What "apportion fake create" gives to fake nodes.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \

@@ -42,7 +42,7 @@ func BuildKindImage(ctx context.Context, o Options) (tarPath string, err error) 
 		return "", err
 	}
 	b := &builder{source: o.SourceDir, bin: o.BinDir, log: o.Log}
-	if err := b.all(ctx, false); err != nil {
+	if err := b.all(ctx, false, KubernetesVersion); err != nil {
 		return "", err
 	}
 	return imagePath(b.bin, kindNode), b.kindImage(ctx)

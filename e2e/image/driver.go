@@ -8,13 +8,31 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 )
 
 // DriverName is the reference of the driver's image that BuildDriver makes and
 // the chart's default values with the tag "dev" name.
-const DriverName = "apportion.dev/apportion:dev"
+const DriverName = driverRepository + ":dev"
+
+const driverRepository = "apportion.dev/apportion"
+
+// Options say how the driver is built.
+type Options struct {
+	// Arch is the processors' architecture in Go's words, amd64 or arm64; this machine's if
+	// empty.
+	Arch string
+	// Version makes a release of it: the programs say the version, the image has it as its
+	// tag, and nothing in them depends on where they were built. Empty for none.
+	Version string
+	// Tags are build tags.
+	Tags []string
+}
+
+// foreign says whether the programs are for other processors than this machine's.
+func (o Options) foreign() bool { return o.Arch != "" && o.Arch != runtime.GOARCH }
 
 // program is one binary of the driver's image.
 type program struct {
@@ -55,12 +73,13 @@ var fakeLibrary = program{name: "libnvidia-ml.so", pkg: "./pkg/fake/libnvidia-ml
 var nvmlLibraries = []string{"libc.so.6", "libdl.so.2", "libm.so.6", "libpthread.so.0", "librt.so.1"}
 
 // BuildDriver compiles the programs of the driver's image from the repository
-// at repoRoot, with the build tags given, and writes the image DriverName to
-// apportion.tar in outDir, which it makes if it is missing. It reports each
-// step on progress. It needs the Go tool and a C compiler.
-func BuildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, tags ...string) (tarPath string, err error) {
+// at repoRoot into the folder bin of outDir, which it makes if it is missing, and writes
+// the image to apportion.tar there. The image is DriverName, or has the version as its tag.
+// It reports each step on progress. It needs the Go tool and a C compiler; for another
+// architecture a cross compiler, and apt-get for its C library.
+func BuildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options) (tarPath string, err error) {
 	spec := Spec{Env: []string{"PATH=/usr/bin"}}
-	return buildDriver(ctx, repoRoot, outDir, progress, spec, tags)
+	return buildDriver(ctx, repoRoot, outDir, progress, spec, options)
 }
 
 // BuildFakeDriver is BuildDriver with this machine's busybox and its applets added: the
@@ -74,11 +93,14 @@ func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.W
 	if spec.Files, err = Busybox(ctx, busybox); err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
 	}
-	return buildDriver(ctx, repoRoot, outDir, progress, spec, nil)
+	return buildDriver(ctx, repoRoot, outDir, progress, spec, Options{})
 }
 
 // buildDriver adds the driver to what the spec has, and writes the image.
-func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, spec Spec, tags []string) (tarPath string, err error) {
+func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, spec Spec, options Options) (tarPath string, err error) {
+	if _, ok := architectures[options.Arch]; !ok && options.Arch != "" {
+		return "", fmt.Errorf("build the driver's image: architecture %q is unknown; known are amd64 and arm64", options.Arch)
+	}
 	outDir, err = filepath.Abs(outDir)
 	if err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
@@ -88,13 +110,25 @@ func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Write
 		return "", fmt.Errorf("build the driver's image: %w", err)
 	}
 	spec.Name = DriverName
+	if options.Version != "" {
+		spec.Name = driverRepository + ":" + options.Version
+	}
 	spec.Entrypoint = []string{"/usr/bin/apportion-kubelet-plugin"}
-	spec.Libraries, spec.ExtraLibraries = true, nvmlLibraries
+	if options.foreign() {
+		report(progress, "downloading Debian's C library for %s", options.Arch)
+		files, err := cLibrary(ctx, options.Arch, outDir)
+		if err != nil {
+			return "", fmt.Errorf("build the driver's image: %w", err)
+		}
+		spec.Arch, spec.Files = options.Arch, append(spec.Files, files...)
+	} else {
+		spec.Libraries, spec.ExtraLibraries = true, nvmlLibraries
+	}
 	for i, p := range driverPrograms {
 		report(progress, "compiling %s (%d of %d)", p.name, i+1, len(driverPrograms))
 		start := time.Now()
 		output := filepath.Join(bin, p.name)
-		if err := p.compile(ctx, repoRoot, output, tags); err != nil {
+		if err := p.compile(ctx, repoRoot, output, options); err != nil {
 			return "", fmt.Errorf("build the driver's image: %w", err)
 		}
 		report(progress, "compiled %s in %s", p.name, time.Since(start).Round(time.Second))
@@ -104,13 +138,13 @@ func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Write
 	if err := Write(spec, tarPath); err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
 	}
-	report(progress, "wrote image %s to %s", DriverName, tarPath)
+	report(progress, "wrote image %s to %s", spec.Name, tarPath)
 	return tarPath, nil
 }
 
 // BuildFakeLibrary compiles NVML for fake GPUs from the repository at repoRoot.
 func BuildFakeLibrary(ctx context.Context, repoRoot, output string) error {
-	return fakeLibrary.compile(ctx, repoRoot, output, nil)
+	return fakeLibrary.compile(ctx, repoRoot, output, Options{})
 }
 
 // report writes a line of progress. That it cannot be written changes nothing.
@@ -118,24 +152,31 @@ func report(progress io.Writer, format string, args ...any) {
 	_, _ = fmt.Fprintf(progress, format+"\n", args...)
 }
 
-func (p program) compile(ctx context.Context, repoRoot, output string, tags []string) error {
+func (p program) compile(ctx context.Context, repoRoot, output string, options Options) error {
 	ldflags := "-s -w"
+	args := []string{"build", "-buildvcs=false"}
+	if options.Version != "" {
+		ldflags += " -X apportion.dev/apportion/cmd/internal/command.version=" + options.Version
+		args = append(args, "-trimpath")
+	}
 	if p.static {
 		ldflags += " -linkmode=external -extldflags=-static"
 	}
-	args := []string{"build", "-buildvcs=false"}
 	if p.library != "" {
 		args = append(args, "-buildmode=c-shared")
 		ldflags += " -extldflags=-Wl,-soname," + p.library
 	}
 	// gRPC's tracing pages use html/template, whose calls by name make the linker keep
 	// every method of every type: the plugin then is half as large again.
-	tags = append([]string{"grpcnotrace"}, tags...)
+	tags := append([]string{"grpcnotrace"}, options.Tags...)
 	args = append(args, "-ldflags="+ldflags, "-o", output, "-tags="+strings.Join(tags, ","))
 	cmd := exec.CommandContext(ctx, "go", append(args, p.pkg)...)
 	cmd.Dir = repoRoot
 	// NVML's symbols are undefined until it is loaded.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "CGO_LDFLAGS=-O2 -g -Wl,-z,lazy")
+	if options.foreign() {
+		cmd.Env = append(cmd.Env, "GOARCH="+options.Arch, "CC="+architectures[options.Arch].triplet+"-gcc")
+	}
 	// Shown only after a failure: NVML's header alone fills pages with warnings.
 	var said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &said, &said

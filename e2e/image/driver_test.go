@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +29,7 @@ func TestBuildDriver(t *testing.T) {
 	repo, out := t.TempDir(), filepath.Join(t.TempDir(), "not", "there", "yet")
 	fakeGo(t, `echo "$all" >> calls; echo "$CGO_LDFLAGS" >> flags; echo "program of $(basename "$output")" > "$output"`)
 	var progress bytes.Buffer
-	tarPath, err := BuildDriver(t.Context(), repo, out, &progress, "one", "two")
+	tarPath, err := BuildDriver(t.Context(), repo, out, &progress, Options{Tags: []string{"one", "two"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,6 +92,70 @@ func TestBuildDriver(t *testing.T) {
 	}
 }
 
+// TestADriverForOtherProcessorsHasTheirCLibrary: this machine's cannot run there.
+func TestADriverForOtherProcessorsHasTheirCLibrary(t *testing.T) {
+	arch, compiler, triplet, loader := "arm64", "aarch64-linux-gnu-gcc", "aarch64-linux-gnu", "/lib/ld-linux-aarch64.so.1"
+	if runtime.GOARCH == arch {
+		arch, compiler, triplet, loader = "amd64", "x86_64-linux-gnu-gcc", "x86_64-linux-gnu", "/lib64/ld-linux-x86-64.so.2"
+	}
+	repo, out := t.TempDir(), t.TempDir()
+	fakeGo(t, `echo "$GOARCH $CC" >> target; echo program > "$output"`)
+	tools := t.TempDir()
+	library := "debian/usr/lib/" + triplet
+	for name, lines := range map[string]string{
+		"apt-get":  `case "$*" in *" APT::Architecture=` + arch + ` "*download*) echo package > libc6_2.36_` + arch + `.deb;; esac`,
+		"dpkg-deb": `mkdir -p ` + library + ` && cp "$2" ` + library + `/libc.so.6 && echo loader > ` + library + `/` + filepath.Base(loader),
+	} {
+		writeFile(t, filepath.Join(tools, name), "#!/bin/sh\n"+lines+"\n", 0o755)
+	}
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	tarPath, err := BuildDriver(t.Context(), repo, out, &bytes.Buffer{}, Options{Arch: arch})
+	if err != nil {
+		t.Fatal(err)
+	}
+	targets, err := os.ReadFile(filepath.Join(repo, "target"))
+	if want := strings.Repeat(arch+" "+compiler+"\n", 8); err != nil || string(targets) != want {
+		t.Errorf("compiled for %q, %v; want %q", targets, err, want)
+	}
+	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
+	found, _ := readContents(t, img)
+	if got := found["/lib/"+triplet+"/libc.so.6"].Content; got != "package\n" {
+		t.Errorf("the C library is %q", got)
+	}
+	if got := found[loader].Content; got != "loader\n" {
+		t.Errorf("the loader is %q", got)
+	}
+	if config, err := img.ConfigFile(); err != nil || config.Architecture != arch {
+		t.Errorf("config %+v, %v", config, err)
+	}
+}
+
+func TestAReleaseSaysItsVersionAndNotWhereItWasBuilt(t *testing.T) {
+	repo := t.TempDir()
+	fakeGo(t, `echo "$all" >> calls; echo program > "$output"`)
+	tarPath, err := BuildDriver(t.Context(), repo, t.TempDir(), &bytes.Buffer{}, Options{Version: "1.2.3"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	readImage(t, tarPath, "apportion.dev/apportion:1.2.3")
+	calls, err := os.ReadFile(filepath.Join(repo, "calls"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, flag := range []string{" -trimpath ", " -X apportion.dev/apportion/cmd/internal/command.version=1.2.3 "} {
+		if got := strings.Count(string(calls), flag); got != 8 {
+			t.Errorf("%d of 8 programs are compiled with %q:\n%s", got, flag, calls)
+		}
+	}
+}
+
+func TestAnUnknownArchitectureIsRefused(t *testing.T) {
+	_, err := BuildDriver(t.Context(), t.TempDir(), t.TempDir(), &bytes.Buffer{}, Options{Arch: "aarch64"})
+	if want := `architecture "aarch64" is unknown; known are amd64 and arm64`; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("error %v, want one with %q", err, want)
+	}
+}
+
 // TestBuildFakeDriverHasAShell: the programs of a fake machine's driver begin with
 // "#!/bin/sh" and run mkfifo, mv, rm, mkdir, chmod and cat.
 func TestBuildFakeDriverHasAShell(t *testing.T) {
@@ -144,7 +209,7 @@ func TestBuildFakeDriverWithoutBusybox(t *testing.T) {
 func TestBuildDriverShowsWhatTheCompilerSaid(t *testing.T) {
 	fakeGo(t, "echo main.go:1: undefined: x >&2; exit 1")
 	out := t.TempDir()
-	_, err := BuildDriver(t.Context(), t.TempDir(), out, &bytes.Buffer{})
+	_, err := BuildDriver(t.Context(), t.TempDir(), out, &bytes.Buffer{}, Options{})
 	if err == nil || !strings.Contains(err.Error(), "compile apportion-kubelet-plugin") || !strings.Contains(err.Error(), "main.go:1: undefined: x") {
 		t.Errorf("error %v", err)
 	}

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type Spec struct {
 	// for none.
 	Base  string
 	Files []File
+	// Arch is the processors' architecture in Go's words; this machine's if empty.
+	Arch string
 	// Entrypoint and Env are those of the image's config.
 	Entrypoint, Env []string
 	// StopSignal is what ends a container of the image, if not SIGTERM.
@@ -89,7 +92,7 @@ func write(spec Spec, tarPath string) (err error) {
 	return os.Rename(whole, tarPath)
 }
 
-// build makes the image of a spec, for the platform that this program runs on.
+// build makes the image of a spec.
 // The image reads layerPath, which build writes, for as long as it is used.
 func build(spec Spec, layerPath string) (v1.Image, error) {
 	entries, err := contents(spec)
@@ -112,7 +115,7 @@ func build(spec Spec, layerPath string) (v1.Image, error) {
 	}
 	base, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		OS:           "linux",
-		Architecture: runtime.GOARCH,
+		Architecture: cmp.Or(spec.Arch, runtime.GOARCH),
 		RootFS:       v1.RootFS{Type: "layers"},
 		Config: v1.Config{
 			Entrypoint: spec.Entrypoint,

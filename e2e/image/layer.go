@@ -20,8 +20,8 @@ type entry struct {
 	text, source string
 }
 
-// base is in every image that is not laid over another system: names for root and nobody, for programs that look up their
-// own user, and a folder for temporary files.
+// base is in every image that is not laid over another system: names for root and nobody,
+// for programs that look up their own user, and a folder for temporary files.
 func base() []entry {
 	return []entry{
 		textFile("/etc/passwd", "root:x:0:0:root:/:/sbin/nologin\nnobody:x:65534:65534:nobody:/:/sbin/nologin\n"),

@@ -16,6 +16,9 @@ import (
 	"apportion.dev/apportion/internal/display"
 )
 
+// version is what programs say of themselves. The linker sets it for a release (-X).
+var version = "dev"
+
 // UsageError is a mistake in how the program was called.
 type UsageError struct{ error }
 
@@ -41,6 +44,7 @@ func (s Status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 func Execute(ctx context.Context, cmd *cobra.Command, args []string, stderr io.Writer) int {
 	cmd.SetArgs(args)
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	cmd.Version = version
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return Usage(err) })
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {
@@ -69,7 +73,7 @@ func NoArguments(_ *cobra.Command, args []string) error {
 func FromEnvironment(flags *pflag.FlagSet, lookup func(string) (string, bool)) error {
 	var errs []error
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Changed || f.Name == "help" {
+		if f.Changed || f.Name == "help" || f.Name == "version" {
 			return
 		}
 		name := strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(f.Name))

@@ -50,7 +50,7 @@ func TestAProgramChecksItsFlagsAndRuns(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			var stderr bytes.Buffer
 			p := Program{Name: "p", Options: &test.options}
-			variables := map[string]string{"NODE_NAME": "from-variable", "V": "4", "LOGGING_FORMAT": "json", "HELP": "1"}
+			variables := map[string]string{"NODE_NAME": "from-variable", "V": "4", "LOGGING_FORMAT": "json", "HELP": "1", "VERSION": "1.2"}
 			lookup := func(name string) (string, bool) { value, ok := variables[name]; return value, ok }
 			if code := p.Execute(t.Context(), test.args, lookup, &stderr); code != test.code || stderr.String() != test.stderr {
 				t.Errorf("status %d, output %q; want %d, %q", code, stderr.String(), test.code, test.stderr)

@@ -19,9 +19,16 @@ import (
 func main() {
 	output := flag.String("o", "apportion.tar", "`file` to write the image to")
 	repo := flag.String("C", "", "root `folder` of the repository to build (default: the one around the current folder)")
-	tags := flag.String("tags", "", "comma-separated `build tags`")
+	programs := flag.String("programs", "", "`folder` to keep the programs in, which must not exist (default: they are in the image alone)")
+	var options image.Options
+	flag.StringVar(&options.Arch, "arch", "", "`architecture` to build for, amd64 or arm64 (default: this machine's)")
+	flag.StringVar(&options.Version, "version", "", "`version` to build as a release (default: none)")
+	flag.Func("tags", "comma-separated `build tags`", func(tags string) error {
+		options.Tags = strings.Split(tags, ",")
+		return nil
+	})
 	flag.Usage = func() {
-		_, _ = fmt.Fprintf(flag.CommandLine.Output(), "Builds the image %s.\n\nExample:\n  go run ./cmd/buildimage -o apportion.tar\n\nFlags:\n", image.DriverName)
+		_, _ = fmt.Fprintf(flag.CommandLine.Output(), "Builds the image %s.\n\nExample:\n  go run ./cmd/buildimage -arch arm64 -o apportion.tar\n\nFlags:\n", image.DriverName)
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -31,7 +38,7 @@ func main() {
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *output, *repo, *tags)
+	err := run(ctx, *output, *programs, *repo, options)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "buildimage:", err)
@@ -39,7 +46,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, output, repo, tags string) error {
+func run(ctx context.Context, output, programs, repo string, options image.Options) error {
 	if repo == "" {
 		var err error
 		if repo, err = image.FindRepository(); err != nil {
@@ -55,13 +62,14 @@ func run(ctx context.Context, output, repo, tags string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
-	var list []string
-	if tags != "" {
-		list = strings.Split(tags, ",")
-	}
-	tarPath, err := image.BuildDriver(ctx, repo, scratch, os.Stderr, list...)
+	tarPath, err := image.BuildDriver(ctx, repo, scratch, os.Stderr, options)
 	if err != nil {
 		return err
+	}
+	if programs != "" {
+		if err := os.Rename(filepath.Join(scratch, "bin"), programs); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(tarPath, output); err != nil {
 		return err

@@ -325,6 +325,10 @@ func TestLibrariesAreELF(t *testing.T) {
 		if f.Type != elf.ET_DYN {
 			t.Errorf("%s has type %s", file, f.Type)
 		}
+		// The loader refuses less than a page, which is 64 KiB on Grace machines.
+		if align := f.Progs[0].Align; align != 65536 {
+			t.Errorf("%s is aligned to %d bytes", file, align)
+		}
 		must(t, f.Close())
 		// debug/elf looks for section headers, of which there are none.
 		data, err := os.ReadFile(filepath.Join(m.DriverRoot(), fakeroot.LibraryDir, file))

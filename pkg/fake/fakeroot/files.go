@@ -14,15 +14,11 @@ import (
 	"apportion.dev/apportion/internal/atomicfile"
 )
 
+// processor is this architecture as the kernel and Debian call it.
+var processor = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
+
 // LibraryDir is the library folder of Debian's layout for this architecture.
-var LibraryDir = func() string {
-	switch runtime.GOARCH {
-	case "arm64":
-		return "usr/lib/aarch64-linux-gnu"
-	default:
-		return "usr/lib/x86_64-linux-gnu"
-	}
-}()
+var LibraryDir = "usr/lib/" + processor + "-linux-gnu"
 
 // libraries are those of a driver that containers need, with the suffix of their
 // soname.
@@ -78,7 +74,7 @@ const machineLibrary = "libnvidia-fake-machine"
 func addLibraries(files Files, m Machine) {
 	version := m.DriverVersion
 	machine := machineLibrary + ".so." + version
-	files[path.Join(LibraryDir, machine)] = regular(string(sharedObject(machine))+"../../../..:"+m.Dir, 0o755)
+	files[path.Join(LibraryDir, machine)] = regular(sharedObject(machine)+"../../../..:"+m.Dir, 0o755)
 	for _, l := range libraries {
 		file := l.name + ".so." + version
 		soname := file
@@ -86,7 +82,7 @@ func addLibraries(files Files, m Machine) {
 			soname = l.name + ".so." + l.soname
 			files[path.Join(LibraryDir, soname)] = symlink(file)
 		}
-		files[path.Join(LibraryDir, file)] = regular(string(sharedObject(soname)), 0o755)
+		files[path.Join(LibraryDir, file)] = regular(sharedObject(soname), 0o755)
 	}
 	if library := filepath.Join(m.Dir, libraryFile); isThere(library) {
 		files[path.Join(LibraryDir, "libnvidia-ml.so."+version)] = copyOf(library, 0o755)
@@ -110,7 +106,7 @@ const (
 // addDevices adds the device nodes and what procfs says of them.
 func addDevices(files Files, m Machine) {
 	files["proc/driver/nvidia/version"] = regular(fmt.Sprintf(
-		"NVRM version: NVIDIA UNIX Open Kernel Module for x86_64  %s  Release Build\n", m.DriverVersion), 0o444)
+		"NVRM version: NVIDIA UNIX Open Kernel Module for %s  %s  Release Build\n", processor, m.DriverVersion), 0o444)
 	files["sys/module/nvidia/version"] = regular(m.DriverVersion+"\n", 0o444)
 	files["proc/driver/nvidia/params"] = regular(
 		"ModifyDeviceFiles: 1\nDeviceFileUID: 0\nDeviceFileGID: 0\nDeviceFileMode: 438\n", 0o444)

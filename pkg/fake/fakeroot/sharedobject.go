@@ -5,12 +5,20 @@ import (
 	"debug/elf"
 	"encoding/binary"
 	"runtime"
+	"sync"
 )
+
+// sharedObjects are those made already, by soname: each change of a machine asks for the
+// same ones again.
+var sharedObjects sync.Map
 
 // sharedObject is the smallest ELF shared library that ldconfig indexes and the
 // dynamic loader loads: no code and no symbols, only a dynamic section with the
 // soname.
-func sharedObject(soname string) []byte {
+func sharedObject(soname string) string {
+	if made, ok := sharedObjects.Load(soname); ok {
+		return made.(string)
+	}
 	const (
 		headerSize  = 64
 		programSize = 56
@@ -21,7 +29,8 @@ func sharedObject(soname string) []byte {
 		symbolOffset = (hashOffset + hashSize + 7) / 8 * 8
 		symbolSize   = 24
 		stringOffset = symbolOffset + symbolSize
-		pageSize     = 0x1000
+		// The largest of any machine: kernels for Grace have pages of 64 KiB.
+		pageSize = 0x10000
 	)
 	strings := append([]byte{0}, soname...)
 	strings = append(strings, 0)
@@ -74,5 +83,6 @@ func sharedObject(soname string) []byte {
 		// Writing fixed-size values to a buffer cannot fail.
 		_ = binary.Write(&b, binary.LittleEndian, part.value)
 	}
-	return b.Bytes()
+	sharedObjects.Store(soname, b.String())
+	return b.String()
 }

@@ -170,18 +170,21 @@ func fieldValues(device nvml.Device, values *nvml.FieldValue, args arguments) nv
 	return device.GetFieldValues(unsafe.Slice(values, count))
 }
 
+// readText reads a string of C, whose characters are signed on amd64 and unsigned on arm64.
+func readText(s *int8) string { return C.GoString((*C.char)(unsafe.Pointer(s))) }
+
 func setMemoryLimits(device nvml.Device, limits *nvml.SetMemoryLimits_v1, _ arguments) nvml.Return {
 	if limits.NameSpace == nil {
 		return nvml.ERROR_INVALID_ARGUMENT
 	}
-	return device.SetMemoryLimits_v1(C.GoString((*C.char)(limits.NameSpace)), limits.SoftLimit, limits.HardLimit)
+	return device.SetMemoryLimits_v1(readText(limits.NameSpace), limits.SoftLimit, limits.HardLimit)
 }
 
 func getMemoryLimits(device nvml.Device, out *nvml.GetMemoryLimits_v1, _ arguments) nvml.Return {
 	if out.NameSpace == nil {
 		return nvml.ERROR_INVALID_ARGUMENT
 	}
-	limits, ret := device.GetMemoryLimits_v1(C.GoString((*C.char)(out.NameSpace)))
+	limits, ret := device.GetMemoryLimits_v1(readText(out.NameSpace))
 	if ret == nvml.SUCCESS {
 		out.SoftLimit, out.HardLimit, out.CurrentUsed = limits.SoftLimit, limits.HardLimit, limits.CurrentUsed
 	}
