@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime/pprof"
 	"strings"
 	"time"
 
@@ -60,6 +61,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags := flag.NewFlagSet("allocator", flag.ContinueOnError)
 	short := flags.Bool("short", false, "measure in seconds what otherwise takes minutes, less exactly: peers are cut after 1 s, and there are 3 traces")
 	only := flags.String("run", "", "measure only rows whose name matches this regular expression")
+	profile := flags.String("cpuprofile", "", "write a CPU profile to this file")
+	ofScheduler := flags.Bool("scheduler", false, "measure what a pod costs on each node, by what nodes publish, instead of comparing allocators")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -71,8 +74,24 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if _, err := fmt.Fprintf(out, "%s\nCommand: %s\n\n", machine(), strings.TrimSpace("cd bench/allocator && go run . "+strings.Join(args, " "))); err != nil {
 		return err
 	}
+	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){warm, cold, bestFit}
+	if *ofScheduler {
+		parts = parts[:0:0]
+		parts = append(parts, selectors, scheduler)
+	}
+	if *profile != "" {
+		f, err := os.Create(*profile)
+		if err != nil {
+			return fmt.Errorf("-cpuprofile: %w", err)
+		}
+		defer f.Close()
+		if err := pprof.StartCPUProfile(f); err != nil {
+			return fmt.Errorf("-cpuprofile: %w", err)
+		}
+		defer pprof.StopCPUProfile()
+	}
 	var missed []string
-	for _, part := range []func(context.Context, options, io.Writer, io.Writer) ([]string, error){warm, cold, bestFit} {
+	for _, part := range parts {
 		m, err := part(ctx, o, out, progress)
 		if err != nil {
 			return fmt.Errorf("measuring: %w", err)

@@ -42,7 +42,7 @@ func defaultOptions() *options {
 			PluginsDir: kubeletplugin.KubeletPluginsDir, RegistrarDir: kubeletplugin.KubeletRegistryDir,
 			DriverRoot: "/driver-root", HostDriverRoot: "/", HookPath: "/usr/bin/nvidia-cdi-hook",
 			LimitHookPath:   "/usr/bin/apportion-cdi-hook",
-			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true,
+			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true, PublishUnavailablePartitions: true,
 		},
 		pollInterval: 10 * time.Second,
 	}
@@ -65,12 +65,14 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.IntVar(&c.HealthcheckPort, "healthcheck-port", c.HealthcheckPort, "TCP port of the gRPC health service; -1 for none.")
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty for nowhere.")
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")
+	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClass, such as "nvidia.com/gpu"; an Event says so if the cluster does not serve it.`)
 	flags.BoolVar(&c.NodeCondition, "node-condition", false, "Set the Node's condition AcceleratedHardwareReady, by which autoscalers and clouds replace nodes.")
 	flags.BoolVar(&c.Ownership, "ownership", c.Ownership, "Serve who holds which device on the socket ownership/ownership.sock in the driver's folder.")
 	flags.StringVar(&c.OwnershipHTTPAddress, "ownership-http-address", "", `Address at which GET /ownership serves that too, such as "localhost:8081", to everybody who can connect; empty for none.`)
 	flags.StringVar(&c.DCGMJobMappingDir, "dcgm-job-mapping-dir", "", "Folder in which a dcgm-exporter finds the owners of GPUs (its DCGM_HPC_JOB_MAPPING_DIR); empty for none.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 	o.sharing.addFlags(flags)
+	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", c.PublishUnavailablePartitions, "Publish partitions also while they cannot be made, as claims hold their place on the GPU.")
 	flags.IntSliceVar(&o.ignoreXIDs, "ignore-xids", nil, "Xid errors after which a GPU is still used, in addition to those that are an application's own fault.")
 	flags.StringToStringVar(&o.effects, "health-effects", nil, "Effects of the health taint that differ from the defaults, by its value, such as lost=NoExecute,degraded=NoSchedule.")
 	flags.DurationVar(&o.pollInterval, "poll-interval", o.pollInterval, "How often the hardware is read again when it sends no events.")

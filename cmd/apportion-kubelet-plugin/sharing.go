@@ -15,6 +15,7 @@ import (
 // sharingOptions are the flags about shares and partitions.
 type sharingOptions struct {
 	noPartitions, noShares    bool
+	profiles                  []string
 	maxShares                 int
 	minMemory, reservedMemory string
 	products                  string
@@ -22,6 +23,7 @@ type sharingOptions struct {
 
 func (o *sharingOptions) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.noPartitions, "no-partitions", false, "Offer no MIG partitions on demand.")
+	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles of which partitions are offered on demand, such as 1g.10gb,3g.*; all if empty.")
 	flags.BoolVar(&o.noShares, "no-shares", false, "Offer no shares: each GPU and each partition is for one claim.")
 	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "How many shares a GPU or partition has at most; 0 for as many as its memory allows.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", `The smallest share's memory, such as "2Gi"; empty for 1Mi.`)
@@ -41,7 +43,7 @@ type productSharing struct {
 // apply adds what the flags say to the policy.
 func (o *sharingOptions) apply(policy *devicemodel.Policy) error {
 	var errs []error
-	policy.NoPartitions, policy.NoShares = o.noPartitions, o.noShares
+	policy.NoPartitions, policy.Profiles, policy.NoShares = o.noPartitions, o.profiles, o.noShares
 	var err error
 	policy.Sharing, err = sharingPolicy(productSharing{MaxShares: o.maxShares, MinMemory: o.minMemory, ReservedMemory: o.reservedMemory},
 		"--sharing-min-memory", "--sharing-reserved-memory")

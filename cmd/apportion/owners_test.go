@@ -166,7 +166,7 @@ func testObjects() []runtime.Object {
 // fakeCluster is a cluster with these objects and no ReplicaSets and Jobs.
 func fakeCluster(t *testing.T, objects ...runtime.Object) *clients {
 	t.Helper()
-	return &clients{typed: fake.NewClientset(objects...), metadata: fakeMetadata(t)}
+	return &clients{typed: fake.NewSimpleClientset(objects...), metadata: fakeMetadata(t)}
 }
 
 func fakeMetadata(t *testing.T, objects ...runtime.Object) *metadatafake.FakeMetadataClient {

@@ -52,6 +52,7 @@ apportion templates --types my-types.yaml --instance-type dgx-h100`,
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0; devices say nothing of it if empty.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode: they are offered in partitions instead of whole.")
 	flags.BoolVar(&o.policy.Devices.NoPartitions, "no-partitions", false, "The node driver offers no MIG partitions on demand.")
+	flags.StringSliceVar(&o.policy.Devices.Profiles, "partition-profiles", nil, "The node driver's setting of that name.")
 	flags.BoolVar(&o.policy.Devices.NoShares, "no-shares", false, "The node driver offers no shares.")
 	flags.BoolVar(&o.noEnforcement, "no-memory-enforcement", false, "The nodes have cgroups of version 1, so that the memory of shares is not limited.")
 	flags.IntVar(&o.policy.Devices.Sharing.MaxShares, "sharing-max-shares", 0, "The node driver's setting of that name.")

@@ -5,6 +5,7 @@ package chart
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"path"
 
@@ -16,13 +17,17 @@ import (
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 )
 
-// kubeVersion is the Kubernetes version that the manifests are rendered for:
-// that of the test cluster.
+// kubeVersion is the Kubernetes version that the manifests are rendered for by default.
 const kubeVersion = "v1.37.2"
 
 // Release is what "helm install NAME --namespace NAMESPACE" says of a release.
 type Release struct {
 	Name, Namespace string
+	// KubeVersion is the cluster's version, such as v1.34.4; that of the test cluster if empty.
+	KubeVersion string
+	// APIVersions are the APIs that the cluster serves, such as v1/Pod, as helm asks them
+	// of a cluster; those that helm knows if there are none.
+	APIVersions []string
 }
 
 // Render renders the chart in chartDir for a first installation, with values
@@ -42,7 +47,7 @@ func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	version, err := common.ParseKubeVersion(kubeVersion)
+	version, err := common.ParseKubeVersion(cmp.Or(r.KubeVersion, kubeVersion))
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +56,9 @@ func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 	}
 	capabilities := common.DefaultCapabilities.Copy()
 	capabilities.KubeVersion = *version
+	if len(r.APIVersions) > 0 {
+		capabilities.APIVersions = r.APIVersions
+	}
 
 	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsInstall: true}
 	all, err := util.ToRenderValues(chart, values, options, capabilities)

@@ -325,6 +325,7 @@ func TestThePluginMayDoWhatItDoesAndNoMore(t *testing.T) {
 		"resource.k8s.io/resourceclaims":        {"get"},
 		"resource.k8s.io/resourceclaims/status": {"patch"},
 		"resource.k8s.io/resourceclaims/driver": {"associated-node:patch"},
+		"resource.k8s.io/deviceclasses":         {"get"},
 		"resource.k8s.io/resourceslices":        {"list", "watch", "create", "update", "delete"},
 		"/pods":                                 {"list", "watch"},
 		"/nodes":                                {"get", "list", "watch"},
@@ -453,6 +454,28 @@ func TestRefusedValues(t *testing.T) {
 			_, err := Render(chartDir, release, parseValues(t, test.values))
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("error %v, want one with %q", err, test.want)
+			}
+		})
+	}
+}
+
+func TestAClusterThatCannotServeTheDriverIsRefused(t *testing.T) {
+	served := []string{"v1", "v1/Pod", "resource.k8s.io/v1", "resource.k8s.io/v1/DeviceClass"}
+	for name, test := range map[string]struct {
+		version string
+		apis    []string
+		refusal string
+	}{
+		"too old":                {"v1.33.9", served, "the chart wants Kubernetes >=1.34.0-0, which v1.33.9 is not"},
+		"the oldest":             {"v1.34.0", served, ""},
+		"a cloud's build":        {"v1.34.1-gke.1245000", served, ""},
+		"without the API":        {"v1.34.4", []string{"v1", "v1/Pod"}, "this cluster does not serve the API resource.k8s.io/v1"},
+		"helm without a cluster": {"v1.34.4", []string{"v1", "apps/v1"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := Render(chartDir, Release{Name: "apportion", Namespace: "apportion-system", KubeVersion: test.version, APIVersions: test.apis}, nil)
+			if (err == nil) != (test.refusal == "") || err != nil && !strings.Contains(err.Error(), test.refusal) {
+				t.Errorf("the chart says %v, want %q", err, test.refusal)
 			}
 		})
 	}

@@ -1,62 +1,89 @@
 package standalone
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
+	"k8s.io/apimachinery/pkg/version"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// apiServer is as much of an API server as the plugin needs: one node, its
-// ResourceSlices and claims, in memory. All feature gates are on.
+// kinds are the resources that there are, by name.
+var kinds = map[string]schema.GroupVersionKind{
+	"events":                          {Version: "v1", Kind: "Event"},
+	"nodes":                           {Version: "v1", Kind: "Node"},
+	"pods":                            {Version: "v1", Kind: "Pod"},
+	"secrets":                         {Version: "v1", Kind: "Secret"},
+	"resourceclaims":                  {Group: resourceapi.GroupName, Version: "v1", Kind: "ResourceClaim"},
+	slicesResource:                    {Group: resourceapi.GroupName, Version: "v1", Kind: "ResourceSlice"},
+	"validatingwebhookconfigurations": {Group: "admissionregistration.k8s.io", Version: "v1", Kind: "ValidatingWebhookConfiguration"},
+}
+
+const slicesResource = "resourceslices"
+
+// apiServer is as much of an API server as the programs of one node need: objects in
+// memory, which can be written, read, listed and watched. Selectors are not looked at, as
+// there are only objects of this node. All feature gates are on.
 type apiServer struct {
 	server *httptest.Server
+	ended  chan struct{}
 
 	mu      sync.Mutex
 	version int
-	slices  map[string]*resourceapi.ResourceSlice
-	claims  map[string][]byte // by name; encoded in advance, so that encoding is not measured
-	written int
-	events  []chan []byte // to those who watch the slices
-	ended   chan struct{}
+	// objects are by resource, namespace and name.
+	objects map[string]map[types.NamespacedName]stored
+	// watchers take events about the objects of a resource.
+	watchers map[string][]chan []byte
+	traffic  Traffic
+	// waiting are closed when the pool is complete.
 	waiting []chan struct{}
+}
+
+// object is any object of the API.
+type object interface {
+	runtime.Object
+	metav1.Object
+}
+
+// stored is an object as it is sent; it is encoded when it is written, so that a caller that
+// measures does not measure that.
+type stored struct {
+	object
+	data []byte
 }
 
 func startAPIServer() *apiServer {
 	a := &apiServer{
 		version: 1, ended: make(chan struct{}),
-		slices: map[string]*resourceapi.ResourceSlice{}, claims: map[string][]byte{},
+		objects: map[string]map[types.NamespacedName]stored{}, watchers: map[string][]chan []byte{}, traffic: Traffic{},
 	}
-	mux := http.NewServeMux()
-	const group = "/apis/resource.k8s.io/v1"
-	mux.HandleFunc("GET /api/v1/nodes/{name}", func(w http.ResponseWriter, r *http.Request) {
-		reply(w, &corev1.Node{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Node"}, ObjectMeta: metav1.ObjectMeta{Name: r.PathValue("name"), UID: "node-uid"}})
-	})
-	mux.HandleFunc("GET /api/v1/pods", a.listPods)
-	mux.HandleFunc("GET "+group+"/namespaces/{namespace}/resourceclaims/{name}", a.getClaim)
-	mux.HandleFunc("PATCH "+group+"/namespaces/{namespace}/resourceclaims/{name}/status", a.getClaim)
-	mux.HandleFunc("GET "+group+"/resourceslices", a.listSlices)
-	mux.HandleFunc("POST "+group+"/resourceslices", a.writeSlice)
-	mux.HandleFunc("PUT "+group+"/resourceslices/{name}", a.writeSlice)
-	mux.HandleFunc("DELETE "+group+"/resourceslices/{name}", a.deleteSlice)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { http.Error(w, "{}", http.StatusNotFound) })
 	// One connection for all calls at once, as to a real server.
-	a.server = httptest.NewUnstartedServer(mux)
+	a.server = httptest.NewUnstartedServer(a)
 	a.server.EnableHTTP2 = true
 	a.server.StartTLS()
 	return a
@@ -78,6 +105,107 @@ func (a *apiServer) stop() {
 	a.server.Close()
 }
 
+var paths = request.RequestInfoFactory{APIPrefixes: sets.NewString("api", "apis"), GrouplessAPIPrefixes: sets.NewString("api")}
+
+// ServeHTTP answers a request and counts it.
+func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	info, err := paths.NewRequestInfo(r)
+	if err != nil {
+		refuse(w, apierrors.NewBadRequest(err.Error()))
+		return
+	}
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		refuse(w, apierrors.NewBadRequest(err.Error()))
+		return
+	}
+	dryRun := slices.Contains(r.URL.Query()["dryRun"], metav1.DryRunAll)
+	kind := kindOf(r.UserAgent(), info, dryRun)
+	a.count(kind, Amount{Requests: 1, Bytes: len(body)})
+	if info.Path == "/version" {
+		_ = json.NewEncoder(w).Encode(version.Info{Major: "1", Minor: "37"}) // The client sees it if that fails.
+		return
+	}
+	if _, known := kinds[info.Resource]; !known {
+		refuse(w, apierrors.NewNotFound(schema.GroupResource{Group: info.APIGroup, Resource: info.Resource}, info.Name))
+		return
+	}
+	if info.Verb == "watch" {
+		a.count(kind, Amount{Open: 1})
+		defer a.count(kind, Amount{Open: -1})
+		a.watch(w, r, info.Resource)
+		return
+	}
+	data, err := a.answer(info, r.Header.Get("Content-Type"), body, dryRun)
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
+	_, _ = w.Write(data)
+}
+
+// refuse answers with an error as the client library knows it.
+func refuse(w http.ResponseWriter, err error) {
+	var status apierrors.APIStatus
+	if !errors.As(err, &status) {
+		status = apierrors.NewInternalError(err)
+	}
+	s := status.Status()
+	s.Kind, s.APIVersion = "Status", "v1"
+	w.Header().Set("Content-Type", runtime.ContentTypeJSON)
+	w.WriteHeader(int(s.Code))
+	_ = json.NewEncoder(w).Encode(s)
+}
+
+// answer does all but watch.
+func (a *apiServer) answer(info *request.RequestInfo, contentType string, body []byte, dryRun bool) ([]byte, error) {
+	name := types.NamespacedName{Namespace: info.Namespace, Name: info.Name}
+	switch info.Verb {
+	case "list":
+		return a.list(info.Resource)
+	case "create", "update":
+		decoded, _, err := scheme.Codecs.UniversalDeserializer().Decode(body, nil, nil)
+		o, ok := decoded.(object)
+		if err != nil || !ok {
+			return nil, apierrors.NewBadRequest(fmt.Sprintf("not an object: %v", err))
+		}
+		if dryRun {
+			return encode(o) // All of it would be kept.
+		}
+		return a.put(info.Resource, o)
+	case "delete":
+		a.drop(info.Resource, name)
+		return encode(&metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess})
+	}
+	a.mu.Lock()
+	is, there := a.objects[info.Resource][name]
+	a.mu.Unlock()
+	switch {
+	case !there:
+		return nil, apierrors.NewNotFound(schema.GroupResource{Group: info.APIGroup, Resource: info.Resource}, info.Name)
+	case info.Verb == "patch" && contentType == string(types.StrategicMergePatchType):
+		return a.patch(info.Resource, is.object, body)
+	}
+	return is.data, nil // Nobody reads what is applied, which are statuses of claims.
+}
+
+func (a *apiServer) patch(resource string, is object, patch []byte) ([]byte, error) {
+	before, err := json.Marshal(is)
+	if err != nil {
+		return nil, err
+	}
+	after, err := strategicpatch.StrategicMergePatch(before, patch, is)
+	if err != nil {
+		return nil, apierrors.NewBadRequest(err.Error())
+	}
+	decoded, _, err := scheme.Codecs.UniversalDeserializer().Decode(after, nil, nil)
+	if err != nil {
+		return nil, apierrors.NewBadRequest(err.Error())
+	}
+	return a.put(resource, decoded.(object))
+}
+
 // encode gives an object in protobuf, as a real server does to the clients of
 // client-go.
 func encode(object runtime.Object) ([]byte, error) {
@@ -86,41 +214,149 @@ func encode(object runtime.Object) ([]byte, error) {
 	return runtime.Encode(encoder, object)
 }
 
-func reply(w http.ResponseWriter, object runtime.Object) {
-	data, err := encode(object)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
-	send(w, data)
-}
-
-func send(w http.ResponseWriter, data []byte) {
-	w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
-	_, _ = w.Write(data)
-}
-
-// putClaim makes the claim one that the plugin can get.
-func (a *apiServer) putClaim(claim *resourceapi.ResourceClaim) error {
-	data, err := encode(claim)
-	if err != nil {
-		return err
-	}
+// put writes an object and returns it as it is sent.
+func (a *apiServer) put(resource string, o object) ([]byte, error) {
+	o.GetObjectKind().SetGroupVersionKind(kinds[resource])
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.claims[claim.Name] = data
-	return nil
+	a.version++
+	if o.GetName() == "" {
+		o.SetName(fmt.Sprintf("%s%d", o.GetGenerateName(), a.version))
+	}
+	if o.GetUID() == "" {
+		o.SetUID(types.UID(o.GetName()))
+	}
+	o.SetResourceVersion(strconv.Itoa(a.version))
+	data, err := encode(o)
+	if err != nil {
+		return nil, err
+	}
+	name, event := types.NamespacedName{Namespace: o.GetNamespace(), Name: o.GetName()}, watch.Added
+	if a.objects[resource] == nil {
+		a.objects[resource] = map[types.NamespacedName]stored{}
+	}
+	if _, there := a.objects[resource][name]; there {
+		event = watch.Modified
+	}
+	a.objects[resource][name] = stored{o, data}
+	a.say(resource, event, o)
+	a.tell()
+	return data, nil
 }
 
-func (a *apiServer) getClaim(w http.ResponseWriter, r *http.Request) {
+func (a *apiServer) drop(resource string, name types.NamespacedName) {
 	a.mu.Lock()
-	claim := a.claims[r.PathValue("name")]
+	defer a.mu.Unlock()
+	if o, there := a.objects[resource][name]; there {
+		delete(a.objects[resource], name)
+		a.say(resource, watch.Deleted, o.object)
+	}
+}
+
+func (a *apiServer) list(resource string) ([]byte, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	kind := kinds[resource]
+	list, err := scheme.Scheme.New(kind.GroupVersion().WithKind(kind.Kind + "List"))
+	if err != nil {
+		return nil, err
+	}
+	var items []runtime.Object
+	for _, o := range a.inOrder(resource) {
+		items = append(items, o)
+	}
+	list.GetObjectKind().SetGroupVersionKind(kind.GroupVersion().WithKind(kind.Kind + "List"))
+	if err := meta.SetList(list, items); err != nil {
+		return nil, err
+	}
+	list.(metav1.ListInterface).SetResourceVersion(strconv.Itoa(a.version))
+	return encode(list)
+}
+
+// inOrder lists the objects of a resource by name, which for slices is the order of
+// publishing. The caller holds the lock.
+func (a *apiServer) inOrder(resource string) []object {
+	var all []object
+	for _, o := range a.objects[resource] {
+		all = append(all, o.object)
+	}
+	slices.SortFunc(all, func(a, b object) int {
+		return cmp.Or(strings.Compare(a.GetNamespace(), b.GetNamespace()), strings.Compare(a.GetName(), b.GetName()))
+	})
+	return all
+}
+
+// watch sends events until the client or the server ends, or the time that the client asked
+// for is over. At first it sends all objects, if the client wants them.
+func (a *apiServer) watch(w http.ResponseWriter, r *http.Request, resource string) {
+	ctx := r.Context()
+	if seconds, err := strconv.Atoi(r.URL.Query().Get("timeoutSeconds")); err == nil {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, time.Duration(seconds)*time.Second)
+		defer stop()
+	}
+	events := make(chan []byte, 1000)
+	a.mu.Lock()
+	if r.URL.Query().Get("sendInitialEvents") == "true" {
+		for _, o := range a.inOrder(resource) {
+			events <- event(watch.Added, o)
+		}
+		events <- a.bookmark(resource)
+	}
+	a.watchers[resource] = append(a.watchers[resource], events)
+	a.tell()
 	a.mu.Unlock()
-	if claim == nil {
-		http.Error(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"NotFound","code":404}`, http.StatusNotFound)
+	defer func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.watchers[resource] = slices.DeleteFunc(a.watchers[resource], func(c chan []byte) bool { return c == events })
+	}()
+	w.Header().Set("Content-Type", runtime.ContentTypeJSON)
+	w.WriteHeader(http.StatusOK)
+	for flush := http.NewResponseController(w).Flush; flush() == nil; {
+		select {
+		case event := <-events:
+			_, _ = w.Write(event)
+		case <-a.ended:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// bookmark ends the objects that a watch begins with. The caller holds the lock.
+func (a *apiServer) bookmark(resource string) []byte {
+	mark, err := scheme.Scheme.New(kinds[resource])
+	if err != nil {
+		panic(err) // A kind of the client library.
+	}
+	mark.GetObjectKind().SetGroupVersionKind(kinds[resource])
+	mark.(object).SetResourceVersion(strconv.Itoa(a.version))
+	mark.(object).SetAnnotations(map[string]string{metav1.InitialEventsAnnotationKey: "true"})
+	return event(watch.Bookmark, mark)
+}
+
+func event(kind watch.EventType, o runtime.Object) []byte {
+	data, err := json.Marshal(metav1.WatchEvent{Type: string(kind), Object: runtime.RawExtension{Object: o}})
+	if err != nil {
+		panic(err) // An object that was just decoded.
+	}
+	return data
+}
+
+// say sends an event to those who watch the resource. The caller holds the lock.
+func (a *apiServer) say(resource string, kind watch.EventType, o object) {
+	if len(a.watchers[resource]) == 0 {
 		return
 	}
-	send(w, claim)
+	data := event(kind, o)
+	for _, events := range a.watchers[resource] {
+		select {
+		case events <- data:
+		default: // Nobody reads any more.
+		}
+	}
 }
 
 // devices lists the published devices in the order of publishing.
@@ -128,31 +364,14 @@ func (a *apiServer) devices() []resourceapi.Device {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var devices []resourceapi.Device
-	for _, slice := range a.inOrder() {
-		devices = append(devices, slice.Spec.Devices...)
+	for _, slice := range a.inOrder(slicesResource) {
+		devices = append(devices, slice.(*resourceapi.ResourceSlice).Spec.Devices...)
 	}
 	return devices
 }
 
-// inOrder lists the slices by name, which is the order of publishing. The caller
-// holds the lock.
-func (a *apiServer) inOrder() []resourceapi.ResourceSlice {
-	var list []resourceapi.ResourceSlice
-	for _, slice := range a.slices {
-		list = append(list, *slice)
-	}
-	slices.SortFunc(list, func(a, b resourceapi.ResourceSlice) int { return strings.Compare(a.Name, b.Name) })
-	return list
-}
-
-func (a *apiServer) writes() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.written
-}
-
-// synced returns a channel that is closed when the plugin has listed the slices and its
-// pool is complete.
+// synced returns a channel that is closed when the plugin watches the slices and its pool is
+// complete.
 func (a *apiServer) synced() <-chan struct{} {
 	done := make(chan struct{})
 	a.mu.Lock()
@@ -164,8 +383,12 @@ func (a *apiServer) synced() <-chan struct{} {
 // tell closes the channels of the waiters if the pool is complete. The caller holds the
 // lock.
 func (a *apiServer) tell() {
-	for _, slice := range a.slices {
-		if int(slice.Spec.Pool.ResourceSliceCount) == len(a.slices) {
+	published := a.objects[slicesResource]
+	if len(a.watchers[slicesResource]) == 0 {
+		return
+	}
+	for _, slice := range published {
+		if int(slice.object.(*resourceapi.ResourceSlice).Spec.Pool.ResourceSliceCount) == len(published) {
 			for _, done := range a.waiting {
 				close(done)
 			}
@@ -173,111 +396,4 @@ func (a *apiServer) tell() {
 			return
 		}
 	}
-}
-
-// listPods says that the node has no pods, and never has.
-func (a *apiServer) listPods(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Get("watch") != "" {
-		a.watch(w, r, nil)
-		return
-	}
-	reply(w, &corev1.PodList{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PodList"}, ListMeta: metav1.ListMeta{ResourceVersion: "1"}})
-}
-
-// watch sends events until the client or the server ends.
-func (a *apiServer) watch(w http.ResponseWriter, r *http.Request, events <-chan []byte) {
-	w.Header().Set("Content-Type", runtime.ContentTypeJSON)
-	w.WriteHeader(http.StatusOK)
-	for flush := http.NewResponseController(w).Flush; flush() == nil; {
-		if r.URL.Query().Get("sendInitialEvents") != "" {
-			return // Not supported, so the client lists instead.
-		}
-		select {
-		case event := <-events:
-			_, _ = w.Write(event)
-		case <-a.ended:
-			return
-		case <-r.Context().Done():
-			return
-		}
-	}
-}
-
-func (a *apiServer) listSlices(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Get("watch") != "" {
-		events := make(chan []byte, 1000)
-		a.mu.Lock()
-		a.events = append(a.events, events)
-		a.tell()
-		a.mu.Unlock()
-		a.watch(w, r, events)
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	reply(w, &resourceapi.ResourceSliceList{
-		TypeMeta: metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceSliceList"},
-		ListMeta: metav1.ListMeta{ResourceVersion: fmt.Sprint(a.version)},
-		Items:    a.inOrder(),
-	})
-}
-
-func (a *apiServer) writeSlice(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	object, _, err := scheme.Codecs.UniversalDeserializer().Decode(body, nil, nil)
-	slice, ok := object.(*resourceapi.ResourceSlice)
-	if err != nil || !ok {
-		http.Error(w, fmt.Sprintf("not a ResourceSlice: %v", err), http.StatusBadRequest)
-		return
-	}
-	slice.Kind, slice.APIVersion = "ResourceSlice", "resource.k8s.io/v1"
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if slice.Name == "" {
-		slice.Name = fmt.Sprintf("%s%d", slice.GenerateName, a.version+1)
-	}
-	if slices.Contains(r.URL.Query()["dryRun"], metav1.DryRunAll) {
-		reply(w, slice) // All of it would be kept.
-		return
-	}
-	a.version++
-	a.written++
-	slice.UID, slice.ResourceVersion = types.UID(slice.Name), fmt.Sprint(a.version)
-	event := watch.Added
-	if a.slices[slice.Name] != nil {
-		event = watch.Modified
-	}
-	a.slices[slice.Name] = slice
-	a.say(event, slice)
-	a.tell()
-	reply(w, slice)
-}
-
-// say sends an event to those who watch the slices. The caller holds the lock.
-func (a *apiServer) say(event watch.EventType, slice *resourceapi.ResourceSlice) {
-	data, err := json.Marshal(metav1.WatchEvent{Type: string(event), Object: runtime.RawExtension{Object: slice}})
-	if err != nil {
-		panic(err) // An object that was just decoded.
-	}
-	for _, events := range a.events {
-		select {
-		case events <- data:
-		default: // Nobody reads any more.
-		}
-	}
-}
-
-func (a *apiServer) deleteSlice(w http.ResponseWriter, r *http.Request) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.written++
-	if slice := a.slices[r.PathValue("name")]; slice != nil {
-		delete(a.slices, slice.Name)
-		a.say(watch.Deleted, slice)
-	}
-	reply(w, &metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess})
 }

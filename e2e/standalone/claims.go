@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,7 +14,7 @@ import (
 )
 
 // Allocate makes a claim that has one published device, as the scheduler gives it
-// to a claim that asks for no capacity.
+// to a claim that asks for no capacity, and a pod of the same name that uses it.
 func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceapi.ResourceClaim, error) {
 	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: DriverName, Pool: Node, Device: device.Name}
 	if ptr.Deref(device.AllowMultipleAllocations, false) {
@@ -28,13 +29,25 @@ func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceap
 		}
 	}
 	claim := &resourceapi.ResourceClaim{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaim"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: "claim-" + string(uid), UID: uid, ResourceVersion: "1"},
-		Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{
-			Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
-		}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: "claim-" + string(uid), UID: uid},
+		Status: resourceapi.ResourceClaimStatus{
+			Allocation: &resourceapi.AllocationResult{
+				Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
+			},
+			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "claim-" + string(uid), UID: uid}},
+		},
 	}
-	return claim, p.api.putClaim(claim)
+	if _, err := p.api.put("resourceclaims", claim); err != nil {
+		return nil, err
+	}
+	_, err := p.api.put("pods", &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: claim.Name, UID: uid},
+		Spec: corev1.PodSpec{
+			NodeName: Node, ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim.Name}},
+			Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
+		},
+	})
+	return claim, err
 }
 
 // Prepare asks the plugin to prepare a claim, as the kubelet does for the first
@@ -48,11 +61,14 @@ func (p *Plugin) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) 
 }
 
 // Unprepare asks the plugin to take a claim's devices back, as the kubelet does
-// after the last pod that used it.
+// after the last pod that used it. That is then deleted.
 func (p *Plugin) Unprepare(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	response, err := drapb.NewDRAPluginClient(p.conn).NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: []*drapb.Claim{reference(claim)}})
 	if err == nil && response.Claims[string(claim.UID)].Error != "" {
 		err = errors.New(response.Claims[string(claim.UID)].Error)
+	}
+	if err == nil {
+		p.api.drop("pods", types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name})
 	}
 	return err
 }

@@ -20,7 +20,10 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
 	"apportion.dev/apportion/e2e/child"
@@ -98,6 +101,9 @@ func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 		}
 	}
 	p.api = startAPIServer()
+	if _, err := p.api.put("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: Node}}); err != nil {
+		return p, err
+	}
 	kubeconfig, err := p.api.kubeconfig()
 	if err != nil {
 		return p, err
@@ -229,6 +235,19 @@ func (p *Plugin) remove() error {
 // Machine is the fake machine.
 func (p *Plugin) Machine() *fakegpu.Machine { return p.machine }
 
+// Kubeconfig is the path of the file by which the plugin and other programs reach the API
+// server.
+func (p *Plugin) Kubeconfig() string { return p.path("kubeconfig") }
+
+// Create makes an object of one of the resources that the API server knows.
+func (p *Plugin) Create(resource string, o interface {
+	runtime.Object
+	metav1.Object
+}) error {
+	_, err := p.api.put(resource, o)
+	return err
+}
+
 // PID is the process's.
 func (p *Plugin) PID() int { return p.process.PID() }
 
@@ -237,10 +256,6 @@ func (p *Plugin) PluginsDir() string { return p.path("plugins") }
 
 // Devices are the published devices, in the order of publishing.
 func (p *Plugin) Devices() []resourceapi.Device { return p.api.devices() }
-
-// Writes is how many writes the API server has got so far, without dry runs and
-// statuses.
-func (p *Plugin) Writes() int { return p.api.writes() }
 
 // ProcessorTime is how long the process has kept processors busy since it was
 // launched, all its threads and the kernel for them.

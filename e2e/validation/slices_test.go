@@ -136,7 +136,7 @@ func check(t *testing.T, node inventory.Node, wantDevices int) {
 	t.Helper()
 	for name, policy := range policies(node) {
 		policy.Health = health.StepAll(nil, node, health.Setting{}, time.Now())
-		if devices := checkSlices(t, name, devicemodel.Build(node, policy).Slices()); name == "zero" && devices != wantDevices {
+		if devices := checkSlices(t, name, devicemodel.Build(node, policy).Slices(nil)); name == "zero" && devices != wantDevices {
 			t.Errorf("%d devices are published, want %d", devices, wantDevices)
 		}
 	}
@@ -300,7 +300,7 @@ func TestCheckFindsInvalidSlices(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			slices := objects(devicemodel.Build(read(t, "h100-sxm5-80gb"), devicemodel.Policy{}).Slices())
+			slices := objects(devicemodel.Build(read(t, "h100-sxm5-80gb"), devicemodel.Policy{}).Slices(nil))
 			spoil(&slices[0].Spec, &slices[1].Spec)
 			if err := errors.Join(create(t, slices[0]), create(t, slices[1])); err == nil || !strings.Contains(err.Error(), "is invalid") {
 				t.Errorf("error is %v, want that an object is invalid", err)

@@ -246,7 +246,7 @@ func TestHeldOfAPublishedModel(t *testing.T) {
 		}},
 	}}}, devicemodel.Policy{})
 	var published []*resourceapi.ResourceSlice
-	for _, s := range model.Slices() {
+	for _, s := range model.Slices(nil) {
 		published = append(published, &resourceapi.ResourceSlice{
 			ObjectMeta: metav1.ObjectMeta{Name: "s"},
 			Spec: resourceapi.ResourceSliceSpec{

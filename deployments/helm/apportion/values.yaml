@@ -33,6 +33,10 @@ excludeDevices: []
 partitions:
   # Offer partitions that are made when a claim gets them. Those that an administrator made are always offered.
   enabled: true
+  # MIG profiles of which they are offered, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
+  profiles: []
+  # Publish partitions also while claims leave no room for them. Without them kube-scheduler needs less time in large clusters; docs/scheduler-cost.md says what speaks against it.
+  publishUnavailable: true
 # Shares of GPUs and of partitions.
 sharing:
   # Offer shares; otherwise each GPU and each partition is for one claim.

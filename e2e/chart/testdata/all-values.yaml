@@ -106,6 +106,11 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [resourceslices]
     verbs: [list, watch, create, update, delete]
+  # Whether the cluster keeps the extended resource of the driver's class.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    resourceNames: ["gpu.apportion.dev"]
+    verbs: [get]
   # The owner of the slices, and whether an administrator or the GPU operator asks on the Node
   # for the NVIDIA driver. The plugin watches its own Node alone, but RBAC cannot say so: the
   # account is that of all nodes.
@@ -346,6 +351,7 @@ spec:
             - "--exclude-devices=GPU-11111111-2222-3333-4444-555555555555,0000:3b:00.0,NVIDIA T4"
             - --ownership-http-address=127.0.0.1:8090
             - --dcgm-job-mapping-dir=/var/run/dcgm/jobs
+            - --extended-resource-name=nvidia.com/gpu
             - --healthcheck-port=-1
             - --metrics-address=
             - --logging-format=json

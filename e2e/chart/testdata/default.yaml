@@ -125,6 +125,11 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [resourceslices]
     verbs: [list, watch, create, update, delete]
+  # Whether the cluster keeps the extended resource of the driver's class.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    resourceNames: ["gpu.apportion.dev"]
+    verbs: [get]
   # The owner of the slices, and whether an administrator or the GPU operator asks on the Node
   # for the NVIDIA driver. The plugin watches its own Node alone, but RBAC cannot say so: the
   # account is that of all nodes.
@@ -353,6 +358,7 @@ spec:
             - --cdi-root=/var/run/cdi
             - --nvidia-driver-root=/
             - --container-driver-root=/driver-root
+            - --extended-resource-name=nvidia.com/gpu
             - --healthcheck-port=51515
             - --metrics-address=:8080
             - --logging-format=text

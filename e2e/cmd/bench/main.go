@@ -1,7 +1,8 @@
 // Command bench measures how long the driver takes to prepare and unprepare
 // claims for whole GPUs and for MIG partitions: the real plugin, a process of its own,
 // called over its socket as the kubelet does, on a fake machine of 8 GPUs. The API
-// server is a small one in this process, so that the figures are the driver's.
+// server is a small one in this process, so that the figures are the driver's, and counts
+// what it is asked for.
 //
 //	go run ./cmd/bench --plugin ../bin/apportion-kubelet-plugin
 package main
@@ -32,9 +33,10 @@ func main() {
 	rounds := flag.Int("rounds", 200, "how many claims of each kind are prepared one at a time, and how many times all at once")
 	atOnce := flag.Int("at-once", 8, "how many claims are prepared at the same time, and how many GPUs there are for them, 1 to 16")
 	dir := flag.String("dir", os.TempDir(), "where the plugin's folders are made; its disk is part of what is measured")
+	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *plugin, *dir, *rounds, *atOnce)
+	err := run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -42,7 +44,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, program, dir string, rounds, atOnce int) (err error) {
+func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time.Duration) (err error) {
 	if program == "" {
 		return fmt.Errorf("--plugin is missing: build one with \"make build\" and give its path")
 	}
@@ -91,10 +93,23 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int) (err erro
 	}
 	fmt.Printf("\n%d at once / one alone, at p50: %s\n", atOnce, strings.Join(ratios, "; "))
 	fmt.Println(strings.Join(bounds, "\n"))
+	if err := churn(ctx, b, b.wholeGPUs()); err != nil {
+		return err
+	}
 	if err := publishing(ctx, program, dir); err != nil {
 		return err
 	}
-	return memory(ctx, filepath.Dir(program), dir)
+	return requests(ctx, program, dir, func() error {
+		enough := time.After(idle)
+		if err := memory(ctx, filepath.Dir(program), dir); err != nil {
+			return err
+		}
+		select {
+		case <-enough:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
 }
 
 // bound is the least time in which the processors of this machine can prepare claims at
@@ -128,11 +143,12 @@ func publishing(ctx context.Context, program, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Stop()) }()
-	first := p.Writes()
+	first := p.Traffic()
 	if err := p.Restart(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("publishing 16 GPUs: %d API writes at first, %d after a restart with nothing changed\n", first, p.Writes()-first)
+	fmt.Printf("publishing 16 GPUs: %d API writes at first, %d after a restart with nothing changed\n",
+		first.Of("resourceslices").Requests, p.Traffic().Since(first).Of("resourceslices").Requests)
 	return nil
 }
 

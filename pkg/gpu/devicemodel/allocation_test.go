@@ -91,7 +91,7 @@ func (s *scheduler) free() { s.claims = nil }
 // place returns the devices that a new claim gets, and none if it has to wait.
 func (s *scheduler) place(t *testing.T, m *Model, spec resourceapi.DeviceClaim) []string {
 	t.Helper()
-	published := m.Slices()
+	published := m.Slices(nil)
 	var objects []*resourceapi.ResourceSlice
 	for i, slice := range published {
 		objects = append(objects, &resourceapi.ResourceSlice{

@@ -175,6 +175,15 @@ func (total amounts) subtract(takes amounts) {
 	}
 }
 
+// amountsOf inverts [amounts.counters].
+func amountsOf(counters map[string]resourceapi.Counter) amounts {
+	total := amounts{}
+	for name, counter := range counters {
+		total[name] = int(counter.Value.Value())
+	}
+	return total
+}
+
 // counters is the published form, without counters that are 0.
 func (total amounts) counters() map[string]resourceapi.Counter {
 	counters := map[string]resourceapi.Counter{}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -34,7 +35,7 @@ func layOut(name Name, gpu inventory.GPU, policy Policy) layout {
 	// already is offered.
 	unclear := gpu.MIG.Problem != "" || anyUnclear(claimed, possible, foreign)
 	l.whole = len(gpu.MIG.Instances) == 0 && !unclear && !(on && fixed) && !(policy.NoPartitions && len(claimed) > 0)
-	offered := !policy.NoPartitions && !unclear && (on || !fixed)
+	offered := !unclear && (on || !fixed)
 
 	for _, p := range foreign {
 		l.takeOut(p)
@@ -50,7 +51,7 @@ func layOut(name Name, gpu inventory.GPU, policy Policy) layout {
 	}
 	for _, p := range possible {
 		_, isClaimed := claimed[p.name]
-		if fitting[p.name] || offered && !isClaimed {
+		if fitting[p.name] || offered && !isClaimed && policy.offers(p.profile.Name) {
 			l.partitions = append(l.partitions, p)
 		}
 	}
@@ -129,6 +130,8 @@ func nothingReason(gpu inventory.GPU, policy Policy, needsReset bool) string {
 	why := "its MIG profiles cannot be read"
 	if policy.NoPartitions {
 		why = "this node offers no partitions"
+	} else if len(policy.Profiles) > 0 {
+		why = fmt.Sprintf("it has none of the profiles that this node offers (%s)", strings.Join(policy.Profiles, ", "))
 	}
 	return fmt.Sprintf("it is in MIG mode, so it cannot be used whole, and %s: disable the mode (nvidia-smi -i %s -mig 0) and reset the GPU", why, device)
 }

@@ -96,6 +96,9 @@ func TestWhatAGPUOffers(t *testing.T) {
 		{"no partitions wanted", mode(false), Policy{NoPartitions: true}, "whole", ""},
 		{"no partitions wanted, mode on", mode(true), Policy{NoPartitions: true}, "whole", ""},
 		{"no partitions wanted, mode on and needs a reset", ampere(mode(true)), Policy{NoPartitions: true}, "", "this node offers no partitions: disable the mode"},
+		{"one profile wanted", mode(false), Policy{Profiles: []string{"1g.*", "2g.12gb+me"}}, "2g-12gb-me-2 2g-12gb-me-0 whole", ""},
+		{"no such profile, mode on and needs a reset", ampere(mode(true)), Policy{Profiles: []string{"1g.10gb"}}, "", "none of the profiles that this node offers (1g.10gb): disable the mode"},
+		{"another profile wanted, in use", mode(true), func() Policy { p := held("2g.12gb", 0); p.Profiles = []string{"2g.12gb+me"}; return p }(), "2g-12gb-0 2g-12gb-me-2 2g-12gb-me-0 whole", ""},
 
 		{"an administrator's", foreign(lower), Policy{}, "2g-12gb-0* 2g-12gb-2 2g-12gb-me-2", ""},
 		{"an administrator's, no partitions wanted", foreign(lower), Policy{NoPartitions: true}, "2g-12gb-0*", ""},
@@ -210,6 +213,7 @@ func TestPartition(t *testing.T) {
 		Shareable:     true,
 		MaxShares:     11968,
 		MinShareBytes: 1 << 20,
+		OnDemand:      true,
 		API: resourceapi.Device{
 			Name: "gpu-4f3a1b2c-mig-2g-12gb-me-2",
 			Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{

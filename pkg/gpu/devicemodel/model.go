@@ -77,6 +77,9 @@ type Device struct {
 	// Withheld is true for a device that is not published, because a taint should keep
 	// claims from it and the cluster drops taints.
 	Withheld bool
+	// OnDemand is true for a partition that is made when a claim gets it, and that no claim
+	// has.
+	OnDemand bool
 	// Missing is true for a partition in use that somebody else destroyed, which is also
 	// its Problem. Preparing its claim makes it again.
 	Missing bool
@@ -175,7 +178,9 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 		if p.uuid == "" {
 			onDemand[p.profile.Name] = d
 		}
-		add(p.place(d), p.takes, p.instances, p.claimed)
+		d = p.place(d)
+		d.OnDemand = p.uuid == "" && !p.claimed
+		add(d, p.takes, p.instances, p.claimed)
 	}
 	if l.whole {
 		add(wholeGPU(name, gpu, common, nvlinkDomain, sharing, policy.MemoryEnforcement == MemoryEnforcementNVML), l.counters, nil, false)

@@ -419,7 +419,7 @@ func TestProperties(t *testing.T) {
 			before := slices.Clone(gpus)
 			again := Build(node(gpus...), Policy{})
 			if !reflect.DeepEqual(first, again) {
-				t.Fatalf("%d GPUs in another order give another model:\n%s", n, cmp.Diff(first.Slices(), again.Slices(), sameQuantities))
+				t.Fatalf("%d GPUs in another order give another model:\n%s", n, cmp.Diff(first.Slices(nil), again.Slices(nil), sameQuantities))
 			}
 			if !reflect.DeepEqual(before, gpus) {
 				t.Fatalf("Build changed its input:\n%s", cmp.Diff(before, gpus))

@@ -187,12 +187,13 @@ func TestSchedulerAllocatesThePairsThatTheHardwareDoes(t *testing.T) {
 		t.Run(product.Name, func(t *testing.T) {
 			t.Parallel()
 			m, r := Build(node(readGPU(t, product.Name)), Policy{}), rulesOf(product)
-			all := m.Devices
+			all, s := m.Devices, newScheduler()
 			for i := range all {
 				for j := range i {
+					s.free()
 					pair := &Model{Devices: []Device{all[j], all[i]}, CounterSets: m.CounterSets}
 					want := r.allow(thingOf(all[i]), thingOf(all[j]))
-					if got := newScheduler().place(t, pair, devices("any", 2, "")); (len(got) == 2) != want {
+					if got := s.place(t, pair, devices("any", 2, "")); (len(got) == 2) != want {
 						t.Errorf("%s and %s: allocated %v, want %v", all[j].API.Name, all[i].API.Name, got, want)
 					}
 				}

@@ -75,6 +75,15 @@ func rulesOf(product fakegpu.Product) rules {
 	return r
 }
 
+// kind is the same for products whose rules differ only in the names of profiles.
+func (r rules) kind() string {
+	var kind strings.Builder
+	for _, p := range r.profiles {
+		fmt.Fprintln(&kind, p.Placements, p.Engines, p.MaxInstances)
+	}
+	return kind.String()
+}
+
 func (r rules) things() []thing {
 	things := []thing{whole}
 	for _, p := range r.profiles {
@@ -283,17 +292,22 @@ func TestCountersAllowWhatTheHardwareDoes(t *testing.T) {
 }
 
 // What an administrator made is taken into account in the same way: what remains is
-// offered, and no more.
+// offered, and no more. Two instances are tried on one product of those whose
+// partitions lie alike, as there are many pairs.
 func TestCountersAllowWhatTheHardwareDoesBesideForeignInstances(t *testing.T) {
+	seen := map[string]bool{}
 	for _, product := range migProducts() {
+		r := rulesOf(product)
+		pairs := !seen[r.kind()]
+		seen[r.kind()] = true
 		t.Run(product.Name, func(t *testing.T) {
 			t.Parallel()
-			gpu, r := readGPU(t, product.Name), rulesOf(product)
+			gpu := readGPU(t, product.Name)
 			partitions := slices.DeleteFunc(r.things(), func(x thing) bool { return x == whole })
 			for i, first := range partitions {
 				checkForeign(t, r, gpu, []thing{first})
 				for _, second := range partitions[i+1:] {
-					if r.allow(first, second) {
+					if pairs && r.allow(first, second) {
 						checkForeign(t, r, gpu, []thing{first, second})
 					}
 				}

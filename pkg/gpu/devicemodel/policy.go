@@ -39,6 +39,9 @@ type Policy struct {
 	// the cluster drops counters (gate DRAPartitionableDevices). GPUs are published
 	// without counters then. Those that an administrator made are still published.
 	NoPartitions bool
+	// Profiles are those of which partitions are made on demand, all if it is empty. An entry
+	// is a MIG profile as nvidia-smi shows it ("1g.10gb") or a pattern of path.Match ("3g.*").
+	Profiles []string
 	// NoShares is true where sharing is not offered, by choice or because the
 	// cluster drops request policies (gate DRAConsumableCapacity).
 	NoShares bool
@@ -104,6 +107,15 @@ func (p Policy) Validate() error {
 	default:
 		errs = append(errs, fmt.Errorf("memory enforcement %q is unknown; give %s or %s", p.MemoryEnforcement, MemoryEnforcementNVML, MemoryEnforcementNone))
 	}
+	for _, entry := range p.Profiles {
+		_, err := path.Match(entry, "")
+		if err == nil && !strings.ContainsAny(entry, `*?[\`) {
+			_, err = profileLabel(entry)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("profile of partitions %q: %w; give a MIG profile (1g.10gb) or a pattern (3g.*)", entry, err))
+		}
+	}
 	for _, action := range slices.Sorted(maps.Keys(p.HealthEffects)) {
 		if !slices.Contains(health.Actions(), action) {
 			errs = append(errs, fmt.Errorf("effect for health %q: it is unknown; known are: %v", action, health.Actions()))
@@ -122,6 +134,14 @@ func (p Policy) Validate() error {
 
 var taintEffects = []resourceapi.DeviceTaintEffect{
 	resourceapi.DeviceTaintEffectNone, resourceapi.DeviceTaintEffectNoSchedule, resourceapi.DeviceTaintEffectNoExecute,
+}
+
+// offers says whether partitions of a profile are made on demand.
+func (p Policy) offers(profile string) bool {
+	return !p.NoPartitions && (len(p.Profiles) == 0 || slices.ContainsFunc(p.Profiles, func(entry string) bool {
+		matched, err := path.Match(entry, profile)
+		return err == nil && matched
+	}))
 }
 
 // excludes returns the entry of Exclude that names a GPU, or "".

@@ -16,12 +16,19 @@ type Slice struct {
 
 // Slices returns the pool's slices in publishing order: first those of the
 // counter sets, which the API keeps apart from devices, then those of the
-// devices. The devices of one GPU share a slice, so that a change to one GPU
-// rewrites one slice. An empty pool has one empty slice, which shows that the node was
-// read.
-func (m *Model) Slices() []Slice {
-	devices := slices.DeleteFunc(slices.Clone(m.Devices), func(d Device) bool { return d.Withheld })
-	if len(devices) == 0 {
+// devices. An empty pool has one empty slice, which shows that the node was read.
+//
+// Partitions that cannot be made beside the devices that claims hold, by name, are left out,
+// as nobody could get them. Nil publishes them all.
+//
+// The devices of one GPU share a slice, whose place depends on the model alone. So a change
+// to one GPU, or to what is held of it, rewrites one slice.
+func (m *Model) Slices(held map[string]bool) []Slice {
+	left := m.left(held)
+	published := func(d Device) bool {
+		return !d.Withheld && (!d.OnDemand || held[d.API.Name] || left.haveRoom(d))
+	}
+	if !slices.ContainsFunc(m.Devices, published) {
 		return []Slice{{}}
 	}
 	var result []Slice
@@ -29,23 +36,53 @@ func (m *Model) Slices() []Slice {
 		result = append(result, Slice{SharedCounters: slices.Clone(sets)})
 	}
 	var current []resourceapi.Device
-	for rest := devices; len(rest) > 0; {
+	places := 0 // in the current slice, also those of devices that are not published
+	for rest := m.Devices; len(rest) > 0; {
 		ofGPU := len(rest)
 		if i := slices.IndexFunc(rest, func(d Device) bool { return d.GPUUUID != rest[0].GPUUUID }); i > 0 {
 			ofGPU = i
 		}
 		for chunk := range slices.Chunk(rest[:ofGPU], maxDevicesPerSlice) {
-			if len(current)+len(chunk) > maxDevicesPerSlice {
+			if places+len(chunk) > maxDevicesPerSlice {
 				result = append(result, Slice{Devices: current})
-				current = nil
+				current, places = nil, 0
 			}
+			places += len(chunk)
 			for _, d := range chunk {
-				current = append(current, d.API)
+				if published(d) {
+					current = append(current, d.API)
+				}
 			}
 		}
 		rest = rest[ofGPU:]
 	}
 	return append(result, Slice{Devices: current})
+}
+
+// countersLeft are what held devices leave of counters, by the name of the set. Sets of which
+// they take nothing are absent.
+type countersLeft map[string]amounts
+
+func (m *Model) left(held map[string]bool) countersLeft {
+	left := countersLeft{}
+	for name := range held {
+		d, _ := m.Device(name)
+		for _, consumed := range d.API.ConsumesCounters {
+			if left[consumed.CounterSet] == nil {
+				i := slices.IndexFunc(m.CounterSets, func(set resourceapi.CounterSet) bool { return set.Name == consumed.CounterSet })
+				left[consumed.CounterSet] = amountsOf(m.CounterSets[i].Counters)
+			}
+			left[consumed.CounterSet].subtract(amountsOf(consumed.Counters))
+		}
+	}
+	return left
+}
+
+func (l countersLeft) haveRoom(d Device) bool {
+	return !slices.ContainsFunc(d.API.ConsumesCounters, func(consumed resourceapi.DeviceCounterConsumption) bool {
+		left, some := l[consumed.CounterSet]
+		return some && !left.fits(amountsOf(consumed.Counters))
+	})
 }
 
 // maxDevicesPerSlice is the API's limit for slices whose devices consume

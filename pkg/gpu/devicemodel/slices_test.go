@@ -38,7 +38,7 @@ func TestSlicesOrder(t *testing.T) {
 		"counters:gpu-00000003 counters:gpu-00000002 counters:gpu-00000000 counters:gpu-00000001 ",
 		"gpu-00000003 gpu-00000002 gpu-00000000 gpu-00000001 ",
 	}
-	if diff := cmp.Diff(want, shape(m.Slices())); diff != "" {
+	if diff := cmp.Diff(want, shape(m.Slices(nil))); diff != "" {
 		t.Errorf("slices (-want +got):\n%s", diff)
 	}
 }
@@ -48,7 +48,7 @@ func TestEmptyPoolHasOneEmptySlice(t *testing.T) {
 		"no GPU":      Build(inventory.Node{}, Policy{}),
 		"none wanted": Build(node(l4(uuidA, "0000:07:00.0")), Policy{Exclude: []string{"*"}}),
 	} {
-		if diff := cmp.Diff([]Slice{{}}, m.Slices()); diff != "" {
+		if diff := cmp.Diff([]Slice{{}}, m.Slices(nil)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
@@ -60,7 +60,7 @@ func TestCounterSetsGoEightToASlice(t *testing.T) {
 		gpus = append(gpus, l4(fmt.Sprintf("GPU-%08x-0000-4000-8000-000000000000", i), fmt.Sprintf("0000:%02x:00.0", i)))
 	}
 	var got []string
-	for _, s := range Build(node(gpus...), Policy{}).Slices() {
+	for _, s := range Build(node(gpus...), Policy{}).Slices(nil) {
 		got = append(got, fmt.Sprintf("%d sets, %d devices", len(s.SharedCounters), len(s.Devices)))
 	}
 	want := []string{"8 sets, 0 devices", "8 sets, 0 devices", "1 sets, 0 devices", "0 sets, 17 devices"}
@@ -92,7 +92,7 @@ func TestDevicesOfOneGPUStayTogether(t *testing.T) {
 				}
 			}
 			var got []int
-			for _, s := range m.Slices() {
+			for _, s := range m.Slices(nil) {
 				got = append(got, len(s.Devices))
 			}
 			if diff := cmp.Diff(tc.perSlice, got); diff != "" {
@@ -106,11 +106,44 @@ func TestDevicesOfOneGPUStayTogether(t *testing.T) {
 func TestSlicesOfEightPartitionableGPUs(t *testing.T) {
 	gpus := readNode(t, slices.Repeat([]string{"h100-sxm5-80gb"}, 8)...)
 	var got []string
-	for _, s := range Build(gpus, Policy{}).Slices() {
+	for _, s := range Build(gpus, Policy{}).Slices(nil) {
 		got = append(got, fmt.Sprintf("%d sets, %d devices", len(s.SharedCounters), len(s.Devices)))
 	}
 	want := []string{"8 sets, 0 devices", "0 sets, 52 devices", "0 sets, 52 devices", "0 sets, 52 devices", "0 sets, 52 devices"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("slices (-want +got):\n%s", diff)
+	}
+}
+
+func TestAGPUThatAClaimHasShowsNoPartitionsAndKeepsItsSlice(t *testing.T) {
+	m := Build(readNode(t, slices.Repeat([]string{"h100-sxm5-80gb"}, 8)...), Policy{})
+	third := m.Slices(nil)[2].Devices[25]
+	free, taken := m.Slices(nil), m.Slices(map[string]bool{third.Name: true})
+	for i := range free {
+		if i == 2 {
+			continue
+		}
+		if diff := cmp.Diff(shape(free[i:i+1]), shape(taken[i:i+1])); diff != "" {
+			t.Errorf("slice %d changed (-free +taken):\n%s", i, diff)
+		}
+	}
+	// The GPU itself, and 25 partitions and a GPU of its neighbour.
+	if devices := taken[2].Devices; len(devices) != 1+26 || devices[0].Name != third.Name {
+		t.Errorf("the GPU's slice has %d devices, the first of them %s; want 27 and %s", len(devices), devices[0].Name, third.Name)
+	}
+}
+
+func TestPartitionsWithoutRoomBesideTheHeldOnesAreNotShown(t *testing.T) {
+	m := Build(readNode(t, "h100-sxm5-80gb"), Policy{})
+	gpu := m.Devices[len(m.Devices)-1].API.Name
+	// A 3g.40gb has the upper four memory slices and 60 of the 132 multiprocessors, and a
+	// 1g.20gb the two lowest slices and 26.
+	got := shape(m.Slices(map[string]bool{gpu + "-mig-3g-40gb-4": true, gpu + "-mig-1g-20gb-0": true}))[1]
+	var want string
+	for _, partition := range []string{"1g-10gb-3", "1g-10gb-2", "1g-10gb-me-3", "1g-10gb-me-2", "1g-20gb-2", "1g-20gb-0", "2g-20gb-2", "3g-40gb-4"} {
+		want += gpu + "-mig-" + partition + " "
+	}
+	if diff := cmp.Diff(want+gpu+" ", got); diff != "" {
+		t.Errorf("devices (-want +got):\n%s", diff)
 	}
 }

@@ -85,7 +85,7 @@ func TestWithoutTaintsAFaultyGPUIsNotPublished(t *testing.T) {
 		policy.Health = needs(action)
 		m := Build(node(halves()), policy)
 		var published []string
-		for _, slice := range m.Slices() {
+		for _, slice := range m.Slices(nil) {
 			for _, d := range slice.Devices {
 				published = append(published, d.Name)
 			}

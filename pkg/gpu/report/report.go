@@ -108,7 +108,7 @@ func migMode(m inventory.MIG) string {
 
 // Slices are the ResourceSlices that a driver of the name would write for the node.
 func Slices(driver, nodeName string, model *devicemodel.Model) []resourceapi.ResourceSlice {
-	slices := model.Slices()
+	slices := model.Slices(nil)
 	var objects []resourceapi.ResourceSlice
 	for i, slice := range slices {
 		objects = append(objects, resourceapi.ResourceSlice{

@@ -35,6 +35,12 @@ type Config struct {
 	BootID string
 	// Policy says which devices are offered, and how.
 	Policy devicemodel.Policy
+	// PublishUnavailablePartitions keeps partitions published also while they cannot be made,
+	// as claims hold their place on the GPU.
+	PublishUnavailablePartitions bool
+	// ExtendedResource is what the DeviceClass of the driver's name serves for pods without a
+	// claim, for example "nvidia.com/gpu"; empty for nothing.
+	ExtendedResource string
 	// HealthcheckPort is the TCP port of the gRPC health service, 0 for any,
 	// negative for none.
 	HealthcheckPort int

@@ -189,7 +189,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 	if err != nil {
 		return err
 	}
-	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Health: d.readHealth(ctx)})
+	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx)})
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
 		err = d.config.metadataSpecs().restore(d.config.DriverName, prepared)
@@ -223,6 +223,9 @@ func (d *Driver) serve(ctx, background context.Context) error {
 	defer stop()
 	workers.Go(func() { d.owners.Run(ctx) })
 	workers.Go(func() { d.learnGates(ctx) })
+	if d.config.ExtendedResource != "" {
+		workers.Go(func() { d.learnExtendedResource(ctx) })
+	}
 	workers.Go(func() { d.followOrphans(ctx) })
 	workers.Go(func() { d.followNode(ctx) })
 	if d.config.NodeCondition {

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -19,8 +20,7 @@ import (
 // server answers or ctx ends.
 func (d *Driver) learnGates(ctx context.Context) {
 	logger := klog.FromContext(ctx)
-	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 0.2, Steps: 7, Cap: 30 * time.Second}
-	err := backoff.DelayWithReset(clock.RealClock{}, time.Hour).Until(ctx, true, false, func(ctx context.Context) (bool, error) {
+	err := untilAnswered(ctx, func(ctx context.Context) (bool, error) {
 		found, err := d.askGates(ctx)
 		if err != nil {
 			logger.Error(err, "Devices are not published yet: the API server did not say which fields it keeps")
@@ -34,10 +34,51 @@ func (d *Driver) learnGates(ctx context.Context) {
 	}
 }
 
+// untilAnswered asks the API server until it has answered or ctx ends.
+func untilAnswered(ctx context.Context, ask wait.ConditionWithContextFunc) error {
+	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 0.2, Steps: 7, Cap: 30 * time.Second}
+	return backoff.DelayWithReset(clock.RealClock{}, time.Hour).Until(ctx, true, false, ask)
+}
+
+// learnExtendedResource writes an Event if the API server has dropped the extended resource
+// from the driver's DeviceClass (API field spec.extendedResourceName). It waits for the
+// class, which may be made after the driver was started.
+func (d *Driver) learnExtendedResource(ctx context.Context) {
+	err := untilAnswered(ctx, func(ctx context.Context) (bool, error) {
+		class, err := d.Client.ResourceV1().DeviceClasses().Get(ctx, d.config.DriverName, metav1.GetOptions{})
+		if err != nil {
+			klog.FromContext(ctx).V(2).Info("It is not known yet whether the cluster serves the extended resource", "resource", d.config.ExtendedResource, "reason", err)
+			return false, nil
+		}
+		if class.Spec.ExtendedResourceName == nil {
+			d.events.node("ExtendedResourceNotOffered",
+				"Pods that ask for %s stay Pending: the API server's feature gate DRAExtendedResource is off; use claims, or turn it on and apply the DeviceClass %s again",
+				d.config.ExtendedResource, d.config.DriverName)
+		}
+		return true, nil
+	})
+	if err != nil {
+		klog.FromContext(ctx).V(3).Info("The driver stops before it found its DeviceClass", "reason", err)
+	}
+}
+
 // askGates sends the API server a slice as a dry run, and looks at which of its fields
 // come back.
 func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
-	slice, err := d.Client.ResourceV1().ResourceSlices().Create(ctx, d.gateProbe(), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	version, err := d.Client.Discovery().ServerVersion()
+	if err != nil {
+		return follow.Gates{}, err
+	}
+	probe := d.gateProbe()
+	if version.Major == "1" && strings.TrimSuffix(version.Minor, "+") == "34" {
+		// With its gates on, Kubernetes 1.34 refuses counters of another slice, and once the
+		// first shared GPU of a slice is full it gives out none of the others
+		// (github.com/kubernetes/kubernetes/issues/133705).
+		probe.Spec.Devices[0].ConsumesCounters = nil
+		probe.Spec.Devices[0].AllowMultipleAllocations = nil
+		probe.Spec.Devices[0].Capacity = nil
+	}
+	slice, err := d.Client.ResourceV1().ResourceSlices().Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
 		return follow.Gates{}, err
 	}

@@ -190,7 +190,7 @@ func checkFractions(t *testing.T, node inventory.Node, model *devicemodel.Model)
 	facts := newDeviceFacts(config)
 	facts.learn(follow.View{Node: node, Model: model}, recordOfAll(model))
 	var published []*resourceapi.ResourceSlice
-	for _, slice := range model.Slices() {
+	for _, slice := range model.Slices(nil) {
 		published = append(published, &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
 			Driver: "gpu.apportion.dev", Pool: resourceapi.ResourcePool{Name: "node-a"}, Devices: slice.Devices, SharedCounters: slice.SharedCounters,
 		}})

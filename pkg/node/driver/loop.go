@@ -2,12 +2,14 @@ package driver
 
 import (
 	"context"
+	"time"
 
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/prepare"
 )
 
 // view is what everything but the loop sees of the state, such as the kubelet's calls.
@@ -37,9 +39,14 @@ func (d *Driver) claimsChanged() {
 	}
 }
 
+// settling is how long the loop waits after a claim was prepared or unprepared, so that it looks
+// once at several that change together.
+const settling = 100 * time.Millisecond
+
 // loop takes events and does the effects that package follow decides on, until the driver
 // ends. It returns the reason, which is the cause of ctx if that ended.
 func (d *Driver) loop(ctx context.Context) error {
+	var settled <-chan time.Time
 	for {
 		var event follow.Event
 		select {
@@ -48,7 +55,13 @@ func (d *Driver) loop(ctx context.Context) error {
 		case node := <-d.found:
 			event = follow.Found{Node: node, Held: d.held(ctx)}
 		case <-d.claimed:
-			event = follow.ClaimsChanged{}
+			if settled == nil {
+				settled = time.After(settling)
+			}
+			continue
+		case <-settled:
+			settled = nil
+			event = follow.ClaimsChanged{Prepared: d.leavingNoRoom()}
 		case <-d.due.C:
 			event = follow.Due{}
 		case event = <-d.happened:
@@ -96,6 +109,8 @@ func (d *Driver) handle(ctx context.Context, event follow.Event) *follow.End {
 			}
 		case follow.RenewStatus:
 			d.renewStatus(ctx)
+		case follow.LookAtClaims:
+			d.claimsChanged()
 		case follow.Warn:
 			d.events.node(effect.Reason, "%s", effect.Message)
 		case follow.End:
@@ -127,17 +142,39 @@ func (d *Driver) readAgain(ctx context.Context) (follow.Reread, bool) {
 
 // used are the GPUs that claims have, nil if that is not known.
 func (d *Driver) used() map[string]bool {
+	return d.setOf(func(device prepare.Device) string { return device.GPU })
+}
+
+// leavingNoRoom are the devices that claims hold, nil if partitions are to be published also
+// where these leave no room for them.
+func (d *Driver) leavingNoRoom() map[string]bool {
+	if d.config.PublishUnavailablePartitions {
+		return nil
+	}
+	return d.setOf(func(device prepare.Device) string {
+		if device.AdminAccess {
+			return ""
+		}
+		return device.Device
+	})
+}
+
+// setOf has the names that prepared devices are given, but for empty ones; nil if the devices
+// are not known.
+func (d *Driver) setOf(name func(prepare.Device) string) map[string]bool {
 	prepared, err := d.preparer.Prepared()
 	if err != nil {
 		return nil
 	}
-	used := map[string]bool{}
+	set := map[string]bool{}
 	for _, record := range prepared {
 		for _, device := range record.Devices {
-			used[device.GPU] = true
+			if name := name(device); name != "" {
+				set[name] = true
+			}
 		}
 	}
-	return used
+	return set
 }
 
 func (d *Driver) held(ctx context.Context) follow.Held {

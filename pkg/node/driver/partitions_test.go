@@ -9,7 +9,12 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/version"
+	fakediscovery "k8s.io/client-go/discovery/fake"
 	clienttesting "k8s.io/client-go/testing"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -63,7 +68,7 @@ func (r *rig) sliceWrites() int {
 }
 
 func TestAPartitionFromSocketToHardwareAndBack(t *testing.T) {
-	r := newRig(t, "h100-sxm5-80gb")
+	r := newRigConfigured(t, nil, func(c *Config) { c.PublishUnavailablePartitions = true }, "h100-sxm5-80gb")
 	devices := r.published(devicesOfH100)
 	writes := r.sliceWrites()
 	partition := device(t, devices, "-mig-3g-40gb-4")
@@ -86,12 +91,41 @@ func TestAPartitionFromSocketToHardwareAndBack(t *testing.T) {
 	if left := r.partitions(); len(left) != 0 {
 		t.Errorf("left partitions %q", left)
 	}
+	if now := r.sliceWrites(); now != writes {
+		t.Errorf("slices were written %d times more while nothing that is offered changed", now-writes)
+	}
 	whole := r.claimOf("c2", devices[len(devices)-1].Name, "81559Mi")
 	if got := r.prepare(whole)["c2"]; got == nil || got.Error != "" {
 		t.Errorf("the whole GPU afterwards: %+v", got)
 	}
-	if now := r.sliceWrites(); now != writes {
-		t.Errorf("slices were written %d times more while nothing that is offered changed", now-writes)
+}
+
+func TestPartitionsOfAGPUAreHiddenWhileClaimsHaveSharesOfIt(t *testing.T) {
+	r := newRig(t, "h100-sxm5-80gb", "h100-sxm5-80gb")
+	devices := r.published(2 * devicesOfH100)
+	whole, partition := devices[devicesOfH100-1].Name, device(t, devices, "-mig-3g-40gb-4").Name
+	writes := r.sliceWrites()
+	first, second := r.claimOf("c1", whole, "10Gi"), r.claimOf("c2", whole, "20Gi")
+	if got := r.prepare(first)["c1"]; got == nil || got.Error != "" {
+		t.Fatalf("prepare gave %+v", got)
+	}
+	r.published(1 + devicesOfH100)
+	if got := r.prepare(second)["c2"]; got == nil || got.Error != "" {
+		t.Fatalf("prepare gave %+v", got)
+	}
+	if e := r.unprepare(first)["c1"].Error; e != "" {
+		t.Fatal(e)
+	}
+	if e := r.unprepare(second)["c2"].Error; e != "" {
+		t.Fatal(e)
+	}
+	r.published(2 * devicesOfH100)
+	if n := r.sliceWrites() - writes; n != 2 {
+		t.Errorf("slices were written %d times, want once when the GPU was taken and once when it was free again", n)
+	}
+	// kube-scheduler may have chosen a partition just before it was hidden.
+	if got := r.prepare(r.claimOf("c3", partition, "40448Mi"))["c3"]; got == nil || got.Error != "" {
+		t.Errorf("a partition afterwards: %+v", got)
 	}
 }
 
@@ -288,4 +322,38 @@ func TestWithoutConsumableCapacityGPUsAreOfferedWhole(t *testing.T) {
 	r.eventually("an Event about the gate", func() bool {
 		return r.hasEvent("SharesNotOffered", "node-a", "DRAConsumableCapacity")
 	})
+}
+
+func TestWhereNvidiaComGPUIsNotServedAnEventSaysWhyPodsStayPending(t *testing.T) {
+	r := newRigConfigured(t, nil, func(c *Config) { c.ExtendedResource = "nvidia.com/gpu" }, "t4")
+	r.published(1)
+	// The class is made after the driver, and the API server has dropped the field.
+	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "gpu.apportion.dev"}}
+	if _, err := r.client.ResourceV1().DeviceClasses().Create(t.Context(), class, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	r.eventually("an Event about the gate", func() bool {
+		return r.hasEvent("ExtendedResourceNotOffered", "node-a", "nvidia.com/gpu") && r.hasEvent("ExtendedResourceNotOffered", "node-a", "DRAExtendedResource")
+	})
+}
+
+// With its gates on, Kubernetes 1.34 refuses a device's counters without their set in the same
+// slice, and gives out only the first GPU of a slice whose GPUs can be shared.
+func TestOnKubernetes134WithItsGatesOnWholeGPUsAreOffered(t *testing.T) {
+	r := newStoppedRig(t, nil, "h100-sxm5-80gb")
+	r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{Major: "1", Minor: "34+"}
+	r.client.PrependReactor("create", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		slice := action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice)
+		if len(slice.Spec.SharedCounters) > 0 || len(slice.Spec.Devices) == 0 || len(slice.Spec.Devices[0].ConsumesCounters) == 0 {
+			return false, nil, nil
+		}
+		return true, nil, apierrors.NewInvalid(schema.GroupKind{Group: "resource.k8s.io", Kind: "ResourceSlice"}, slice.Name, nil)
+	})
+	r.start()
+	if d := r.published(1)[0]; *d.Attributes["type"].StringValue != "gpu" || d.AllowMultipleAllocations != nil || d.Capacity["memory"].RequestPolicy != nil {
+		t.Errorf("published is %+v, want a GPU for one claim", d)
+	}
+	for _, reason := range []string{"PartitionsNotOffered", "SharesNotOffered"} {
+		r.eventually("an Event about the version", func() bool { return r.hasEvent(reason, "node-a", "Kubernetes 1.35") })
+	}
 }

@@ -110,7 +110,7 @@ func newStoppedRig(t *testing.T, gatesOff []string, gpus ...string) *rig {
 		t.Fatal(err)
 	}
 	r.config.DriverRoot, r.config.HostDriverRoot = r.machine.DriverRoot(), r.machine.DriverRoot()
-	r.client = fake.NewClientset(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", UID: "node-uid"}})
+	r.client = fake.NewSimpleClientset(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", UID: "node-uid"}})
 	var names atomic.Int32
 	r.client.PrependReactor("create", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		slice := action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice)

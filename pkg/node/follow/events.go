@@ -14,11 +14,13 @@ import (
 type Event interface{ event() }
 
 // Started is the first event: the hardware was read for the first time, and then the
-// records that the last process left. Health has those of the GPUs, by UUID.
+// records that the last process left. Health has those of the GPUs, by UUID. Prepared is as in
+// [ClaimsChanged].
 type Started struct {
-	Node   inventory.Node
-	Held   Held
-	Health map[string]health.Record
+	Node     inventory.Node
+	Held     Held
+	Prepared map[string]bool
+	Health   map[string]health.Record
 }
 
 // Found is a node in which the source found a change, and what the records said after
@@ -40,8 +42,9 @@ type Reread struct {
 
 // ClaimsChanged says that claims were prepared or unprepared: a partition that was lost
 // may exist again, or no claim may hold it any more; or the claim whose program caused an error
-// may have ended.
-type ClaimsChanged struct{}
+// may have ended. Prepared are the names of devices that claims hold, nil if partitions are to be
+// published also where these leave no room for them.
+type ClaimsChanged struct{ Prepared map[string]bool }
 
 // Due says that the time of [LookAgain] has come.
 type Due struct{}
@@ -113,22 +116,26 @@ type RenewStatus struct{}
 // the helper is stopped, and holds up nothing else.
 type Publish struct{ Slices []devicemodel.Slice }
 
+// LookAtClaims answers with [ClaimsChanged] after a moment.
+type LookAtClaims struct{}
+
 // Warn writes a Kubernetes event about the node.
 type Warn struct{ Reason, Message string }
 
 // End ends the driver.
 type End struct{ Err error }
 
-func (Show) effect()        {}
-func (ReadAgain) effect()   {}
-func (SaveHealth) effect()  {}
-func (LookAgain) effect()   {}
-func (Reconcile) effect()   {}
-func (Repair) effect()      {}
-func (RenewStatus) effect() {}
-func (Publish) effect()     {}
-func (Warn) effect()        {}
-func (End) effect()         {}
+func (Show) effect()         {}
+func (ReadAgain) effect()    {}
+func (SaveHealth) effect()   {}
+func (LookAgain) effect()    {}
+func (Reconcile) effect()    {}
+func (Repair) effect()       {}
+func (RenewStatus) effect()  {}
+func (Publish) effect()      {}
+func (LookAtClaims) effect() {}
+func (Warn) effect()         {}
+func (End) effect()          {}
 
 // Feature gates of the API server (k8s.io/kubernetes/pkg/features). Where one is off
 // the API server drops the fields it is for and accepts the rest.
@@ -156,5 +163,5 @@ func (g Gates) without(off []string) Gates {
 }
 
 func warnOff(reason, what, gate string) Warn {
-	return Warn{Reason: reason, Message: fmt.Sprintf("%s are not offered: the API server's feature gate %s is off; turn it on and restart the driver", what, gate)}
+	return Warn{Reason: reason, Message: fmt.Sprintf("%s: the API server does not keep the fields of the feature gate %s; turn it on and restart the driver", what, gate)}
 }

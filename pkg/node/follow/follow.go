@@ -49,11 +49,14 @@ type State struct {
 	// LookAgain.
 	saved map[string]health.Record
 	due   time.Time
+	// prepared are the devices that leave others no room; see [ClaimsChanged].
+	prepared map[string]bool
 	// published are the devices that the helper has or, while publishing is true, is
-	// being given; nil if that failed.
-	published  []devicemodel.Slice
-	publishing bool
-	ended      bool
+	// being given; nil if that failed. They are of the model publishedOf.
+	published   []devicemodel.Slice
+	publishedOf *devicemodel.Model
+	publishing  bool
+	ended       bool
 }
 
 // New is the state of a driver that has not read its hardware yet. The policy is the
@@ -86,7 +89,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 	}
 	switch e := e.(type) {
 	case Started:
-		s.saved = e.Health
+		s.saved, s.prepared = e.Health, e.Prepared
 		records := s.examine(e.Health, e.Node, now)
 		s, show := s.show(e.Node, records, compare(e.Node, nil, e.Held, nil))
 		return s.keepHealth([]Effect{show, Reconcile{}, RenewStatus{}})
@@ -105,9 +108,14 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		s.judge.Used = e.Used
 		return s.takeOver(e.Node, compare(e.Node, e.Before, e.After, e.Released), now)
 	case ClaimsChanged:
+		matters := s.prepared != nil || e.Prepared != nil
+		s.prepared = e.Prepared
 		suspect := func(r health.Record) bool { return r.Status().Action == health.RestartApp }
 		if len(s.owned.lost) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.view.Health)), suspect) {
 			return s, []Effect{ReadAgain{}}
+		}
+		if matters {
+			return s.publish(nil)
 		}
 	case Due:
 		s.due = time.Time{}
@@ -194,17 +202,28 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 // publish adds to effects that the devices are published, if they can be and are not yet. A
 // driver that was started while an administrator has the GPUs does not know them: what the
 // last one published stays.
+//
+// If claims took or gave back GPUs and nothing else changed, one slice is published at a
+// time. With more, the helper would start a new generation of the pool, which kube-scheduler
+// cannot use until all slices are written.
 func (s State) publish(effects []Effect) (State, []Effect) {
 	node := s.view.Node
 	unknown := len(node.GPUs) == 0 && node.Changing != "" && node.Problem == ""
 	if s.gates == nil || s.publishing || unknown {
 		return s, effects
 	}
-	devices := s.view.Model.Slices()
+	devices := s.view.Model.Slices(s.prepared)
 	if reflect.DeepEqual(devices, s.published) {
 		return s, effects
 	}
-	s.published, s.publishing = devices, true
+	if s.publishedOf == s.view.Model && len(devices) == len(s.published) {
+		changed := 0
+		for reflect.DeepEqual(devices[changed], s.published[changed]) {
+			changed++
+		}
+		devices = slices.Concat(s.published[:changed], devices[changed:changed+1], s.published[changed+1:])
+	}
+	s.published, s.publishedOf, s.publishing = devices, s.view.Model, true
 	return s, append(effects, Publish{Slices: devices})
 }
 
@@ -212,7 +231,11 @@ func (s State) publish(effects []Effect) (State, []Effect) {
 // not be published wait for the next event that would publish, changed or not.
 func (s State) afterPublishing(err error) (State, []Effect) {
 	s.publishing = false
-	if err == nil || !reflect.DeepEqual(s.view.Model.Slices(), s.published) {
+	changed := !reflect.DeepEqual(s.view.Model.Slices(s.prepared), s.published)
+	switch {
+	case err == nil && changed && s.publishedOf == s.view.Model:
+		return s, []Effect{LookAtClaims{}}
+	case err == nil || changed:
 		return s.publish(nil)
 	}
 	s.published = nil
@@ -221,12 +244,19 @@ func (s State) afterPublishing(err error) (State, []Effect) {
 
 // setGates builds the devices with what the cluster keeps, and publishes them.
 func (s State) setGates(found Gates) (State, []Effect) {
-	var effects []Effect
-	if !found.Partitions && !s.policy.NoPartitions {
-		effects = append(effects, warnOff("PartitionsNotOffered", "MIG partitions", PartitionsGate))
+	before := Gates{Partitions: true, Shares: true, Taints: true}
+	if s.gates != nil {
+		before = *s.gates
 	}
-	if !found.Shares && !s.policy.NoShares {
-		effects = append(effects, warnOff("SharesNotOffered", "Shares of GPUs", SharesGate))
+	var effects []Effect
+	if before.Partitions && !found.Partitions && !s.policy.NoPartitions {
+		effects = append(effects, warnOff("PartitionsNotOffered", "MIG partitions, which need Kubernetes 1.35 or newer, are not offered", PartitionsGate))
+	}
+	if before.Shares && !found.Shares && !s.policy.NoShares {
+		effects = append(effects, warnOff("SharesNotOffered", "Shares of GPUs, which need Kubernetes 1.35 or newer, are not offered", SharesGate))
+	}
+	if before.Taints && !found.Taints {
+		effects = append(effects, warnOff("TaintsNotKept", "A GPU that is not in order will not be published, as it cannot have a taint", TaintsGate))
 	}
 	s.gates = &found
 	s, show := s.show(s.view.Node, s.view.Health, s.owned)

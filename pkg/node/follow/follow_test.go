@@ -250,17 +250,70 @@ func TestStepsWithoutFeatureGates(t *testing.T) {
 			started, {GatesLearned{Gates{Partitions: true, Taints: true}}, []string{"warn SharesNotOffered", "show part+gpu", "publish 2"}},
 		}},
 		{"without taints a GPU with a fault is not published", []row{
-			started, {GatesLearned{Gates{Partitions: true, Shares: true}}, []string{"show part+gpu", "publish 2"}}, done,
+			started, {GatesLearned{Gates{Partitions: true, Shares: true}}, []string{"warn TaintsNotKept", "show part+gpu", "publish 2"}}, done,
 			{Found{Node: with(node(), lost)}, []string{"show part(problem)+gpu(problem)", "publish 0"}},
 		}},
 		{"an API server that was restarted with a gate off, and says so twice", []row{
 			started, learned, done,
 			{FieldsDropped{[]string{PartitionsGate, "DRAOther"}}, []string{"warn PartitionsNotOffered", "show gpu", "publish 1"}},
 			{FieldsDropped{[]string{PartitionsGate}}, nil},
-			{FieldsDropped{[]string{SharesGate}}, []string{"warn PartitionsNotOffered", "warn SharesNotOffered", "show gpu"}},
+			{FieldsDropped{[]string{SharesGate}}, []string{"warn SharesNotOffered", "show gpu"}},
 			{Published{}, []string{"publish 1"}},
 		}},
 	})
+}
+
+func TestPartitionsOfAGPUThatClaimsTakeAreWithdrawnUntilTheyGiveItBack(t *testing.T) {
+	taken := ClaimsChanged{Prepared: map[string]bool{"gpu-4f3a1b2c": true}}
+	walk(t, New(devicemodel.Policy{}, "boot-1"), []row{
+		started, learned, done,
+		{taken, []string{"publish 1"}}, done, {taken, nil},
+		{Found{Node: with(node(), upgraded)}, []string{"show part+gpu", "publish 1", "repair 580.95.05>590.44.01", "renewstatus"}}, done,
+		{ClaimsChanged{}, []string{"publish 2"}},
+		// Another claim has it before that is published.
+		{taken, nil}, {Published{}, []string{"lookatclaims"}}, {taken, []string{"publish 1"}},
+		{Published{errAway}, nil}, {taken, []string{"publish 1"}}, done,
+	})
+	walk(t, New(devicemodel.Policy{}, "boot-1"), []row{
+		{Started{Node: node(), Prepared: taken.Prepared}, []string{"show part+gpu", "reconcile", "renewstatus"}},
+		{all, []string{"show part+gpu", "publish 1"}},
+	})
+}
+
+func TestOneSliceIsPublishedAtATimeWhenClaimsTakeSeveralGPUs(t *testing.T) {
+	const perGPU = 40 // so that each has a slice
+	n := node()
+	n.GPUs[0].MIG.Profiles = nil
+	for i := range perGPU - 1 {
+		n.GPUs[0].MIG.Profiles = append(n.GPUs[0].MIG.Profiles, inventory.MIGProfile{
+			Name: fmt.Sprintf("1g.%dgb", i+1), ID: i, Slices: 1, MemoryMiB: 9984, MaxInstances: 1, Placements: []inventory.MIGPlacement{{Start: 0, Size: 1}},
+		})
+	}
+	taken := ClaimsChanged{Prepared: map[string]bool{}}
+	for i := range 2 {
+		gpu := n.GPUs[0]
+		gpu.UUID, gpu.PCIBusID = fmt.Sprintf("GPU-4f3a1b2%d-0000-4000-8000-000000000001", i), fmt.Sprintf("0000:0%d:00.0", i+8)
+		n.GPUs = append(n.GPUs, gpu)
+		taken.Prepared[strings.ToLower(gpu.UUID[:12])] = true
+	}
+	s := New(devicemodel.Policy{}, "boot-1")
+	for _, e := range []Event{Started{Node: n}, all, Published{}} {
+		s, _ = Step(s, e, noon)
+	}
+	for _, row := range []row{
+		{taken, []string{"publish 81"}}, {Published{}, []string{"lookatclaims"}},
+		{taken, []string{"publish 42"}}, {Published{}, nil}, {taken, nil},
+	} {
+		var effects []Effect
+		s, effects = Step(s, row.event, noon)
+		var got []string
+		for _, e := range effects {
+			got = append(got, brief(e))
+		}
+		if !slices.Equal(got, row.want) {
+			t.Errorf("%T: effects are %q, want %q", row.event, got, row.want)
+		}
+	}
 }
 
 // While somebody has the driver the GPUs are as they were read last.
@@ -289,7 +342,7 @@ func TestADriverThatStartsMeanwhileDoesNotWithdrawTheGPUs(t *testing.T) {
 func TestWhatAnAdministratorDoesNotOfferNeedsNoGate(t *testing.T) {
 	walk(t, New(devicemodel.Policy{NoPartitions: true, NoShares: true}, "boot-1"), []row{
 		{Started{Node: node()}, []string{"show gpu", "reconcile", "renewstatus"}},
-		{GatesLearned{}, []string{"show gpu", "publish 1"}},
+		{GatesLearned{Gates{Taints: true}}, []string{"show gpu", "publish 1"}},
 	})
 }
 

@@ -33,7 +33,7 @@ type apiServer struct {
 var errDown = errors.New("connection refused")
 
 func newAPIServer(objects ...runtime.Object) *apiServer {
-	a := &apiServer{Clientset: fake.NewClientset(objects...)}
+	a := &apiServer{Clientset: fake.NewSimpleClientset(objects...)}
 	a.PrependReactor("*", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -18,7 +18,7 @@ func TestTheLastOwnersAreKeptWhileRecordsCannotBeRead(t *testing.T) {
 	}}
 	var failing error
 	o := New(Options{
-		NodeName: "node-a", Client: fake.NewClientset(),
+		NodeName: "node-a", Client: fake.NewSimpleClientset(),
 		Held: func() ([]ownership.Owner, error) { return held, failing },
 	})
 	o.said = true // The time for the first answer is over.
@@ -37,7 +37,7 @@ func TestTheLastOwnersAreKeptWhileRecordsCannotBeRead(t *testing.T) {
 
 func TestNothingIsSaidAtTheStartWhilePodsAreMissing(t *testing.T) {
 	o := New(Options{
-		NodeName: "node-a", Client: fake.NewClientset(),
+		NodeName: "node-a", Client: fake.NewSimpleClientset(),
 		Held: func() ([]ownership.Owner, error) { return []ownership.Owner{}, nil },
 	})
 	_, ctx := ktesting.NewTestContext(t)

@@ -64,7 +64,7 @@ func Templates(t InstanceType, policy Policy) ([]allocator.Template, error) {
 	}
 	model := devicemodel.Build(node, devices)
 	template := allocator.Template{Driver: driver, Bindings: bindings(t, driver, model)}
-	for _, s := range model.Slices() {
+	for _, s := range model.Slices(nil) {
 		slice := allocator.TemplateSlice{SharedCounters: s.SharedCounters}
 		for _, d := range s.Devices {
 			slice.Devices = append(slice.Devices, knownBefore(d, t.Product))

@@ -101,8 +101,9 @@ func TestTemplatesAreWhatTheNodePublishes(t *testing.T) {
 				m := newFakeMachine(t, product, fakegpu.MaxGPUs, policy)
 				all := m.node(t, fakegpu.MaxGPUs).GPUs
 				for gpus := fakegpu.MaxGPUs; gpus > 0; gpus-- {
-					// Slices fill up between one and two GPUs and the most there are.
-					if slices.Contains([]int{1, 2, 3, 4, 7, 8, fakegpu.MaxGPUs - 1, fakegpu.MaxGPUs}, gpus) {
+					// A slice has room for the partitions of two GPUs or more, and for eight
+					// sets of counters.
+					if slices.Contains([]int{1, 2, 3, 9, fakegpu.MaxGPUs}, gpus) {
 						checkAll(t, m.node(t, gpus), InstanceType{Name: "test", Product: product, GPUs: gpus}, policy)
 					}
 					if err := m.RemoveGPU(all[gpus-1].UUID); err != nil {
@@ -190,7 +191,7 @@ func checkSlices(t *testing.T, what string, model *devicemodel.Model, template a
 	t.Helper()
 	names := placeholders(model)
 	var want []allocator.TemplateSlice
-	for _, published := range model.Slices() {
+	for _, published := range model.Slices(nil) {
 		want = append(want, withoutTheNode(published, names))
 	}
 	// Diff takes long.

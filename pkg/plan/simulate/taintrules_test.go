@@ -67,7 +67,7 @@ func TestTaintRulesAsTheTrackerAppliesThem(t *testing.T) {
 func tracked(t *testing.T, objects []runtime.Object) []*resourceapi.ResourceSlice {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	factory := informers.NewSharedInformerFactory(fake.NewClientset(objects...), 0)
+	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(objects...), 0)
 	resources := factory.Resource().V1()
 	defer cancel()
 	tr, err := tracker.StartTracker(ctx, tracker.Options{

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
-
 	"apportion.dev/apportion/bench/allocator/internal/setting"
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -22,7 +19,7 @@ func apportion(s setting.Setting) (Start, error) {
 	claims := inTurn(s)
 	return func(context.Context) (Call, error) {
 		alloc, err := allocator.New(allocator.Options{
-			Slices: s.Slices, Classes: s.Classes, Allocated: allocatedState(s.Allocated), Cache: allocator.NewCache(),
+			Slices: s.Slices, Classes: s.Classes, Allocated: s.Allocated, Cache: allocator.NewCache(),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("making the allocator: %w", err)
@@ -45,12 +42,4 @@ func apportion(s setting.Setting) (Start, error) {
 			return fit, nil
 		}, nil
 	}, nil
-}
-
-func allocatedState(devices []schedulerapi.DeviceID) schedulerapi.AllocatedState {
-	return schedulerapi.AllocatedState{
-		AllocatedDevices:         sets.New(devices...),
-		AllocatedSharedDeviceIDs: sets.New[schedulerapi.SharedDeviceID](),
-		AggregatedCapacity:       schedulerapi.NewConsumedCapacityCollection(),
-	}
 }

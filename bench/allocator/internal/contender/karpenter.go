@@ -70,7 +70,7 @@ func instanceTypes(s setting.Setting) ([]*cloudprovider.InstanceType, error) {
 
 func karpenterState(s setting.Setting) dynamicresources.AllocatedDeviceState {
 	taken := sets.New[cloudprovider.DeviceID]()
-	for _, id := range s.Allocated {
+	for id := range s.Allocated.AllocatedDevices {
 		taken.Insert(cloudprovider.DeviceID{
 			Driver: unique.Make(id.Driver.String()), Pool: unique.Make(id.Pool.String()), Device: unique.Make(id.Device.String()),
 		})

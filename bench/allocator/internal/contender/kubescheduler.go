@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/dynamic-resource-allocation/structured"
@@ -37,25 +38,44 @@ func kubeScheduler(s setting.Setting) (Start, error) {
 	claims := inTurn(s)
 	return func(ctx context.Context) (Call, error) {
 		cache := cel.NewCache(celCacheSize, cel.Features{EnableConsumableCapacity: true})
-		alloc, err := structured.NewAllocator(ctx, features, allocatedState(s.Allocated), lister, slices, cache)
+		alloc, err := structured.NewAllocator(ctx, features, s.Allocated, lister, slices, cache)
 		if err != nil {
 			return nil, fmt.Errorf("making the allocator: %w", err)
 		}
+		return func(ctx context.Context) (int, error) { return fitting(ctx, alloc, nodes, claims()) }, nil
+	}, nil
+}
+
+// KubeSchedulerPods is kube-scheduler with an allocator for each pod, as it makes them. It
+// knows nothing of the nodes then but what its caches have.
+func KubeSchedulerPods(s setting.Setting) (Start, error) {
+	lister := classLister(s.Classes)
+	claims := inTurn(s)
+	return func(context.Context) (Call, error) {
+		cache := cel.NewCache(celCacheSize, cel.Features{EnableConsumableCapacity: true})
 		return func(ctx context.Context) (int, error) {
-			pod := claims()
-			fit := 0
-			for _, node := range nodes {
-				results, err := alloc.Allocate(ctx, node, pod)
-				if err := refused(ctx, err, errors.Is(err, structured.ErrFailedAllocationOnNode)); err != nil {
-					return 0, err
-				}
-				if results != nil {
-					fit++
-				}
+			alloc, err := structured.NewAllocator(ctx, features, s.Allocated, lister, s.Slices, cache)
+			if err != nil {
+				return 0, fmt.Errorf("making the allocator: %w", err)
 			}
-			return fit, nil
+			return fitting(ctx, alloc, s.Nodes, claims())
 		}, nil
 	}, nil
+}
+
+// fitting counts the nodes on which the claims of a pod can be met.
+func fitting(ctx context.Context, alloc structured.Allocator, nodes []*corev1.Node, pod []*resourceapi.ResourceClaim) (int, error) {
+	fit := 0
+	for _, node := range nodes {
+		results, err := alloc.Allocate(ctx, node, pod)
+		if err := refused(ctx, err, errors.Is(err, structured.ErrFailedAllocationOnNode)); err != nil {
+			return 0, err
+		}
+		if results != nil {
+			fit++
+		}
+	}
+	return fit, nil
 }
 
 type classLister []*resourceapi.DeviceClass

@@ -9,10 +9,13 @@ package measure
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"runtime"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Func is called many times. Its error stops the measurement, unless it is that of the
@@ -29,6 +32,32 @@ type Plan struct {
 	Deadline time.Duration
 	// Slow is the time of a call from which one is enough.
 	Slow time.Duration
+	// Clock is what is measured: the time since any moment, such as [ProcessorTime]. It is
+	// the time of day if it is nil.
+	Clock func() (time.Duration, error)
+}
+
+// ProcessorTime is how long this process has kept processors busy, all its threads. Others
+// that run beside it disturb it less than the time of day.
+func ProcessorTime() (time.Duration, error) {
+	var t unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
+		return 0, fmt.Errorf("read the clock of processor time: %w", err)
+	}
+	return time.Duration(t.Nano()), nil
+}
+
+// elapsed starts a clock that says how much time has passed.
+func (p Plan) elapsed() (func() (time.Duration, error), error) {
+	if p.Clock == nil {
+		start := time.Now()
+		return func() (time.Duration, error) { return time.Since(start), nil }, nil
+	}
+	start, err := p.Clock()
+	return func() (time.Duration, error) {
+		now, err := p.Clock()
+		return now - start, err
+	}, err
 }
 
 // Result is what one call took.
@@ -108,7 +137,7 @@ func first(ctx context.Context, plan Plan, f Func) (Result, int, error) {
 			return result, 0, nil
 		}
 	}
-	return Result{}, max(1, int(math.Ceil(float64(plan.Batch)/float64(max(took.time, 1))))), nil
+	return Result{}, max(1, int(math.Ceil(float64(plan.Batch)/float64(max(took.time, time.Microsecond))))), nil
 }
 
 // warmup is how many calls find out how many are needed.
@@ -122,13 +151,19 @@ func batch(ctx context.Context, plan Plan, f Func, calls int) (cost, error) {
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	start := time.Now()
+	elapsed, err := plan.elapsed()
+	if err != nil {
+		return cost{}, err
+	}
 	for range calls {
 		if err := f(ctx); err != nil {
 			return cost{}, err
 		}
 	}
-	took := time.Since(start)
+	took, err := elapsed()
+	if err != nil {
+		return cost{}, err
+	}
 	runtime.ReadMemStats(&after)
 	return cost{
 		time:   took / time.Duration(calls),

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -88,6 +89,7 @@ func NewNodeInZone(nodes int) Setting {
 // The pod wants 8, in one zone.
 func FullNodesInZone(nodes int) Setting {
 	s := Setting{Classes: Classes(), Claims: []*resourceapi.ResourceClaim{Claim("train", Request("gpu", GPUs, 8))}, Zone: "c"}
+	s.Allocated.AllocatedDevices = sets.New[schedulerapi.DeviceID]()
 	for i := range nodes {
 		name := fmt.Sprintf("node-%d", i)
 		devices := gpus("gpu", "H100", 8)
@@ -96,7 +98,7 @@ func FullNodesInZone(nodes int) Setting {
 		}
 		s.Nodes = append(s.Nodes, node(name, zones[i%len(zones)]))
 		s.Slices = append(s.Slices, nodeSlices(name, allocator.TemplateSlice{Devices: devices})...)
-		s.Allocated = append(s.Allocated, schedulerapi.MakeDeviceID(gpuDriver, name, devices[0].Name))
+		s.Allocated.AllocatedDevices.Insert(schedulerapi.MakeDeviceID(gpuDriver, name, devices[0].Name))
 	}
 	return s
 }

@@ -22,9 +22,9 @@ type Setting struct {
 	Classes []*resourceapi.DeviceClass
 	// Claims are those of one pod.
 	Claims []*resourceapi.ResourceClaim
-	// Slices are published, Allocated are the devices of them that are taken.
+	// Slices are published, Allocated is what claims have of their devices.
 	Slices    []*resourceapi.ResourceSlice
-	Allocated []schedulerapi.DeviceID
+	Allocated schedulerapi.AllocatedState
 	// Types are what one node claim may become.
 	Types []*allocator.InstanceType
 	// Nodes exist and are asked one after the other.

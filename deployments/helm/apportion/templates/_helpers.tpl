@@ -182,6 +182,14 @@ What a value leaves to the plugin is not set. */}}
 - name: NO_PARTITIONS
   value: "true"
 {{- end }}
+{{- with .Values.partitions.profiles }}
+- name: PARTITION_PROFILES
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- if not .Values.partitions.publishUnavailable }}
+- name: PUBLISH_UNAVAILABLE_PARTITIONS
+  value: "false"
+{{- end }}
 {{- with .Values.sharing }}
 {{- if not .enabled }}
 - name: NO_SHARES

@@ -92,6 +92,9 @@ spec:
             {{- else }}
             - --ownership=false
             {{- end }}
+            {{- with .Values.extendedResourceName }}
+            - --extended-resource-name={{ . }}
+            {{- end }}
             - --healthcheck-port={{ .Values.healthcheckPort }}
             - --metrics-address={{ if .Values.metrics.enabled }}:{{ .Values.metrics.port }}{{ end }}
             - --logging-format={{ .Values.logging.format }}

@@ -1,3 +1,8 @@
+{{- /* Helm knows the kinds only where it talks to a cluster. */}}
+{{- $apis := .Capabilities.APIVersions }}
+{{- if and ($apis.Has "v1/Pod") (not ($apis.Has "resource.k8s.io/v1/DeviceClass")) }}
+{{- fail "this cluster does not serve the API resource.k8s.io/v1, which every DRA driver needs: use Kubernetes 1.34 or newer, and do not turn the API off" }}
+{{- end }}
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:

@@ -29,6 +29,13 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [resourceslices]
     verbs: [list, watch, create, update, delete]
+  {{- if .Values.extendedResourceName }}
+  # Whether the cluster keeps the extended resource of the driver's class.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    resourceNames: [{{ .Values.driverName | quote }}]
+    verbs: [get]
+  {{- end }}
   # The owner of the slices, and whether an administrator or the GPU operator asks on the Node
   # for the NVIDIA driver. The plugin watches its own Node alone, but RBAC cannot say so: the
   # account is that of all nodes.

@@ -50,9 +50,11 @@ func (w Waiting) String() string {
 //   - each pool of which the driver publishes slices for this node must be whole: as
 //     many slices at the newest generation as they say there are (ResourcePool in
 //     resource.k8s.io/v1; kube-scheduler uses no other pool), and
-//   - each promised pool must have no fewer devices on the node than were promised. The
-//     pool with the node's name, which a template without a pool name promises, may
-//     be several, with other names: any of the driver's that is not promised by name.
+//   - each promised pool must have no fewer devices on the node than were promised.
+//     Devices that consume the same counters count as one, such as a GPU and its
+//     partitions: a driver may leave out what nobody can get at the moment. The pool with
+//     the node's name, which a template without a pool name promises, may be several, with
+//     other names: any of the driver's that is not promised by name.
 //
 // A slice is for the node if it has its nodeName, or no nodeName and the node as its
 // owner. It is not if its owner is an earlier Node object of the same name. With
@@ -79,14 +81,15 @@ func Ready(node *corev1.Node, templates []allocator.Template, slices []*resource
 func promised(node string, templates []allocator.Template) map[string]map[string]int {
 	result := make(map[string]map[string]int)
 	for _, t := range templates {
-		count := 0
+		var devices tally
 		for _, s := range t.Slices {
 			for _, d := range s.Devices {
 				if d.AllNodes == nil && d.NodeSelector == nil && (d.NodeName == nil || *d.NodeName == node) {
-					count++
+					devices.add(d)
 				}
 			}
 		}
+		count := devices.count()
 		if count == 0 {
 			continue
 		}
@@ -120,7 +123,7 @@ func missing(node, driver string, promises map[string]int, pools map[string]*poo
 		}
 		have, whole := 0, true
 		for _, name := range counted {
-			have += pools[name].devices
+			have += pools[name].devices.count()
 			whole = whole && pools[name].complete()
 		}
 		if whole && have < want {

@@ -56,6 +56,28 @@ func slice(driver, pool string, generation, of int64, devices int, changes ...fu
 	return s
 }
 
+// ofGPUs makes devices of GPUs, so many of each, which consume its counters.
+func ofGPUs(perGPU ...int) []resourceapi.Device {
+	var devices []resourceapi.Device
+	for gpu, count := range perGPU {
+		for i := range count {
+			devices = append(devices, resourceapi.Device{
+				Name:             fmt.Sprintf("gpu-%d-%d", gpu, i),
+				ConsumesCounters: []resourceapi.DeviceCounterConsumption{{CounterSet: fmt.Sprintf("gpu-%d", gpu)}},
+			})
+		}
+	}
+	return devices
+}
+
+func partitionable(perGPU ...int) allocator.Template {
+	return allocator.Template{Driver: gpus, Slices: []allocator.TemplateSlice{{Devices: ofGPUs(perGPU...)}}}
+}
+
+func partitioned(perGPU ...int) *resourceapi.ResourceSlice {
+	return slice(gpus, "node-1", 1, 1, 0, func(s *resourceapi.ResourceSlice) { s.Spec.Devices = ofGPUs(perGPU...) })
+}
+
 func nodeOwner(name string, uid types.UID) metav1.OwnerReference {
 	return metav1.OwnerReference{APIVersion: "v1", Kind: "Node", Name: name, UID: uid, Controller: ptr.To(true)}
 }
@@ -316,6 +338,17 @@ var pools = []readyCase{
 		templates: []allocator.Template{template(gpus, "", 8), template(nics, "fabric", 4)},
 		slices:    []*resourceapi.ResourceSlice{slice(nics, "fabric", 9, 1, 1, bySelector)},
 		waiting:   []string{"driver gpu.apportion.dev: pool node-1: nothing published"},
+	},
+	{
+		name:      "a claim has one GPU already, so its partitions are not published",
+		templates: []allocator.Template{partitionable(3, 3)},
+		slices:    []*resourceapi.ResourceSlice{partitioned(3, 1)},
+	},
+	{
+		name:      "a GPU is not published yet, and others have many partitions",
+		templates: []allocator.Template{partitionable(3, 3)},
+		slices:    []*resourceapi.ResourceSlice{partitioned(9)},
+		waiting:   []string{"driver gpu.apportion.dev: pool node-1: 1 of 2 devices"},
 	},
 	{
 		name: "promised devices that are other nodes', too",

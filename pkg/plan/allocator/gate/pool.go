@@ -14,7 +14,7 @@ type pool struct {
 	// a pool is whole or not for all of them.
 	slices, declared int64
 	// devices are those on the node.
-	devices int
+	devices tally
 	// local says that a slice, of whatever generation, is for the node; shared that one
 	// is for no node by name.
 	local, shared bool
@@ -28,6 +28,26 @@ func (p *pool) slicesMissing() string {
 	}
 	return fmt.Sprintf("%d of %d slices of generation %d", p.slices, p.declared, p.generation)
 }
+
+// tally counts devices, where those that consume the same counters are one.
+type tally struct {
+	alone       int
+	counterSets map[string]bool
+}
+
+func (t *tally) add(d resourceapi.Device) {
+	if len(d.ConsumesCounters) == 0 {
+		t.alone++
+	}
+	for _, consumption := range d.ConsumesCounters {
+		if t.counterSets == nil {
+			t.counterSets = map[string]bool{}
+		}
+		t.counterSets[consumption.CounterSet] = true
+	}
+}
+
+func (t *tally) count() int { return t.alone + len(t.counterSets) }
 
 // observe gives the pools by driver and name.
 func observe(node *corev1.Node, published []*resourceapi.ResourceSlice) map[string]map[string]*pool {
@@ -56,17 +76,19 @@ func (p *pool) add(node *corev1.Node, s *resourceapi.ResourceSlice) {
 		return
 	}
 	if s.Spec.Pool.Generation > p.generation {
-		p.generation, p.slices, p.declared, p.devices = s.Spec.Pool.Generation, 0, 0, 0
+		p.generation, p.slices, p.declared, p.devices = s.Spec.Pool.Generation, 0, 0, tally{}
 	}
 	p.slices++
 	// Slices of one generation agree. If a driver errs, waiting for the most is safe.
 	p.declared = max(p.declared, s.Spec.Pool.ResourceSliceCount)
-	p.devices += devices
+	for _, d := range devices {
+		p.devices.add(d)
+	}
 }
 
-// reach says how many devices of a slice are on the node, whether the slice is for this
+// reach says which devices of a slice are on the node, whether the slice is for this
 // node, and whether it is for no node by name.
-func reach(node *corev1.Node, s *resourceapi.ResourceSlice) (devices int, local, shared bool) {
+func reach(node *corev1.Node, s *resourceapi.ResourceSlice) (devices []resourceapi.Device, local, shared bool) {
 	owned, owner := false, false
 	for _, ref := range s.OwnerReferences {
 		if ref.APIVersion == "v1" && ref.Kind == "Node" {
@@ -84,13 +106,13 @@ func reach(node *corev1.Node, s *resourceapi.ResourceSlice) (devices int, local,
 	default:
 		for _, d := range s.Spec.Devices {
 			if d.NodeName != nil && *d.NodeName == node.Name {
-				devices++
+				devices = append(devices, d)
 			}
 		}
-		return devices, devices > 0, devices == 0
+		return devices, len(devices) > 0, len(devices) == 0
 	}
 	if local {
-		devices = len(s.Spec.Devices)
+		devices = s.Spec.Devices
 	}
 	return devices, local, false
 }

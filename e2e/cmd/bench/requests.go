@@ -1,0 +1,173 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	admissionapi "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/e2e/child"
+	"apportion.dev/apportion/e2e/standalone"
+)
+
+// silence is how long nobody asks the API server for anything when what was begun is over:
+// longer than the plugin waits before it writes a status.
+const silence = time.Second
+
+// asked is what the API server was asked for at some occasion.
+type asked struct {
+	when    string
+	traffic standalone.Traffic
+	// of is by how many claims it is divided.
+	of int
+}
+
+// requests counts what a plugin with 8 H100 and a webhook ask the API server for. They are
+// idle, with a claim for each GPU prepared, while meanwhile runs.
+func requests(ctx context.Context, program, dir string, meanwhile func() error) (err error) {
+	p, err := standalone.Start(ctx, standalone.Options{Program: program, Parent: dir, GPUs: "h100-sxm5-80gb:8"})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.Stop()) }()
+	var all []asked
+	seen := standalone.Traffic{}
+	note := func(when string, of int) error {
+		now, err := p.Quiet(ctx, silence)
+		all = append(all, asked{when, now.Since(seen), of})
+		seen = now
+		return err
+	}
+	if err := note("a node starts", 1); err != nil {
+		return err
+	}
+	b := &bench{Plugin: p}
+	gpus := b.wholeGPUs()
+	var claims []*resourceapi.ResourceClaim
+	for i, gpu := range gpus {
+		claim, err := p.Allocate(types.UID(fmt.Sprintf("00000000-0000-4000-9000-%012d", i)), gpu)
+		if err != nil {
+			return err
+		}
+		claims = append(claims, claim)
+	}
+	prepare := func(c *resourceapi.ResourceClaim) error { return p.Prepare(ctx, c) }
+	unprepare := func(c *resourceapi.ResourceClaim) error { return p.Unprepare(ctx, c) }
+	if _, err = together(claims, prepare); err == nil {
+		err = note("a claim is prepared", len(claims))
+	}
+	if err == nil {
+		err = p.Restart(ctx)
+	}
+	if err == nil {
+		err = note(fmt.Sprintf("the plugin restarts with %d claims", len(claims)), 1)
+	}
+	if err != nil {
+		return err
+	}
+	webhook, err := startWebhook(ctx, p, filepath.Dir(program))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, webhook.Stop(os.Interrupt)) }()
+	if err := note("the webhook starts for the first time", 1); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := meanwhile(); err != nil {
+		return err
+	}
+	idle := time.Since(began).Round(time.Second)
+	if err := note(fmt.Sprintf("all are idle for %s", idle), 1); err != nil {
+		return err
+	}
+	if _, err = together(claims, unprepare); err == nil {
+		err = note("a claim is unprepared", len(claims))
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Println("\nwhat the API server is asked for (a node with 8 H100):")
+	return showRequests(all, seen)
+}
+
+// startWebhook runs the webhook with the objects that the chart makes for it.
+func startWebhook(ctx context.Context, p *standalone.Plugin, programs string) (*child.Process, error) {
+	const name = "apportion-webhook"
+	service := admissionapi.WebhookClientConfig{Service: &admissionapi.ServiceReference{Namespace: standalone.Namespace, Name: name}}
+	err := errors.Join(
+		p.Create("secrets", &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: standalone.Namespace, Name: name}}),
+		p.Create("validatingwebhookconfigurations", &admissionapi.ValidatingWebhookConfiguration{
+			ObjectMeta: metav1.ObjectMeta{Name: name}, Webhooks: []admissionapi.ValidatingWebhook{{Name: "claims.apportion.dev", ClientConfig: service}},
+		}))
+	if err != nil {
+		return nil, err
+	}
+	return child.Start(exec.CommandContext(ctx, filepath.Join(programs, name), "--kubeconfig="+p.Kubeconfig(), "--namespace="+standalone.Namespace,
+		"--service-name="+name, "--secret-name="+name, "--configuration-name="+name, "--address=127.0.0.1:0", "--metrics-address="), p.Kubeconfig()+".webhook.log")
+}
+
+// showRequests prints each occasion, and which watches are held at the end.
+func showRequests(all []asked, end standalone.Traffic) error {
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "when\twho\trequest\tnumber\tbytes written")
+	for _, a := range all {
+		if len(a.traffic) == 0 {
+			fmt.Fprintf(w, "%s\t\tnone\t0\t0\n", a.when)
+		}
+		for _, kind := range sortedKinds(a.traffic) {
+			amount := a.traffic[kind]
+			fmt.Fprintf(w, "%s\t%s\t%s %s\t%.3g\t%d\n", a.when, kind.Program, kind.Verb, kind.Resource, float64(amount.Requests)/float64(a.of), amount.Bytes/a.of)
+		}
+	}
+	for _, kind := range sortedKinds(end) {
+		if open := end[kind].Open; open > 0 {
+			fmt.Fprintf(w, "always\t%s\t%s %s\t%d held\t0\n", kind.Program, kind.Verb, kind.Resource, open)
+		}
+	}
+	return w.Flush()
+}
+
+func sortedKinds(traffic standalone.Traffic) []standalone.Request {
+	var kinds []standalone.Request
+	for kind := range traffic {
+		kinds = append(kinds, kind)
+	}
+	slices.SortFunc(kinds, func(a, b standalone.Request) int {
+		return cmp.Or(strings.Compare(a.Program, b.Program), strings.Compare(a.Resource, b.Resource), strings.Compare(a.Verb, b.Verb))
+	})
+	return kinds
+}
+
+// churn takes all GPUs and gives them back until about a thousand claims were prepared, and
+// counts how often the plugin writes its ResourceSlices for that.
+func churn(ctx context.Context, b *bench, gpus []resourceapi.Device) error {
+	before, began := b.Traffic(), time.Now()
+	rounds := 1000 / len(gpus)
+	t, err := b.measure(ctx, rounds, gpus)
+	if err != nil {
+		return fmt.Errorf("churn: %w", err)
+	}
+	took := time.Since(began).Round(100 * time.Millisecond)
+	traffic, err := b.Quiet(ctx, silence)
+	if err != nil {
+		return err
+	}
+	written := traffic.Since(before).Of("resourceslices")
+	fmt.Printf("publishing churn: %d claims for a GPU taken and given back, %d at once, in %s: %d slice writes, %d bytes; prepare p50 %s, p99 %s\n",
+		(rounds+warmUp)*len(gpus), len(gpus), took, written.Requests, written.Bytes, percentile(t.prepare, 50), percentile(t.prepare, 99))
+	return nil
+}

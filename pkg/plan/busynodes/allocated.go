@@ -1,0 +1,69 @@
+package busynodes
+
+import (
+	"fmt"
+	"maps"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/plan/catalog"
+)
+
+// NewAllocated is the state of a cluster without claims.
+func NewAllocated() schedulerapi.AllocatedState {
+	return schedulerapi.AllocatedState{
+		AllocatedDevices:         sets.New[schedulerapi.DeviceID](),
+		AllocatedSharedDeviceIDs: sets.New[schedulerapi.SharedDeviceID](),
+		AggregatedCapacity:       schedulerapi.NewConsumedCapacityCollection(),
+	}
+}
+
+// Allocate adds what claims have of nodes that are all used alike, as kube-scheduler
+// gathers it from the claims' status. There is a use for each of a node's GPUs.
+func (w Way) Allocate(state schedulerapi.AllocatedState, nodeNames []string, node inventory.Node, uses []Use) {
+	model := devicemodel.Build(node, w.Policy)
+	for i, gpu := range node.GPUs {
+		whole, _ := model.GPU(gpu.UUID)
+		for _, device := range model.DevicesOf(gpu.UUID) {
+			if !uses[i].holds(device) {
+				continue
+			}
+			for _, nodeName := range nodeNames {
+				id := schedulerapi.MakeDeviceID(catalog.DefaultDriverName, w.pool(nodeName, whole.API.Name), device.API.Name)
+				if !device.Shareable {
+					state.AllocatedDevices.Insert(id)
+					continue
+				}
+				for n, share := range uses[i].of(device) {
+					shareID := types.UID(fmt.Sprintf("%s-%d", id, n))
+					state.AllocatedSharedDeviceIDs.Insert(schedulerapi.MakeSharedDeviceID(id, &shareID))
+					state.AggregatedCapacity.Insert(schedulerapi.NewDeviceConsumedCapacity(id, share))
+				}
+			}
+		}
+	}
+}
+
+// of are the capacities that each claim has of a device that it holds.
+func (u Use) of(device devicemodel.Device) []map[resourceapi.QualifiedName]resource.Quantity {
+	all := map[resourceapi.QualifiedName]resource.Quantity{}
+	for name, capacity := range device.API.Capacity {
+		all[name] = *capacity.RequestPolicy.Default
+	}
+	if u.Whole || device.Partition != nil {
+		return []map[resourceapi.QualifiedName]resource.Quantity{all}
+	}
+	var shares []map[resourceapi.QualifiedName]resource.Quantity
+	for _, memory := range u.Shares {
+		share := maps.Clone(all)
+		share[devicemodel.CapacityMemory] = memory
+		shares = append(shares, share)
+	}
+	return shares
+}
