@@ -16,7 +16,7 @@ func (c *Cluster) writeKubectl() error {
 	// The cluster is on this host, so it is reached without a proxy; the cache is
 	// removed with the cluster.
 	script := fmt.Sprintf("#!/bin/sh\nexport NO_PROXY='*' no_proxy='*' KUBECONFIG=%q\nexec %q kubectl --cache-dir=%q \"$@\"\n",
-		c.Kubeconfig(), c.binary(kube), filepath.Join(c.dir, "kubectl-cache"))
+		c.Kubeconfig(), c.kubernetes(), filepath.Join(c.dir, "kubectl-cache"))
 	return writeFile(c.Kubectl(), []byte(script), 0o755)
 }
 

@@ -43,18 +43,16 @@ type tool struct {
 	inputs []string
 	flags  []string
 	static bool
+	// prepare, if any, makes the folder dir.
+	prepare func(ctx context.Context, dir string) error
 }
 
 func tools() []tool {
-	version := strings.TrimPrefix(KubernetesVersion, "v")
-	major, rest, _ := strings.Cut(version, ".")
-	minor, _, _ := strings.Cut(rest, ".")
-	const variable = " -X k8s.io/component-base/version."
 	list := []tool{
 		{
 			name: kube, what: "Kubernetes " + KubernetesVersion + " (from nothing about 8 minutes on two processors)",
 			dir: "e2e/kube", pkg: ".", inputs: []string{"e2e/kube/main.go", "e2e/kube/go.mod"},
-			flags: []string{"-ldflags", "-s -w" + variable + "gitVersion=" + KubernetesVersion + variable + "gitMajor=" + major + variable + "gitMinor=" + minor},
+			flags: versionFlags(KubernetesVersion),
 		},
 		{
 			name: etcd, what: "etcd (from nothing about a minute)",
@@ -112,14 +110,17 @@ func (b *builder) folder() error {
 
 // all makes everything that is missing or was made from other inputs; for a cluster that
 // kind makes in a Docker of its own, also that and the nodes' image.
-func (b *builder) all(ctx context.Context, kind bool) error {
+func (b *builder) all(ctx context.Context, kind bool, kubernetes string) error {
 	if err := b.folder(); err != nil {
 		return err
 	}
 	if err := b.requirePackage(ctx, "runc", "runc"); err != nil {
 		return err
 	}
-	for _, t := range tools() {
+	if err := b.kubernetes(ctx, kubernetes); err != nil {
+		return err
+	}
+	for _, t := range tools()[1:] {
 		if err := b.tool(ctx, t); err != nil {
 			return err
 		}
@@ -142,6 +143,11 @@ func (b *builder) tool(ctx context.Context, t tool) error {
 		return fmt.Errorf("build %s: %w", t.name, err)
 	}
 	return b.once(t.name, key, func(path string) error {
+		if t.prepare != nil {
+			if err := t.prepare(ctx, filepath.Join(b.source, t.dir)); err != nil {
+				return fmt.Errorf("build %s: %w", t.name, err)
+			}
+		}
 		arguments := []string{"install", "-v", "-buildvcs=false"}
 		if t.dir != "" {
 			arguments = []string{"build", "-v", "-buildvcs=false", "-o", path}

@@ -45,6 +45,9 @@ type Options struct {
 	// Kind has kind make the cluster in Docker: in the daemon that answers, or if none
 	// does in one of the cluster's own.
 	Kind bool
+	// Kubernetes is the release to run, such as "1.34.4"; KubernetesVersion by default. A
+	// release is compiled the first time. Kind has only the default.
+	Kubernetes string
 	// Nodes are the cluster's nodes; DefaultNodes by default.
 	Nodes []NodeSpec
 	// FeatureGates are set in all programs of Kubernetes.
@@ -79,6 +82,7 @@ type Cluster struct {
 // made, so that what a killed program left behind can be found.
 type state struct {
 	Kind         bool            `json:"kind,omitempty"`
+	Kubernetes   string          `json:"kubernetes"`
 	Nodes        []NodeSpec      `json:"nodes"`
 	FeatureGates map[string]bool `json:"featureGates,omitempty"`
 	BinDir       string          `json:"binDir"`
@@ -194,6 +198,9 @@ func (c *Cluster) process(name string) process { return process{name: name, dir:
 
 func (c *Cluster) binary(name string) string { return filepath.Join(c.state.BinDir, name) }
 
+// kubernetes is the program of e2e/kube with the release that the cluster runs.
+func (c *Cluster) kubernetes() string { return c.binary(kubeProgram(c.state.Kubernetes)) }
+
 func (c *Cluster) network() network { return network{number: c.state.Network} }
 
 // machines lists all machines, the control plane's last.
@@ -238,6 +245,12 @@ func (o Options) withDefaults() (_ Options, err error) {
 	} else if o.Dir == "" {
 		o.Dir = DefaultDir
 	}
+	if o.Kubernetes, err = checkRelease(o.Kubernetes); err != nil {
+		return o, err
+	}
+	if o.Kind && o.Kubernetes != KubernetesVersion {
+		return o, fmt.Errorf("kind's nodes have Kubernetes %s here: run %s without kind", KubernetesVersion, o.Kubernetes)
+	}
 	if len(o.Nodes) == 0 {
 		if o.Nodes, err = ParseNodes(DefaultNodes); err != nil {
 			return o, err
@@ -277,5 +290,5 @@ func checkDir(dir string) error {
 }
 
 func (c *Cluster) matches(o Options) bool {
-	return c.state.Kind == o.Kind && reflect.DeepEqual(c.state.Nodes, o.Nodes) && maps.Equal(c.state.FeatureGates, o.FeatureGates)
+	return c.state.Kind == o.Kind && c.state.Kubernetes == o.Kubernetes && reflect.DeepEqual(c.state.Nodes, o.Nodes) && maps.Equal(c.state.FeatureGates, o.FeatureGates)
 }

@@ -66,13 +66,18 @@ type program struct {
 func (c *Cluster) controlPlanePrograms() []program {
 	file := func(name string) string { return filepath.Join(c.controlPlaneDir(), name) }
 	kubernetes := func(name string, arguments ...string) program {
-		return program{name, append(append([]string{c.binary(kube), name}, c.featureGates()...), arguments...)}
+		return program{name, append(append([]string{c.kubernetes(), name}, c.featureGates()...), arguments...)}
 	}
 	client := func(name string, arguments ...string) program {
 		kubeconfig := c.programKubeconfig(name)
 		return kubernetes(name, append(arguments,
 			"--kubeconfig="+kubeconfig, "--authentication-kubeconfig="+kubeconfig, "--authorization-kubeconfig="+kubeconfig,
 			"--bind-address=127.0.0.1", "--leader-elect=false")...)
+	}
+	var alphaAPIs []string
+	if c.state.FeatureGates["DRADeviceTaints"] {
+		// Kubernetes 1.34 and 1.35 wait for DeviceTaintRules then, and schedule no pod without.
+		alphaAPIs = []string{"--runtime-config=resource.k8s.io/v1alpha3=true"}
 	}
 	return []program{
 		{etcd, []string{
@@ -82,7 +87,7 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--unsafe-no-fsync", // the data need not outlive a power cut
 			"--log-level=warn",
 		}},
-		kubernetes(apiServer, // it waits for etcd itself
+		kubernetes(apiServer, append(alphaAPIs, // it waits for etcd itself
 			"--etcd-servers=http://127.0.0.1:2379",
 			"--bind-address=0.0.0.0",
 			"--secure-port=443",
@@ -101,7 +106,7 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--kubelet-preferred-address-types=InternalIP",
 			"--service-account-issuer=https://kubernetes.default.svc."+clusterDomain,
 			"--service-account-key-file="+file("service-account.key"),
-			"--service-account-signing-key-file="+file("service-account.key")),
+			"--service-account-signing-key-file="+file("service-account.key"))...),
 		client(controllerManager,
 			"--use-service-account-credentials",
 			"--kube-api-qps=200", // the default makes its start take seconds longer

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
+	cliflag "k8s.io/component-base/cli/flag"
 )
 
 // PluginProgram is the name of the kubelet plugin's process.
@@ -32,9 +33,18 @@ const (
 
 // UpForTests starts a cluster with the driver on it, whose chart gets the values: the
 // cluster in the folder E2E_CLUSTER_DIR, which down then leaves running, or one of the
-// tests' own. With E2E_KIND it is one that kind makes.
+// tests' own. With E2E_KIND it is one that kind makes. E2E_KUBERNETES is the release of
+// Kubernetes, such as 1.34.4, and E2E_FEATURE_GATES are settings such as DRADeviceTaints=true.
 func UpForTests(ctx context.Context, values map[string]any, log io.Writer) (c *Cluster, down func() error, err error) {
-	options := Options{Dir: os.Getenv("E2E_CLUSTER_DIR"), Kind: os.Getenv("E2E_KIND") != "", Log: log}
+	options := Options{
+		Dir: os.Getenv("E2E_CLUSTER_DIR"), Kind: os.Getenv("E2E_KIND") != "", Log: log,
+		Kubernetes: os.Getenv("E2E_KUBERNETES"),
+	}
+	if gates := os.Getenv("E2E_FEATURE_GATES"); gates != "" {
+		if err := cliflag.NewMapStringBool(&options.FeatureGates).Set(gates); err != nil {
+			return nil, nil, fmt.Errorf("E2E_FEATURE_GATES: %w", err)
+		}
+	}
 	keep := options.Dir != ""
 	if !keep {
 		options.Dir = "/var/lib/apportion-e2e"

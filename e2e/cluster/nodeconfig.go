@@ -68,6 +68,9 @@ func (n *Node) networkConfig() string {
 }
 
 func (n *Node) kubeletConfig() ([]byte, error) {
+	// Before Kubernetes 1.35 MaxContainerRestartPeriod needs this gate.
+	gates := map[string]bool{"KubeletCrashLoopBackOffMax": true}
+	maps.Copy(gates, n.cluster.state.FeatureGates)
 	config := kubeletconfig.KubeletConfiguration{
 		TypeMeta:                 metav1.TypeMeta{APIVersion: kubeletconfig.SchemeGroupVersion.String(), Kind: "KubeletConfiguration"},
 		TLSCertFile:              n.config("kubelet.crt"),
@@ -85,7 +88,7 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 		FailCgroupV1:           ptr.To(false),
 		FailSwapOn:             ptr.To(false),
 		MakeIPTablesUtilChains: ptr.To(false), // for kube-proxy, which does not run
-		FeatureGates:           n.cluster.state.FeatureGates,
+		FeatureGates:           gates,
 		// A shortage on the host must not evict pods, or remove images, which cannot be
 		// pulled again.
 		EvictionHard:                map[string]string{"memory.available": "1Mi", "nodefs.available": "0%", "nodefs.inodesFree": "0%", "imagefs.available": "0%", "imagefs.inodesFree": "0%"},
@@ -99,7 +102,7 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 
 func (n *Node) kubeletArguments() []string {
 	arguments := []string{
-		n.cluster.binary(kube), "kubelet",
+		n.cluster.kubernetes(), "kubelet",
 		"--config=" + n.config("kubelet.yaml"),
 		"--kubeconfig=" + n.config("kubeconfig"),
 		"--hostname-override=" + n.Name,

@@ -46,7 +46,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	build := &builder{source: o.SourceDir, bin: o.BinDir, log: o.Log}
 	layout := network{number: -1}
 	if own {
-		if err := build.all(ctx, o.Kind); err != nil {
+		if err := build.all(ctx, o.Kind, o.Kubernetes); err != nil {
 			return nil, err
 		}
 		if layout, err = freeNetwork(); err != nil {
@@ -56,7 +56,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := newCluster(o.Dir, state{
-		Kind: o.Kind, Nodes: o.Nodes, FeatureGates: o.FeatureGates, BinDir: o.BinDir, SourceDir: o.SourceDir, Network: layout.number,
+		Kind: o.Kind, Kubernetes: o.Kubernetes, Nodes: o.Nodes, FeatureGates: o.FeatureGates, BinDir: o.BinDir, SourceDir: o.SourceDir, Network: layout.number,
 	}, o.Log)
 	if c.state.inDocker() && c.nodes[0].containerPID() != "" {
 		return nil, fmt.Errorf("kind has a cluster of the name %[1]s already, which was not made here: remove it with kind delete cluster --name %[1]s", kindName)
@@ -98,7 +98,7 @@ func reuse(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, reset(ctx, o.Dir, c)
 	}
 	if !c.matches(o) {
-		return nil, fmt.Errorf("another cluster, with other nodes or feature gates, is up in %s: stop it with localcluster down, or use another folder", o.Dir)
+		return nil, fmt.Errorf("another cluster, with another release, other nodes or feature gates, is up in %s: stop it with localcluster down, or use another folder", o.Dir)
 	}
 	c.say("the cluster in %s is up already", c.dir)
 	return c, c.waitPods(ctx)

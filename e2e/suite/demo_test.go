@@ -12,6 +12,7 @@ import (
 // TestTheDemosOfSharingRun applies the demo's manifests of partitions and shares as a
 // newcomer does, all at once.
 func TestTheDemosOfSharingRun(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	_, _, restore := withLimits(t)
 	defer restore()
 	s := newSpace(t)

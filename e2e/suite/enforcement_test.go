@@ -87,6 +87,7 @@ const (
 )
 
 func TestSharesAreLimits(t *testing.T) {
+	needs(t, sharesGate)
 	first, second, restore := withLimits(t)
 	defer restore()
 	t.Run("also for one who cheats", func(t *testing.T) { sharesOfAGPU(t, first) })
@@ -152,6 +153,7 @@ func sharesOfContainers(t *testing.T, gpu string) {
 // TestWhatBecomesOfALimitThatNobodyCanKeep: the driver that nodes have by default
 // knows no limits.
 func TestWhatBecomesOfALimitThatNobodyCanKeep(t *testing.T) {
+	needs(t, sharesGate)
 	_, machine := node(t, "node-b")
 	wantEnforcement(t, "none")
 	gpu := gpus(t, machine, a100)[0].UUID
@@ -175,6 +177,7 @@ func TestWhatBecomesOfALimitThatNobodyCanKeep(t *testing.T) {
 // TestReplicasFillAGPUAndThenTheNext has nine replicas of 10Gi on two nodes with two
 // GPUs of 40 GiB each.
 func TestReplicasFillAGPUAndThenTheNext(t *testing.T) {
+	needs(t, sharesGate)
 	// node-a gets GPUs like those of node-b for as long as this runs.
 	_, machine := node(t, "node-a")
 	s := newSpace(t)

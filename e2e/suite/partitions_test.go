@@ -18,6 +18,7 @@ const (
 )
 
 func TestPartitionShareAndWholeGPUSideBySide(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	_, machine := node(t, "node-a")
 	s := newSpace(t)
 	onH100 := is("productName", h100)
@@ -71,6 +72,7 @@ func (s *space) seesOneGPU(podName string) string {
 // TestAGPUGoesThroughAllItsForms has one GPU partitioned in two ways, whole and
 // shared, one after the other, by one process of the plugin.
 func TestAGPUGoesThroughAllItsForms(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	n, machine := node(t, "node-a")
 	before := pluginPod(t, n)
 	uuid := gpus(t, machine, h100)[3].UUID
@@ -158,6 +160,7 @@ func wantTainted(t *testing.T, nodeName, key string, devices ...string) {
 
 // TestAFaultOfAGPUFromItsErrorToTheEndOfItsProbation has pods on two partitions of a GPU.
 func TestAFaultOfAGPUFromItsErrorToTheEndOfItsProbation(t *testing.T) {
+	needs(t, partitionsGate, taintsGate, healthGate)
 	_, machine := node(t, "node-a")
 	uuid := gpus(t, machine, h100)[2].UUID
 	s := newSpace(t)
@@ -222,6 +225,7 @@ func fake(t *testing.T, nodeName string, arguments ...string) {
 
 // A GPU that the driver has given up is examined, and used again.
 func TestAnAdministratorClearsAGPU(t *testing.T) {
+	needs(t, taintsGate)
 	_, machine := node(t, "node-b")
 	uuid := gpus(t, machine, a100)[0].UUID
 	devices, err := published(t.Context(), "node-b")
@@ -243,6 +247,7 @@ func TestAnAdministratorClearsAGPU(t *testing.T) {
 }
 
 func TestAPartitionThatSomebodyElseDestroyedIsFound(t *testing.T) {
+	needs(t, partitionsGate, taintsGate, healthGate)
 	_, machine := node(t, "node-a")
 	uuid := gpus(t, machine, h100)[5].UUID
 	s := newSpace(t)
@@ -267,6 +272,7 @@ func TestAPartitionThatSomebodyElseDestroyedIsFound(t *testing.T) {
 }
 
 func TestAnAdministratorsPartitionIsOfferedAndStays(t *testing.T) {
+	needs(t, partitionsGate)
 	_, machine := node(t, "node-a")
 	uuid := gpus(t, machine, h100)[6].UUID
 	own, err := machine.CreateMIG(uuid, "3g.40gb", 0)
@@ -328,6 +334,7 @@ func TestAnAdministratorsPartitionIsOfferedAndStays(t *testing.T) {
 // that has fault points: the steps that only a partition has, one of each way. All
 // others are in TestAKilledPluginLeavesNoPartitionBehind, without a kubelet.
 func partitionKilledInTheMiddle(t *testing.T) {
+	needs(t, partitionsGate)
 	n, machine := node(t, "node-a")
 	uuid := gpus(t, machine, h100)[1].UUID
 	partitioned := asks(request("gpu", partitionOf("3g.40gb", is("parentUUID", uuid))))

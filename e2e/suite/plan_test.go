@@ -36,6 +36,7 @@ const plannedNodeLabel = "test.apportion.dev/planned-node"
 // arrive one after the other: each must be scheduled on its node, with the devices of the
 // plan.
 func TestEveryPodOfAPlanIsScheduledAsPlanned(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	s := newSpace(t)
 	classes, err := client.ResourceV1().DeviceClasses().List(t.Context(), metav1.ListOptions{})
 	if err != nil {

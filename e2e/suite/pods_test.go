@@ -79,7 +79,7 @@ func TestAPodSeesExactlyItsGPU(t *testing.T) {
 	if got := about.Attributes["driverVersion"].VersionValue; got == nil || *got != "580.95.5" {
 		t.Errorf("metadata has driverVersion %v, want 580.95.5", got)
 	}
-	if got := about.Attributes["shareMemoryBytes"].IntValue; got == nil || *got != 40<<30 {
+	if got := about.Attributes["shareMemoryBytes"].IntValue; hasFeature(t, sharesGate) && (got == nil || *got != 40<<30) {
 		t.Errorf("metadata has shareMemoryBytes %v, want 40 GiB", got)
 	}
 	s.wantReady(claim.Name, 1)
@@ -97,7 +97,7 @@ func (s *space) wantReady(claimName string, n int) {
 			return false, fmt.Errorf("%d devices in the status", len(claim.Status.Devices))
 		}
 		for _, d := range claim.Status.Devices {
-			if conditionOf(d, "Ready") != metav1.ConditionTrue || d.ShareID == nil {
+			if conditionOf(d, "Ready") != metav1.ConditionTrue || (d.ShareID != nil) != hasFeature(s.t, sharesGate) {
 				return false, fmt.Errorf("device is %+v", d)
 			}
 			if !strings.Contains(string(d.Data.Raw), `"uuid":"GPU-`) {
@@ -205,6 +205,7 @@ func TestAdminAccessLooksOnBesideAnOwner(t *testing.T) {
 }
 
 func TestAPodThatAsksForNoMemoryDoesNotGetASharedGPUForNothing(t *testing.T) {
+	needs(t, sharesGate)
 	s := newSpace(t)
 	s.apply(freeRider, nil)
 	s.apply(podOfTemplate, map[string]any{"Name": "pod", "Template": "free-rider", "RestartPolicy": nil, "Node": nil})
@@ -223,6 +224,7 @@ func TestAPodThatAsksForNoMemoryDoesNotGetASharedGPUForNothing(t *testing.T) {
 }
 
 func TestUnchangedDevicePluginPodGetsAGPU(t *testing.T) {
+	needs(t, extendedGate)
 	s := newSpace(t)
 	s.apply(devicePluginPod, map[string]any{"Name": "pod"})
 	pod := s.running("pod")
@@ -266,11 +268,13 @@ func TestNinthPodOnEightGPUsWaitsUntilOneEnds(t *testing.T) {
 }
 
 func TestALostGPUShowsInThePodsStatus(t *testing.T) {
+	needs(t, healthGate)
 	_, machine := node(t, "node-b")
 	s := newSpace(t)
-	s.apply(gpuClaimTemplate, map[string]any{"Name": "a100", "Count": nil, "Select": `device.attributes["gpu.apportion.dev"].productName == "NVIDIA A100-SXM4-40GB"`})
-	s.apply(podOfTemplate, map[string]any{"Name": "pod", "Template": "a100", "RestartPolicy": nil, "Node": nil})
-	pod := s.running("pod")
+	// Kubernetes 1.34 shows it only for a claim with the name of the pod's entry.
+	s.claim(entry, asks(request("gpu", wholeOf(is("productName", a100)))))
+	s.run(usesClaim("pod", entry))
+	pod := s.pod("pod")
 	gpu := *device(t, "node-b", s.claimOf(pod, "gpu").Status.Allocation.Devices.Results[0].Device).Attributes["uuid"].StringValue
 	s.wantHealth("pod", corev1.ResourceHealthStatusHealthy, "")
 	if err := machine.LoseGPU(gpu); err != nil {

@@ -19,6 +19,7 @@ import (
 // TestConfigOfAPrioritizedListIsForTheDeviceThatWasTaken: the claim's configs name
 // the request, and the result the alternative. There is one for each kind of device.
 func TestConfigOfAPrioritizedListIsForTheDeviceThatWasTaken(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	_, machine := node(t, "node-a")
 	uuids := gpus(t, machine, h100)
 	partitioned, shared := uuids[0].UUID, uuids[1].UUID
@@ -52,6 +53,7 @@ func TestConfigOfAPrioritizedListIsForTheDeviceThatWasTaken(t *testing.T) {
 }
 
 func TestIncompatibleSettingsOfOneGPUNameBothClaims(t *testing.T) {
+	needs(t, sharesGate)
 	n, machine := node(t, "node-b")
 	gpu := gpus(t, machine, a100)[1].UUID
 	share := asks(request("gpu", shareOf("10Gi", is("uuid", gpu))))
@@ -94,6 +96,7 @@ func TestABadConfigKeepsThePodFromStarting(t *testing.T) {
 }
 
 func TestSharesOfComputeUseOneMPSDaemon(t *testing.T) {
+	needs(t, sharesGate)
 	n, machine := node(t, "node-b")
 	uuid := gpus(t, machine, a100)[0].UUID
 	s := newSpace(t)
@@ -125,6 +128,7 @@ func TestSharesOfComputeUseOneMPSDaemon(t *testing.T) {
 }
 
 func TestSharesOfComputeInOneContainerAddUp(t *testing.T) {
+	needs(t, sharesGate)
 	_, machine := node(t, "node-b")
 	quarter := wanted(gpuClass, is("uuid", gpus(t, machine, a100)[0].UUID), "memory", "5Gi", "computePercent", "25")
 	s := newSpace(t)

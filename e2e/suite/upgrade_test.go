@@ -20,6 +20,7 @@ const driverRoot = machineDir + "/root"
 // container does: it unloads the kernel module, unmounts the driver's files and mounts
 // others in their place. Pods hold a whole GPU, a partition and a share of compute.
 func TestPodsKeepTheirGPUsThroughADriverUpgrade(t *testing.T) {
+	needs(t, partitionsGate, sharesGate)
 	const before, after = fakegpu.DefaultDriverVersion, "590.44.01"
 	n, machine := node(t, "node-a")
 	found := gpus(t, machine, h100)

@@ -66,6 +66,7 @@ repository with fake GPUs. Needs root.`,
 	flags.StringVar(&nodes, "nodes", cluster.DefaultNodes, "nodes with their fake GPUs")
 	flags.BoolVar(&driver, "driver", true, "install the driver")
 	flags.Var(cliflag.NewMapStringBool(&options.FeatureGates), "feature-gates", "feature gates of Kubernetes, such as DRAListTypeAttributes=true")
+	flags.StringVar(&options.Kubernetes, "kubernetes", cluster.KubernetesVersion, "release of Kubernetes, such as 1.34.4; another than the default is compiled the first time")
 	flags.StringVar(&options.BinDir, "bin-dir", "", "folder in which the built programs are kept (default: e2e/.bin of the repository)")
 	flags.StringVar(&options.SourceDir, "source", "", "root of the repository (default: the one around the current folder)")
 	return up

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var releaseVersion = regexp.MustCompile(`^v1\.\d+\.\d+$`)
+
+// checkRelease returns a version of Kubernetes with its leading v, which the user may leave
+// out; KubernetesVersion if none is given.
+func checkRelease(version string) (string, error) {
+	if version == "" {
+		return KubernetesVersion, nil
+	}
+	full := "v" + strings.TrimPrefix(version, "v")
+	if !releaseVersion.MatchString(full) {
+		return "", fmt.Errorf("%q is no release of Kubernetes: write one such as 1.34.4", version)
+	}
+	return full, nil
+}
+
+// kubeProgram is the file name of Kubernetes in the folder of built programs.
+func kubeProgram(version string) string {
+	if version == KubernetesVersion {
+		return kube
+	}
+	return kube + "-" + version
+}
+
+// versionFlags has Kubernetes say which version it is.
+func versionFlags(version string) []string {
+	parts := strings.Split(strings.TrimPrefix(version, "v"), ".")
+	const variable = " -X k8s.io/component-base/version."
+	return []string{"-ldflags", "-s -w" + variable + "gitVersion=" + version + variable + "gitMajor=" + parts[0] + variable + "gitMinor=" + parts[1]}
+}
+
+// Upgrade replaces the programs of the control plane with those of another release, which is
+// compiled if it is missing. Each node's kubelet is the new one from its next restart on.
+func (c *Cluster) Upgrade(ctx context.Context, release string) error {
+	release, err := checkRelease(release)
+	if err != nil {
+		return err
+	}
+	build := &builder{source: c.state.SourceDir, bin: c.state.BinDir, log: c.log}
+	if err := build.kubernetes(ctx, release); err != nil {
+		return err
+	}
+	c.state.Kubernetes = release
+	if err := errors.Join(c.writeState(), c.writeKubectl()); err != nil {
+		return err
+	}
+	return c.startControlPlane(ctx)
+}
+
+// kubernetes builds a release of Kubernetes if it is missing.
+func (b *builder) kubernetes(ctx context.Context, version string) error {
+	if version == KubernetesVersion {
+		return b.tool(ctx, tools()[0])
+	}
+	other, err := b.otherKubernetes(version)
+	if err != nil {
+		return err
+	}
+	return b.tool(ctx, other)
+}
+
+// otherKubernetes is the program of e2e/kube with another release of Kubernetes. It is built
+// in a module of its own, beside the programs.
+func (b *builder) otherKubernetes(version string) (tool, error) {
+	dir, err := filepath.Rel(b.source, filepath.Join(b.bin, "module-"+version))
+	return tool{
+		name: kubeProgram(version), what: "Kubernetes " + version + " (from nothing about 8 minutes on two processors)",
+		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"},
+		flags: append([]string{"-mod=mod"}, versionFlags(version)...), // writes go.sum
+		prepare: func(ctx context.Context, dir string) error {
+			main, err := os.ReadFile(filepath.Join(b.source, "e2e/kube/main.go"))
+			if err != nil {
+				return err
+			}
+			module, err := releaseModule(ctx, version)
+			if err != nil {
+				return err
+			}
+			if err := writeFile(filepath.Join(dir, "main.go"), main, 0o644); err != nil {
+				return err
+			}
+			return writeFile(filepath.Join(dir, "go.mod"), module, 0o644)
+		},
+	}, err
+}
+
+// releaseModule is a go.mod for a program that has a release of Kubernetes in it.
+func releaseModule(ctx context.Context, version string) ([]byte, error) {
+	printed, err := output(exec.CommandContext(ctx, "go", "mod", "download", "-json", "k8s.io/kubernetes@"+version))
+	if err != nil {
+		return nil, err
+	}
+	var module struct{ GoMod string }
+	if err := json.Unmarshal(printed, &module); err != nil {
+		return nil, err
+	}
+	own, err := os.ReadFile(module.GoMod)
+	return withRelease(string(own), version), err
+}
+
+// stagingModule is a module that Kubernetes has in its own repository, and publishes with the
+// same minor and patch version.
+var stagingModule = regexp.MustCompile(`=> \./staging/src/(\S+)`)
+
+// withRelease turns the go.mod of a release of Kubernetes into that of a module that requires
+// the release, with the same versions of all libraries.
+func withRelease(own, version string) []byte {
+	text := stagingModule.ReplaceAllString(own, "=> $1 v0."+strings.TrimPrefix(version, "v1."))
+	text = strings.Replace(text, "\nmodule k8s.io/kubernetes\n", "\nmodule apportion.dev/apportion/e2e/kube\n", 1)
+	return []byte(text + "\nrequire k8s.io/kubernetes " + version + "\n")
+}

@@ -1,0 +1,156 @@
+// Command versions runs the end-to-end tests on releases of Kubernetes, once as each comes
+// and once with the feature gates on that Apportion uses, and writes what they found to
+// docs/kubernetes-versions.md. Needs root.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"apportion.dev/apportion/e2e/image"
+)
+
+// Files of the repository.
+const (
+	runsFile = "e2e/cmd/versions/runs.json"
+	document = "docs/kubernetes-versions.md"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := command().ExecuteContext(ctx)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "versions:", err)
+		os.Exit(1)
+	}
+}
+
+func command() *cobra.Command {
+	var flags, results string
+	root := &cobra.Command{
+		Use:   "versions [RELEASE...]",
+		Short: "Test on releases of Kubernetes, and write " + document,
+		Long: `Runs the end-to-end tests on releases of Kubernetes, such as 1.34.4: first with the
+feature gates as the release has them, then with those on that Apportion uses. From what
+they found it writes ` + document + `. Without a release it writes the
+document again. Needs root.`,
+		Example: `  versions 1.34.4 1.35.4
+  versions --results tests.json    # of: E2E_KUBERNETES=1.34.4 go test -json ./suite`,
+		SilenceErrors: true,
+		SilenceUsage:  true,
+		RunE: func(cmd *cobra.Command, releases []string) error {
+			source, err := image.FindRepository()
+			if err != nil {
+				return err
+			}
+			var failed []error
+			if results != "" {
+				failed = append(failed, recordFile(source, results, flags))
+			}
+			for _, release := range releases {
+				for _, gates := range []string{"", gatesToTurnOn()} {
+					if err := test(cmd.Context(), source, release, gates, flags); err != nil {
+						failed = append(failed, fmt.Errorf("test on Kubernetes %s, feature gates %q: %w", release, gates, err))
+					}
+				}
+			}
+			return errors.Join(append(failed, write(source))...)
+		},
+	}
+	root.CompletionOptions.DisableDefaultCmd = true
+	root.Flags().StringVar(&flags, "test-flags", "", `flags for "go test" that choose tests, such as "-run=Pods -skip=Killed"; the document has them`)
+	root.Flags().StringVar(&results, "results", "", `output of "go test -json", of tests that have run already`)
+	return root
+}
+
+// gatesToTurnOn has the settings for the second run, as flags of Kubernetes have them.
+func gatesToTurnOn() string {
+	var settings []string
+	for _, f := range features {
+		if f.turnOn {
+			settings = append(settings, f.gate+"=true")
+		}
+	}
+	return strings.Join(settings, ",")
+}
+
+// test runs the suite and keeps its results. Its output is shown as it comes.
+func test(ctx context.Context, source, release, gates, flags string) error {
+	arguments := append([]string{"test", "-json", "-count=1", "-timeout=90m"}, strings.Fields(flags)...)
+	cmd := exec.CommandContext(ctx, "go", append(arguments, "./suite")...)
+	cmd.Dir = filepath.Join(source, "e2e")
+	cmd.Env = append(os.Environ(), "E2E_KUBERNETES="+release, "E2E_FEATURE_GATES="+gates)
+	cmd.Stderr = os.Stderr
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // the tests take the cluster down
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	recorded := record(source, events, flags)
+	_, _ = io.Copy(io.Discard, events) // after an event that could not be read
+	return errors.Join(recorded, cmd.Wait())
+}
+
+func recordFile(source, path, flags string) error {
+	events, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer events.Close()
+	return record(source, events, flags)
+}
+
+// record keeps the results of a run in the repository.
+func record(source string, events io.Reader, flags string) error {
+	found, err := parse(events, os.Stdout)
+	if err != nil {
+		return err
+	}
+	if found.Kubernetes == "" {
+		return errors.New("the tests did not say which version the cluster has: run TestFeaturesOfTheCluster too")
+	}
+	found.Flags, found.Date = flags, time.Now().UTC().Format(time.DateOnly)
+	runs, err := read(source)
+	if err != nil {
+		return err
+	}
+	data, err := json.MarshalIndent(keep(runs, found), "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(source, runsFile), append(data, '\n'), 0o644)
+}
+
+func read(source string) (runs []run, err error) {
+	data, err := os.ReadFile(filepath.Join(source, runsFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return runs, json.Unmarshal(data, &runs)
+}
+
+func write(source string) error {
+	runs, err := read(source)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(source, document), []byte(render(runs)), 0o644)
+}

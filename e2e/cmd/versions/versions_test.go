@@ -1,0 +1,89 @@
+package main
+
+import (
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const output = `{"Action":"start","Package":"suite"}
+{"Action":"run","Test":"TestFeaturesOfTheCluster"}
+{"Action":"attr","Test":"TestFeaturesOfTheCluster","Key":"version","Value":"v1.34.4"}
+{"Action":"attr","Test":"TestFeaturesOfTheCluster","Key":"gate/DRAConsumableCapacity","Value":"off"}
+{"Action":"attr","Test":"TestFeaturesOfTheCluster","Key":"gate/DRAAdminAccess","Value":"on"}
+{"Action":"pass","Test":"TestFeaturesOfTheCluster"}
+{"Action":"attr","Test":"TestWhatUsersSee/DRAConsumableCapacity","Key":"seen/DRAConsumableCapacity","Value":"A whole GPU."}
+{"Action":"pass","Test":"TestWhatUsersSee/DRAConsumableCapacity"}
+{"Action":"fail","Test":"TestWhatUsersSee"}
+{"Action":"output","Test":"TestSharesAreLimits","Output":"    enforcement_test.go:90: the gate is off\n"}
+{"Action":"output","Test":"TestSharesAreLimits","Output":"--- SKIP: TestSharesAreLimits (0.00s)\n"}
+{"Action":"skip","Test":"TestSharesAreLimits"}
+{"Action":"fail","Package":"suite"}
+`
+
+var older = run{
+	Kubernetes: "v1.34.4", Date: "2026-01-02",
+	Gates:  map[string]bool{"DRAConsumableCapacity": false, "DRAAdminAccess": true},
+	Seen:   map[string]string{"DRAConsumableCapacity": "A whole GPU."},
+	Passed: 1, Failed: []string{"TestWhatUsersSee"}, Skipped: map[string]string{"TestSharesAreLimits": "the gate is off"},
+}
+
+func TestARunIsReadFromTheTestsOutput(t *testing.T) {
+	got, err := parse(strings.NewReader(output), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got.Date = older.Date
+	if diff := cmp.Diff(older, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestANewRunReplacesTheOldOne(t *testing.T) {
+	with := func(version, date, on string) run { return run{Kubernetes: version, Date: date, GatesOn: on} }
+	got := keep([]run{with("v1.34.10", "old", ""), with("v1.34.4", "old", ""), with("v1.34.4", "old", "DRADeviceTaints=true")}, with("v1.34.4", "new", ""))
+	want := []run{with("v1.34.4", "new", ""), with("v1.34.4", "old", "DRADeviceTaints=true"), with("v1.34.10", "old", "")}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestTheDocumentHasAColumnForEachVersion(t *testing.T) {
+	newer := run{
+		Kubernetes: "v1.37.2", Date: "2026-01-03", Passed: 44,
+		Gates: map[string]bool{"DRAConsumableCapacity": true, "DRAAdminAccess": true, "DRAResourceClaimGranularStatusAuthorization": true},
+	}
+	on := run{Kubernetes: "v1.34.4", GatesOn: "DRAConsumableCapacity=true,DRADeviceTaints=true", Date: "2026-01-02", Passed: 40, Gates: map[string]bool{"DRAConsumableCapacity": true}}
+	got := render([]run{older, on, newer})
+	for _, want := range []string{
+		"| feature (feature gate) | 1.34.4 | 1.37.2 |\n|---|---|---|\n",
+		"| Administrators' access (`DRAAdminAccess`) | on | on |\n",
+		"| Shares of GPUs (`DRAConsumableCapacity`) | off | on |\n",
+		"(`DRAResourceClaimGranularStatusAuthorization`) | absent | on |\n",
+		"| Shares of GPUs | 1.34.4 | A whole GPU. |\n",
+		"| 1.34.4 | as they come | 2026-01-02 | 1 | 1 | 1 |\n| 1.34.4 | `DRAConsumableCapacity=true`, `DRADeviceTaints=true` | 2026-01-02 | 40 | 0 | 0 |\n| 1.37.2 | as they come | 2026-01-03 | 44 | 0 | 0 |\n",
+		"- 1.34.4: `TestWhatUsersSee` failed.\n",
+		"- 1.34.4: skipped, as the gate is off: `TestSharesAreLimits`.\n",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the document lacks %q:\n%s", want, got)
+		}
+	}
+}
+
+func TestTheDocumentIsThatOfTheResults(t *testing.T) {
+	runs, err := read("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile("../../../" + document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(render(runs), string(got)); diff != "" {
+		t.Errorf("%s is not what \"go run ./cmd/versions\" writes (-want +got):\n%s", document, diff)
+	}
+}
