@@ -19,7 +19,7 @@ DEMO_CLUSTER ?= auto
 
 .PHONY: help
 help: ## List the targets.
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: fake-library ## Build the programs and the fake libnvidia-ml into bin/.
@@ -32,14 +32,20 @@ fake-library: ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
 	go build $(TAGS) -buildmode=c-shared -ldflags '-extldflags "-Wl,-soname,libnvidia-ml.so.1"' -o $(FAKE_LIBRARY) ./pkg/fake/libnvidia-ml
 
 .PHONY: image
-image: ## Build the driver's image without Docker, as bin/apportion.tar.
-	cd e2e && go run ./cmd/buildimage -o ../$(BIN)/apportion.tar
+image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm with ARCH=arm64.
+	cd e2e && go run ./cmd/buildimage -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
+
+.PHONY: release
+release: ## Build programs, images and chart for amd64 and arm64: make release VERSION=0.2.0
+	hack/release "$(VERSION)"
 
 .PHONY: test
 test: ## Run all unit and integration tests with the race detector. Needs no root.
 	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
-	@# Twice as many packages as processors, since some wait. "make lint" does the vetting.
-	go test -race -vet=off -p $$(($$(nproc) * 2)) ./...
+	@# Twice as many packages as processors, since some wait, and first the one that waits
+	@# most. "make lint" does the vetting.
+	@# With fewer garbage collections, linking a test takes three quarters of the processor time.
+	GOGC=400 go test -race -vet=off -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
 
 .PHONY: test-fast
 test-fast: ## Test one tree without the race detector: make test-fast PKG=./pkg/gpu/...
@@ -49,6 +55,18 @@ test-fast: ## Test one tree without the race detector: make test-fast PKG=./pkg/
 test-scheduler: ## Compare the allocator with kube-scheduler's in 200,000 generated cases.
 	go test -count=1 -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases 200000
 	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
+
+# Needs Debian's gcc-aarch64-linux-gnu, libc6-dev-arm64-cross and qemu-user-static, as the
+# next one does. The second package has no tests: its C types differ there, and it must compile.
+.PHONY: test-arm64
+test-arm64: ## Test what containers get on an arm64 machine, with qemu.
+	GOARCH=arm64 CGO_ENABLED=1 CC=aarch64-linux-gnu-gcc \
+		go test -vet=off -exec 'qemu-aarch64-static -L /usr/aarch64-linux-gnu' ./pkg/node/cdi ./pkg/fake/internal/clibrary
+
+.PHONY: test-arm64-image
+test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
+	$(MAKE) image ARCH=arm64
+	cd e2e && go test -count=1 -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
 
 .PHONY: test-karpenter
 test-karpenter: ## Test what the catalog gives to Karpenter, with Karpenter itself.
@@ -69,6 +87,17 @@ e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. N
 	@# Skipped: tests that need more than kubectl and a node's files, or no cluster at all.
 	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned' ./suite
 
+# For example: make e2e-versions K8S=1.34.4
+.PHONY: e2e-versions
+e2e-versions: ## Test on another release of Kubernetes and note what it can do. Needs root.
+	cd e2e && go run ./cmd/versions $(or $(K8S),$(error name a release, such as make e2e-versions K8S=1.34.4))
+
+# For example: make e2e-upgrade K8S=1.36.3
+.PHONY: e2e-upgrade
+e2e-upgrade: ## Upgrade a cluster from another release of Kubernetes while pods hold devices. Needs root.
+	cd e2e && E2E_UPGRADE=1 E2E_KUBERNETES=$(or $(K8S),$(error name a release, such as make e2e-upgrade K8S=1.36.3)) \
+		go test -count=1 -timeout 60m -v -run UpgradeOfKubernetes ./suite
+
 .PHONY: kind-image
 kind-image: ## Build an image for kind's nodes, where kindest/node cannot be pulled. Needs root.
 	cd e2e && go run ./cmd/localcluster kind-image
@@ -84,7 +113,7 @@ generate: ## Generate the config API's files, the ownership service and the fake
 
 .PHONY: bench
 bench: fake-library ## Measure prepare and unprepare of the real plugin, ownership and scrapes.
-	go build $(TAGS) -ldflags "-s -w" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps
+	go build $(TAGS) -ldflags "-s -w" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
 	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/apportion-kubelet-plugin
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter
@@ -93,6 +122,11 @@ bench: fake-library ## Measure prepare and unprepare of the real plugin, ownersh
 .PHONY: bench-allocator
 bench-allocator: ## Measure the allocator beside kube-scheduler's and Karpenter's.
 	cd bench/allocator && go run .
+
+.PHONY: bench-scheduler
+bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish. Takes half an hour.
+	cd bench/allocator && go run . -scheduler
+	cd e2e && go run ./cmd/schedulerbench
 
 .PHONY: demo
 demo: ## Start a cluster with fake GPUs and show pods that use them. Needs Docker or root.

@@ -1,0 +1,266 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/plan/busynodes"
+	"apportion.dev/apportion/pkg/plan/catalog"
+)
+
+const (
+	namespace = "default"
+	// writers is how many objects are written at once.
+	writers = 8
+)
+
+// nodes stands in for the node drivers of a cluster in which every claim is for whole GPUs: it
+// updates a node's slices when a claim takes GPUs or gives them back.
+type nodes struct {
+	api       *kubernetes.Clientset
+	way       busynodes.Way
+	inventory inventory.Node
+	// gpus are the devices that are whole GPUs, by their place.
+	gpus []devicemodel.Device
+	uses map[string][]busynodes.Use
+	// published are the slices of each node, as the API server has them.
+	published map[string][]*resourceapi.ResourceSlice
+	// held are the devices of each claim that is allocated.
+	held map[string][]resourceapi.DeviceRequestAllocationResult
+	// claims is the version of the claims that are in uses.
+	claims string
+	// written is how many slices have been changed.
+	written int
+}
+
+// newNodes makes the nodes with their slices. On full ones, one claim has a GPU and another
+// the other seven.
+func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count int, full bool) (*nodes, error) {
+	config = rest.CopyConfig(config)
+	config.ContentType = "application/vnd.kubernetes.protobuf"
+	api, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
+	n := &nodes{
+		api: api, way: way, uses: map[string][]busynodes.Use{}, published: map[string][]*resourceapi.ResourceSlice{},
+		held: map[string][]resourceapi.DeviceRequestAllocationResult{},
+	}
+	if n.inventory, err = busynodes.Inventory(); err != nil {
+		return nil, err
+	}
+	model := devicemodel.Build(n.inventory, way.Policy)
+	for _, gpu := range n.inventory.GPUs {
+		whole, ok := model.GPU(gpu.UUID)
+		if !ok {
+			return nil, fmt.Errorf("GPU %s is not offered", gpu.UUID)
+		}
+		n.gpus = append(n.gpus, whole)
+	}
+	use := make([]busynodes.Use, busynodes.GPUs)
+	for i := range use {
+		use[i].Whole = full
+	}
+	contents := way.Slices(n.inventory, use)
+	if err := n.addClass(ctx); err != nil {
+		return nil, err
+	}
+	all := make([][]*resourceapi.ResourceSlice, count)
+	group, groupContext := errgroup.WithContext(ctx)
+	group.SetLimit(writers)
+	for i := range count {
+		group.Go(func() (err error) {
+			all[i], err = n.addNode(groupContext, nodeName(i), contents)
+			if err == nil && full {
+				err = errors.Join(n.addHeld(groupContext, firstClaim(i), nodeName(i), n.gpus[:1]), n.addHeld(groupContext, "rest-"+nodeName(i), nodeName(i), n.gpus[1:]))
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	for i, slices := range all {
+		n.published[nodeName(i)], n.uses[nodeName(i)] = slices, append([]busynodes.Use(nil), use...)
+	}
+	claims, err := api.ResourceV1().ResourceClaims(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	n.claims = claims.ResourceVersion
+	for _, claim := range claims.Items {
+		n.held[claim.Name] = claim.Status.Allocation.Devices.Results
+	}
+	return n, nil
+}
+
+func nodeName(i int) string   { return fmt.Sprintf("node-%d", i) }
+func firstClaim(i int) string { return "first-" + nodeName(i) }
+
+// addClass makes the chart's class for GPUs.
+func (n *nodes) addClass(ctx context.Context) error {
+	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: catalog.DefaultDriverName}}
+	class.Spec.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
+		Expression: fmt.Sprintf("device.driver == %[1]q && device.attributes[%[1]q].type == %[2]q", catalog.DefaultDriverName, devicemodel.TypeGPU),
+	}}}
+	_, err := n.api.ResourceV1().DeviceClasses().Create(ctx, class, metav1.CreateOptions{})
+	return err
+}
+
+func (n *nodes) addNode(ctx context.Context, name string, contents []busynodes.Slice) ([]*resourceapi.ResourceSlice, error) {
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}}
+	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110"), corev1.ResourceCPU: resource.MustParse("192")}
+	node.Status.Capacity = node.Status.Allocatable
+	node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+	if _, err := n.api.CoreV1().Nodes().Create(ctx, node, metav1.CreateOptions{}); err != nil {
+		return nil, err
+	}
+	slices := n.way.Objects(name, contents)
+	for i, slice := range slices {
+		created, err := n.api.ResourceV1().ResourceSlices().Create(ctx, slice, metav1.CreateOptions{})
+		if err != nil {
+			return nil, err
+		}
+		// Only what an update needs: the devices of all nodes take gigabytes.
+		slices[i] = &resourceapi.ResourceSlice{ObjectMeta: created.ObjectMeta}
+	}
+	return slices, nil
+}
+
+// addHeld makes a claim that has GPUs of a node already.
+func (n *nodes) addHeld(ctx context.Context, name, node string, gpus []devicemodel.Device) error {
+	claim, err := n.api.ResourceV1().ResourceClaims(namespace).Create(ctx, newClaim(name, len(gpus)), metav1.CreateOptions{})
+	if err != nil {
+		return err
+	}
+	claim.Status.Allocation = &resourceapi.AllocationResult{}
+	for i, gpu := range gpus {
+		consumed := map[resourceapi.QualifiedName]resource.Quantity{}
+		for capacity, value := range gpu.API.Capacity {
+			consumed[capacity] = *value.RequestPolicy.Default
+		}
+		share := types.UID(fmt.Sprintf("00000000-0000-4000-8000-%012d", i))
+		claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, resourceapi.DeviceRequestAllocationResult{
+			Request: "gpu", Driver: catalog.DefaultDriverName, Pool: node, Device: gpu.API.Name, ShareID: &share, ConsumedCapacity: consumed,
+		})
+	}
+	_, err = n.api.ResourceV1().ResourceClaims(namespace).UpdateStatus(ctx, claim, metav1.UpdateOptions{})
+	return err
+}
+
+func newClaim(name string, count int) *resourceapi.ResourceClaim {
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
+		DeviceClassName: catalog.DefaultDriverName, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: int64(count),
+	}}}
+	return claim
+}
+
+// addPods makes pods that want a GPU each.
+func (n *nodes) addPods(ctx context.Context, count int) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(writers)
+	for i := range count {
+		group.Go(func() error {
+			name := fmt.Sprintf("pod-%d", i)
+			if _, err := n.api.ResourceV1().ResourceClaims(namespace).Create(ctx, newClaim(name, 1), metav1.CreateOptions{}); err != nil {
+				return err
+			}
+			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{
+				Containers:     []corev1.Container{{Name: "main", Image: "none", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
+				ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}},
+			}}
+			_, err := n.api.CoreV1().Pods(namespace).Create(ctx, pod, metav1.CreateOptions{})
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// endClaim ends the claim for one GPU of a node.
+func (n *nodes) endClaim(ctx context.Context, node int) error {
+	return n.api.ResourceV1().ResourceClaims(namespace).Delete(ctx, firstClaim(node), metav1.DeleteOptions{})
+}
+
+// follow writes slices as the nodes' drivers do when claims come and go, until the context
+// ends.
+func (n *nodes) follow(ctx context.Context) error {
+	changes, err := n.api.ResourceV1().ResourceClaims(namespace).Watch(ctx, metav1.ListOptions{ResourceVersion: n.claims})
+	if err != nil {
+		return err
+	}
+	defer changes.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case change, open := <-changes.ResultChan():
+			claim, ok := change.Object.(*resourceapi.ResourceClaim)
+			if ctx.Err() != nil {
+				return nil
+			}
+			if !open || !ok {
+				return fmt.Errorf("the watch of claims ended: %v", change.Object)
+			}
+			if err := n.claimChanged(ctx, claim, change.Type == watch.Deleted); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
+	}
+}
+
+func (n *nodes) claimChanged(ctx context.Context, claim *resourceapi.ResourceClaim, deleted bool) error {
+	var results []resourceapi.DeviceRequestAllocationResult
+	if !deleted && claim.Status.Allocation != nil {
+		results = claim.Status.Allocation.Devices.Results
+	}
+	before := n.held[claim.Name]
+	if len(before) == len(results) {
+		return nil
+	}
+	n.held[claim.Name] = results
+	for _, result := range append(before[:len(before):len(before)], results...) {
+		for i, gpu := range n.gpus {
+			if gpu.API.Name == result.Device {
+				old := append([]busynodes.Use(nil), n.uses[result.Pool]...)
+				n.uses[result.Pool][i].Whole = len(results) > 0
+				if err := n.publish(ctx, result.Pool, old); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// publish writes the slices of a node that have changed since it was used otherwise.
+func (n *nodes) publish(ctx context.Context, node string, old []busynodes.Use) error {
+	before, now := n.way.Objects(node, n.way.Slices(n.inventory, old)), n.way.Objects(node, n.way.Slices(n.inventory, n.uses[node]))
+	for i, slice := range now {
+		if equality.Semantic.DeepEqual(before[i].Spec, slice.Spec) {
+			continue
+		}
+		slice.ObjectMeta = n.published[node][i].ObjectMeta
+		updated, err := n.api.ResourceV1().ResourceSlices().Update(ctx, slice, metav1.UpdateOptions{})
+		if err != nil {
+			return err
+		}
+		n.published[node][i].ObjectMeta = updated.ObjectMeta
+		n.written++
+	}
+	return nil
+}
