@@ -34,7 +34,7 @@ func (c *Cluster) InstallDriver(ctx context.Context, values map[string]any) erro
 // InstallDriverFrom is InstallDriver for the driver and chart of another copy of the
 // repository, such as one with fault points.
 func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values map[string]any) error {
-	tar, err := image.BuildFakeDriver(ctx, source, filepath.Join(c.state.BinDir, "driver"), c.log)
+	tar, err := image.BuildFakeDriver(ctx, source, filepath.Join(c.state.BinDir, "driver", groupName(c.dir)), c.log)
 	if err != nil {
 		return err
 	}

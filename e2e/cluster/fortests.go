@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -47,7 +48,11 @@ func UpForTests(ctx context.Context, values map[string]any, log io.Writer) (c *C
 	}
 	keep := options.Dir != ""
 	if !keep {
-		options.Dir = "/var/lib/apportion-e2e"
+		// Runs on different releases, and one on kind, can go on side by side.
+		options.Dir = strings.TrimSuffix("/var/lib/apportion-e2e-"+options.Kubernetes, "-")
+		if options.Kind {
+			options.Dir = "/var/lib/apportion-e2e-kind"
+		}
 	}
 	if c, err = Up(ctx, options); err != nil {
 		return nil, nil, err

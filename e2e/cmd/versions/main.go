@@ -44,8 +44,8 @@ func command() *cobra.Command {
 		Use:   "versions [RELEASE...]",
 		Short: "Test on releases of Kubernetes, and write " + document,
 		Long: `Runs the end-to-end tests on releases of Kubernetes, such as 1.34.4: first with the
-feature gates as the release has them, then with those on that Apportion uses. From what
-they found it writes ` + document + `. Without a release it writes the
+feature gates as the release has them, then, if some that Apportion uses were off, with
+those on. From what they found it writes ` + document + `. Without a release it writes the
 document again. Needs root.`,
 		Example: `  versions 1.34.4 1.35.4
   versions --results tests.json    # of: E2E_KUBERNETES=1.34.4 go test -json ./suite`,
@@ -61,11 +61,7 @@ document again. Needs root.`,
 				failed = append(failed, recordFile(source, results, flags))
 			}
 			for _, release := range releases {
-				for _, gates := range []string{"", gatesToTurnOn()} {
-					if err := test(cmd.Context(), source, release, gates, flags); err != nil {
-						failed = append(failed, fmt.Errorf("test on Kubernetes %s, feature gates %q: %w", release, gates, err))
-					}
-				}
+				failed = append(failed, testRelease(cmd.Context(), source, release, flags))
 			}
 			return errors.Join(append(failed, write(source))...)
 		},
@@ -76,11 +72,26 @@ document again. Needs root.`,
 	return root
 }
 
-// gatesToTurnOn has the settings for the second run, as flags of Kubernetes have them.
-func gatesToTurnOn() string {
+// testRelease runs the suite on a release as it comes and, if that leaves features off, once
+// more with them on.
+func testRelease(ctx context.Context, source, release, flags string) error {
+	first, err := test(ctx, source, release, "", flags)
+	if gates := first.gatesToTurnOn(); gates != "" {
+		_, second := test(ctx, source, release, gates, flags)
+		err = errors.Join(err, second)
+	}
+	if err != nil {
+		return fmt.Errorf("test on Kubernetes %s: %w", release, err)
+	}
+	return nil
+}
+
+// gatesToTurnOn has the settings for the features that were off in a run, as flags of
+// Kubernetes have them.
+func (r run) gatesToTurnOn() string {
 	var settings []string
 	for _, f := range features {
-		if f.turnOn {
+		if on, known := r.Gates[f.gate]; f.turnOn && known && !on {
 			settings = append(settings, f.gate+"=true")
 		}
 	}
@@ -88,7 +99,7 @@ func gatesToTurnOn() string {
 }
 
 // test runs the suite and keeps its results. Its output is shown as it comes.
-func test(ctx context.Context, source, release, gates, flags string) error {
+func test(ctx context.Context, source, release, gates, flags string) (run, error) {
 	arguments := append([]string{"test", "-json", "-count=1", "-timeout=90m"}, strings.Fields(flags)...)
 	cmd := exec.CommandContext(ctx, "go", append(arguments, "./suite")...)
 	cmd.Dir = filepath.Join(source, "e2e")
@@ -97,14 +108,14 @@ func test(ctx context.Context, source, release, gates, flags string) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // the tests take the cluster down
 	events, err := cmd.StdoutPipe()
 	if err != nil {
-		return err
+		return run{}, err
 	}
 	if err := cmd.Start(); err != nil {
-		return err
+		return run{}, err
 	}
-	recorded := record(source, events, flags)
+	found, recorded := record(source, events, flags)
 	_, _ = io.Copy(io.Discard, events) // after an event that could not be read
-	return errors.Join(recorded, cmd.Wait())
+	return found, errors.Join(recorded, cmd.Wait())
 }
 
 func recordFile(source, path, flags string) error {
@@ -113,28 +124,29 @@ func recordFile(source, path, flags string) error {
 		return err
 	}
 	defer events.Close()
-	return record(source, events, flags)
+	_, err = record(source, events, flags)
+	return err
 }
 
 // record keeps the results of a run in the repository.
-func record(source string, events io.Reader, flags string) error {
+func record(source string, events io.Reader, flags string) (run, error) {
 	found, err := parse(events, os.Stdout)
 	if err != nil {
-		return err
+		return found, err
 	}
 	if found.Kubernetes == "" {
-		return errors.New("the tests did not say which version the cluster has: run TestFeaturesOfTheCluster too")
+		return found, errors.New("the tests did not say which version the cluster has: run TestFeaturesOfTheCluster too")
 	}
 	found.Flags, found.Date = flags, time.Now().UTC().Format(time.DateOnly)
 	runs, err := read(source)
 	if err != nil {
-		return err
+		return found, err
 	}
 	data, err := json.MarshalIndent(keep(runs, found), "", "  ")
 	if err != nil {
-		return err
+		return found, err
 	}
-	return os.WriteFile(filepath.Join(source, runsFile), append(data, '\n'), 0o644)
+	return found, os.WriteFile(filepath.Join(source, runsFile), append(data, '\n'), 0o644)
 }
 
 func read(source string) (runs []run, err error) {
