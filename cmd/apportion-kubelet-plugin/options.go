@@ -42,7 +42,7 @@ func defaultOptions() *options {
 			PluginsDir: kubeletplugin.KubeletPluginsDir, RegistrarDir: kubeletplugin.KubeletRegistryDir,
 			DriverRoot: "/driver-root", HostDriverRoot: "/", HookPath: "/usr/bin/nvidia-cdi-hook",
 			LimitHookPath:   "/usr/bin/apportion-cdi-hook",
-			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true, PublishUnavailablePartitions: true,
+			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true,
 		},
 		pollInterval: 10 * time.Second,
 	}
@@ -72,7 +72,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.DCGMJobMappingDir, "dcgm-job-mapping-dir", "", "Folder in which a dcgm-exporter finds the owners of GPUs (its DCGM_HPC_JOB_MAPPING_DIR); empty for none.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 	o.sharing.addFlags(flags)
-	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", c.PublishUnavailablePartitions, "Publish partitions also while they cannot be made, as claims hold their place on the GPU.")
+	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", false, "Publish partitions also while they cannot be made, as claims hold their place on the GPU.")
 	flags.IntSliceVar(&o.ignoreXIDs, "ignore-xids", nil, "Xid errors after which a GPU is still used, in addition to those that are an application's own fault.")
 	flags.StringToStringVar(&o.effects, "health-effects", nil, "Effects of the health taint that differ from the defaults, by its value, such as lost=NoExecute,degraded=NoSchedule.")
 	flags.DurationVar(&o.pollInterval, "poll-interval", o.pollInterval, "How often the hardware is read again when it sends no events.")

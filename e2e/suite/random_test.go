@@ -11,6 +11,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/informers"
@@ -84,6 +85,12 @@ type chaosGPU struct {
 func newChaos(t *testing.T, random *rand.Rand) *chaos {
 	t.Helper()
 	c := &chaos{space: newSpace(t), random: random, changed: make(chan struct{}, 1), devices: gpumodel.Published{}}
+	waitPublished(t, "node-a", "the partitions that earlier claims left no room for", func(all []resourceapi.Device) error {
+		if want := 8 * (1 + 25); len(all) != want {
+			return fmt.Errorf("%d devices, want %d", len(all), want)
+		}
+		return nil
+	})
 	for _, used := range []struct{ node, product string }{{"node-a", h100}, {"node-b", a100}} {
 		_, machine := node(t, used.node)
 		for _, g := range gpus(t, machine, used.product)[:2] {

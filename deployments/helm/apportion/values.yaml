@@ -35,8 +35,8 @@ partitions:
   enabled: true
   # MIG profiles of which they are offered, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
   profiles: []
-  # Publish partitions also while claims leave no room for them. Without them kube-scheduler needs less time in large clusters; docs/scheduler-cost.md says what speaks against it.
-  publishUnavailable: true
+  # Publish partitions even while claims leave no room for them. Set it if cluster-autoscaler adds nodes for pods with partitions; docs/scheduler-cost.md has what it costs kube-scheduler.
+  publishUnavailable: false
 # Shares of GPUs and of partitions.
 sharing:
   # Offer shares; otherwise each GPU and each partition is for one claim.

@@ -93,7 +93,7 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time
 	}
 	fmt.Printf("\n%d at once / one alone, at p50: %s\n", atOnce, strings.Join(ratios, "; "))
 	fmt.Println(strings.Join(bounds, "\n"))
-	if err := churn(ctx, b, b.wholeGPUs()); err != nil {
+	if err := churn(ctx, program, dir); err != nil {
 		return err
 	}
 	if err := publishing(ctx, program, dir); err != nil {

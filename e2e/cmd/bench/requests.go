@@ -152,22 +152,45 @@ func sortedKinds(traffic standalone.Traffic) []standalone.Request {
 	return kinds
 }
 
-// churn takes all GPUs and gives them back until about a thousand claims were prepared, and
-// counts how often the plugin writes its ResourceSlices for that.
-func churn(ctx context.Context, b *bench, gpus []resourceapi.Device) error {
-	before, began := b.Traffic(), time.Now()
-	rounds := 1000 / len(gpus)
-	t, err := b.measure(ctx, rounds, gpus)
-	if err != nil {
-		return fmt.Errorf("churn: %w", err)
+// churn has 1,000 claims take a GPU and give it back, with a plugin that withdraws partitions
+// without room and with one that keeps them published. The two take turns, so that they share
+// the machine's noise.
+func churn(ctx context.Context, program, dir string) (err error) {
+	const turns, rounds, gpus = 5, 25, 8
+	sides := []struct {
+		name, keep string
+		bench      bench
+		before     standalone.Traffic
+		took       []time.Duration
+	}{{name: "all partitions", keep: "true"}, {name: "partitions with room", keep: "false"}}
+	for i := range sides {
+		side := &sides[i]
+		side.bench.Plugin, err = standalone.Start(ctx, standalone.Options{
+			Program: program, Parent: dir, GPUs: fmt.Sprintf("h100-sxm5-80gb:%d", gpus),
+			Environment: []string{"PUBLISH_UNAVAILABLE_PARTITIONS=" + side.keep},
+		})
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, side.bench.Stop()) }()
+		side.before = side.bench.Traffic()
 	}
-	took := time.Since(began).Round(100 * time.Millisecond)
-	traffic, err := b.Quiet(ctx, silence)
-	if err != nil {
-		return err
+	for turn := range turns * len(sides) {
+		side := &sides[turn%len(sides)]
+		t, err := side.bench.measure(ctx, rounds, side.bench.wholeGPUs())
+		if err == nil {
+			_, err = side.bench.Quiet(ctx, silence)
+		}
+		if err != nil {
+			return fmt.Errorf("churn, %s: %w", side.name, err)
+		}
+		side.took = append(side.took, t.prepare...)
 	}
-	written := traffic.Since(before).Of("resourceslices")
-	fmt.Printf("publishing churn: %d claims for a GPU taken and given back, %d at once, in %s: %d slice writes, %d bytes; prepare p50 %s, p99 %s\n",
-		(rounds+warmUp)*len(gpus), len(gpus), took, written.Requests, written.Bytes, percentile(t.prepare, 50), percentile(t.prepare, 99))
+	fmt.Printf("\npublishing churn: %d claims take a GPU and give it back, %d at once, and %d more to warm up\n", turns*rounds*gpus, gpus, turns*warmUp*gpus)
+	for _, side := range sides {
+		written := side.bench.Traffic().Since(side.before).Of("resourceslices")
+		fmt.Printf("%-21s %3d slice writes, %7d bytes; prepare p50 %s (%.2fx), p99 %s\n",
+			side.name, written.Requests, written.Bytes, percentile(side.took, 50), ratio(side.took, sides[0].took), percentile(side.took, 99))
+	}
 	return nil
 }

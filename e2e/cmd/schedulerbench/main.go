@@ -37,8 +37,8 @@ type options struct {
 
 func main() {
 	var o options
-	flag.IntVar(&o.nodes, "nodes", 200, "how many nodes of 8 H100 there are")
-	flag.IntVar(&o.pods, "pods", 10, "how many pods want a GPU each")
+	flag.IntVar(&o.nodes, "nodes", 500, "how many nodes of 8 H100 there are")
+	flag.IntVar(&o.pods, "pods", 200, "how many pods want a GPU each")
 	flag.IntVar(&o.events, "events", 2, "how many claims end on full nodes while pods wait")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
 	flag.StringVar(&o.only, "run", "", "measure only rows whose names have this in them")
@@ -57,6 +57,7 @@ func ways() []busynodes.Way {
 		{Name: "no partitions", Policy: devicemodel.Policy{NoPartitions: true}},
 		{Name: "all partitions", Unavailable: true},
 		{Name: "partitions with room"},
+		{Name: "2 profiles, with room", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}}},
 	}
 }
 

@@ -106,7 +106,8 @@ func has(m *dto.Metric, label string, values []string) bool {
 func (s scheduler) quiet(ctx context.Context, scheduled, waiting int) (counts, error) {
 	var now counts
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, 250*time.Millisecond, 30*time.Minute, true, func(ctx context.Context) (bool, error) {
+	// Each look costs the scheduler some of the time that is measured.
+	err := wait.PollUntilContextTimeout(ctx, time.Second, 30*time.Minute, true, func(ctx context.Context) (bool, error) {
 		now, last = s.read(ctx)
 		return last == nil && now.trying == 0 && int(now.scheduled) == scheduled && int(now.waiting) == waiting, nil
 	})

@@ -186,9 +186,9 @@ What a value leaves to the plugin is not set. */}}
 - name: PARTITION_PROFILES
   value: {{ join "," . | quote }}
 {{- end }}
-{{- if not .Values.partitions.publishUnavailable }}
+{{- if .Values.partitions.publishUnavailable }}
 - name: PUBLISH_UNAVAILABLE_PARTITIONS
-  value: "false"
+  value: "true"
 {{- end }}
 {{- with .Values.sharing }}
 {{- if not .enabled }}

@@ -120,6 +120,9 @@ func (s *search) unmetAlternative(a *alternative) string {
 	if possible >= wanted {
 		possible, limit = s.atMost(a, open)
 	}
+	if len(open) == 0 && len(rejected) == 1 && rejected[0].because == unselected && rejected[0].at < a.filter.OfClass {
+		limit = s.maybeWithdrawn()
+	}
 	switch {
 	case a.all && wanted == 0:
 		return s.explain(a, "no device", rejected, "")
@@ -129,6 +132,24 @@ func (s *search) unmetAlternative(a *alternative) string {
 		return s.explain(a, fmt.Sprintf("%d of all %d devices", possible, wanted), rejected, limit)
 	}
 	return s.explain(a, fmt.Sprintf("%d of %d devices", possible, wanted), rejected, limit)
+}
+
+// maybeWithdrawn is for a class that selects no device at all. That may pass where devices in
+// use hold counters: a driver need not publish what they leave no room for.
+func (s *search) maybeWithdrawn() string {
+	held := 0
+	for i, p := range s.pools {
+		for index := range p.devices {
+			at := ref{int32(i), int32(index)}
+			if d, n := s.device(at), s.number(at); d.consumes && (s.taken[n] != 0 || s.paid(d, n)) {
+				held++
+			}
+		}
+	}
+	if held == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d in use, and partitions without room may not be published", held)
 }
 
 // reject says what keeps a candidate from an alternative, or that nothing does.

@@ -32,6 +32,11 @@ func TestReasons(t *testing.T) {
 			rig:  newRig(claimOf("train", exactly("gpu", 1, ofClass("nic")))).class("nic", isNIC).pool("p", sizes(80, 40)),
 			want: "request gpu of claim train: 0 of 1 devices; device class nic rejects 2",
 		},
+		"a class whose devices were withdrawn": {
+			rig: newRig(claimOf("train", exactly("gpu", 1, ofClass("part")))).class("part", "false").
+				pool("p", devices(2, "d-%d", consumes("s", "n=2")), counterSet("s", "n=4")).inUse("p/d-0"),
+			want: "request gpu of claim train: 0 of 1 devices; device class part rejects 2; 1 in use, and partitions without room may not be published",
+		},
 		"in use": {
 			rig:  newRig(claimOf("train", exactly("gpu", 2, selecting(large)))).pool("p", sizes(80, 80, 40)).inUse("p/d-a"),
 			want: `request gpu of claim train: 1 of 2 devices; selector "device.attributes[\"gpu.example.com\"].size > 40" rejects 1; in use: 1`,
