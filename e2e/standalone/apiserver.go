@@ -3,6 +3,7 @@ package standalone
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -311,7 +312,7 @@ func (a *apiServer) watch(w http.ResponseWriter, r *http.Request, resource strin
 		defer a.mu.Unlock()
 		a.watchers[resource] = slices.DeleteFunc(a.watchers[resource], func(c chan []byte) bool { return c == events })
 	}()
-	w.Header().Set("Content-Type", runtime.ContentTypeJSON)
+	w.Header().Set("Content-Type", runtime.ContentTypeProtobuf+";stream=watch")
 	w.WriteHeader(http.StatusOK)
 	for flush := http.NewResponseController(w).Flush; flush() == nil; {
 		select {
@@ -337,12 +338,16 @@ func (a *apiServer) bookmark(resource string) []byte {
 	return event(watch.Bookmark, mark)
 }
 
+// event is one frame of a watch in protobuf: its length, then the event.
 func event(kind watch.EventType, o runtime.Object) []byte {
-	data, err := json.Marshal(metav1.WatchEvent{Type: string(kind), Object: runtime.RawExtension{Object: o}})
+	data, err := encode(o)
+	if err == nil {
+		data, err = (&metav1.WatchEvent{Type: string(kind), Object: runtime.RawExtension{Raw: data}}).Marshal()
+	}
 	if err != nil {
 		panic(err) // An object that was just decoded.
 	}
-	return data
+	return append(binary.BigEndian.AppendUint32(nil, uint32(len(data))), data...)
 }
 
 // say sends an event to those who watch the resource. The caller holds the lock.
