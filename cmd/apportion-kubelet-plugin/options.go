@@ -43,6 +43,7 @@ func defaultOptions() *options {
 			DriverRoot: "/driver-root", HostDriverRoot: "/", HookPath: "/usr/bin/nvidia-cdi-hook",
 			LimitHookPath:   "/usr/bin/apportion-cdi-hook",
 			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true,
+			Fence: true, DevicePluginsDir: "/var/lib/kubelet/device-plugins", PodResourcesSocket: "/var/lib/kubelet/pod-resources/kubelet.sock",
 		},
 		pollInterval: 10 * time.Second,
 	}
@@ -66,6 +67,9 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty for nowhere.")
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")
 	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClass, such as "nvidia.com/gpu"; an Event says so if the cluster does not serve it.`)
+	flags.BoolVar(&c.Fence, "fence", c.Fence, "Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.")
+	flags.StringVar(&c.DevicePluginsDir, "kubelet-device-plugins-directory-path", c.DevicePluginsDir, "The kubelet's folder for device plugins, which the fence reads.")
+	flags.StringVar(&c.PodResourcesSocket, "kubelet-pod-resources-socket", c.PodResourcesSocket, "The kubelet's socket of the PodResources API, which the fence asks.")
 	flags.BoolVar(&c.NodeCondition, "node-condition", false, "Set the Node's condition AcceleratedHardwareReady, by which autoscalers and clouds replace nodes.")
 	flags.BoolVar(&c.Ownership, "ownership", c.Ownership, "Serve who holds which device on the socket ownership/ownership.sock in the driver's folder.")
 	flags.StringVar(&c.OwnershipHTTPAddress, "ownership-http-address", "", `Address at which GET /ownership serves that too, such as "localhost:8081", to everybody who can connect; empty for none.`)
@@ -84,6 +88,8 @@ func (o *options) Complete(context.Context) error {
 		service.CheckPath("--cdi-root", o.config.CDIRoot),
 		service.CheckPath("--kubelet-plugins-directory-path", o.config.PluginsDir),
 		service.CheckPath("--kubelet-registrar-directory-path", o.config.RegistrarDir),
+		service.CheckPath("--kubelet-device-plugins-directory-path", o.config.DevicePluginsDir),
+		service.CheckPath("--kubelet-pod-resources-socket", o.config.PodResourcesSocket),
 		service.CheckPath("--nvidia-driver-root", o.config.HostDriverRoot),
 		service.CheckPath("--container-driver-root", o.config.DriverRoot),
 	}
@@ -120,7 +126,12 @@ func (o *options) Run(ctx context.Context) error {
 	source := inventory.NewNVML(inventory.Options{
 		Library: library, SysFS: inventory.SysFS(o.config.DriverRoot), PollInterval: o.pollInterval,
 	})
-	err = driver.New(o.config, driver.Providers{Source: source, Library: library, Client: client, Metrics: metrics}).Run(ctx)
+	providers := driver.Providers{Source: source, Library: library, Client: client, Metrics: metrics, Processes: source.Processes}
+	// In a process namespace of its own this program is the first process.
+	if os.Getpid() != 1 {
+		providers.HostProc = os.DirFS("/proc")
+	}
+	err = driver.New(o.config, providers).Run(ctx)
 	// The driver no longer uses the hardware.
 	return errors.Join(err, source.Close())
 }

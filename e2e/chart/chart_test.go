@@ -379,9 +379,10 @@ func TestPrivileges(t *testing.T) {
 	}
 	const data, registry, cdi = "/var/lib/kubelet/plugins/gpu.apportion.dev", "/var/lib/kubelet/plugins_registry", "/var/run/cdi"
 	const supervisor, machine = data + "/mps", "/var/lib/apportion/fake"
-	plugin := privileges{Privileged: true, HostPaths: []string{data, registry, cdi, "/", "/dev"}}
+	const devicePlugins, podResources = "/var/lib/kubelet/device-plugins", "/var/lib/kubelet/pod-resources"
+	plugin := privileges{Privileged: true, HostPaths: []string{data, registry, cdi, "/", "/dev", devicePlugins, podResources}}
 	fakeMachine := privileges{Added: []corev1.Capability{"MKNOD"}, HostPaths: []string{machine}}
-	fakePlugin := privileges{Privileged: true, HostPaths: []string{data, registry, cdi, machine, "/dev"}}
+	fakePlugin := privileges{Privileged: true, HostPaths: []string{data, registry, cdi, machine, "/dev", devicePlugins, podResources}}
 	for _, test := range []struct {
 		values  string
 		hostPID bool
@@ -392,6 +393,9 @@ func TestPrivileges(t *testing.T) {
 			"mps":    {Privileged: true, HostPaths: []string{supervisor, "/var/lib/kubelet/plugins/gpu.apportion.dev/release", "/", "/dev"}},
 		}},
 		{"mps: {enabled: false}", false, map[string]privileges{"plugin": plugin}},
+		{"{fence: {enabled: false}, mps: {enabled: false}}", false, map[string]privileges{
+			"plugin": {Privileged: true, HostPaths: []string{data, registry, cdi, "/", "/dev"}},
+		}},
 		{"fake: {enabled: true}", true, map[string]privileges{
 			"fake-machine": fakeMachine, "plugin": fakePlugin,
 			"mps": {Privileged: true, HostPaths: []string{supervisor, "/var/lib/kubelet/plugins/gpu.apportion.dev/release", machine, "/dev"}},

@@ -146,6 +146,7 @@ func (p *Plugin) arguments() []string {
 	return append(hardware,
 		"--node-name="+Node, "--driver-name="+DriverName, "--cdi-root="+p.cdi,
 		"--kubelet-plugins-directory-path="+p.path("plugins"), "--kubelet-registrar-directory-path="+p.path("registry"),
+		"--kubelet-device-plugins-directory-path="+p.path("device-plugins"), "--kubelet-pod-resources-socket="+p.path("kubelet.sock"),
 		"--cdi-hook-path=", "--limit-hook-path=", "--healthcheck-port=-1", "--metrics-address=", "--kubeconfig="+p.path("kubeconfig"),
 	)
 }

@@ -68,6 +68,12 @@ ignoreXIDs: []
 healthEffects: {}
 # Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. The plugin then may change the status of nodes.
 nodeCondition: false
+# The fence, which keeps claims from the GPUs of a classic device plugin; see docs/migration.md.
+fence:
+  # Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.
+  enabled: true
+  # Folder on the nodes in which device plugins register. The kubelet uses this path whatever its root folder is.
+  devicePluginsDir: /var/lib/kubelet/device-plugins
 
 # Root folder of the kubelet on the nodes. The plugin keeps its records below it.
 kubeletRootDir: /var/lib/kubelet

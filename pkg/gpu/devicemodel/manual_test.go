@@ -77,6 +77,8 @@ var taintMeanings = [][2]string{
 	{"health=lost", "it fell off the bus or does not answer"},
 	{"health=replace", "its memory cannot be repaired, three resets within a week did not help, or NVIDIA's support is to be asked"},
 	{"missing=destroyed", "somebody else destroyed the partition while a claim had it"},
+	{"device-plugin=active", "a device plugin may hand the GPU out, see [migration.md](migration.md)"},
+	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
 }
 
 // manualDevices are devices that between them have all that can be published.
@@ -89,6 +91,9 @@ func manualDevices(t *testing.T) []Device {
 	policy := Policy{MemoryEnforcement: MemoryEnforcementNVML, TaintDomain: testDriver}
 	devices := Build(n, policy).Devices
 
+	fenced := policy
+	fenced.Fenced = map[string]string{n.GPUs[0].UUID: TaintValueActive, n.GPUs[1].UUID: TaintValueHeld}
+	devices = append(devices, Build(n, fenced).Devices...)
 	for _, action := range health.Actions() {
 		policy.Health = needs(action)
 		devices = append(devices, Build(node(l4(uuidA, "0000:01:00.0")), policy).Devices...)

@@ -61,7 +61,7 @@ type Policy struct {
 	// IgnoreXIDs are Xid errors that say nothing about a GPU's health.
 	IgnoreXIDs []int
 
-	// Health has how well the GPUs are, by UUID. Like the next two it is no choice, but
+	// Health has how well the GPUs are, by UUID. Like the fields below it is no choice, but
 	// what the driver knows beyond the hardware.
 	Health map[string]health.Record
 	// Held are the partitions that the driver made for claims, with the ids of their GPU
@@ -69,6 +69,8 @@ type Policy struct {
 	// long as claims hold them, whatever else is offered. A partition in both is missing.
 	Held    map[inventory.Partition]int
 	Missing []inventory.Partition
+	// Fenced maps the UUIDs of GPUs to the value of their taint [TaintDevicePlugin].
+	Fenced map[string]string
 }
 
 // claimedPartition is a partition of a GPU that holds a claim.

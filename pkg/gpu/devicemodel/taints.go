@@ -20,6 +20,12 @@ const (
 	// TaintValueDestroyed, its effect NoSchedule.
 	TaintMissing        = "missing"
 	TaintValueDestroyed = "destroyed"
+	// TaintDevicePlugin is on the devices of a GPU that a device plugin may hand out
+	// (TaintValueActive) or that a pod holds without a claim (TaintValueHeld). Its effect is
+	// NoSchedule.
+	TaintDevicePlugin = "device-plugin"
+	TaintValueActive  = "active"
+	TaintValueHeld    = "held"
 )
 
 // healthEffect is the effect of the taint for an action; empty if there is no taint.
@@ -58,6 +64,9 @@ func (d *Device) blame(policy Policy, changing string, status health.Status, cla
 	if d.Changing = changing != ""; d.Changing {
 		taint(TaintDriverChanging, "", resourceapi.DeviceTaintEffectNoSchedule)
 		problems = append(problems, changing)
+	}
+	if value := policy.Fenced[d.GPUUUID]; value != "" {
+		taint(TaintDevicePlugin, value, resourceapi.DeviceTaintEffectNoSchedule)
 	}
 	d.Health = status
 	if effect := policy.healthEffect(status.Action); effect != "" {

@@ -25,27 +25,17 @@ type runningProcess struct {
 	bytes         uint64
 }
 
-// processLists are NVML's lists of processes, by their kinds of context.
-var processLists = []struct {
-	symbol string
-	read   func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return)
-}{
-	{"nvmlDeviceGetComputeRunningProcesses", nvml.Device.GetComputeRunningProcesses},
-	{"nvmlDeviceGetGraphicsRunningProcesses", nvml.Device.GetGraphicsRunningProcesses},
-	{"nvmlDeviceGetMPSComputeRunningProcesses", nvml.Device.GetMPSComputeRunningProcesses},
-}
-
 // running lists the processes on a handle. One with several kinds of context is in
 // several lists, with the same memory. The result is false if there is no list, if one
 // that there is cannot be read, or if the memory of some process is not known.
 func (r *reading) running(dev nvml.Device) ([]runningProcess, bool) {
 	var processes []runningProcess
 	listed := false
-	for _, list := range processLists {
-		if r.lost || !r.reader.symbols.Has(list.symbol+"_v3|"+list.symbol+"_v2|"+list.symbol) {
-			continue
+	for _, list := range r.reader.symbols.ProcessLists() {
+		if r.lost {
+			break
 		}
-		infos, ret := list.read(dev)
+		infos, ret := list(dev)
 		if ret == nvml.ERROR_NOT_SUPPORTED || ret == nvml.ERROR_FUNCTION_NOT_FOUND {
 			continue // There are no contexts of this kind.
 		}

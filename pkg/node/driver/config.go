@@ -41,6 +41,11 @@ type Config struct {
 	// ExtendedResource is what the DeviceClass of the driver's name serves for pods without a
 	// claim, for example "nvidia.com/gpu"; empty for nothing.
 	ExtendedResource string
+	// Fence keeps claims from GPUs that a device plugin may hand out or has handed out. It looks
+	// into DevicePluginsDir, the kubelet's folder for device plugins, and asks the kubelet at
+	// PodResourcesSocket.
+	Fence                                bool
+	DevicePluginsDir, PodResourcesSocket string
 	// HealthcheckPort is the TCP port of the gRPC health service, 0 for any,
 	// negative for none.
 	HealthcheckPort int

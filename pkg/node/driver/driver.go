@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
@@ -33,6 +35,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
+	"apportion.dev/apportion/pkg/node/fence"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/mig"
 	"apportion.dev/apportion/pkg/node/mps"
@@ -47,6 +50,10 @@ type Providers struct {
 	Library nvml.Interface
 	Client  kubernetes.Interface
 	Metrics *Metrics
+	// Processes lists those on GPUs, as [inventory.NVML.Processes] does, and HostProc is the
+	// host's /proc. Without HostProc the fence does not look at processes.
+	Processes func(gpus []string) map[string][]int
+	HostProc  fs.FS
 }
 
 // Driver is one node's driver. New has no side effects; Run does the work.
@@ -59,6 +66,11 @@ type Driver struct {
 	events   *eventRecorder
 	statuses workqueue.TypedRateLimitingInterface[types.UID]
 	owners   *ownershipnode.Owners
+	// fence is nil if it is off. fenceChanged has a value when the loop has yet to see its state.
+	fence        *fence.Watcher
+	fenceChanged chan struct{}
+	// node is the metadata of the node's object, nil until it has been read.
+	node atomic.Pointer[corev1.Node]
 	// calls is held for reading by each call of the kubelet, and for writing once the
 	// driver takes no more.
 	calls sync.RWMutex
@@ -86,6 +98,7 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), claimed: make(chan struct{}, 1), now: time.Now,
+		fenceChanged: make(chan struct{}, 1),
 	}
 	d.due.Stop()
 	d.seen.Store(newView(d.state.View()))
@@ -179,17 +192,17 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 	if err != nil {
 		return err
 	}
-	d.owners = d.newOwners()
+	d.owners, d.fence = d.newOwners(), d.newFence(ctx)
 	d.preparer, err = prepare.New(prepare.Options{
 		Driver: d.config.DriverName, Pool: d.config.NodeName, Dir: d.config.Dir(), BootID: d.config.BootID,
 		Specs: specs, Partitions: mig.New(d.Library), Compute: mps.New(filepath.Join(d.config.MPSDir(), mps.SocketName)), TimeSlices: timeslice.New(d.config.DriverRoot),
 		LimitHook: d.config.limitHook, MPSEdits: d.config.mpsEdits, Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
-		Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.owners.Changed, Observe: d.Metrics.observePhase,
+		CheckFence: d.checkFence, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.owners.Changed, Observe: d.Metrics.observePhase,
 	})
 	if err != nil {
 		return err
 	}
-	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx)})
+	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx), AwaitFence: d.fence != nil})
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
 		err = d.config.metadataSpecs().restore(d.config.DriverName, prepared)
@@ -228,6 +241,9 @@ func (d *Driver) serve(ctx, background context.Context) error {
 	}
 	workers.Go(func() { d.followOrphans(ctx) })
 	workers.Go(func() { d.followNode(ctx) })
+	if d.fence != nil {
+		workers.Go(func() { d.fence.Run(ctx) })
+	}
 	if d.config.NodeCondition {
 		workers.Go(func() { d.writeNodeCondition(ctx) })
 	}

@@ -32,10 +32,13 @@ func send[T any](ctx context.Context, to chan<- T, what T) {
 }
 
 // claimsChanged has the loop look at the claims again. It does not wait, as a pod does.
-func (d *Driver) claimsChanged() {
+func (d *Driver) claimsChanged() { signal(d.claimed) }
+
+// signal wakes the reader of a channel with room for one value, without waiting for it.
+func signal(to chan<- struct{}) {
 	select {
-	case d.claimed <- struct{}{}:
-	default: // The loop has yet to look.
+	case to <- struct{}{}:
+	default: // The reader has yet to look.
 	}
 }
 
@@ -62,6 +65,8 @@ func (d *Driver) loop(ctx context.Context) error {
 		case <-settled:
 			settled = nil
 			event = follow.ClaimsChanged{Prepared: d.leavingNoRoom()}
+		case <-d.fenceChanged:
+			event = follow.FenceChanged{State: d.fence.State()}
 		case <-d.due.C:
 			event = follow.Due{}
 		case event = <-d.happened:

@@ -21,6 +21,7 @@ type Metrics struct {
 	devices       *metrics.GaugeVec
 	nvidiaDriver  *metrics.GaugeVec
 	health        *metrics.GaugeVec
+	fence         *metrics.GaugeVec
 	publishErrors *metrics.CounterVec
 	repairs       *metrics.CounterVec
 	throttled     *metrics.Histogram
@@ -62,6 +63,10 @@ func NewMetrics() *Metrics {
 			Name: "apportion_device_health",
 			Help: "1 for the state that each GPU of this node is in, with the action that it takes (value of its health taint, empty for none).",
 		}, []string{"uuid", "state", "action"}),
+		fence: metrics.NewGaugeVec(&metrics.GaugeOpts{
+			Name: "apportion_fence_holders",
+			Help: "Pods that hold GPUs of this node without a claim, with the phase that the fence is in (Unknown, Fenced, Draining, Migrated).",
+		}, []string{"phase"}),
 		publishErrors: metrics.NewCounterVec(&metrics.CounterOpts{
 			Name: "apportion_publish_errors_total",
 			Help: "Errors while publishing ResourceSlices, by reason (dropped_fields, other).",
@@ -75,7 +80,7 @@ func NewMetrics() *Metrics {
 			Help: "Time that requests to the API server waited in the client's own rate limiter.",
 		}),
 	}
-	m.Registry.MustRegister(m.operations, m.phases, m.devices, m.nvidiaDriver, m.health, m.publishErrors, m.repairs, m.throttled)
+	m.Registry.MustRegister(m.operations, m.phases, m.devices, m.nvidiaDriver, m.health, m.fence, m.publishErrors, m.repairs, m.throttled)
 	// Counters exist before the first event, so that a rate sees it.
 	for _, reason := range []string{reasonDroppedFields, reasonOther} {
 		m.publishErrors.WithLabelValues(reason)

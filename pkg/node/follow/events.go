@@ -8,6 +8,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/fence"
 )
 
 // Event is something that happened: one of the types below with a method event.
@@ -21,6 +22,8 @@ type Started struct {
 	Held     Held
 	Prepared map[string]bool
 	Health   map[string]health.Record
+	// AwaitFence holds publishing back until the first [FenceChanged].
+	AwaitFence bool
 }
 
 // Found is a node in which the source found a change, and what the records said after
@@ -45,6 +48,9 @@ type Reread struct {
 // may have ended. Prepared are the names of devices that claims hold, nil if partitions are to be
 // published also where these leave no room for them.
 type ClaimsChanged struct{ Prepared map[string]bool }
+
+// FenceChanged says which GPUs are left to a device plugin and its pods.
+type FenceChanged struct{ State fence.State }
 
 // Due says that the time of [LookAgain] has come.
 type Due struct{}
@@ -73,6 +79,7 @@ func (Started) event()        {}
 func (Found) event()          {}
 func (Reread) event()         {}
 func (ClaimsChanged) event()  {}
+func (FenceChanged) event()   {}
 func (Due) event()            {}
 func (Cleared) event()        {}
 func (HealthNotSaved) event() {}

@@ -12,9 +12,9 @@
 //
 //   - The State changes only by an event. Callers of the driver see the last [Show], which
 //     always has the model of the State's node.
-//   - Nothing is published before the gates are known, and nothing twice in a row unless
-//     publishing it failed. One publication at a time is under way. When it is over, the
-//     latest devices are published if they have changed since.
+//   - Nothing is published before the gates and the fence are known, and nothing twice in a
+//     row unless publishing it failed. One publication at a time is under way. When it is
+//     over, the latest devices are published if they have changed since.
 //   - The answer to [ReadAgain] is the next event: nodes that the source finds before it
 //     are taken over after it, so that no older reading undoes them.
 //   - Every reading is taken over in the same way, whatever asked for it. If it shows
@@ -34,6 +34,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/fence"
 )
 
 // State is what the driver knows. [New] makes the first one.
@@ -42,6 +43,9 @@ type State struct {
 	judge  health.Setting
 	// gates is nil until the cluster has said what it keeps of a device.
 	gates *Gates
+	// fence is nil where there is none, and while awaitFence is true.
+	fence      *fence.State
+	awaitFence bool
 	// view is the last one shown, and owned says whose its partitions are.
 	view  View
 	owned partitions
@@ -89,7 +93,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 	}
 	switch e := e.(type) {
 	case Started:
-		s.saved, s.prepared = e.Health, e.Prepared
+		s.saved, s.prepared, s.awaitFence = e.Health, e.Prepared, e.AwaitFence
 		records := s.examine(e.Health, e.Node, now)
 		s, show := s.show(e.Node, records, compare(e.Node, nil, e.Held, nil))
 		return s.keepHealth([]Effect{show, Reconcile{}, RenewStatus{}})
@@ -117,6 +121,10 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		if matters {
 			return s.publish(nil)
 		}
+	case FenceChanged:
+		s.fence, s.awaitFence = &e.State, false
+		s, show := s.show(s.view.Node, s.view.Health, s.owned)
+		return s.publish([]Effect{show})
 	case Due:
 		s.due = time.Time{}
 		return s, []Effect{ReadAgain{}}
@@ -194,6 +202,9 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 		policy.NoTaints = !s.gates.Taints
 	}
 	policy.Health, policy.Held, policy.Missing = records, owned.held(), owned.lost
+	if s.fence != nil {
+		policy.Fenced = s.fence.Taints(node)
+	}
 	s.owned = owned
 	s.view = View{Node: node, Health: records, Model: devicemodel.Build(owned.foreignOnly(node), policy)}
 	return s, Show{View: s.view}
@@ -209,7 +220,7 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 func (s State) publish(effects []Effect) (State, []Effect) {
 	node := s.view.Node
 	unknown := len(node.GPUs) == 0 && node.Changing != "" && node.Problem == ""
-	if s.gates == nil || s.publishing || unknown {
+	if s.gates == nil || s.awaitFence || s.publishing || unknown {
 		return s, effects
 	}
 	devices := s.view.Model.Slices(s.prepared)

@@ -11,6 +11,7 @@ import (
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/fence"
 	"apportion.dev/apportion/pkg/node/mig"
 )
 
@@ -371,4 +372,20 @@ func walk(t *testing.T, s State, rows []row) {
 			t.Errorf("row %d: the same step gives %d effects, then %d", i, len(effects), len(again))
 		}
 	}
+}
+
+func TestStepsOfTheFence(t *testing.T) {
+	awaiting := row{Started{Node: node(), AwaitFence: true}, started.want}
+	fenced, migrated := FenceChanged{fence.State{Phase: fence.Fenced}}, FenceChanged{fence.State{Phase: fence.Migrated}}
+	shown := []string{"show part+gpu"}
+	walkAll(t, []sequence{
+		{"nothing is published before the fence is known", []row{
+			awaiting, {all, shown}, {fenced, learned.want}, done, {fenced, shown}, {migrated, learned.want},
+		}},
+		{"a cluster that drops taints gets no fenced GPU", []row{
+			awaiting, {fenced, shown},
+			{GatesLearned{Gates{Partitions: true, Shares: true}}, []string{"warn TaintsNotKept", "show part+gpu", "publish 0"}}, done,
+			{migrated, learned.want},
+		}},
+	})
 }

@@ -89,6 +89,8 @@ type Options struct {
 	Resolve func(device string) (devicemodel.Device, bool)
 	// DriverVersion is the NVIDIA driver's version now.
 	DriverVersion func() string
+	// CheckFence returns why no claim may get the GPU with a UUID, as it is in other hands.
+	CheckFence func(ctx context.Context, gpu string) error
 
 	// Damaged is called for a record that could not be read and was moved to path, and
 	// says whether it was restored from the claim's CDI spec.
@@ -239,6 +241,12 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 	}
 	if err := usable(devices); err != nil {
 		return nil, err
+	}
+	// No toleration gets past this: any user can write one.
+	for _, d := range devices {
+		if err := p.CheckFence(ctx, d.GPU); err != nil && !d.AdminAccess {
+			return nil, err
+		}
 	}
 	others := othersOf(records, ref.UID)
 	if err := conflict(others, ref.UID, devices); err != nil {

@@ -147,6 +147,7 @@ func (n *node) start(t *testing.T, dir, boot string) {
 	p, err := New(Options{
 		Driver: "gpu.apportion.dev", Pool: "node-a", Dir: dir, BootID: boot, Specs: n.specs,
 		Partitions: n.mig, Compute: n.mps, TimeSlices: n.slices, LimitHook: limitHook, MPSEdits: mpsEdits,
+		CheckFence:    func(context.Context, string) error { return nil },
 		Resolve:       func(device string) (devicemodel.Device, bool) { target, ok := n.targets[device]; return target, ok },
 		DriverVersion: func() string { return n.driver },
 		Damaged: func(uid types.UID, _ string, _ error, restored bool) {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// NodePods follows the pods of one node that have claims.
+// NodePods follows the pods of one node.
 type NodePods struct {
 	set  *Set[*corev1.Pod]
 	file string
@@ -50,9 +51,24 @@ func NewNodePods(client kubernetes.Interface, node, file string) *NodePods {
 			o.FieldSelector = selector
 			return pods.Watch(ctx, o)
 		},
-		Prune:  ownership.PrunePod,
-		Wanted: func(pod *corev1.Pod) bool { return pod.Spec.NodeName == node && ownership.HasClaims(pod) },
+		Prune:  pruneNodePod,
+		Wanted: func(pod *corev1.Pod) bool { return pod.Spec.NodeName == node },
 	})}
+}
+
+// pruneNodePod also keeps the host's folders, by which a device plugin's pod is known.
+func pruneNodePod(pod *corev1.Pod) *corev1.Pod {
+	pruned := ownership.PrunePod(pod)
+	for _, volume := range pod.Spec.Volumes {
+		if volume.HostPath != nil {
+			pruned.Spec.Volumes = append(pruned.Spec.Volumes, volume)
+		}
+	}
+	return pruned
+}
+
+func withClaims(pods []*corev1.Pod) []*corev1.Pod {
+	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !ownership.HasClaims(pod) })
 }
 
 // Run follows the pods until ctx ends, and returns when nothing it started is running.
@@ -79,6 +95,12 @@ func (p *NodePods) Run(ctx context.Context, changed func()) {
 // problem says why pods may be stale or missing; it is empty if they are right.
 // verified is when this process last knew them to be right, zero for never.
 func (p *NodePods) Get() (pods []*corev1.Pod, problem string, verified time.Time) {
+	pods, problem, verified = p.All()
+	return withClaims(pods), problem, verified
+}
+
+// All is Get with the pods that have no claims. Those are not kept across a restart.
+func (p *NodePods) All() (pods []*corev1.Pod, problem string, verified time.Time) {
 	pods, state := p.set.Get()
 	switch {
 	case state.Live:
@@ -124,7 +146,7 @@ func (p *NodePods) keepSaved(ctx context.Context, unsaved <-chan struct{}) {
 		if p.file == "" || !state.Complete {
 			continue
 		}
-		data, err := json.Marshal(pods)
+		data, err := json.Marshal(withClaims(pods))
 		if err == nil && bytes.Equal(data, saved) {
 			continue
 		}

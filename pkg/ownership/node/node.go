@@ -52,6 +52,8 @@ type Options struct {
 	Socket, PodsFile string
 	// MappingDir is the folder for dcgm-exporter, empty for none.
 	MappingDir string
+	// PodsChanged, if set, is called when [Owners.Pods] may answer otherwise. It must not block.
+	PodsChanged func()
 }
 
 // Owners says who holds what: it joins what is held with pods and claims whenever one of
@@ -102,6 +104,23 @@ func (o *Owners) Changed() {
 	case o.wake <- struct{}{}:
 	default: // That is already due.
 	}
+}
+
+func (o *Owners) podsChanged() {
+	o.Changed()
+	if o.o.PodsChanged != nil {
+		o.o.PodsChanged()
+	}
+}
+
+// Pods returns all pods of the node, with or without claims, and why they may be stale or
+// missing. They must not be changed.
+func (o *Owners) Pods() (pods []*corev1.Pod, problem string) {
+	if o == nil {
+		return nil, ""
+	}
+	pods, problem, _ = o.pods.All()
+	return pods, problem
 }
 
 // Learn takes over a claim that the kubelet wants prepared.
@@ -158,7 +177,7 @@ func (o *Owners) Run(ctx context.Context) {
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	workers.Go(func() { o.pods.Run(ctx, o.Changed) })
+	workers.Go(func() { o.pods.Run(ctx, o.podsChanged) })
 	workers.Go(func() { o.claims.Run(ctx, o.Changed) })
 	workers.Go(func() { o.serve(ctx) })
 	o.verified = time.Now()

@@ -95,6 +95,9 @@ spec:
             {{- with .Values.extendedResourceName }}
             - --extended-resource-name={{ . }}
             {{- end }}
+            {{- if not .Values.fence.enabled }}
+            - --fence=false
+            {{- end }}
             - --healthcheck-port={{ .Values.healthcheckPort }}
             - --metrics-address={{ if .Values.metrics.enabled }}:{{ .Values.metrics.port }}{{ end }}
             - --logging-format={{ .Values.logging.format }}
@@ -165,6 +168,15 @@ spec:
             {{- end }}
             {{- end }}
             {{- include "apportion.driverRootMounts" (list . true) | nindent 12 }}
+            {{- if .Values.fence.enabled }}
+            # Folders, as the kubelet replaces the files and sockets in them.
+            - name: device-plugins
+              mountPath: /var/lib/kubelet/device-plugins
+              readOnly: true
+            - name: pod-resources
+              mountPath: /var/lib/kubelet/pod-resources
+              readOnly: true
+            {{- end }}
         {{- if .Values.mps.enabled }}
         # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
         # restart of the plugin must not end it.
@@ -228,3 +240,13 @@ spec:
         {{- include "apportion.releaseVolume" . | nindent 8 }}
         {{- end }}
         {{- include "apportion.driverRootVolumes" . | nindent 8 }}
+        {{- if .Values.fence.enabled }}
+        - name: device-plugins
+          hostPath:
+            path: {{ .Values.fence.devicePluginsDir }}
+            type: Directory
+        - name: pod-resources
+          hostPath:
+            path: {{ trimSuffix "/" .Values.kubeletRootDir }}/pod-resources
+            type: Directory
+        {{- end }}

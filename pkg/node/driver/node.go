@@ -1,0 +1,43 @@
+package driver
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/pkg/ownership/kube"
+)
+
+// followNode keeps the metadata of the node's object and does what it asks for, until ctx ends.
+func (d *Driver) followNode(ctx context.Context) {
+	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, d.config.NodeName).String()
+	nodes := kube.NewSet(kube.SetOptions[*corev1.Node]{
+		Client: d.Client,
+		List: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+			o.FieldSelector = selector
+			return d.Client.CoreV1().Nodes().List(ctx, o)
+		},
+		Watch: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			o.FieldSelector = selector
+			return d.Client.CoreV1().Nodes().Watch(ctx, o)
+		},
+		Prune: func(node *corev1.Node) *corev1.Node {
+			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, Labels: node.Labels, Annotations: node.Annotations}}
+		},
+		Wanted: func(node *corev1.Node) bool { return node.Name == d.config.NodeName },
+	})
+	nodes.Run(ctx, func() {
+		if known, _ := nodes.Get(); len(known) == 1 {
+			d.node.Store(known[0])
+			d.wakeFence()
+			if err := heed(d.config.Release(), requestOf(known[0])); err != nil {
+				klog.FromContext(ctx).Error(err, "What the Node says about the NVIDIA driver could not be done")
+			}
+		}
+	})
+}

@@ -1,0 +1,91 @@
+package fence
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+const (
+	gpuA   = "GPU-aaaaaaaa-0000-4000-8000-000000000001"
+	gpuB   = "GPU-bbbbbbbb-0000-4000-8000-000000000002"
+	migOfB = "MIG-cccccccc-0000-4000-8000-000000000003"
+)
+
+var twoGPUs = inventory.Node{GPUs: []inventory.GPU{
+	{UUID: gpuA, Minor: new(1)},
+	{UUID: gpuB, Minor: new(10), MIG: inventory.MIG{Instances: []inventory.MIGInstance{{}, {UUID: migOfB}}}},
+}}
+
+func TestPhases(t *testing.T) {
+	old := Holders{"team/old": {gpuA}}
+	var (
+		nothing = Observation{}
+		plugin  = Observation{Plugin: "it is there", Registered: true, Holders: old}
+		gone    = Observation{Registered: true, Holders: old}
+		blind   = Observation{Registered: true, Problem: "the kubelet is away"}
+		paused  = Observation{Paused: "it is paused"}
+	)
+	type step struct {
+		second int
+		seen   Observation
+		want   Phase
+	}
+	for name, test := range map[string]struct {
+		saved Phase
+		steps []step
+	}{
+		"a node without a device plugin opens at once": {Unknown, []step{{0, Observation{Problem: "no pods yet"}, Unknown}, {0, nothing, Migrated}}},
+		"a migration":                                {Unknown, []step{{0, plugin, Fenced}, {10, gone, Fenced}, {39, gone, Fenced}, {40, gone, Draining}, {41, nothing, Migrated}}},
+		"the plugin restarts":                        {Unknown, []step{{0, plugin, Fenced}, {1, gone, Fenced}, {29, plugin, Fenced}, {31, gone, Fenced}, {60, gone, Fenced}, {61, gone, Draining}}},
+		"installed while the plugin restarts":        {Unknown, []step{{0, blind, Unknown}, {1, gone, Fenced}, {31, gone, Draining}}},
+		"time without a kubelet is not quiet":        {Fenced, []step{{0, gone, Fenced}, {20, blind, Fenced}, {600, blind, Fenced}, {601, gone, Fenced}, {631, gone, Draining}}},
+		"the driver restarts behind the fence":       {Fenced, []step{{0, nothing, Fenced}, {30, nothing, Migrated}}},
+		"the kubelet restarts while the node drains": {Draining, []step{{0, gone, Draining}, {1, blind, Draining}, {2, nothing, Migrated}}},
+		"the kubelet restarts on a migrated node":    {Migrated, []step{{0, blind, Migrated}}},
+		"the plugin comes back":                      {Migrated, []step{{0, plugin, Fenced}}},
+		"a pause keeps the fence closed":             {Fenced, []step{{0, paused, Fenced}, {900, paused, Fenced}, {901, nothing, Fenced}}},
+		"a pause closes no fence":                    {Migrated, []step{{0, paused, Migrated}}},
+		"a pod opens a GPU by itself":                {Migrated, []step{{0, Observation{Holders: old}, Draining}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			state := State{Phase: test.saved}
+			for _, step := range test.steps {
+				if state = Step(state, step.seen, time.Unix(int64(step.second), 0)); state.Phase != step.want {
+					t.Fatalf("at second %d the phase is %q, want %q", step.second, state.Phase, step.want)
+				}
+			}
+		})
+	}
+}
+
+func TestEachFormOfDeviceIDTaintsItsGPU(t *testing.T) {
+	a, b, both := map[string]string{gpuA: "held"}, map[string]string{gpuB: "held"}, map[string]string{gpuA: "held", gpuB: "held"}
+	for id, want := range map[string]map[string]string{
+		gpuA: a, gpuA + "::3": a, migOfB: b, migOfB + "::0": b, "MIG-" + gpuB + "/1/0": b,
+		"nvidia1": a, "nvidia10/gi2": b,
+		"GPU-dddddddd-0000-4000-8000-000000000004": {},
+		"MIG-dddddddd-0000-4000-8000-000000000004": both,
+		"7": both,
+	} {
+		got := State{Phase: Draining, Holders: Holders{"team/old": {id}}}.Taints(twoGPUs)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", id, diff)
+		}
+	}
+}
+
+func TestAClosedFenceKeepsClaimsFromEveryGPU(t *testing.T) {
+	for _, phase := range []Phase{Unknown, Fenced, "OfANewerDriver"} {
+		state := State{Phase: phase}
+		if diff := cmp.Diff(map[string]string{gpuA: "active", gpuB: "active"}, state.Taints(twoGPUs)); diff != "" {
+			t.Errorf("%q (-want +got):\n%s", phase, diff)
+		}
+		if state.Check(twoGPUs, gpuB) == nil {
+			t.Errorf("%q: a claim may have a GPU", phase)
+		}
+	}
+}
