@@ -85,7 +85,7 @@ e2e: ## Test the chart, the images and everything on a local cluster. Needs root
 .PHONY: e2e-kind
 e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. Needs root.
 	@# Skipped: tests that need more than kubectl and a node's files, or no cluster at all.
-	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned' ./suite
+	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned|InTwoPods' ./suite
 
 # For example: make e2e-versions K8S=1.34.4
 .PHONY: e2e-versions

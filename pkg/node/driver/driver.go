@@ -149,8 +149,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	case errors.Is(err, context.Canceled):
 		// To be told to end is not an error, even at start.
 		return nil
-	case errors.Is(err, follow.ErrReplaced):
-		// Nor is this, which happens once in an upgrade.
+	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
+		// Nor are these, which a new process mends.
 		klog.FromContext(ctx).Info("The driver ends to be started again", "reason", err)
 		return nil
 	}

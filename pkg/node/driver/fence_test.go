@@ -60,3 +60,10 @@ func TestAClaimKeepsItsGPUWhenTheFenceCloses(t *testing.T) {
 		t.Errorf("the running claim: %q; the new one: %q", got["running"].Error, got["new"].Error)
 	}
 }
+
+func TestANodeThatIsMadeAgainDoesNotLoseItsSlicesForGood(t *testing.T) {
+	r := newFencedRig(t)
+	r.published(2)
+	r.updateNode(func(n *corev1.Node) { n.UID = "another" })
+	r.eventually("the driver ends to be started again", func() bool { return len(r.ended) == 1 })
+}

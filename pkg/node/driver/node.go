@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,6 +13,10 @@ import (
 
 	"apportion.dev/apportion/pkg/ownership/kube"
 )
+
+// errNewNode ends a driver that is to be started again. The helper reads the UID of the slices'
+// owner once, and the garbage collector would delete every slice that it writes from now on.
+var errNewNode = errors.New("the Node was deleted and made again")
 
 // followNode keeps the metadata of the node's object and does what it asks for, until ctx ends.
 func (d *Driver) followNode(ctx context.Context) {
@@ -27,13 +32,15 @@ func (d *Driver) followNode(ctx context.Context) {
 			return d.Client.CoreV1().Nodes().Watch(ctx, o)
 		},
 		Prune: func(node *corev1.Node) *corev1.Node {
-			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, Labels: node.Labels, Annotations: node.Annotations}}
+			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, UID: node.UID, Labels: node.Labels, Annotations: node.Annotations}}
 		},
 		Wanted: func(node *corev1.Node) bool { return node.Name == d.config.NodeName },
 	})
 	nodes.Run(ctx, func() {
 		if known, _ := nodes.Get(); len(known) == 1 {
-			d.node.Store(known[0])
+			if before := d.node.Swap(known[0]); before != nil && before.UID != known[0].UID {
+				d.fail(errNewNode)
+			}
 			d.wakeFence()
 			if err := heed(d.config.Release(), requestOf(known[0])); err != nil {
 				klog.FromContext(ctx).Error(err, "What the Node says about the NVIDIA driver could not be done")
