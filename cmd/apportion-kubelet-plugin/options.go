@@ -42,7 +42,7 @@ func defaultOptions() *options {
 			PluginsDir: kubeletplugin.KubeletPluginsDir, RegistrarDir: kubeletplugin.KubeletRegistryDir,
 			DriverRoot: "/driver-root", HostDriverRoot: "/", HookPath: "/usr/bin/nvidia-cdi-hook",
 			LimitHookPath:   "/usr/bin/apportion-cdi-hook",
-			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true,
+			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true, NodeLabels: true,
 			Fence: true, DevicePluginsDir: "/var/lib/kubelet/device-plugins", PodResourcesSocket: "/var/lib/kubelet/pod-resources/kubelet.sock",
 		},
 		pollInterval: 10 * time.Second,
@@ -70,6 +70,8 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.Fence, "fence", c.Fence, "Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.")
 	flags.StringVar(&c.DevicePluginsDir, "kubelet-device-plugins-directory-path", c.DevicePluginsDir, "The kubelet's folder for device plugins, which the fence reads.")
 	flags.StringVar(&c.PodResourcesSocket, "kubelet-pod-resources-socket", c.PodResourcesSocket, "The kubelet's socket of the PodResources API, which the fence asks.")
+	flags.BoolVar(&c.NodeLabels, "node-labels", c.NodeLabels, "Describe the GPUs with the Node labels of GPU Feature Discovery, such as nvidia.com/gpu.product.")
+	flags.BoolVar(&c.LabelOptions.Shared, "node-labels-shared-suffix", false, "End product names in those labels with -SHARED, for selectors that were written for time-slicing.")
 	flags.BoolVar(&c.NodeCondition, "node-condition", false, "Set the Node's condition AcceleratedHardwareReady, by which autoscalers and clouds replace nodes.")
 	flags.BoolVar(&c.Ownership, "ownership", c.Ownership, "Serve who holds which device on the socket ownership/ownership.sock in the driver's folder.")
 	flags.StringVar(&c.OwnershipHTTPAddress, "ownership-http-address", "", `Address at which GET /ownership serves that too, such as "localhost:8081", to everybody who can connect; empty for none.`)

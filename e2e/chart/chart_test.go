@@ -144,6 +144,8 @@ mps: {multiUser: false, sharedMemory: 2Gi, resources: {limits: {memory: 1Gi}}}
 ignoreXIDs: [94, 95]
 healthEffects: {lost: NoExecute}
 nodeCondition: true
+nodeLabels: {sharedSuffix: true}
+fence: {devicePluginsDir: /data/device-plugins}
 kubeletRootDir: /data/kubelet/
 cdiRoot: /etc/cdi
 nvidiaDriverRoot: /run/nvidia/driver
@@ -227,7 +229,8 @@ func TestInstallOrder(t *testing.T) {
 		"PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
 		"ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
 		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "ValidatingWebhookConfiguration",
-		"DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
+		"DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
+		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",
 	}
 	if diff := cmp.Diff(want, kinds); diff != "" {
 		t.Errorf("kinds (-want +got):\n%s", diff)
@@ -270,6 +273,11 @@ func TestAccountIsOne(t *testing.T) {
 			if diff := cmp.Diff(conditions, policy.Spec.MatchConditions); diff != "" {
 				t.Errorf("whom the policy restricts (-want +got):\n%s", diff)
 			}
+			ofNodes := only[*admissionv1.ValidatingAdmissionPolicy](t, component(t, decode(t, mustRender(t, test.release, test.values)), "node-policy"))
+			if diff := cmp.Diff(conditions, ofNodes.Spec.MatchConditions); diff != "" {
+				t.Errorf("whom the policy for Nodes restricts (-want +got):\n%s", diff)
+			}
+			compilePolicy(t, ofNodes)
 			if bound := only[*admissionv1.ValidatingAdmissionPolicyBinding](t, objects).Spec.PolicyName; bound != policy.Name {
 				t.Errorf("the binding is of policy %q, the policy is %q", bound, policy.Name)
 			}
@@ -328,7 +336,7 @@ func TestThePluginMayDoWhatItDoesAndNoMore(t *testing.T) {
 		"resource.k8s.io/deviceclasses":         {"get"},
 		"resource.k8s.io/resourceslices":        {"list", "watch", "create", "update", "delete"},
 		"/pods":                                 {"list", "watch"},
-		"/nodes":                                {"get", "list", "watch"},
+		"/nodes":                                {"get", "list", "watch", "patch"},
 		"/events":                               {"create", "patch"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -68,8 +68,7 @@ func slice(driver string, node *string) *resourcev1.ResourceSlice {
 
 // TestPolicyDecides runs the rendered policy as the API server would.
 func TestPolicyDecides(t *testing.T) {
-	objects := decode(t, mustRender(t, release, ""))
-	policy := compilePolicy(t, only[*admissionv1.ValidatingAdmissionPolicy](t, objects))
+	policy := compilePolicy(t, ofPlugin[*admissionv1.ValidatingAdmissionPolicy](t, ""))
 
 	const driver, account = "gpu.apportion.dev", "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
 	onA := map[string][]string{"authentication.kubernetes.io/node-name": {"node-a"}}

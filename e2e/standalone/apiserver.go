@@ -187,8 +187,11 @@ func (a *apiServer) answer(info *request.RequestInfo, contentType string, body [
 		return nil, apierrors.NewNotFound(schema.GroupResource{Group: info.APIGroup, Resource: info.Resource}, info.Name)
 	case info.Verb == "patch" && contentType == string(types.StrategicMergePatchType):
 		return a.patch(info.Resource, is.object, body)
+	case info.Verb == "patch" && info.Resource == "nodes":
+		// The labels are there afterwards, though no manager is noted for them.
+		return a.patch(info.Resource, is.object, body)
 	}
-	return is.data, nil // Nobody reads what is applied, which are statuses of claims.
+	return is.data, nil // Nobody reads what else is applied, which are statuses of claims.
 }
 
 func (a *apiServer) patch(resource string, is object, patch []byte) ([]byte, error) {

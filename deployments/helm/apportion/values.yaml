@@ -66,8 +66,14 @@ mps:
 ignoreXIDs: []
 # Effects of the health taint that differ from the defaults, by its value, such as lost: NoExecute.
 healthEffects: {}
-# Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. The plugin then may change the status of nodes.
+# Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. An admission policy keeps each plugin to this condition of its own node.
 nodeCondition: false
+# The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see docs/migration.md.
+nodeLabels:
+  # Write them, except for those that somebody else has set. An admission policy keeps each plugin to these labels of its own node.
+  enabled: true
+  # End product names with -SHARED, for selectors that were written for time-slicing.
+  sharedSuffix: false
 # The fence, which keeps claims from the GPUs of a classic device plugin; see docs/migration.md.
 fence:
   # Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.

@@ -2,8 +2,10 @@ package inventory
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"github.com/google/uuid"
 )
 
 // condition reads what the driver says of the GPU's health.
@@ -40,6 +42,9 @@ func (g *gpuReading) condition() {
 			// The status counts only once the registration is complete.
 			ready := info.State == nvml.GPU_FABRIC_STATE_COMPLETED && nvml.Return(info.Status) == nvml.SUCCESS
 			c.FabricReady = &ready
+			if cluster := uuid.UUID(info.ClusterUuid); ready && cluster != uuid.Nil {
+				c.FabricClique = fmt.Sprintf("%s.%d", cluster, info.CliqueId)
+			}
 		}
 	}
 }

@@ -207,6 +207,7 @@ func (g *gpuReading) platform() {
 	if g.gpu.PCIBusID == "" || g.pass.sysfs == nil {
 		return
 	}
+	g.gpu.PCIClass = sysfsText(g.pass.sysfs, pciDevices+"/"+g.gpu.PCIBusID+"/class")
 	root, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(g.gpu.PCIBusID, deviceattribute.WithFS(g.pass.sysfs))
 	if err == nil && root.Value.StringValue != nil {
 		g.gpu.PCIeRoot = *root.Value.StringValue

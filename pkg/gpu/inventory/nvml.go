@@ -138,7 +138,7 @@ func (n *NVML) read(ctx context.Context, whole bool) Node {
 	if !whole {
 		r.known = n.known
 	}
-	node := Node{GPUs: make([]GPU, 0, count)}
+	node := Node{GPUs: make([]GPU, 0, count), Machine: sysfsText(n.sysfs, "class/dmi/id/product_name")}
 	if raw, ret := n.lib.SystemGetDriverVersion(); ret == nvml.SUCCESS {
 		node.DriverVersion = ParseVersion(raw)
 	}

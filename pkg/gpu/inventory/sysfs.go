@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // SysFS returns the sysfs of the machine whose NVIDIA driver is installed below a
@@ -28,3 +29,12 @@ func (s sysfs) fs() fs.FS {
 func (s sysfs) Open(name string) (fs.File, error)      { return s.fs().Open(name) }
 func (s sysfs) ReadLink(name string) (string, error)   { return fs.ReadLink(s.fs(), name) }
 func (s sysfs) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(s.fs(), name) }
+
+// sysfsText is the value in a file, empty if it cannot be read.
+func sysfsText(sysfs fs.FS, name string) string {
+	data, err := fs.ReadFile(sysfs, name)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(data))
+}

@@ -25,6 +25,9 @@ type Node struct {
 	// CUDADriverVersion is the highest CUDA version that the driver supports
 	// (nvmlSystemGetCudaDriverVersion_v2).
 	CUDADriverVersion Version `json:"cudaDriverVersion,omitzero"`
+	// Machine is the machine's product name, such as "DGXH100" (class/dmi/id/product_name in
+	// sysfs).
+	Machine string `json:"machine,omitempty"`
 	// GPUs are sorted by PCI address; those without one come last, by UUID.
 	GPUs []GPU `json:"gpus"`
 	// Problem says in words why the driver as a whole could not be read, for
@@ -63,6 +66,8 @@ type GPU struct {
 	Minor *int `json:"minor,omitempty"`
 	// PCIBusID is the PCI address as "dddd:bb:dd.f" in lower case.
 	PCIBusID string `json:"pciBusID,omitempty"`
+	// PCIClass is the PCI class code as sysfs has it: "0x030200" is a 3D controller.
+	PCIClass string `json:"pciClass,omitempty"`
 	// PCIeRoot names the PCIe root complex, as
 	// deviceattribute.GetPCIeRootAttributeByPCIBusID gives it ("pci0000:00").
 	PCIeRoot string `json:"pcieRoot,omitempty"`
@@ -133,6 +138,9 @@ type Condition struct {
 	// FabricReady says whether the GPU is registered with the machine's NVSwitch fabric
 	// (nvmlDeviceGetGpuFabricInfo); nil where there is no fabric.
 	FabricReady *bool `json:"fabricReady,omitempty"`
+	// FabricClique is "<cluster UUID>.<clique ID>" once the GPU is registered with a fabric that
+	// spans machines. GPUs of one clique reach each other over NVLink.
+	FabricClique string `json:"fabricClique,omitempty"`
 	// Serial is the board's serial number (nvmlDeviceGetSerial); empty where it has none.
 	Serial string `json:"serial,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/parser"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/gpu/release"
 	"apportion.dev/apportion/pkg/node/control"
 )
@@ -53,6 +54,9 @@ type Config struct {
 	// ":8080"; empty for nowhere. Pprof adds /debug/pprof.
 	MetricsAddress string
 	Pprof          bool
+	// NodeLabels keeps the labels of GPU Feature Discovery on the Node.
+	NodeLabels   bool
+	LabelOptions nodelabels.Options
 	// NodeCondition keeps the Node's condition AcceleratedHardwareReady.
 	NodeCondition bool
 	// Ownership serves who holds what on OwnershipSocket, and as JSON over HTTP at

@@ -69,8 +69,10 @@ type Driver struct {
 	// fence is nil if it is off. fenceChanged has a value when the loop has yet to see its state.
 	fence        *fence.Watcher
 	fenceChanged chan struct{}
-	// node is the metadata of the node's object, nil until it has been read.
-	node atomic.Pointer[corev1.Node]
+	// node is the metadata of the node's object, nil until it has been read. nodeChanged has a
+	// value when the writer of labels has yet to see it.
+	node        atomic.Pointer[corev1.Node]
+	nodeChanged chan struct{}
 	// calls is held for reading by each call of the kubelet, and for writing once the
 	// driver takes no more.
 	calls sync.RWMutex
@@ -98,7 +100,7 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), claimed: make(chan struct{}, 1), now: time.Now,
-		fenceChanged: make(chan struct{}, 1),
+		fenceChanged: make(chan struct{}, 1), nodeChanged: make(chan struct{}, 1),
 	}
 	d.due.Stop()
 	d.seen.Store(newView(d.state.View()))
@@ -243,6 +245,9 @@ func (d *Driver) serve(ctx, background context.Context) error {
 	workers.Go(func() { d.followNode(ctx) })
 	if d.fence != nil {
 		workers.Go(func() { d.fence.Run(ctx) })
+	}
+	if d.config.NodeLabels {
+		workers.Go(func() { d.writeLabels(ctx) })
 	}
 	if d.config.NodeCondition {
 		workers.Go(func() { d.writeNodeCondition(ctx) })

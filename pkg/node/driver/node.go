@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"errors"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -32,13 +33,19 @@ func (d *Driver) followNode(ctx context.Context) {
 			return d.Client.CoreV1().Nodes().Watch(ctx, o)
 		},
 		Prune: func(node *corev1.Node) *corev1.Node {
-			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, UID: node.UID, Labels: node.Labels, Annotations: node.Annotations}}
+			// The kubelet's entry changes with each of its reports.
+			managed := slices.DeleteFunc(slices.Clone(node.ManagedFields), func(e metav1.ManagedFieldsEntry) bool { return e.Manager != labelManager })
+			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, UID: node.UID, Labels: node.Labels, Annotations: node.Annotations, ManagedFields: managed}}
 		},
 		Wanted: func(node *corev1.Node) bool { return node.Name == d.config.NodeName },
 	})
 	nodes.Run(ctx, func() {
 		if known, _ := nodes.Get(); len(known) == 1 {
-			if before := d.node.Swap(known[0]); before != nil && before.UID != known[0].UID {
+			before := d.node.Swap(known[0])
+			if before != known[0] {
+				signal(d.nodeChanged)
+			}
+			if before != nil && before.UID != known[0].UID {
 				d.fail(errNewNode)
 			}
 			d.wakeFence()

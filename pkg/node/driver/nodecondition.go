@@ -19,8 +19,8 @@ import (
 // decide to replace a node.
 const hardwareReady corev1.NodeConditionType = "AcceleratedHardwareReady"
 
-// conditionAgain is the time until a condition that could not be written is tried again.
-const conditionAgain = 10 * time.Second
+// nodeWriteAgain is the time until a write of the Node that failed is tried again.
+const nodeWriteAgain = 10 * time.Second
 
 // writeNodeCondition keeps the Node's condition true to the health of its GPUs until ctx
 // ends.
@@ -35,7 +35,7 @@ func (d *Driver) writeNodeCondition(ctx context.Context) {
 				written = want
 			} else if ctx.Err() == nil {
 				klog.FromContext(ctx).Error(err, "The condition of the Node could not be written and will be tried again", "condition", hardwareReady)
-				again.Reset(conditionAgain)
+				again.Reset(nodeWriteAgain)
 			}
 		}
 		select {

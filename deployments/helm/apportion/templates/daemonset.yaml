@@ -98,6 +98,11 @@ spec:
             {{- if not .Values.fence.enabled }}
             - --fence=false
             {{- end }}
+            {{- if not .Values.nodeLabels.enabled }}
+            - --node-labels=false
+            {{- else if .Values.nodeLabels.sharedSuffix }}
+            - --node-labels-shared-suffix=true
+            {{- end }}
             - --healthcheck-port={{ .Values.healthcheckPort }}
             - --metrics-address={{ if .Values.metrics.enabled }}:{{ .Values.metrics.port }}{{ end }}
             - --logging-format={{ .Values.logging.format }}

@@ -42,8 +42,14 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
+  {{- if .Values.nodeLabels.enabled }}
+  # The labels that describe GPUs. An admission policy keeps it to those, on its own Node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
+  {{- end }}
   {{- if .Values.nodeCondition }}
-  # The condition AcceleratedHardwareReady. RBAC knows no nodes: this is every node's.
+  # The condition AcceleratedHardwareReady. An admission policy keeps it to that, on its own Node.
   - apiGroups: [""]
     resources: [nodes/status]
     verbs: [patch]

@@ -1,0 +1,63 @@
+{{- if or .Values.nodeLabels.enabled .Values.nodeCondition }}
+# RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "apportion.fullname" . }}-own-node
+  labels:
+    {{- include "apportion.labelsOf" (list . "node-policy") | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [nodes, nodes/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "apportion.serviceAccount" . }}"
+  variables:
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: labels
+      expression: object.metadata.?labels.orValue({})
+    - name: oldLabels
+      expression: oldObject.metadata.?labels.orValue({})
+    # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
+    - name: gpuLabel
+      expression: >-
+        r"^(apportion\.dev/gpu-products|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|compute\.(major|minor))))$"
+  validations:
+    - expression: object.metadata.name == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
+    - expression: >-
+        [variables.labels, variables.oldLabels].all(labels, labels.all(key,
+        variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
+      reason: Forbidden
+      message: the GPU driver may change only the labels that describe GPUs
+    - expression: >-
+        object.?spec == oldObject.?spec &&
+        ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+      reason: Forbidden
+      message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
+    - expression: >-
+        [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
+        field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
+        object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==
+        oldObject.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady")
+      reason: Forbidden
+      message: of a Node's status the GPU driver may change only the condition AcceleratedHardwareReady
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "apportion.fullname" . }}-own-node
+  labels:
+    {{- include "apportion.labelsOf" (list . "node-policy") | nindent 4 }}
+spec:
+  policyName: {{ include "apportion.fullname" . }}-own-node
+  validationActions: [Deny]
+{{- end }}

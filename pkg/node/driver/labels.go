@@ -1,0 +1,100 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
+	"apportion.dev/apportion/pkg/node/follow"
+)
+
+// labelManager is the field manager of the labels that the driver puts on its Node.
+const labelManager = "apportion-labels"
+
+// writeLabels keeps the Node's labels true to its GPUs until ctx ends.
+func (d *Driver) writeLabels(ctx context.Context) {
+	var reported []string
+	for {
+		var again <-chan time.Time
+		seen := d.seen.Load()
+		if node := d.node.Load(); node != nil {
+			conflicts, err := d.applyLabels(ctx, node, seen.View)
+			if err != nil && ctx.Err() == nil {
+				klog.FromContext(ctx).Error(err, "The labels of the Node could not be written and will be tried again")
+				again = time.After(nodeWriteAgain)
+			}
+			if len(conflicts) > 0 && !slices.Equal(conflicts, reported) {
+				d.events.node("LabelsLeftToOthers", "Somebody else, such as GPU Feature Discovery, has set labels to other values; they stay until they are removed: %s", strings.Join(conflicts, ", "))
+			}
+			reported = conflicts
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-seen.replaced:
+		case <-d.nodeChanged:
+		case <-again:
+		}
+	}
+}
+
+// applyLabels writes the labels that are the driver's or nobody's, if they have changed. It returns
+// those that somebody else has set to another value.
+func (d *Driver) applyLabels(ctx context.Context, node *corev1.Node, v follow.View) (conflicts []string, err error) {
+	own, err := ownLabels(node)
+	if err != nil {
+		return nil, err
+	}
+	want := nodelabels.Of(v.Node, v.Model, own, d.config.LabelOptions)
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		value, set := node.Labels[key]
+		if _, ours := own[key]; ours || !set {
+			continue
+		}
+		if value != want[key] {
+			conflicts = append(conflicts, fmt.Sprintf("%s=%s (not %s)", key, value, want[key]))
+		}
+		delete(want, key)
+	}
+	if !maps.Equal(want, own) {
+		// With the UID, a Node that is gone is not made again. Without force, nothing is taken
+		// from somebody who was quicker.
+		_, err = d.Client.CoreV1().Nodes().Apply(ctx, applycorev1.Node(node.Name).WithUID(node.UID).WithLabels(want), metav1.ApplyOptions{FieldManager: labelManager})
+	}
+	return conflicts, err
+}
+
+// ownLabels are those that [labelManager] manages. client-go's ExtractNode would say the same,
+// but keeps the schema of all of Kubernetes in memory for it.
+func ownLabels(node *corev1.Node) (map[string]string, error) {
+	own := map[string]string{}
+	for _, entry := range node.ManagedFields {
+		if entry.Manager != labelManager || entry.FieldsV1 == nil {
+			continue
+		}
+		var fields struct {
+			Metadata struct {
+				Labels map[string]struct{} `json:"f:labels"`
+			} `json:"f:metadata"`
+		}
+		if err := json.Unmarshal(entry.FieldsV1.GetRawBytes(), &fields); err != nil {
+			return nil, fmt.Errorf("managed fields of the Node: %w", err)
+		}
+		for field := range fields.Metadata.Labels {
+			if key, ok := strings.CutPrefix(field, "f:"); ok {
+				own[key] = node.Labels[key]
+			}
+		}
+	}
+	return own, nil
+}
