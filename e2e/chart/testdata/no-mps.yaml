@@ -136,6 +136,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
+  # The labels that describe GPUs. An admission policy keeps it to those, on its own Node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
@@ -411,6 +415,13 @@ spec:
             # Not read-only: the container runtime may have to make /dev/mqueue in it.
             - name: dev
               mountPath: /dev
+            # Folders, as the kubelet replaces the files and sockets in them.
+            - name: device-plugins
+              mountPath: /var/lib/kubelet/device-plugins
+              readOnly: true
+            - name: pod-resources
+              mountPath: /var/lib/kubelet/pod-resources
+              readOnly: true
       volumes:
         - name: data
           hostPath:
@@ -431,6 +442,14 @@ spec:
         - name: dev
           hostPath:
             path: /dev
+            type: Directory
+        - name: device-plugins
+          hostPath:
+            path: /var/lib/kubelet/device-plugins
+            type: Directory
+        - name: pod-resources
+          hostPath:
+            path: /var/lib/kubelet/pod-resources
             type: Directory
 
 ---
@@ -776,6 +795,65 @@ spec:
         expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "mig"
 
 ---
+# Source: apportion/templates/admissionpolicy-node.yaml
+# RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [nodes, nodes/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: labels
+      expression: object.metadata.?labels.orValue({})
+    - name: oldLabels
+      expression: oldObject.metadata.?labels.orValue({})
+    # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
+    - name: gpuLabel
+      expression: >-
+        r"^(apportion\.dev/gpu-products|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|compute\.(major|minor))))$"
+  validations:
+    - expression: object.metadata.name == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
+    - expression: >-
+        [variables.labels, variables.oldLabels].all(labels, labels.all(key,
+        variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
+      reason: Forbidden
+      message: the GPU driver may change only the labels that describe GPUs
+    - expression: >-
+        object.?spec == oldObject.?spec &&
+        ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+      reason: Forbidden
+      message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
+    - expression: >-
+        [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
+        field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
+        object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==
+        oldObject.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady")
+      reason: Forbidden
+      message: of a Node's status the GPU driver may change only the condition AcceleratedHardwareReady
+
+---
 # Source: apportion/templates/admissionpolicy.yaml
 # RBAC cannot say "the slices of your own node": this can. Whoever takes over
 # one node's plugin must not be able to change what other nodes publish.
@@ -820,6 +898,23 @@ spec:
     - expression: variables.slice.spec.driver == "gpu.apportion.dev"
       reason: Forbidden
       messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+
+---
+# Source: apportion/templates/admissionpolicy-node.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-node
+  validationActions: [Deny]
 
 ---
 # Source: apportion/templates/admissionpolicy.yaml
