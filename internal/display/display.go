@@ -109,3 +109,11 @@ func OrDash(text string) string { return cmp.Or(text, "-") }
 
 // MiB writes bytes as MiB, the unit in which the memory of GPUs is given.
 func MiB(bytes uint64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
+
+// Some names the first of many: "a, b and 3 more".
+func Some(names []string, most int) string {
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
+	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
@@ -192,7 +193,7 @@ func warnings(in *Input, of []*corev1.Pod) []string {
 	}
 	slices.Sort(features)
 	for _, feature := range features {
-		warnings = append(warnings, fmt.Sprintf("Not taken into account: %s of %s", feature, some(pods[feature], 3)))
+		warnings = append(warnings, fmt.Sprintf("Not taken into account: %s of %s", feature, display.Some(pods[feature], 3)))
 	}
 	return warnings
 }

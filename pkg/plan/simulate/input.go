@@ -2,11 +2,11 @@ package simulate
 
 import (
 	"fmt"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
@@ -89,15 +89,7 @@ func (in *Input) warnings() []string {
 		}
 	}
 	if len(unknown) > 0 {
-		warnings = append(warnings, "Not used, as there are ResourceSlices but no Node objects: nodes "+some(unknown, 3))
+		warnings = append(warnings, "Not used, as there are ResourceSlices but no Node objects: nodes "+display.Some(unknown, 3))
 	}
 	return warnings
-}
-
-// some names the first of many.
-func some(names []string, most int) string {
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }

@@ -1,0 +1,150 @@
+package v1alpha1
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/internal/display"
+)
+
+// GPUNode says whether a node can give GPUs to claims, and what it lacks if not. It has the name
+// of its Node, and is written by that node's kubelet plugin.
+//
+// +kubebuilder:object:root=true
+// +kubebuilder:resource:scope=Cluster
+// +kubebuilder:printcolumn:name=GPUs,type=integer,JSONPath=.status.gpus
+// +kubebuilder:printcolumn:name=Product,type=string,JSONPath=.status.product
+// +kubebuilder:printcolumn:name=Driver,type=string,JSONPath=.status.driverVersion
+// +kubebuilder:printcolumn:name=Stage,type=string,JSONPath=.status.stage
+// +kubebuilder:printcolumn:name=Healthy,type=integer,JSONPath=.status.healthyGPUs
+// +kubebuilder:printcolumn:name=Migration,type=string,JSONPath=.status.migration
+// +kubebuilder:printcolumn:name=Blocked-By,type=string,JSONPath=.status.blockedBy
+// +kubebuilder:printcolumn:name=Age,type=date,JSONPath=.metadata.creationTimestamp
+type GPUNode struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+
+	Status GPUNodeStatus `json:"status,omitempty"`
+}
+
+// GPUNodeList is a list of GPUNodes.
+//
+// +kubebuilder:object:root=true
+type GPUNodeList struct {
+	metav1.TypeMeta `json:",inline"`
+	metav1.ListMeta `json:"metadata,omitempty"`
+	Items           []GPUNode `json:"items"`
+}
+
+// GPUNodeStatus is what is true of a node now.
+type GPUNodeStatus struct {
+	// Stage is the first stage that is not in order, Ready if all are, and Unknown if the
+	// kubelet plugin does not run.
+	// +kubebuilder:validation:Enum=Unknown;Hardware;Driver;Plugin;Slices;Probe;Exporter;Ready
+	Stage string `json:"stage,omitempty"`
+	// BlockedBy is the reason of that stage, or else the pods that the node waits for.
+	BlockedBy string `json:"blockedBy,omitempty"`
+	// Conditions has one for each stage.
+	// +listType=map
+	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=16
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+
+	// GPUs is the number of physical GPUs that the NVIDIA driver lists.
+	// +kubebuilder:validation:Minimum=0
+	GPUs int32 `json:"gpus"`
+	// HealthyGPUs is how many of them are well enough for new claims.
+	// +kubebuilder:validation:Minimum=0
+	HealthyGPUs int32 `json:"healthyGPUs"`
+	// Product has the GPUs' product names, separated by commas.
+	Product string `json:"product,omitempty"`
+	// DriverVersion is that of the NVIDIA driver that the plugin uses.
+	DriverVersion string `json:"driverVersion,omitempty"`
+	// InstalledDriverVersion is that of both the loaded kernel module and the installed
+	// libraries. It is also known while the plugin has let go of the driver.
+	InstalledDriverVersion string `json:"installedDriverVersion,omitempty"`
+	// PluginVersion is Apportion's version on the node.
+	PluginVersion string `json:"pluginVersion,omitempty"`
+
+	// Migration is how far the node has moved from the device plugin. It is absent without a
+	// fence.
+	// +kubebuilder:validation:Enum=Unknown;Fenced;Switching;Draining;Migrated;Returning
+	Migration string `json:"migration,omitempty"`
+	// Blockers are the pods ("namespace/name") that hold GPUs without a claim, and those with
+	// claims if listsClaims is true. A holder whose pod is not known is named in other words.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	Blockers []string `json:"blockers,omitempty"`
+	// ListsClaims is true while the node is being emptied, for a driver upgrade or for the device
+	// plugin. At other times a claim costs no write of this object.
+	ListsClaims bool `json:"listsClaims,omitempty"`
+}
+
+// MaxBlockers is how many blockers a GPUNode lists at most.
+const MaxBlockers = 64
+
+// Stages, which are the types of a GPUNode's conditions, and the two other values of its stage.
+const (
+	StageHardware = "Hardware"
+	StageDriver   = "Driver"
+	StagePlugin   = "Plugin"
+	StageSlices   = "Slices"
+	StageProbe    = "Probe"
+	StageExporter = "Exporter"
+
+	StageUnknown = "Unknown"
+	StageReady   = "Ready"
+)
+
+// Stages are all values of a GPUNode's stage, the worst first.
+var Stages = []string{StageUnknown, StageHardware, StageDriver, StagePlugin, StageSlices, StageProbe, StageExporter, StageReady}
+
+// Phases of a migration. Switching and Returning are fenced too: the first while the device
+// plugin leaves, the second while it is about to come back.
+const (
+	MigrationUnknown   = "Unknown"
+	MigrationFenced    = "Fenced"
+	MigrationSwitching = "Switching"
+	MigrationDraining  = "Draining"
+	MigrationMigrated  = "Migrated"
+	MigrationReturning = "Returning"
+)
+
+// SetOwner names the object after a Node, and has it deleted with that Node.
+func (n *GPUNode) SetOwner(node *corev1.Node) {
+	n.Name = node.Name
+	n.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}}
+}
+
+// Problem is the condition that decides the node's stage, nil if the node is ready. A later stage
+// never hides an earlier one, except that nothing is known without a plugin.
+func (s *GPUNodeStatus) Problem() *metav1.Condition {
+	if plugin := meta.FindStatusCondition(s.Conditions, StagePlugin); plugin != nil && plugin.Status == metav1.ConditionUnknown {
+		return plugin
+	}
+	for _, stage := range Stages {
+		if c := meta.FindStatusCondition(s.Conditions, stage); c != nil && c.Status != metav1.ConditionTrue {
+			return c
+		}
+	}
+	return nil
+}
+
+// Summarize sorts the conditions and sets Stage and BlockedBy, which follow from the other fields.
+func (s *GPUNodeStatus) Summarize() {
+	slices.SortStableFunc(s.Conditions, func(a, b metav1.Condition) int {
+		return cmp.Compare(slices.Index(Stages, a.Type), slices.Index(Stages, b.Type))
+	})
+	switch problem := s.Problem(); {
+	case problem == nil:
+		s.Stage, s.BlockedBy = StageReady, display.Some(s.Blockers, 1)
+	case problem.Type == StagePlugin && problem.Status == metav1.ConditionUnknown:
+		s.Stage, s.BlockedBy = StageUnknown, problem.Reason
+	default:
+		s.Stage, s.BlockedBy = problem.Type, problem.Reason
+	}
+}

@@ -1,0 +1,419 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: gpufleets.fleet.apportion.dev
+spec:
+  group: fleet.apportion.dev
+  names:
+    kind: GPUFleet
+    listKind: GPUFleetList
+    plural: gpufleets
+    singular: gpufleet
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.nodes
+      name: Nodes
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Migrating")].status
+      name: Migrating
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Degraded")].message
+      name: Degraded
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: |-
+          GPUFleet tells the operator where the driver runs and with which settings, and has it move nodes
+          from the device plugin or to another NVIDIA driver. What it leaves out is as in the chart's
+          values.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: GPUFleetSpec is what an administrator wants. All fields are
+              optional.
+            properties:
+              driver:
+                description: Driver is about the NVIDIA driver on the nodes.
+                properties:
+                  root:
+                    description: Root is the folder under which it is installed, such
+                      as /run/nvidia/driver.
+                    pattern: ^/
+                    type: string
+                  version:
+                    description: |-
+                      Version is the one that nodes are to have, such as 590.44.01. The operator empties each node
+                      that has another and labels it apportion.dev/install-driver; it installs nothing itself.
+                    pattern: ^[0-9]{1,5}(\.[0-9]{1,5}){1,2}$
+                    type: string
+                type: object
+              exporter:
+                description: Exporter says whether the exporter runs. It can only
+                  turn off what the chart has turned on.
+                type: boolean
+              health:
+                description: Health says what follows from faults of GPUs. A profile's
+                  settings are added to the fleet's.
+                properties:
+                  effects:
+                    additionalProperties:
+                      description: TaintEffect is the effect of a device taint.
+                      enum:
+                      - None
+                      - NoSchedule
+                      - NoExecute
+                      type: string
+                    description: 'Effects are those of the health taint by its value,
+                      such as lost: NoExecute.'
+                    type: object
+                  ignoreXIDs:
+                    description: IgnoreXIDs are Xid errors after which a GPU is still
+                      used.
+                    items:
+                      format: int32
+                      type: integer
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
+              image:
+                description: Image is that of the driver's pods, with its tag.
+                type: string
+              labels:
+                description: |-
+                  Labels says whether nodes get the labels of GPU Feature Discovery. It can only turn off what
+                  the chart has turned on.
+                type: boolean
+              migration:
+                description: Migration is about nodes that have a classic device plugin.
+                properties:
+                  deadline:
+                    description: |-
+                      Deadline is how long after a node was chosen its old pods are evicted, such as 24h. Without
+                      one they run to their end.
+                    pattern: ^([0-9]{1,5}[hms]){1,3}$
+                    type: string
+                  maxParallel:
+                    description: MaxParallel is how many nodes are switching or draining
+                      at most; 1 by default.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                  mode:
+                    description: |-
+                      Mode is Fence (the default) to leave such nodes to the device plugin, Replace to take it off
+                      them, or Off to ignore it, which can put a GPU into two pods.
+                    enum:
+                    - "Off"
+                    - Fence
+                    - Replace
+                    type: string
+                  pause:
+                    description: Pause chooses no more nodes and evicts no pods.
+                    type: boolean
+                type: object
+              nodeSelector:
+                additionalProperties:
+                  type: string
+                description: |-
+                  NodeSelector has the labels of the nodes on which the driver runs. Nodes without an NVIDIA
+                  GPU need no exception: they are not counted.
+                type: object
+              profiles:
+                description: Profiles are settings for some nodes. A node has the
+                  first that matches.
+                items:
+                  description: Profile is settings for the nodes with some labels.
+                  properties:
+                    config:
+                      description: NodeConfig says how a node offers its GPUs.
+                      properties:
+                        exclude:
+                          description: 'Exclude names more GPUs to leave alone: UUIDs,
+                            PCI addresses or product names.'
+                          items:
+                            pattern: ^[^,"]+$
+                            type: string
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        health:
+                          description: Health says what follows from faults of GPUs.
+                            A profile's settings are added to the fleet's.
+                          properties:
+                            effects:
+                              additionalProperties:
+                                description: TaintEffect is the effect of a device
+                                  taint.
+                                enum:
+                                - None
+                                - NoSchedule
+                                - NoExecute
+                                type: string
+                              description: 'Effects are those of the health taint
+                                by its value, such as lost: NoExecute.'
+                              type: object
+                            ignoreXIDs:
+                              description: IgnoreXIDs are Xid errors after which a
+                                GPU is still used.
+                              items:
+                                format: int32
+                                type: integer
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          type: object
+                        partitions:
+                          description: Partitions is about MIG partitions that are
+                            made on demand.
+                          properties:
+                            enabled:
+                              description: Enabled says whether they are offered.
+                              type: boolean
+                            profiles:
+                              description: Profiles are the MIG profiles that are
+                                offered, such as 1g.10gb or 3g.*.
+                              items:
+                                pattern: ^[-+.*?a-z0-9]+$
+                                type: string
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          type: object
+                        sharing:
+                          description: Sharing is about shares of GPUs and of partitions.
+                          properties:
+                            enabled:
+                              description: Enabled says whether they are offered.
+                              type: boolean
+                            maxShares:
+                              description: MaxShares is how many one device has at
+                                most; 0 for as many as its memory allows.
+                              format: int32
+                              minimum: 0
+                              type: integer
+                            minMemory:
+                              description: MinMemory is the memory of the smallest
+                                share, such as 2Gi.
+                              pattern: ^[0-9]+(Mi|Gi)$
+                              type: string
+                            reservedMemory:
+                              description: ReservedMemory is the memory of each GPU
+                                that no share gets, such as 512Mi.
+                              pattern: ^[0-9]+(Mi|Gi)$
+                              type: string
+                          type: object
+                      type: object
+                    name:
+                      description: Name ends the name of the profile's DaemonSet.
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: none is the name for nodes without a profile
+                        rule: self != 'none'
+                    nodeSelector:
+                      additionalProperties:
+                        type: string
+                      description: NodeSelector has the labels of its nodes; without
+                        any it matches all.
+                      type: object
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              tolerations:
+                description: Tolerations replace those of the driver's pods.
+                items:
+                  description: |-
+                    The pod this Toleration is attached to tolerates any taint that matches
+                    the triple <key,value,effect> using the matching operator <operator>.
+                  properties:
+                    effect:
+                      description: |-
+                        Effect indicates the taint effect to match. Empty means match all taint effects.
+                        When specified, allowed values are NoSchedule, PreferNoSchedule and NoExecute.
+                      type: string
+                    key:
+                      description: |-
+                        Key is the taint key that the toleration applies to. Empty means match all taint keys.
+                        If the key is empty, operator must be Exists; this combination means to match all values and all keys.
+                      type: string
+                    operator:
+                      description: |-
+                        Operator represents a key's relationship to the value.
+                        Valid operators are Exists, Equal, Lt, and Gt. Defaults to Equal.
+                        Exists is equivalent to wildcard for value, so that a pod can
+                        tolerate all taints of a particular category.
+                        Lt and Gt perform numeric comparisons (requires feature gate TaintTolerationComparisonOperators).
+                      type: string
+                    tolerationSeconds:
+                      description: |-
+                        TolerationSeconds represents the period of time the toleration (which must be
+                        of effect NoExecute, otherwise this field is ignored) tolerates the taint. By default,
+                        it is not set, which means tolerate the taint forever (do not evict). Zero and
+                        negative values will be treated as 0 (evict immediately) by the system.
+                      format: int64
+                      type: integer
+                    value:
+                      description: |-
+                        Value is the taint value the toleration matches to.
+                        If the operator is Exists, the value should be empty, otherwise just a regular string.
+                      type: string
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
+              upgrade:
+                description: Upgrade is about moving nodes to driver.version.
+                properties:
+                  deadline:
+                    description: |-
+                      Deadline is how long each step of a node may take before the fleet is Degraded; 1h by
+                      default.
+                    pattern: ^([0-9]{1,5}[hms]){1,3}$
+                    type: string
+                  evict:
+                    description: Evict evicts the pods that still hold GPUs at the
+                      deadline.
+                    type: boolean
+                  maxUnavailable:
+                    description: MaxUnavailable is how many nodes are being upgraded
+                      at most; 1 by default.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                  pause:
+                    description: Pause chooses no more nodes and evicts no pods.
+                    type: boolean
+                type: object
+            type: object
+          status:
+            description: GPUFleetStatus sums up the GPUNodes.
+            properties:
+              conditions:
+                description: Conditions are Ready, Progressing, Degraded and Migrating.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: |-
+                        lastTransitionTime is the last time the condition transitioned from one status to another.
+                        This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: |-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      description: |-
+                        observedGeneration represents the .metadata.generation that the condition was set based upon.
+                        For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date
+                        with respect to the current state of the instance.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    reason:
+                      description: |-
+                        reason contains a programmatic identifier indicating the reason for the condition's last transition.
+                        Producers of specific condition types may define expected values and meanings for this field,
+                        and whether the values are considered a guaranteed API.
+                        The value should be a CamelCase string.
+                        This field may not be empty.
+                      maxLength: 1024
+                      minLength: 1
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      maxLength: 316
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              nodes:
+                description: Nodes is how many nodes have NVIDIA GPUs, or may have.
+                format: int32
+                type: integer
+              stages:
+                additionalProperties:
+                  format: int32
+                  type: integer
+                description: Stages counts them by their stage.
+                type: object
+              worstNodes:
+                description: WorstNodes are at most 20 that are not ready, the worst
+                  first.
+                items:
+                  description: NodeProblem is why a node is not ready.
+                  properties:
+                    name:
+                      type: string
+                    reason:
+                      type: string
+                    stage:
+                      type: string
+                  required:
+                  - name
+                  - reason
+                  - stage
+                  type: object
+                maxItems: 20
+                type: array
+                x-kubernetes-list-type: atomic
+            type: object
+        type: object
+        x-kubernetes-validations:
+        - message: a cluster has one GPUFleet, named default; use profiles for nodes
+            that differ
+          rule: self.metadata.name == 'default'
+    served: true
+    storage: true
+    subresources:
+      status: {}
