@@ -14,11 +14,13 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
+	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/driver"
+	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
 const bootIDFile = "/proc/sys/kernel/random/boot_id"
@@ -42,7 +44,7 @@ func defaultOptions() *options {
 			PluginsDir: kubeletplugin.KubeletPluginsDir, RegistrarDir: kubeletplugin.KubeletRegistryDir,
 			DriverRoot: "/driver-root", HostDriverRoot: "/", HookPath: "/usr/bin/nvidia-cdi-hook",
 			LimitHookPath:   "/usr/bin/apportion-cdi-hook",
-			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true, NodeLabels: true,
+			HealthcheckPort: 51515, MetricsAddress: ":8080", Ownership: true, NodeLabels: true, Probe: true, Version: command.Version(),
 			Fence: true, DevicePluginsDir: "/var/lib/kubelet/device-plugins", PodResourcesSocket: "/var/lib/kubelet/pod-resources/kubelet.sock",
 		},
 		pollInterval: 10 * time.Second,
@@ -67,6 +69,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty for nowhere.")
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")
 	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClass, such as "nvidia.com/gpu"; an Event says so if the cluster does not serve it.`)
+	flags.StringVar(&c.PodUID, "pod-uid", "", "UID of this program's pod. With it, the kubelet is served while the pod that is being replaced still runs.")
 	flags.BoolVar(&c.Fence, "fence", c.Fence, "Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.")
 	flags.StringVar(&c.DevicePluginsDir, "kubelet-device-plugins-directory-path", c.DevicePluginsDir, "The kubelet's folder for device plugins, which the fence reads.")
 	flags.StringVar(&c.PodResourcesSocket, "kubelet-pod-resources-socket", c.PodResourcesSocket, "The kubelet's socket of the PodResources API, which the fence asks.")
@@ -119,7 +122,7 @@ func (o *options) Run(ctx context.Context) error {
 	o.config.BootID = strings.TrimSpace(string(bootID))
 	metrics := driver.NewMetrics()
 	metrics.ObserveClient()
-	client, err := o.client()
+	client, gpuNodes, err := o.clients()
 	if err != nil {
 		return err
 	}
@@ -128,7 +131,7 @@ func (o *options) Run(ctx context.Context) error {
 	source := inventory.NewNVML(inventory.Options{
 		Library: library, SysFS: inventory.SysFS(o.config.DriverRoot), PollInterval: o.pollInterval,
 	})
-	providers := driver.Providers{Source: source, Library: library, Client: client, Metrics: metrics, Processes: source.Processes}
+	providers := driver.Providers{Source: source, Library: library, Client: client, Metrics: metrics, Processes: source.Processes, WriteGPUNode: gpuNodes.Write}
 	// In a process namespace of its own this program is the first process.
 	if os.Getpid() != 1 {
 		providers.HostProc = os.DirFS("/proc")
@@ -138,17 +141,18 @@ func (o *options) Run(ctx context.Context) error {
 	return errors.Join(err, source.Close())
 }
 
-// client returns a client without limits of its own: the API server's fairness
+// clients returns clients without limits of their own: the API server's fairness
 // does that job, and client-go's default would hold up a burst of pods.
-func (o *options) client() (kubernetes.Interface, error) {
+func (o *options) clients() (kubernetes.Interface, gpunode.Client, error) {
 	config, err := apiserver.Config(o.kubeconfig, "apportion-kubelet-plugin")
 	if err != nil {
-		return nil, err
+		return nil, gpunode.Client{}, err
 	}
 	config.QPS = -1
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
-		return nil, fmt.Errorf("API server: %w", err)
+		return nil, gpunode.Client{}, fmt.Errorf("API server: %w", err)
 	}
-	return client, nil
+	gpuNodes, err := gpunode.NewClient(config)
+	return client, gpuNodes, err
 }

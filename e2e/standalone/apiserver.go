@@ -61,6 +61,8 @@ type apiServer struct {
 	// watchers take events about the objects of a resource.
 	watchers map[string][]chan []byte
 	traffic  Traffic
+	// gpuNode is the one custom object, in JSON; nil until it is written.
+	gpuNode []byte
 	// waiting are closed when the pool is complete.
 	waiting []chan struct{}
 }
@@ -127,6 +129,9 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(version.Info{Major: "1", Minor: "37"}) // The client sees it if that fails.
 		return
 	}
+	if info.Resource == "gpunodes" && a.serveGPUNode(w, body) {
+		return
+	}
 	if _, known := kinds[info.Resource]; !known {
 		refuse(w, apierrors.NewNotFound(schema.GroupResource{Group: info.APIGroup, Resource: info.Resource}, info.Name))
 		return
@@ -144,6 +149,20 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
 	_, _ = w.Write(data)
+}
+
+// serveGPUNode keeps what is written and answers with it. It returns false if there is nothing yet.
+func (a *apiServer) serveGPUNode(w http.ResponseWriter, written []byte) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(written) > 0 {
+		a.gpuNode = written
+	}
+	if a.gpuNode != nil {
+		w.Header().Set("Content-Type", runtime.ContentTypeJSON)
+		_, _ = w.Write(a.gpuNode) // The client sees it if that fails.
+	}
+	return a.gpuNode != nil
 }
 
 // refuse answers with an error as the client library knows it.

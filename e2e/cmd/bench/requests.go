@@ -25,7 +25,7 @@ import (
 
 // silence is how long nobody asks the API server for anything when what was begun is over:
 // longer than the plugin waits before it writes a status.
-const silence = time.Second
+const silence = 1500 * time.Millisecond
 
 // asked is what the API server was asked for at some occasion.
 type asked struct {

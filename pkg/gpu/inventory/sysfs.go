@@ -38,3 +38,16 @@ func sysfsText(sysfs fs.FS, name string) string {
 	}
 	return strings.TrimSpace(string(data))
 }
+
+// GPUsOnBus counts NVIDIA's display controllers among the PCI devices, which needs no driver.
+func GPUsOnBus(sysfs fs.FS) int {
+	devices, _ := fs.ReadDir(sysfs, pciDevices) // A machine without the folder has none.
+	count := 0
+	for _, device := range devices {
+		dir := pciDevices + "/" + device.Name()
+		if sysfsText(sysfs, dir+"/vendor") == "0x10de" && strings.HasPrefix(sysfsText(sysfs, dir+"/class"), "0x03") {
+			count++
+		}
+	}
+	return count
+}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/health"
 )
 
@@ -23,6 +24,8 @@ const SocketName = "ctl.sock"
 type Driver interface {
 	// GPUHealth are the records of all GPUs, by PCI address.
 	GPUHealth() []health.Record
+	// Status is what the node's GPUNode is to say, without times.
+	Status() fleet.GPUNodeStatus
 	// ClearGPU puts a GPU back into use, named by UUID, PCI address or device.
 	ClearGPU(ctx context.Context, gpu string) error
 }
@@ -30,10 +33,8 @@ type Driver interface {
 // Handler serves a driver over HTTP.
 func Handler(d Driver) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(d.GPUHealth()) // The client notices that it is cut off.
-	})
+	mux.Handle("GET /health", serveJSON(d.GPUHealth))
+	mux.Handle("GET /status", serveJSON(d.Status))
 	mux.HandleFunc("POST /clear/{gpu}", func(w http.ResponseWriter, r *http.Request) {
 		if err := d.ClearGPU(r.Context(), r.PathValue("gpu")); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -42,20 +43,35 @@ func Handler(d Driver) http.Handler {
 	return mux
 }
 
+func serveJSON[T any](value func() T) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(value()) // The client notices that it is cut off.
+	}
+}
+
 // Client asks the driver behind a socket.
 type Client struct{ Socket string }
 
 // Health are the records of all GPUs, by PCI address.
 func (c Client) Health(ctx context.Context) ([]health.Record, error) {
-	body, err := c.call(ctx, http.MethodGet, "/health")
+	return get[[]health.Record](ctx, c, "/health")
+}
+
+// Status is what the node's GPUNode is to say, without times.
+func (c Client) Status(ctx context.Context) (fleet.GPUNodeStatus, error) {
+	return get[fleet.GPUNodeStatus](ctx, c, "/status")
+}
+
+func get[T any](ctx context.Context, c Client, path string) (value T, err error) {
+	body, err := c.call(ctx, http.MethodGet, path)
 	if err != nil {
-		return nil, err
+		return value, err
 	}
-	var records []health.Record
-	if err := json.Unmarshal(body, &records); err != nil {
-		return nil, fmt.Errorf("answer of the driver: %w", err)
+	if err := json.Unmarshal(body, &value); err != nil {
+		return value, fmt.Errorf("answer of the driver: %w", err)
 	}
-	return records, nil
+	return value, nil
 }
 
 // Clear puts a GPU back into use, named by UUID, PCI address or device.

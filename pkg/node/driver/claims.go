@@ -30,6 +30,8 @@ func (d *Driver) PrepareResourceClaims(ctx context.Context, claims []*resourceap
 
 func (d *Driver) prepareClaim(ctx context.Context, claim *resourceapi.ResourceClaim) kubeletplugin.PrepareResult {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "claim", klog.KObj(claim), "uid", claim.UID)
+	d.preparing.Add(1)
+	defer d.preparing.Add(-1)
 	d.owners.Learn(claim)
 	started := time.Now()
 	var record *prepare.Record
@@ -40,6 +42,7 @@ func (d *Driver) prepareClaim(ctx context.Context, claim *resourceapi.ResourceCl
 	d.Metrics.observeOperation("prepare", started, err)
 	if err != nil {
 		logger.Error(err, "Claim could not be prepared")
+		signal(d.probeDue)
 		return kubeletplugin.PrepareResult{Err: fmt.Errorf("prepare claim %s: %w", klog.KObj(claim), err)}
 	}
 	model := d.seen.Load().Model

@@ -6,7 +6,9 @@ import (
 	"net"
 	"path/filepath"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	"tags.cncf.io/container-device-interface/pkg/parser"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -20,6 +22,13 @@ type Config struct {
 	// DriverName is the name in slices and claims, NodeName that of the node and
 	// of its pool.
 	DriverName, NodeName string
+	// PodUID is that of the driver's pod. With it, the driver serves the kubelet while the one that
+	// it replaces still runs.
+	PodUID string
+	// Version is the program's.
+	Version string
+	// Probe tries from time to time whether claims could be prepared, for [Driver.Status].
+	Probe bool
 	// CDIRoot is the folder for CDI specs.
 	CDIRoot string
 	// PluginsDir and RegistrarDir are the kubelet's folders for plugins' data
@@ -90,9 +99,21 @@ func (c Config) MPSDir() string { return filepath.Join(c.Dir(), "mps") }
 // controlSocket is where an administrator on the node asks the driver.
 func (c Config) controlSocket() string { return filepath.Join(c.Dir(), control.SocketName) }
 
+// instance tells two drivers on a node apart. A whole UID would make paths of sockets too long.
+func (c Config) instance() types.UID { return types.UID(fmt.Sprintf("%.8s", c.PodUID)) }
+
 // pluginSocket and registrationSocket are where the helper library listens.
-func (c Config) pluginSocket() string { return filepath.Join(c.Dir(), "dra.sock") }
+func (c Config) pluginSocket() string {
+	if c.PodUID != "" {
+		return filepath.Join(c.Dir(), "dra-"+string(c.instance())+".sock")
+	}
+	return filepath.Join(c.Dir(), "dra.sock")
+}
+
 func (c Config) registrationSocket() string {
+	if c.PodUID != "" {
+		return filepath.Join(c.RegistrarDir, kubeletplugin.RollingUpdateRegistrarSocketFile(c.RegistrarDir, c.DriverName, c.instance()))
+	}
 	return filepath.Join(c.RegistrarDir, c.DriverName+"-reg.sock")
 }
 

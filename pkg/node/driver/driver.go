@@ -18,9 +18,6 @@ import (
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -31,6 +28,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 	"k8s.io/klog/v2"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -54,6 +52,8 @@ type Providers struct {
 	// host's /proc. Without HostProc the fence does not look at processes.
 	Processes func(gpus []string) map[string][]int
 	HostProc  fs.FS
+	// WriteGPUNode gives the node's GPUNode a status; nil for a node without one.
+	WriteGPUNode func(context.Context, *corev1.Node, fleet.GPUNodeStatus) error
 }
 
 // Driver is one node's driver. New has no side effects; Run does the work.
@@ -76,6 +76,16 @@ type Driver struct {
 	// calls is held for reading by each call of the kubelet, and for writing once the
 	// driver takes no more.
 	calls sync.RWMutex
+	// active is closed when this driver prepares claims itself, and preparing counts those under way.
+	active    chan struct{}
+	preparing atomic.Int32
+	// probed is the last result of the probe, and probeDue has a value when the next is due.
+	probed   atomic.Pointer[probed]
+	probeDue chan struct{}
+	// handedOver is what the helper was last given, and unpublished why the API server may not have
+	// it; nil if there is no reason to think so.
+	handedOver  atomic.Pointer[[]devicemodel.Slice]
+	unpublished atomic.Pointer[string]
 
 	// Only the loop uses state; seen is what everything else sees of it.
 	state follow.State
@@ -100,9 +110,10 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), claimed: make(chan struct{}, 1), now: time.Now,
-		fenceChanged: make(chan struct{}, 1), nodeChanged: make(chan struct{}, 1),
+		fenceChanged: make(chan struct{}, 1), nodeChanged: make(chan struct{}, 1), probeDue: make(chan struct{}, 1), active: make(chan struct{}),
 	}
 	d.due.Stop()
+	d.unpublished.Store(notYetPublished)
 	d.seen.Store(newView(d.state.View()))
 	return d
 }
@@ -121,15 +132,44 @@ func (d *Driver) Run(ctx context.Context) error {
 	if err := os.MkdirAll(string(d.config.Release()), 0o755); err != nil {
 		return fmt.Errorf("driver's folder: %w", err)
 	}
+	err := d.run(ctx)
+	switch {
+	case errors.Is(err, context.Canceled):
+		// To be told to end is not an error, even at start.
+		return nil
+	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
+		// Nor are these, which a new process mends.
+		klog.FromContext(ctx).Info("The driver ends to be started again", "reason", err)
+		return nil
+	}
+	return err
+}
+
+// run takes the node over from the driver before, and serves until ctx ends.
+func (d *Driver) run(ctx context.Context) error {
+	// What the driver needs to finish calls under way outlives ctx.
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	stopListening := func() {}
+	defer func() { stopListening() }()
+	listen := sync.OnceValue(func() error {
+		stop, err := d.listen(background)
+		if err == nil {
+			stopListening = sync.OnceFunc(stop)
+		}
+		return err
+	})
+	lock, err := d.takeOver(ctx, listen)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	if err := atomicfile.Sweep(d.config.Dir()); err != nil {
 		return fmt.Errorf("driver's folder: %w", err)
 	}
 	if err := d.installHooks(); err != nil {
 		return err
 	}
-	// What the driver needs to finish calls under way outlives ctx.
-	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
 	d.events = newEventRecorder(background, d.Client, d.config)
 	defer d.events.Shutdown()
 	d.statuses = workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[types.UID]())
@@ -143,20 +183,16 @@ func (d *Driver) Run(ctx context.Context) error {
 	if err == nil {
 		err = d.reconcile(ctx, node)
 	}
-	if err == nil {
-		defer d.preparer.Close()
-		err = d.serve(ctx, background)
+	if err != nil {
+		return err
 	}
-	switch {
-	case errors.Is(err, context.Canceled):
-		// To be told to end is not an error, even at start.
-		return nil
-	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
-		// Nor are these, which a new process mends.
-		klog.FromContext(ctx).Info("The driver ends to be started again", "reason", err)
-		return nil
+	defer d.preparer.Close()
+	close(d.active)
+	if err := listen(); err != nil {
+		return err
 	}
-	return err
+	defer stopListening()
+	return d.serve(ctx)
 }
 
 // firstReading is how long the kubelet waits for a driver whose NVML does not answer.
@@ -187,10 +223,7 @@ func (d *Driver) readFirst(ctx context.Context, workers *sync.WaitGroup) (invent
 // reconcile brings what the last process left on the node in line with the hardware. Nothing is
 // served yet.
 func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
-	specs, err := cdi.New(cdi.Options{
-		Vendor: d.config.DriverName, Dir: d.config.CDIRoot, Library: d.Library,
-		DriverRoot: d.config.DriverRoot, HostDriverRoot: d.config.HostDriverRoot, HookPath: d.config.HookOnHost(),
-	})
+	specs, err := d.newSpecs()
 	if err != nil {
 		return err
 	}
@@ -215,19 +248,39 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 	return nil
 }
 
-// serve registers with the kubelet, runs the loop until ctx ends or the driver cannot go
-// on, and then stops everything in the right order.
-func (d *Driver) serve(ctx, background context.Context) error {
-	helper, err := kubeletplugin.Start(background, d, d.helperOptions()...)
-	if err != nil {
-		return fmt.Errorf("serve the kubelet: %w", err)
-	}
-	d.helper = helper
-	defer d.publishing.Wait() // It may wait for the API server until the helper stops.
-	defer helper.Stop()
-	defer d.calls.Lock()
+func (d *Driver) newSpecs() (*cdi.Writer, error) {
+	return cdi.New(cdi.Options{
+		Vendor: d.config.DriverName, Dir: d.config.CDIRoot, Library: d.Library,
+		DriverRoot: d.config.DriverRoot, HostDriverRoot: d.config.HostDriverRoot, HookPath: d.config.HookOnHost(),
+	})
+}
 
-	stopServers, err := d.startServers(ctx)
+// listen registers with the kubelet and answers its probes. stop lets the calls under way finish.
+func (d *Driver) listen(ctx context.Context) (stop func(), err error) {
+	if d.helper, err = kubeletplugin.Start(ctx, d, d.helperOptions()...); err != nil {
+		return nil, fmt.Errorf("serve the kubelet: %w", err)
+	}
+	stopServers, err := startServers(ctx, d.podServers())
+	if err != nil {
+		d.helper.Stop()
+		return nil, err
+	}
+	return func() {
+		stopServers()
+		d.calls.Lock()
+		d.helper.Stop()
+		d.publishing.Wait() // It may wait for the API server until the helper stops.
+	}, nil
+}
+
+// serve does the work of the active driver, until ctx ends or the driver cannot go on.
+func (d *Driver) serve(ctx context.Context) error {
+	probeSpecs, err := d.newSpecs()
+	if err != nil {
+		return err
+	}
+	d.probed.Store(d.notProbed())
+	stopServers, err := startServers(ctx, d.nodeServers())
 	if err != nil {
 		return err
 	}
@@ -245,6 +298,12 @@ func (d *Driver) serve(ctx, background context.Context) error {
 	workers.Go(func() { d.followNode(ctx) })
 	if d.fence != nil {
 		workers.Go(func() { d.fence.Run(ctx) })
+	}
+	if d.config.Probe {
+		workers.Go(func() { d.followProbes(ctx, probeSpecs) })
+	}
+	if d.WriteGPUNode != nil {
+		workers.Go(func() { d.writeGPUNode(ctx) })
 	}
 	if d.config.NodeLabels {
 		workers.Go(func() { d.writeLabels(ctx) })
@@ -264,21 +323,13 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 		kubeletplugin.PluginDataDirectoryPath(d.config.Dir()),
 		kubeletplugin.RegistrarDirectoryPath(d.config.RegistrarDir),
 		kubeletplugin.Serialize(false),
+		kubeletplugin.RollingUpdate(d.config.instance()),
+		kubeletplugin.NodeV1beta1(false), // Every kubelet since 1.34 uses v1.
 		kubeletplugin.GRPCInterceptor(d.whileServing),
 		kubeletplugin.EnableDeviceMetadata(true, []schema.GroupVersion{metadatav1beta1.SchemeGroupVersion}),
 		kubeletplugin.CDIDirectory(d.config.metadataSpecs().kept),
 		kubeletplugin.MetadataFileOps(kubeletplugin.MetadataFileOperations{WriteFile: d.config.metadataSpecs().write, Remove: d.config.metadataSpecs().remove}),
 	}
-}
-
-// whileServing lets a call of the kubelet, with all that the helper library does for it,
-// finish before the driver ends, and refuses new ones from then on.
-func (d *Driver) whileServing(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	if !d.calls.TryRLock() {
-		return nil, status.Error(codes.Unavailable, "the driver is stopping; the kubelet asks again when it is back")
-	}
-	defer d.calls.RUnlock()
-	return handler(prepare.Arrived(ctx), request)
 }
 
 // HandleError is called by the helper for errors in the background.
@@ -293,6 +344,9 @@ func (d *Driver) HandleError(ctx context.Context, err error, msg string) {
 		send[follow.Event](ctx, d.happened, follow.FieldsDropped{Features: dropped.DisabledFeatures()})
 	case errors.Is(err, kubeletplugin.ErrRecoverable):
 		d.Metrics.publishErrors.WithLabelValues(reasonOther).Inc()
+		if d.unpublished.Swap(new(err.Error())) == nil {
+			signal(d.probeDue)
+		}
 		logger.Error(err, msg)
 	default:
 		logger.Error(err, msg)

@@ -109,6 +109,7 @@ func (d *Driver) handle(ctx context.Context, event follow.Event) *follow.End {
 			}
 		case follow.Repair:
 			klog.FromContext(ctx).Info("The NVIDIA driver or its device nodes changed", "from", effect.From, "to", effect.To)
+			signal(d.probeDue)
 			if err := d.preparer.Repair(ctx); err != nil {
 				klog.FromContext(ctx).Error(err, "Some claims could not be repaired for the new driver")
 			}
@@ -196,9 +197,12 @@ func (d *Driver) publish(ctx context.Context, published []devicemodel.Slice) {
 	for _, s := range published {
 		pool.Slices = append(pool.Slices, resourceslice.Slice{SharedCounters: s.SharedCounters, Devices: s.Devices})
 	}
+	d.unpublished.CompareAndSwap(notYetPublished, nil)
+	d.handedOver.Store(&published)
 	err := d.helper.PublishResources(ctx, resourceslice.DriverResources{Pools: map[string]resourceslice.Pool{d.config.NodeName: pool}})
 	if err != nil && ctx.Err() == nil {
 		klog.FromContext(ctx).Error(err, "Devices could not be published")
+		d.unpublished.Store(new(err.Error()))
 	}
 	send[follow.Event](ctx, d.happened, follow.Published{Err: err})
 }

@@ -6,14 +6,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 
 const (
-	// ReleaseAnnotation on a Node asks for its NVIDIA driver. Its value is the UUID of the
-	// GPU that is to be reset, or anything else for all; "false" asks for nothing.
-	ReleaseAnnotation = "apportion.dev/release-nvml"
 	// operatorLabel is how the GPU operator has the users of the driver leave a node (since
 	// 26.7): where it is "true" it becomes "paused-for-driver-upgrade" or
 	// "paused-for-mig-change" meanwhile.
@@ -23,8 +21,8 @@ const (
 
 // requestOf is what a Node asks for, nil if it asks for nothing.
 func requestOf(node *corev1.Node) *release.Request {
-	if value, ok := node.Annotations[ReleaseAnnotation]; ok && value != "false" {
-		r := &release.Request{Node: "annotation " + ReleaseAnnotation + "=" + value}
+	if value, ok := node.Annotations[fleet.AnnotationRelease]; ok && value != "false" {
+		r := &release.Request{Node: "annotation " + fleet.AnnotationRelease + "=" + value}
 		if gpufacts.IsUUID(value) {
 			r.GPU = value
 		}

@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/release"
@@ -233,10 +234,10 @@ func TestWhatTheNodeAsksForIsDoneOnce(t *testing.T) {
 		wantNow             bool
 	}{
 		{"nothing", nil, nil, map[string]string{operatorLabel: "true"}, "", "", false},
-		{"an annotation", nil, map[string]string{ReleaseAnnotation: gpu}, nil, annotated, gpu, true},
-		{"its time is over", func() { ask(release.Request{Node: annotated, GPU: gpu}) }, map[string]string{ReleaseAnnotation: gpu}, nil, annotated, gpu, false},
+		{"an annotation", nil, map[string]string{fleet.AnnotationRelease: gpu}, nil, annotated, gpu, true},
+		{"its time is over", func() { ask(release.Request{Node: annotated, GPU: gpu}) }, map[string]string{fleet.AnnotationRelease: gpu}, nil, annotated, gpu, false},
 		{"the operator pauses its clients", nil, nil, map[string]string{operatorLabel: "paused-for-driver-upgrade"}, "label nvidia.com/gpu.deploy.client=paused-for-driver-upgrade", "", true},
-		{"the operator is done", nil, map[string]string{ReleaseAnnotation: "false"}, map[string]string{operatorLabel: "true"}, "", "", false},
+		{"the operator is done", nil, map[string]string{fleet.AnnotationRelease: "false"}, map[string]string{operatorLabel: "true"}, "", "", false},
 		{"the command line asked", func() { ask(release.Request{Until: time.Now().Add(time.Hour)}) }, nil, nil, "", "", true},
 	} {
 		if step.before != nil {

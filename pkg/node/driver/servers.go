@@ -25,62 +25,68 @@ import (
 	"apportion.dev/apportion/pkg/node/control"
 )
 
-// startServers starts the gRPC health service and the HTTP endpoints that are wanted.
-// stop ends them.
-func (d *Driver) startServers(ctx context.Context) (stop func(), err error) {
+// server is something that listens at an address, which a flag sets; nowhere if that is empty.
+type server struct {
+	what, address, flag string
+	serve               func(net.Listener) error
+	end                 func()
+}
+
+func httpServer(what, address, flag string, handler http.Handler) server {
+	s := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
+	return server{what, address, flag, s.Serve, func() { _ = s.Close() }}
+}
+
+// podServers are about this process, and also run while another driver is active.
+func (d *Driver) podServers() []server {
 	c := d.config
+	servers := []server{httpServer("metrics", c.MetricsAddress, "--metrics-address", httpHandler(c, d.Metrics))}
+	if c.HealthcheckPort >= 0 {
+		s := grpc.NewServer()
+		healthpb.RegisterHealthServer(s, &liveness{config: c})
+		servers = append(servers, server{"health service", fmt.Sprintf(":%d", c.HealthcheckPort), "--healthcheck-port", s.Serve, s.Stop})
+	}
+	return servers
+}
+
+// nodeServers are those of the active driver.
+func (d *Driver) nodeServers() []server {
+	return []server{
+		httpServer("control socket", d.config.controlSocket(), "--kubelet-plugins-directory-path", control.Handler(d)),
+		httpServer("ownership", d.config.OwnershipHTTPAddress, "--ownership-http-address", d.owners.Handler()),
+	}
+}
+
+// startServers starts servers. stop ends them.
+func startServers(ctx context.Context, servers []server) (stop func(), err error) {
 	var running sync.WaitGroup
-	var ends []func()
 	stop = func() {
-		for _, end := range ends {
-			end()
+		for _, s := range servers {
+			s.end()
 		}
 		running.Wait()
 	}
-	start := func(what, address, flag string, serve func(net.Listener) error, end func()) error {
-		logger := klog.LoggerWithValues(klog.FromContext(ctx), "service", what)
-		network := "tcp"
-		if filepath.IsAbs(address) {
-			network = "unix"
-			_ = os.Remove(address) // A process that was killed left it; Listen says if it is still there.
+	for _, s := range servers {
+		if s.address == "" {
+			continue
 		}
-		listener, err := net.Listen(network, address)
+		logger := klog.LoggerWithValues(klog.FromContext(ctx), "service", s.what)
+		network := "tcp"
+		if filepath.IsAbs(s.address) {
+			network = "unix"
+			_ = os.Remove(s.address) // A process that was killed left it; Listen says if it is still there.
+		}
+		listener, err := net.Listen(network, s.address)
 		if err != nil {
-			return fmt.Errorf("%s: %w; choose another %s", what, err, flag)
+			stop()
+			return nil, fmt.Errorf("%s: %w; choose another %s", s.what, err, s.flag)
 		}
 		logger.V(1).Info("Listening", "address", listener.Addr())
-		ends = append(ends, end)
 		running.Go(func() {
-			if err := serve(listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
+			if err := s.serve(listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
 				logger.Error(err, "Service ended")
 			}
 		})
-		return nil
-	}
-	startHTTP := func(what, address, flag string, handler http.Handler) error {
-		if address == "" {
-			return nil
-		}
-		server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
-		return start(what, address, flag, server.Serve, func() { _ = server.Close() })
-	}
-	if c.HealthcheckPort >= 0 {
-		server := grpc.NewServer()
-		healthpb.RegisterHealthServer(server, &liveness{config: c})
-		err = start("health service", fmt.Sprintf(":%d", c.HealthcheckPort), "--healthcheck-port", server.Serve, server.Stop)
-	}
-	if err == nil {
-		err = startHTTP("metrics", c.MetricsAddress, "--metrics-address", httpHandler(c, d.Metrics))
-	}
-	if err == nil {
-		err = startHTTP("control socket", c.controlSocket(), "--kubelet-plugins-directory-path", control.Handler(d))
-	}
-	if err == nil {
-		err = startHTTP("ownership", c.OwnershipHTTPAddress, "--ownership-http-address", d.owners.Handler())
-	}
-	if err != nil {
-		stop()
-		return nil, err
 	}
 	return stop, nil
 }

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"time"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -29,13 +31,13 @@ const (
 	// Unknown is the phase until the node has been seen in full once. No GPU is given out.
 	Unknown Phase = ""
 	// Fenced means that a device plugin may hand out any GPU, so claims get none.
-	Fenced Phase = "Fenced"
+	Fenced Phase = fleet.MigrationFenced
 	// Draining means that there is no device plugin, but pods hold GPUs without a claim.
 	// Claims get the other GPUs.
-	Draining Phase = "Draining"
+	Draining Phase = fleet.MigrationDraining
 	// Migrated means that claims may have all GPUs. A node that never had a device plugin
 	// starts here.
-	Migrated Phase = "Migrated"
+	Migrated Phase = fleet.MigrationMigrated
 )
 
 // Quiet is how long a device plugin must be gone before the fence opens. It outlasts a restart
@@ -194,12 +196,8 @@ func gpuOf(node inventory.Node, id string) (uuid string, known bool) {
 
 // namePods names the first few, so that a message stays one line.
 func namePods(pods []string) string {
-	const most = 5
-	switch {
-	case len(pods) == 1:
+	if len(pods) == 1 {
 		return "pod " + pods[0]
-	case len(pods) > most:
-		return fmt.Sprintf("pods %s and %d more", strings.Join(pods[:most], ", "), len(pods)-most)
 	}
-	return "pods " + strings.Join(pods, ", ")
+	return "pods " + display.Some(pods, 5)
 }

@@ -14,18 +14,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-const (
-	// Annotation on a Node, with the value "true", closes its fence. Set it before a device
-	// plugin comes back, so that claims can end first.
-	Annotation = "apportion.dev/fence"
-	// pluginLabel is how NVIDIA's GPU operator selects the nodes of its device plugin. Its
-	// value begins with paused while the operator changes the driver or the MIG layout.
-	pluginLabel = "nvidia.com/gpu.deploy.device-plugin"
-	paused      = "paused-for-"
-)
+// paused begins the value of [fleet.LabelDevicePlugin] while NVIDIA's GPU operator changes the driver
+// or the MIG layout.
+const paused = "paused-for-"
 
 // Cluster is what the API server says about the node.
 type Cluster struct {
@@ -50,8 +45,8 @@ func (c Cluster) pod(uid string) (name string, alive bool) {
 // plugin says why a device plugin is about to come, if one is. After a reboot its pod may wait
 // for minutes before it registers.
 func (c Cluster) plugin() string {
-	if c.Node != nil && c.Node.Annotations[Annotation] == "true" {
-		return "the Node has the annotation " + Annotation
+	if c.Node != nil && c.Node.Annotations[fleet.AnnotationFence] == "true" {
+		return "the Node has the annotation " + fleet.AnnotationFence
 	}
 	for _, pod := range c.Pods {
 		// Any user can give a pod such a name, but not this folder of the host.
@@ -82,7 +77,7 @@ func (w *Watcher) observe(ctx context.Context) Observation {
 	} else if socket != "" {
 		seen.Plugin = cmp.Or(seen.Plugin, "a device plugin listens on "+socket)
 	}
-	if cluster.Node != nil && strings.HasPrefix(cluster.Node.Labels[pluginLabel], paused) {
+	if cluster.Node != nil && strings.HasPrefix(cluster.Node.Labels[fleet.LabelDevicePlugin], paused) {
 		seen.Paused = "the GPU operator has only paused the device plugin"
 	}
 	// Without a trace of a device plugin, the kubelet has nothing to add.

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/internal/atomicfile"
 )
 
 // answerTimeout is how long the supervisor may take. A daemon starts within a second or so,
@@ -62,7 +64,7 @@ func (c *Client) Acquire(ctx context.Context, gpu string, claim types.UID) error
 func (c *Client) Release(ctx context.Context, gpu string, claim types.UID) error {
 	err := c.ofClaim(ctx, http.MethodDelete, gpu, claim)
 	if errors.Is(err, ErrUnavailable) {
-		return c.forget(err, gpu, claim)
+		return c.forget(ctx, err, gpu, claim)
 	}
 	return err
 }
@@ -102,7 +104,7 @@ func (c *Client) left(away error) (users, error) {
 }
 
 // forget takes a user out of the file that a supervisor left.
-func (c *Client) forget(away error, gpu string, claim types.UID) error {
+func (c *Client) forget(ctx context.Context, away error, gpu string, claim types.UID) error {
 	c.forgetting.Lock()
 	defer c.forgetting.Unlock()
 	left, err := c.left(away)
@@ -112,9 +114,11 @@ func (c *Client) forget(away error, gpu string, claim types.UID) error {
 	left[gpu] = slices.DeleteFunc(left[gpu], func(u types.UID) bool { return u == claim })
 	// The lock keeps a supervisor from starting, or from still ending.
 	dir := filepath.Dir(c.socket)
-	lock, err := lockFolder(dir)
+	lock, err := atomicfile.Lock(ctx, filepath.Join(dir, lockName), func() error {
+		return errors.New("apportion-mps is starting or ending, and answers in a while")
+	})
 	if err != nil {
-		return fmt.Errorf("apportion-mps is starting or ending, and answers in a while: %w", err)
+		return err
 	}
 	defer lock.Close()
 	return left.save(dir)

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
@@ -92,7 +92,13 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	if err := os.Chmod(s.Dir, 0o700); err != nil {
 		return fmt.Errorf("folder of MPS: %w", err)
 	}
-	lock, err := lockFolder(s.Dir)
+	lock, err := atomicfile.Lock(ctx, filepath.Join(s.Dir, lockName), func() error {
+		klog.FromContext(ctx).Info("Another supervisor runs on this node; this one takes over when it ends")
+		return nil
+	})
+	if err != nil && ctx.Err() != nil {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -122,22 +128,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	return err
 }
 
-// lockFolder keeps a second supervisor out, until the file is closed.
-func lockFolder(dir string) (*os.File, error) {
-	path := filepath.Join(dir, "lock")
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("folder of MPS: %w", err)
-	}
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = fmt.Errorf("another supervisor uses %s: a node can run one at a time", dir)
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
-	}
-	return f, nil
-}
+// lockName is the file whose lock keeps a second supervisor out of the folder.
+const lockName = "lock"
 
 // removeUnused removes the folders of GPUs without users, which a process that was
 // killed left.

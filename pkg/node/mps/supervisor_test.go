@@ -375,9 +375,10 @@ func TestASecondSupervisorIsKeptOut(t *testing.T) {
 	r := start(t, o)
 	second, err := NewSupervisor(o)
 	must(t, err)
-	if err := second.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "another supervisor") {
-		t.Error(err)
-	}
+	// Had it got in, it would have taken the socket with it at its end.
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	must(t, second.Run(ctx))
 	r.acquire(gpus[0], "claim-a")
 }
 

@@ -1,0 +1,41 @@
+package atomicfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Lock takes an exclusive lock on a file, which it makes if it is missing, and holds it until the
+// file is closed. If somebody else has it, Lock calls busy once and, unless that fails, waits until
+// ctx ends. It polls, as nothing can end the kernel's own wait.
+func Lock(ctx context.Context, name string, busy func() error) (*os.File, error) {
+	file, err := Open(name, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for first := true; ; first = false {
+		err := Flock(file, unix.LOCK_EX|unix.LOCK_NB)
+		switch {
+		case err == nil:
+			return file, nil
+		case !errors.Is(err, unix.EWOULDBLOCK):
+			err = fmt.Errorf("lock %s: %w", name, err)
+		case first:
+			err = busy()
+		default:
+			select {
+			case <-ctx.Done():
+			case <-time.After(20 * time.Millisecond):
+			}
+			err = context.Cause(ctx)
+		}
+		if err != nil {
+			return nil, errors.Join(err, file.Close())
+		}
+	}
+}

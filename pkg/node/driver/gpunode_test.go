@@ -1,0 +1,106 @@
+package driver
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/control"
+)
+
+// wantLine waits for the columns STAGE, HEALTHY and BLOCKED-BY of "kubectl get gpunodes".
+func (r *rig) wantLine(want string) {
+	r.t.Helper()
+	last := ""
+	r.eventually("the node's line is "+want, func() bool {
+		s, err := control.Client{Socket: r.config.controlSocket()}.Status(r.t.Context())
+		if line := fmt.Sprintf("%s %d %s", s.Stage, s.HealthyGPUs, s.BlockedBy); line != last {
+			r.t.Log(line, s.Problem(), err)
+			last = line
+		}
+		return last == want
+	})
+}
+
+// overdue is a source whose readings are late when the test says so, and not after 20 seconds.
+type overdue struct {
+	inventory.Source
+	late *atomic.Bool
+}
+
+func (o overdue) Current() bool { return !o.late.Load() && o.Source.Current() }
+
+// Faults that the node gets over by itself leave it ready. That a plugin is dead is for the
+// operator to say.
+func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
+	const ready = "Ready 2 "
+	lines := map[string]string{
+		"plugin killed": ready, "record damaged": ready, "kubelet restarted": ready,
+		"API away": "Slices 3 NotPublished", "NVML hangs": "Driver 2 NVMLNotAnswering", "one GPU lost": "Hardware 1 GPUUnhealthy",
+		"disk full": "Probe 2 DiskNotWritable", "clock back": "Hardware 1 GPUOnProbation", "driver swapped": "Driver 2 DriverReleased",
+		"MPS hung": "Probe 2 MPSNotAnswering", "a device node is gone": "Probe 2 CDISpecFailed",
+	}
+	for _, f := range append(slices.Clone(faults), fault{name: "a device node is gone", strike: func(s *scene) { s.must(os.Remove(s.config.DriverRoot + "/dev/nvidiactl")) }}) {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			s := &scene{fault: f, during: holding, rig: newStoppedRig(t, nil, "t4", "t4")}
+			if f.name == "clock back" || f.name == "one GPU lost" {
+				s.rig = newStoppedRig(t, nil, "h100-sxm5-80gb", "t4")
+			}
+			var late atomic.Bool
+			s.config.Probe, s.wrap = true, func(source inventory.Source) inventory.Source { return overdue{source, &late} }
+			if f.before != nil {
+				f.before(s)
+			}
+			s.start()
+			s.wantLine(ready)
+			if f.name == "record damaged" {
+				s.first = s.claimOf("first", s.published(2)[0].Name, "15Gi")
+				s.must(s.ask(s.first))
+			}
+			s.eventually("devices are published", func() bool { return len(s.devices()) > 0 })
+			f.strike(s)
+			late.Store(f.name == "NVML hangs")
+			after := ready
+			if f.name == "API away" {
+				_, err := s.machine.AddGPU("t4", 2)
+				s.must(err)
+				after = "Ready 3 "
+			}
+			signal(s.driver.probeDue)
+			s.wantLine(lines[f.name])
+			if f.end != nil {
+				f.end(s)
+				late.Store(false)
+				signal(s.driver.probeDue)
+				s.wantLine(after)
+			}
+		})
+	}
+}
+
+func TestClaimsBlockOnlyANodeThatIsBeingEmptied(t *testing.T) {
+	r := newRigConfigured(t, nil, func(c *Config) { c.Probe = true }, "t4")
+	claim := r.claimOf("c", r.published(1)[0].Name, "15Gi")
+	r.prepare(claim)
+	r.wantLine("Ready 1 ")
+	r.updateNode(func(n *corev1.Node) { n.Annotations = map[string]string{"apportion.dev/driver-upgrade": "{}"} })
+	r.wantLine("Ready 1 claim team/claim-c")
+	r.unprepare(claim)
+	r.wantLine("Ready 1 ")
+}
+
+func TestANodeWithoutGPUsAndOneWithoutADriver(t *testing.T) {
+	newRig(t).wantLine("Hardware 0 NoGPUs")
+	r := newStoppedRig(t, nil, "t4")
+	if err := r.machine.SetDriverVersion("none"); err != nil {
+		t.Fatal(err)
+	}
+	r.start()
+	r.wantLine("Driver 0 DriverUnusable")
+}

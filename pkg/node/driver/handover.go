@@ -1,0 +1,119 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+	"k8s.io/klog/v2"
+	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
+
+	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/pkg/node/prepare"
+)
+
+// While the DaemonSet is updated a node has two drivers, and the kubelet calls the newer one. Only
+// the holder of a file lock does anything on the node: which partitions are the driver's own is
+// known for certain only within one process. The other passes the kubelet's calls on to it.
+
+// lockFile has the path of its holder's socket in it.
+func (c Config) lockFile() string { return filepath.Join(c.Dir(), "active.lock") }
+
+// takeOver returns when this driver is the node's active one, which it is until the file is closed.
+// If it has to wait, it calls listen first.
+func (d *Driver) takeOver(ctx context.Context, listen func() error) (*os.File, error) {
+	lock, err := atomicfile.Lock(ctx, d.config.lockFile(), func() error {
+		klog.FromContext(ctx).Info("Another driver is active on this node; this one takes over when it ends")
+		if d.config.PodUID == "" {
+			return nil // Its sockets may have the other's names.
+		}
+		return listen()
+	})
+	if err != nil {
+		return nil, err
+	}
+	_, err = lock.WriteAt([]byte(d.config.pluginSocket()+"\n"), 0)
+	if err = errors.Join(err, d.removeDeadSockets()); err != nil {
+		// A full disk must not keep pods from ending.
+		klog.FromContext(ctx).Error(err, "The next update of the driver may delay pods")
+	}
+	return lock, nil
+}
+
+// removeDeadSockets removes those of drivers that were killed, which the kubelet would try for ever.
+func (d *Driver) removeDeadSockets() error {
+	sockets, err := filepath.Glob(filepath.Join(d.config.Dir(), "dra*.sock"))
+	errs := []error{err}
+	for _, socket := range sockets {
+		conn, err := net.Dial("unix", socket)
+		if err == nil {
+			errs = append(errs, conn.Close())
+		} else if errors.Is(err, syscall.ECONNREFUSED) {
+			dead := d.config
+			_, dead.PodUID, _ = strings.Cut(strings.TrimSuffix(filepath.Base(socket), ".sock"), "-")
+			errs = append(errs, os.RemoveAll(dead.registrationSocket()), os.RemoveAll(socket))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// whileServing lets a call of the kubelet, with all that the helper library does for it, finish
+// before the driver ends, and refuses new ones from then on. A call that comes before this driver
+// is active goes to the one that is; if that is ending, the call waits for the handover.
+func (d *Driver) whileServing(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	ctx = prepare.Arrived(ctx)
+	if !d.isActive() && isAboutClaims(request) {
+		if response, err := d.forward(ctx, info.FullMethod, request); status.Code(err) != codes.Unavailable {
+			return response, err
+		}
+		select {
+		case <-d.active:
+		case <-ctx.Done():
+			return nil, status.FromContextError(ctx.Err()).Err()
+		}
+	}
+	if !d.calls.TryRLock() {
+		return nil, status.Error(codes.Unavailable, "the driver is stopping; the kubelet asks again when it is back")
+	}
+	defer d.calls.RUnlock()
+	return handler(ctx, request)
+}
+
+func (d *Driver) isActive() bool {
+	select {
+	case <-d.active:
+		return true
+	default:
+		return false
+	}
+}
+
+// isAboutClaims is false for the registration, and for the liveness probe's call without claims.
+func isAboutClaims(request any) bool {
+	call, ok := request.(interface{ GetClaims() []*drapb.Claim })
+	return ok && len(call.GetClaims()) > 0
+}
+
+// forward has the active driver answer a call. It fails with the code Unavailable if there is none.
+func (d *Driver) forward(ctx context.Context, method string, request any) (any, error) {
+	data, err := os.ReadFile(d.config.lockFile())
+	if err != nil {
+		return nil, fmt.Errorf("find the active driver: %w", err)
+	}
+	socket, _, whole := strings.Cut(string(data), "\n")
+	if !whole || socket == d.config.pluginSocket() {
+		return nil, status.Error(codes.Unavailable, "no other driver is active")
+	}
+	// An empty message keeps all fields as unknown ones, and sends them on unchanged.
+	response := &emptypb.Empty{}
+	return response, withSocket(socket, func(conn *grpc.ClientConn) error { return conn.Invoke(ctx, method, request, response) })
+}

@@ -1,0 +1,71 @@
+package gpunode
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/client-go/gentype"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/retry"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+)
+
+// Client reads and writes GPUNodes.
+type Client struct {
+	*gentype.ClientWithList[*fleet.GPUNode, *fleet.GPUNodeList]
+}
+
+// NewClient returns a client of the cluster that a configuration names.
+func NewClient(config *rest.Config) (Client, error) {
+	scheme := runtime.NewScheme()
+	if err := fleet.AddToScheme(scheme); err != nil {
+		return Client{}, err
+	}
+	config = rest.CopyConfig(config)
+	config.APIPath = "/apis"
+	config.ContentConfig = rest.ContentConfig{GroupVersion: &fleet.GroupVersion, NegotiatedSerializer: serializer.NewCodecFactory(scheme).WithoutConversion()}
+	client, err := rest.RESTClientFor(config)
+	if err != nil {
+		return Client{}, fmt.Errorf("make a client for GPUNodes: %w", err)
+	}
+	return Client{gentype.NewClientWithList("gpunodes", client, runtime.NewParameterCodec(scheme), "",
+		func() *fleet.GPUNode { return &fleet.GPUNode{} }, func() *fleet.GPUNodeList { return &fleet.GPUNodeList{} })}, nil
+}
+
+// Write gives the GPUNode of a node a status, unless it has it already. The operator's conditions
+// stay, as do the times of conditions that have not changed.
+func (c Client) Write(ctx context.Context, node *corev1.Node, status fleet.GPUNodeStatus) error {
+	raced := func(err error) bool { return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) }
+	return retry.OnError(retry.DefaultRetry, raced, func() error {
+		before, err := c.Get(ctx, node.Name, metav1.GetOptions{})
+		missing := apierrors.IsNotFound(err)
+		if missing {
+			before = &fleet.GPUNode{}
+		} else if err != nil {
+			return err
+		}
+		object := before.DeepCopy()
+		object.SetOwner(node)
+		object.Status = status
+		object.Status.Conditions = slices.Clone(before.Status.Conditions)
+		for _, condition := range status.Conditions {
+			meta.SetStatusCondition(&object.Status.Conditions, condition)
+		}
+		object.Status.Summarize()
+		if missing {
+			_, err = c.Create(ctx, object, metav1.CreateOptions{})
+		} else if !equality.Semantic.DeepEqual(before, object) {
+			_, err = c.Update(ctx, object, metav1.UpdateOptions{})
+		}
+		return err
+	})
+}

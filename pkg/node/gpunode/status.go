@@ -1,0 +1,152 @@
+// Package gpunode works out what a node's kubelet plugin says in its GPUNode, and reads and writes
+// that object. [Status] is pure.
+package gpunode
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/fence"
+	"apportion.dev/apportion/pkg/node/follow"
+)
+
+// Problem is why a stage is not in order. The zero value is none.
+type Problem struct {
+	Reason  fleet.Reason
+	Message string
+}
+
+// Facts are what a plugin knows about its node.
+type Facts struct {
+	follow.View
+	// OnBus is the number of NVIDIA GPUs on the PCI bus, which is known without a driver.
+	OnBus int
+	// Hangs is true while a reading of the hardware is overdue.
+	Hangs bool
+	// Plugin, Slices and Probe are the problems of those stages.
+	Plugin, Slices, Probe Problem
+	Version               string
+	// Object is the node's, nil if it is not known. Fence is nil where there is none.
+	Object *corev1.Node
+	Fence  *fence.State
+	// Claimants returns who holds GPUs by a claim. It is called only while the node is being emptied.
+	Claimants func() []string
+}
+
+// Status is the status of a node, without the times of its conditions.
+func Status(f Facts) fleet.GPUNodeStatus {
+	s := fleet.GPUNodeStatus{GPUs: int32(len(f.Node.GPUs)), DriverVersion: f.Node.DriverVersion.Raw, PluginVersion: f.Version}
+	if f.Node.Halves.State() == inventory.DriverMatches {
+		s.InstalledDriverVersion = f.Node.Halves.Module
+	}
+	var products []string
+	for _, gpu := range f.Node.GPUs {
+		if gpu.ProductName != "" && !slices.Contains(products, gpu.ProductName) {
+			products = append(products, gpu.ProductName)
+		}
+		if f.problemOf(gpu).Reason == "" {
+			s.HealthyGPUs++
+		}
+	}
+	s.Product = strings.Join(products, ", ")
+	for stage, problem := range map[string]Problem{
+		fleet.StageHardware: f.hardware(), fleet.StageDriver: f.driver(), fleet.StagePlugin: f.Plugin, fleet.StageSlices: f.Slices, fleet.StageProbe: f.Probe,
+	} {
+		condition := fleet.InOrder.Condition(stage, metav1.ConditionTrue, "")
+		if problem.Reason != "" {
+			condition = problem.Reason.Condition(stage, metav1.ConditionFalse, problem.Message)
+		}
+		s.Conditions = append(s.Conditions, condition)
+	}
+	f.migration(&s)
+	s.Summarize()
+	return s
+}
+
+func (f Facts) problemOf(gpu inventory.GPU) Problem {
+	name := "GPU " + cmp.Or(gpu.UUID, "at "+gpu.PCIBusID) + ": "
+	switch status := f.Health[gpu.UUID].Status(); {
+	case status.Action.IsUnhealthy():
+		return Problem{fleet.GPUUnhealthy, name + status.String()}
+	case gpu.Problem != "":
+		return Problem{fleet.GPUUnhealthy, name + gpu.Problem}
+	case status.Action == health.Probation:
+		return Problem{fleet.GPUOnProbation, name + status.String()}
+	}
+	return Problem{}
+}
+
+// hardware is the worst problem of a GPU that the administrator has not excluded.
+func (f Facts) hardware() Problem {
+	if len(f.Node.GPUs) == 0 && f.OnBus == 0 {
+		return Problem{fleet.NoGPUs, "the node has no NVIDIA GPU on its PCI bus"}
+	}
+	var milder Problem
+	excluded := map[string]bool{}
+	for _, s := range f.Model.Skipped {
+		if excluded[s.PCIBusID] = s.ByPolicy; !s.ByPolicy {
+			milder = Problem{fleet.GPUNotOffered, fmt.Sprintf("GPU %s: %s", cmp.Or(s.UUID, "at "+s.PCIBusID), s.Reason)}
+		}
+	}
+	for _, gpu := range f.Node.GPUs {
+		switch problem := f.problemOf(gpu); {
+		case excluded[gpu.PCIBusID]:
+		case problem.Reason == fleet.GPUUnhealthy:
+			return problem
+		default:
+			milder = cmp.Or(milder, problem)
+		}
+	}
+	return milder
+}
+
+func (f Facts) driver() Problem {
+	switch node := f.Node; {
+	case f.Hangs:
+		return Problem{fleet.NVMLNotAnswering, "NVML does not answer; if nvidia-smi does not either, reset the GPU that hangs or restart the node"}
+	case node.Halves.Problem() != "":
+		return Problem{fleet.DriverMismatch, node.Halves.Problem()}
+	case node.Problem != "":
+		return Problem{fleet.DriverUnusable, node.Problem}
+	case node.Changing != "":
+		return Problem{fleet.DriverReleased, node.Changing}
+	case len(node.GPUs) == 0 && f.OnBus > 0:
+		return Problem{fleet.DriverUnusable, "the NVIDIA driver has none of the GPUs on the PCI bus; lspci -k shows which driver has them"}
+	}
+	return Problem{}
+}
+
+// migration sets the phase and the blockers.
+func (f Facts) migration(s *fleet.GPUNodeStatus) {
+	object := cmp.Or(f.Object, &corev1.Node{})
+	if f.Fence != nil {
+		s.Migration = cmp.Or(string(f.Fence.Phase), fleet.MigrationUnknown)
+		switch {
+		case f.Fence.Phase != fence.Fenced:
+		case object.Annotations[fleet.AnnotationFence] == "true":
+			s.Migration = fleet.MigrationReturning
+		case object.Labels[fleet.LabelDevicePlugin] == "false":
+			s.Migration = fleet.MigrationSwitching
+		}
+	}
+	upgrading := object.Annotations[fleet.AnnotationUpgrade] != ""
+	// The device plugin's pods block nothing on a node that is the device plugin's.
+	if f.Fence != nil && (upgrading || s.Migration == fleet.MigrationSwitching || s.Migration == fleet.MigrationDraining) {
+		s.Blockers = slices.Collect(maps.Keys(f.Fence.Holders))
+	}
+	if s.ListsClaims = upgrading || s.Migration == fleet.MigrationReturning; s.ListsClaims {
+		s.Blockers = append(s.Blockers, f.Claimants()...)
+	}
+	slices.Sort(s.Blockers)
+	s.Blockers = slices.Compact(s.Blockers)
+	s.Blockers = s.Blockers[:min(len(s.Blockers), fleet.MaxBlockers)]
+}
