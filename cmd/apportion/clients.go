@@ -10,6 +10,8 @@ import (
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // Kubeconfigs may name its providers.
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
 // clients are for one cluster.
@@ -17,7 +19,10 @@ type clients struct {
 	typed kubernetes.Interface
 	// metadata reads objects without their contents.
 	metadata metadata.Interface
+	gpuNodes gpunode.Client
 }
+
+var errNoCluster = errors.New("no cluster is configured")
 
 // connect makes the clients of the cluster that a kubeconfig names, which is found as
 // kubectl finds it, or of the cluster of the pod in which the program runs.
@@ -27,7 +32,7 @@ func connect(kubeconfig, context string) (*clients, error) {
 	rules.WarnIfAllMissing = false // The error below says more.
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{CurrentContext: context}).ClientConfig()
 	if clientcmd.IsEmptyConfig(err) {
-		return nil, errors.New("no cluster is configured: give --kubeconfig, or --socket on a node")
+		return nil, fmt.Errorf("%w: give --kubeconfig, or --socket on a node", errNoCluster)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the kubeconfig: %w", err)
@@ -38,8 +43,9 @@ func connect(kubeconfig, context string) (*clients, error) {
 	metadataClient, err := metadata.NewForConfig(config)
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeProtobuf, runtime.ContentTypeProtobuf+","+runtime.ContentTypeJSON
 	typed, typedErr := kubernetes.NewForConfig(config)
-	if err := errors.Join(err, typedErr); err != nil {
+	gpuNodes, gpuNodesErr := gpunode.NewClient(config)
+	if err := errors.Join(err, typedErr, gpuNodesErr); err != nil {
 		return nil, fmt.Errorf("make a client of the cluster: %w", err)
 	}
-	return &clients{typed: typed, metadata: metadataClient}, nil
+	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes}, nil
 }

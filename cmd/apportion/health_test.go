@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/node/control"
 )
@@ -24,6 +26,35 @@ func (d *sickDriver) GPUHealth() []health.Record {
 		{Name: "xid-48", XID: 48, Action: health.DrainReset, Reason: "Xid 48 on the GPU", First: at},
 		{Name: "xid-95-of-7", XID: 95, GPUInstance: &instance, Action: health.Reset, Reason: "Xid 95 in the partition", First: at},
 	}}, {GPU: "GPU-2", PCIBusID: "0000:08:00.0"}}
+}
+
+func (d *sickDriver) Status() fleet.GPUNodeStatus {
+	s := fleet.GPUNodeStatus{GPUs: 2, HealthyGPUs: 1, Migration: "Draining", Blockers: []string{"team/old"}}
+	s.Conditions = append(s.Conditions, fleet.DiskNotWritable.Condition("Probe", "False", "make room"), fleet.GPUUnhealthy.Condition("Hardware", "False", "reset it"))
+	s.Summarize()
+	return s
+}
+
+// wantDoctor runs "doctor --local" on a node that is not ready.
+func wantDoctor(t *testing.T, want string, flags ...string) {
+	t.Helper()
+	var out strings.Builder
+	code := run(t.Context(), append([]string{"apportion", "doctor", "--local"}, flags...), &out, &out)
+	if code != 3 || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+		t.Errorf("the doctor ends with %d and says\n%s\nwant 3 and %q", code, &out, want)
+	}
+}
+
+func TestTheDoctorOnANodeWithoutAPluginOrADriver(t *testing.T) {
+	root := t.TempDir()
+	if err := os.CopyFS(root, fstest.MapFS{
+		"sys/bus/pci/devices/0000:07:00.0/vendor": {Data: []byte("0x10de\n")}, "sys/bus/pci/devices/0000:07:00.0/class": {Data: []byte("0x030200\n")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"0 - - Driver 0 - DriverUnusable", "Plugin: PluginNotRunning: the driver does not answer"} {
+		wantDoctor(t, want, "--driver-root="+root, "--kubelet-plugins-directory-path="+root)
+	}
 }
 
 func (d *sickDriver) ClearGPU(_ context.Context, gpu string) error {
@@ -62,6 +93,9 @@ GPU-2                   0000:08:00.0   Healthy         -             -
 	}
 	if ok(t, "device", "clear", "0000:07:00.0", "--driver-name=gpus", in); driver.cleared != "0000:07:00.0" {
 		t.Errorf("cleared is %q", driver.cleared)
+	}
+	for _, want := range []string{"2 - - Hardware 1 Draining GPUUnhealthy", "Hardware: GPUUnhealthy: reset it Probe: DiskNotWritable: make room Draining:", "Waits for: team/old"} {
+		wantDoctor(t, want, "--driver-name=gpus", in)
 	}
 	for _, bad := range []struct {
 		args []string

@@ -221,7 +221,7 @@ func TestMistakesAreOneLineAndExit2(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"fly"}, `unknown command "fly"; known are: device, explain, fake, health, inventory`},
+		{[]string{"fly"}, `unknown command "fly"; known are: convert, device, doctor, explain, fake, health, inventory`},
 		{[]string{"fake", "fly"}, "known are: add-gpu, allocate, condition, create, driver-version"},
 		{[]string{"fake", "mig", "fly"}, "known are: create, destroy, mode"},
 		{[]string{"fake", "show", "--fly"}, "unknown flag: --fly"},
