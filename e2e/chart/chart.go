@@ -32,7 +32,7 @@ type Release struct {
 
 // Render renders the chart in chartDir for a first installation, with values
 // over the chart's own, into one YAML stream in the order in which helm
-// installs. As with helm, the namespace itself is not among the manifests.
+// installs. As with helm, neither the namespace nor the CRDs are among the manifests.
 // Values that the chart's schema does not allow are an error that names them.
 func Render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 	manifests, err := render(chartDir, r, values)
@@ -78,12 +78,27 @@ func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(hooks) > 0 {
-		return nil, fmt.Errorf("%s is a helm hook, which only helm itself can run", hooks[0].Path)
+	for _, hook := range hooks {
+		if len(hook.Events) != 1 || hook.Events[0] != "pre-delete" {
+			return nil, fmt.Errorf("%s is a helm hook, which only helm itself can run", hook.Path)
+		}
 	}
 	var stream bytes.Buffer
 	for _, manifest := range manifests {
 		fmt.Fprintf(&stream, "---\n# Source: %s\n%s\n", manifest.Name, manifest.Content)
 	}
 	return stream.Bytes(), nil
+}
+
+// CRDs returns the chart's CustomResourceDefinitions as one YAML stream.
+func CRDs(chartDir string) ([]byte, error) {
+	chart, err := loader.LoadDir(chartDir)
+	if err != nil {
+		return nil, err
+	}
+	var stream []byte
+	for _, crd := range chart.CRDObjects() {
+		stream = append(stream, crd.File.Data...) // Each begins with a separator.
+	}
+	return stream, nil
 }

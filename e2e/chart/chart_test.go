@@ -122,6 +122,7 @@ func TestGolden(t *testing.T) {
 		{"fake", "fake: {enabled: true, gpus: 'node-a=h100-sxm5-80gb:8;*=t4:1'}"},
 		{"driver-name", "driverName: gpu.nvidia.com"},
 		{"no-extended-resource", "extendedResourceName: ''"},
+		{"operator", "operator: {enabled: true, fleet: {migration: {mode: Replace}}}"},
 		{"no-mps", "mps: {enabled: false}"},
 		{"cert-manager", "webhook: {certManager: {enabled: true}}"},
 		{"no-webhook", "webhook: {enabled: false}"},
@@ -337,6 +338,7 @@ func TestThePluginMayDoWhatItDoesAndNoMore(t *testing.T) {
 		"resource.k8s.io/resourceslices":        {"list", "watch", "create", "update", "delete"},
 		"/pods":                                 {"list", "watch"},
 		"/nodes":                                {"get", "list", "watch", "patch"},
+		"fleet.apportion.dev/gpunodes":          {"get", "create", "update"},
 		"/events":                               {"create", "patch"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -7,6 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
 // serviceMonitor has the fields of the Prometheus operator's ServiceMonitor that the
@@ -82,6 +84,8 @@ func decodeExtension(manifest []byte) (runtime.Object, error) {
 		object = &serviceMonitor{}
 	case "monitoring.coreos.com/v1 PrometheusRule":
 		object = &prometheusRule{}
+	case "fleet.apportion.dev/v1alpha1 GPUFleet":
+		object = &fleet.GPUFleet{}
 	case "cert-manager.io/v1 Certificate", "cert-manager.io/v1 Issuer":
 		object = &unstructured.Unstructured{}
 	default:

@@ -52,7 +52,7 @@ func TestPolicyReachesThePlugin(t *testing.T) {
 	} {
 		got := map[string]string{}
 		for _, variable := range container(t, test.values, "plugin").Env {
-			if variable.Name == "NODE_NAME" {
+			if variable.Name == "NODE_NAME" || variable.Name == "POD_UID" {
 				continue
 			}
 			got[variable.Name] = variable.Value

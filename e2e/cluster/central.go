@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509/pkix"
 	"errors"
@@ -76,7 +77,7 @@ func StartCentral(ctx context.Context, o Options) (_ *Central, err error) {
 		return nil, err
 	}
 	if err := c.start(apiServer, filepath.Join(o.BinDir, kube), apiServer, "--etcd-servers="+clients, "--bind-address=127.0.0.1", "--secure-port="+port,
-		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range="+serviceRange, "--authorization-mode=AlwaysAllow",
+		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range="+serviceRange, "--authorization-mode=AlwaysAllow", "--allow-privileged",
 		// Both need a controller manager, which makes service accounts and removes taints.
 		"--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
 		"--client-ca-file="+c.file("ca.crt"), "--tls-cert-file="+c.file("apiserver.crt"), "--tls-private-key-file="+c.file("apiserver.key"),
@@ -109,6 +110,13 @@ func (c *Central) StartScheduler(ctx context.Context) error {
 	return c.start(scheduler, filepath.Join(c.bin, kube), scheduler, "--kubeconfig="+c.file("kubeconfig"),
 		"--authentication-kubeconfig="+c.file("kubeconfig"), "--authorization-kubeconfig="+c.file("kubeconfig"),
 		"--authorization-always-allow-paths=/metrics,/readyz,/debug/pprof/*", "--bind-address=127.0.0.1", "--secure-port="+port, "--leader-elect=false")
+}
+
+// RunKubectl is [Cluster.RunKubectl] for this API server.
+func (c *Central) RunKubectl(ctx context.Context, input []byte, arguments ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, kube), append([]string{"kubectl", "--kubeconfig=" + c.file("kubeconfig"), "--cache-dir=" + c.file("cache")}, arguments...)...)
+	cmd.Stdin = bytes.NewReader(input)
+	return output(cmd)
 }
 
 func (c *Central) file(name string) string { return filepath.Join(c.dir, name) }

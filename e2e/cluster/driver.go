@@ -1,9 +1,14 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +57,11 @@ func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values m
 		return err
 	}
 	c.say("applying the chart")
-	if err := c.Apply(ctx, manifests); err != nil {
+	crds, err := chart.CRDs(chartDir(source))
+	if err != nil {
+		return err
+	}
+	if err := c.Apply(ctx, slices.Concat(crds, []byte("---\n"), manifests)); err != nil {
 		return fmt.Errorf("apply the driver's chart: %w", err)
 	}
 	driver, ok := merged["driverName"].(string)
@@ -62,13 +71,35 @@ func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values m
 	return c.waitDriver(ctx, driver)
 }
 
+// Helm has the program helm "install" or "uninstall" the chart. It takes over what
+// [Cluster.InstallDriver] has applied, with the image that it has loaded.
+func (c *Cluster) Helm(ctx context.Context, program, verb string, flags ...string) error {
+	values, err := json.Marshal(loader.MergeMaps(loadedImage(), c.driverValues("")))
+	if err != nil {
+		return err
+	}
+	if verb == "install" {
+		flags = append(flags, chartDir(c.state.SourceDir), "--values=-", "--take-ownership", "--force-conflicts")
+	}
+	cmd := exec.CommandContext(ctx, program, append([]string{verb, DriverRelease, "--namespace", DriverNamespace, "--kubeconfig", c.Kubeconfig()}, flags...)...)
+	cmd.Stdin, cmd.Env = bytes.NewReader(values), append(os.Environ(), "NO_PROXY=*", "no_proxy=*")
+	_, err = output(cmd)
+	return err
+}
+
+// loadedImage are the chart's values for the image that was loaded into the nodes.
+func loadedImage() map[string]any {
+	repository, tag, _ := strings.Cut(image.DriverName, ":")
+	return map[string]any{"image": map[string]any{"repository": repository, "tag": tag, "pullPolicy": "Never"}}
+}
+
+func chartDir(source string) string { return filepath.Join(source, "deployments", "helm", "apportion") }
+
 // driverManifests renders the chart of the repository at source, with the image of
 // [image.BuildFakeDriver] as it was loaded into the nodes, and the driver's namespace.
 func driverManifests(source string, values map[string]any) ([]byte, error) {
-	repository, tag, _ := strings.Cut(image.DriverName, ":")
-	loaded := map[string]any{"image": map[string]any{"repository": repository, "tag": tag, "pullPolicy": "Never"}}
-	manifests, err := chart.Render(filepath.Join(source, "deployments", "helm", "apportion"),
-		chart.Release{Name: DriverRelease, Namespace: DriverNamespace}, loader.MergeMaps(loaded, values))
+	manifests, err := chart.Render(chartDir(source),
+		chart.Release{Name: DriverRelease, Namespace: DriverNamespace}, loader.MergeMaps(loadedImage(), values))
 	namespace := fmt.Sprintf("apiVersion: v1\nkind: Namespace\nmetadata:\n  name: %s\n", DriverNamespace)
 	return append([]byte(namespace), manifests...), err
 }

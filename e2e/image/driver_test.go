@@ -62,7 +62,7 @@ func TestBuildDriver(t *testing.T) {
 
 	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
 	found, order := readContents(t, img)
-	for _, name := range []string{"apportion-kubelet-plugin", "apportion-cdi-hook", "apportion-mps", "apportion-exporter", "apportion-webhook", "apportion", "nvidia-cdi-hook"} {
+	for _, name := range []string{"apportion-kubelet-plugin", "apportion-cdi-hook", "apportion-mps", "apportion-exporter", "apportion-webhook", "apportion-operator", "apportion", "nvidia-cdi-hook"} {
 		got := found["/usr/bin/"+name]
 		if got.Content != "program of "+name+"\n" || got.Mode != 0o755 {
 			t.Errorf("/usr/bin/%s: %+v", name, got)

@@ -24,6 +24,7 @@ var mayImport = map[string][]string{
 	"pkg/metrics":   {"pkg/gpu", "pkg/ownership"},
 	"pkg/plan":      {"pkg/gpu"},
 	"pkg/admission": {},
+	"pkg/fleet":     {"pkg/gpu", "pkg/node"},
 	"pkg/fake":      {"pkg/gpu"},
 	"api":           {},
 	"internal":      {},
@@ -31,7 +32,7 @@ var mayImport = map[string][]string{
 
 // programs are the daemons and the hook: what runs on real nodes.
 var programs = []string{
-	"cmd/apportion-cdi-hook", "cmd/apportion-exporter", "cmd/apportion-kubelet-plugin", "cmd/apportion-mps", "cmd/apportion-webhook",
+	"cmd/apportion-cdi-hook", "cmd/apportion-exporter", "cmd/apportion-kubelet-plugin", "cmd/apportion-mps", "cmd/apportion-operator", "cmd/apportion-webhook",
 }
 
 type goPackage struct {

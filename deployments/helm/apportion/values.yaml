@@ -147,6 +147,8 @@ updateStrategy:
   type: RollingUpdate
   rollingUpdate:
     maxUnavailable: 10%
+# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update.
+seamlessUpdates: true
 # Seconds that a stopping plugin has for calls that are under way; the kubelet waits 45 for one.
 terminationGracePeriodSeconds: 60
 # Resources of the plugin's container.
@@ -247,6 +249,22 @@ webhook:
   podAnnotations: {}
   # More labels of the webhook's pods.
   podLabels: {}
+
+# The operator: settings by node, migration from the device plugin and upgrades of the NVIDIA driver; see docs/fleet.md.
+operator:
+  # Run the operator, which then makes the DaemonSets from these values and the GPUFleet.
+  enabled: false
+  # The spec of the GPUFleet, such as {migration: {mode: Replace}}.
+  fleet: {}
+  # Resources of the operator's container.
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+  # Labels of the nodes on which the operator may run; empty means all.
+  nodeSelector: {}
+  # Taints that the operator's pod tolerates.
+  tolerations: []
 
 # Replaces the chart's name in labels and object names.
 nameOverride: ""

@@ -140,6 +140,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [patch]
+  # What its node lacks. An admission policy keeps it to its own.
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpunodes]
+    verbs: [get, create, update]
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
@@ -324,7 +328,8 @@ spec:
       app.kubernetes.io/component: kubelet-plugin
   updateStrategy:
     rollingUpdate:
-      maxUnavailable: 10%
+      maxSurge: 10%
+      maxUnavailable: 0
     type: RollingUpdate
   template:
     metadata:
@@ -400,6 +405,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
           ports:
             - name: metrics
               containerPort: 8080
@@ -904,7 +913,8 @@ spec:
 ---
 # Source: apportion/templates/admissionpolicy-node.yaml
 # RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
-# accounts. This keeps it to the GPU labels and the GPU condition of its own Node.
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
+# own GPUNode.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -924,12 +934,18 @@ spec:
         apiVersions: [v1]
         resources: [nodes, nodes/status]
         operations: [UPDATE]
+      - apiGroups: [fleet.apportion.dev]
+        apiVersions: ["*"]
+        resources: [gpunodes]
+        operations: [CREATE, UPDATE]
   matchConditions:
     - name: is-the-kubelet-plugin
       expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
   variables:
     - name: node
       expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: isGPUNode
+      expression: request.resource.resource == "gpunodes"
     - name: labels
       expression: object.metadata.?labels.orValue({})
     - name: oldLabels
@@ -943,16 +959,19 @@ spec:
       reason: Forbidden
       messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
     - expression: >-
+        variables.isGPUNode ||
         [variables.labels, variables.oldLabels].all(labels, labels.all(key,
         variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
       reason: Forbidden
       message: the GPU driver may change only the labels that describe GPUs
     - expression: >-
+        variables.isGPUNode ||
         object.?spec == oldObject.?spec &&
         ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
       reason: Forbidden
       message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
     - expression: >-
+        variables.isGPUNode ||
         [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
         field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
         object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==

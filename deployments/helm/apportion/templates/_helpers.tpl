@@ -230,12 +230,11 @@ What a value leaves to the plugin is not set. */}}
 {{- end }}
 {{- end }}
 
-{{/* The update strategy of a DaemonSet of which a node can have one pod at a time: a
-list of the root context and what the pod runs. */}}
+{{/* The update strategy of the DaemonSets. */}}
 {{- define "apportion.updateStrategy" -}}
-{{- $strategy := (index . 0).Values.updateStrategy }}
+{{- $strategy := .Values.updateStrategy }}
 {{- if ne (toString (dig "rollingUpdate" "maxSurge" 0 $strategy)) "0" }}
-{{- fail (printf "updateStrategy.rollingUpdate.maxSurge: a node can run one %s at a time, set maxUnavailable instead" (index . 1)) }}
+{{- fail "updateStrategy.rollingUpdate.maxSurge: set maxUnavailable instead; with seamlessUpdates the plugin surges by as much" }}
 {{- end }}
 {{- toYaml $strategy }}
 {{- end }}

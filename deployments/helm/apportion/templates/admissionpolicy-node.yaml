@@ -1,6 +1,6 @@
-{{- if or .Values.nodeLabels.enabled .Values.nodeCondition }}
 # RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
-# accounts. This keeps it to the GPU labels and the GPU condition of its own Node.
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
+# own GPUNode.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -15,12 +15,18 @@ spec:
         apiVersions: [v1]
         resources: [nodes, nodes/status]
         operations: [UPDATE]
+      - apiGroups: [fleet.apportion.dev]
+        apiVersions: ["*"]
+        resources: [gpunodes]
+        operations: [CREATE, UPDATE]
   matchConditions:
     - name: is-the-kubelet-plugin
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "apportion.serviceAccount" . }}"
   variables:
     - name: node
       expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: isGPUNode
+      expression: request.resource.resource == "gpunodes"
     - name: labels
       expression: object.metadata.?labels.orValue({})
     - name: oldLabels
@@ -34,16 +40,19 @@ spec:
       reason: Forbidden
       messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
     - expression: >-
+        variables.isGPUNode ||
         [variables.labels, variables.oldLabels].all(labels, labels.all(key,
         variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
       reason: Forbidden
       message: the GPU driver may change only the labels that describe GPUs
     - expression: >-
+        variables.isGPUNode ||
         object.?spec == oldObject.?spec &&
         ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
       reason: Forbidden
       message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
     - expression: >-
+        variables.isGPUNode ||
         [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
         field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
         object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==
@@ -60,4 +69,3 @@ metadata:
 spec:
   policyName: {{ include "apportion.fullname" . }}-own-node
   validationActions: [Deny]
-{{- end }}

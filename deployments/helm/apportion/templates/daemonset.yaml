@@ -1,3 +1,4 @@
+{{- if include "apportion.rendersDaemonSets" . }}
 {{- $data := include "apportion.dataFolder" . }}
 {{- $registry := include "apportion.registryFolder" . }}
 {{- $mps := printf "%s/mps" $data }}
@@ -13,8 +14,11 @@ spec:
     matchLabels:
       {{- include "apportion.selectorLabels" . | nindent 6 }}
   updateStrategy:
-    {{- /* A second plugin takes the sockets' places, and the first removes them when it ends. */}}
-    {{- include "apportion.updateStrategy" (list . "plugin") | nindent 4 }}
+    {{- $strategy := include "apportion.updateStrategy" . | fromYaml }}
+    {{- if and .Values.seamlessUpdates (eq $strategy.type "RollingUpdate") }}
+    {{- $_ := set $strategy "rollingUpdate" (dict "maxUnavailable" 0 "maxSurge" (dig "rollingUpdate" "maxUnavailable" 1 $strategy)) }}
+    {{- end }}
+    {{- toYaml $strategy | nindent 4 }}
   template:
     metadata:
       labels:
@@ -112,6 +116,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
             {{- with include "apportion.policyEnv" . | trim }}
             {{- . | nindent 12 }}
             {{- end }}
@@ -255,3 +263,4 @@ spec:
             path: {{ trimSuffix "/" .Values.kubeletRootDir }}/pod-resources
             type: Directory
         {{- end }}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.exporter.enabled }}
+{{- if and .Values.exporter.enabled (include "apportion.rendersDaemonSets" .) }}
 {{- if not .Values.ownership.enabled }}
 {{- fail "exporter.enabled: the exporter asks the plugin who holds the GPUs, so it needs ownership.enabled" }}
 {{- end }}
@@ -16,7 +16,7 @@ spec:
     matchLabels:
       {{- include "apportion.exporterSelectorLabels" . | nindent 6 }}
   updateStrategy:
-    {{- include "apportion.updateStrategy" (list . "exporter") | nindent 4 }}
+    {{- include "apportion.updateStrategy" . | nindent 4 }}
   template:
     metadata:
       labels:

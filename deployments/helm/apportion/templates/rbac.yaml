@@ -54,6 +54,10 @@ rules:
     resources: [nodes/status]
     verbs: [patch]
   {{- end }}
+  # What its node lacks. An admission policy keeps it to its own.
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpunodes]
+    verbs: [get, create, update]
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]

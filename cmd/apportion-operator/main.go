@@ -1,0 +1,76 @@
+// Command apportion-operator keeps a cluster as its GPUFleet says.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/spf13/pflag"
+
+	"apportion.dev/apportion/cmd/internal/apiserver"
+	"apportion.dev/apportion/cmd/internal/service"
+	"apportion.dev/apportion/deployments/helm"
+	"apportion.dev/apportion/pkg/fleet/daemonsets"
+	"apportion.dev/apportion/pkg/fleet/operator"
+)
+
+func main() {
+	service.Program{
+		Name:  "apportion-operator",
+		Short: "Operator of the DRA driver for NVIDIA GPUs",
+		Long: `Runs the driver on the nodes that the GPUFleet names, moves nodes from the device plugin
+and through upgrades of the NVIDIA driver, and says which nodes are not ready.`,
+		Example: `  # As the chart runs it:
+  apportion-operator --templates /etc/apportion/templates.yaml
+
+  # Before the chart is uninstalled:
+  apportion-operator --uninstall`,
+		Options: &options{operator: operator.Options{CRDs: helm.CRDs}},
+	}.Main()
+}
+
+// options are the program's flags.
+type options struct {
+	operator              operator.Options
+	templates, kubeconfig string
+	uninstall             bool
+}
+
+// AddFlags adds the flags to a set.
+func (o *options) AddFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.operator.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
+	flags.StringVar(&o.templates, "templates", "/etc/apportion/templates.yaml", "File with the chart's DaemonSets.")
+	flags.StringVar(&o.operator.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
+	flags.StringVar(&o.operator.HealthAddress, "health-address", ":8081", "Where /healthz is served; 0 for nowhere.")
+	flags.BoolVar(&o.uninstall, "uninstall", false, "Delete the GPUFleet and end, or fail if pods hold GPUs.")
+	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
+}
+
+// Complete reads the templates.
+func (o *options) Complete(context.Context) error {
+	if o.uninstall {
+		return nil
+	}
+	data, err := os.ReadFile(o.templates)
+	if err == nil {
+		o.operator.Templates, err = daemonsets.Parse(data)
+	}
+	if err != nil {
+		return fmt.Errorf("--templates: %w; give the file from the ConfigMap that the chart makes with operator.enabled", err)
+	}
+	return nil
+}
+
+// Run works until ctx ends.
+func (o *options) Run(ctx context.Context) error {
+	config, err := apiserver.Config(o.kubeconfig, "apportion-operator")
+	if err != nil {
+		return err
+	}
+	config.QPS = -1 // It makes one request at a time.
+	if o.uninstall {
+		return operator.Uninstall(ctx, config, o.operator.DriverName)
+	}
+	return operator.Run(ctx, config, o.operator)
+}

@@ -1,0 +1,66 @@
+package chart
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/fleet/daemonsets"
+)
+
+func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {
+	for _, test := range []struct{ common, fleet, plain string }{
+		{"", "", ""},
+		{"fake: {enabled: true}\nsharing: {maxShares: 4}", "", ""},
+		{"exporter: {enabled: false}", "", ""},
+		{"", "exporter: false", "exporter: {enabled: false}"},
+		{"nvidiaDriverRoot: /opt/nvidia", "", ""},
+		{"", "image: 'example.com/a:1', nodeSelector: {a: b}, tolerations: [{operator: Exists}], driver: {root: /run/nvidia/driver}",
+			"image: {repository: example.com/a, tag: '1'}\nnodeSelector: {a: b}\ntolerations: [{operator: Exists}]\nnvidiaDriverRoot: /run/nvidia/driver"},
+	} {
+		objects := decode(t, mustRender(t, release, test.common+"\noperator: {enabled: true, fleet: {"+test.fleet+"}}"))
+		if sets := every[*appsv1.DaemonSet](objects); len(sets) > 0 {
+			t.Errorf("with the operator the chart has %d DaemonSets of its own", len(sets))
+		}
+		templates, err := daemonsets.Parse([]byte(only[*corev1.ConfigMap](t, objects).Data["templates.yaml"]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := templates.Build(only[*fleet.GPUFleet](t, objects).Spec)
+		want := every[*appsv1.DaemonSet](decode(t, mustRender(t, release, test.common+"\n"+test.plain)))
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%+v: %v (-plain +operator):\n%s", test, err, diff)
+		}
+	}
+}
+
+func TestTheManualHasAReasonForEachVerbOfTheOperator(t *testing.T) {
+	objects := component(t, decode(t, mustRender(t, release, "operator: {enabled: true}")), "operator")
+	granted, explained := sets.New[string](), sets.New[string]()
+	for _, rule := range append(only[*rbacv1.ClusterRole](t, objects).Rules, only[*rbacv1.Role](t, objects).Rules...) {
+		for _, verb := range rule.Verbs {
+			granted.Insert(verb + " " + strings.Join(rule.Resources, ","))
+		}
+	}
+	manual, err := os.ReadFile("../../docs/fleet.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(manual), "| resource | verbs |")
+	for _, row := range regexp.MustCompile(`(?m)^\| ([a-z/]+) \| ([a-z, ]+) \| `).FindAllStringSubmatch(table, -1) {
+		for verb := range strings.SplitSeq(row[2], ", ") {
+			explained.Insert(verb + " " + row[1])
+		}
+	}
+	if diff := cmp.Diff(sets.List(granted), sets.List(explained)); diff != "" {
+		t.Errorf("(-chart +manual):\n%s", diff)
+	}
+}

@@ -1,0 +1,1246 @@
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: webhook
+
+---
+# Source: apportion/templates/exporter-service.yaml
+# No rights are bound to it: it is there for policies that name accounts.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-exporter
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/operator-rbac.yaml
+# docs/fleet.md has the reason for each verb; a test compares them.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-operator
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/serviceaccount.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-kubelet-plugin
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+# The DaemonSet asks for the token itself.
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+# The Deployment asks for the token itself.
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+# The webhook fills it with its certificates, which all replicas share. It may not
+# make Secrets by itself: that would be a right over all names.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+type: Opaque
+
+---
+# Source: apportion/templates/operator.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: apportion-operator
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+data:
+  templates.yaml: |
+    plugin:
+      apiVersion: apps/v1
+      kind: DaemonSet
+      metadata:
+        name: apportion-kubelet-plugin
+        namespace: apportion-system
+        labels:
+          app.kubernetes.io/name: apportion
+          app.kubernetes.io/instance: apportion
+          app.kubernetes.io/component: kubelet-plugin
+          app.kubernetes.io/version: "dev"
+          app.kubernetes.io/managed-by: Helm
+          helm.sh/chart: apportion-0.1.0
+      spec:
+        selector:
+          matchLabels:
+            app.kubernetes.io/name: apportion
+            app.kubernetes.io/instance: apportion
+            app.kubernetes.io/component: kubelet-plugin
+        updateStrategy:
+          rollingUpdate:
+            maxSurge: 10%
+            maxUnavailable: 0
+          type: RollingUpdate
+        template:
+          metadata:
+            labels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: kubelet-plugin
+            annotations:
+              kubectl.kubernetes.io/default-container: plugin
+          spec:
+            serviceAccountName: apportion-kubelet-plugin
+            automountServiceAccountToken: true
+            enableServiceLinks: false
+            # MPS knows its clients by their process ids.
+            hostPID: true
+            priorityClassName: system-node-critical
+            terminationGracePeriodSeconds: 60
+            tolerations:
+              - key: nvidia.com/gpu
+                operator: Exists
+            securityContext:
+              # The kubelet's folders and sockets are root's.
+              runAsUser: 0
+              runAsGroup: 0
+              seccompProfile:
+                type: RuntimeDefault
+            containers:
+              - name: plugin
+                image: "apportion.dev/apportion:dev"
+                imagePullPolicy: IfNotPresent
+                args:
+                  - --driver-name=gpu.apportion.dev
+                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+                  - --kubelet-registrar-directory-path=/var/lib/kubelet/plugins_registry
+                  - --cdi-root=/var/run/cdi
+                  - --nvidia-driver-root=/
+                  - --container-driver-root=/driver-root
+                  - --extended-resource-name=nvidia.com/gpu
+                  - --healthcheck-port=51515
+                  - --metrics-address=:8080
+                  - --logging-format=text
+                  - -v=2
+                env:
+                  - name: NODE_NAME
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: spec.nodeName
+                  - name: POD_UID
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: metadata.uid
+                ports:
+                  - name: metrics
+                    containerPort: 8080
+                startupProbe:
+                  grpc:
+                    port: 51515
+                    service: liveness
+                  periodSeconds: 2
+                  timeoutSeconds: 5
+                  failureThreshold: 60
+                livenessProbe:
+                  grpc:
+                    port: 51515
+                    service: liveness
+                  periodSeconds: 30
+                  timeoutSeconds: 10
+                  failureThreshold: 3
+                resources:
+                  requests:
+                    cpu: 50m
+                    memory: 64Mi
+                securityContext:
+                  # NVML opens the GPUs' device nodes, also those that appear later.
+                  privileged: true
+                  readOnlyRootFilesystem: true
+                # The default is below /dev, which may be the host's.
+                terminationMessagePath: /tmp/termination-log
+                terminationMessagePolicy: FallbackToLogsOnError
+                volumeMounts:
+                  # Each has the same path as on the host: the kubelet, the container
+                  # runtime and the CDI specs use these paths too.
+                  - name: data
+                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev
+                  - name: registry
+                    mountPath: /var/lib/kubelet/plugins_registry
+                  - name: cdi
+                    mountPath: /var/run/cdi
+                  - name: driver-root
+                    mountPath: /driver-root
+                    readOnly: true
+                    # A driver that is mounted there later is seen.
+                    mountPropagation: HostToContainer
+                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
+                  - name: dev
+                    mountPath: /dev
+                  # Folders, as the kubelet replaces the files and sockets in them.
+                  - name: device-plugins
+                    mountPath: /var/lib/kubelet/device-plugins
+                    readOnly: true
+                  - name: pod-resources
+                    mountPath: /var/lib/kubelet/pod-resources
+                    readOnly: true
+              # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
+              # restart of the plugin must not end it.
+              - name: mps
+                image: "apportion.dev/apportion:dev"
+                imagePullPolicy: IfNotPresent
+                command: [/usr/bin/apportion-mps]
+                args:
+                  - --driver-name=gpu.apportion.dev
+                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+                  - --container-driver-root=/driver-root
+                  - --shared-memory=1Gi
+                  - --multi-user=true
+                  - --logging-format=text
+                  - -v=2
+                resources:
+                  requests:
+                    cpu: 10m
+                    memory: 32Mi
+                securityContext:
+                  # It mounts folders for the daemons, which open the GPUs' device nodes.
+                  privileged: true
+                  readOnlyRootFilesystem: true
+                terminationMessagePath: /tmp/termination-log
+                terminationMessagePolicy: FallbackToLogsOnError
+                volumeMounts:
+                  # The same path as on the host, from where containers get what is in it.
+                  - name: mps
+                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+                    # The host sees the shared memory that is mounted there.
+                    mountPropagation: Bidirectional
+                  - name: release
+                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                    readOnly: true
+                  - name: driver-root
+                    mountPath: /driver-root
+                    readOnly: true
+                    # A driver that is mounted there later is seen.
+                    mountPropagation: HostToContainer
+                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
+                  - name: dev
+                    mountPath: /dev
+            volumes:
+              - name: data
+                hostPath:
+                  path: /var/lib/kubelet/plugins/gpu.apportion.dev
+                  type: DirectoryOrCreate
+              - name: registry
+                hostPath:
+                  path: /var/lib/kubelet/plugins_registry
+                  type: Directory
+              - name: cdi
+                hostPath:
+                  path: /var/run/cdi
+                  type: DirectoryOrCreate
+              - name: mps
+                hostPath:
+                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+                  type: DirectoryOrCreate
+              - name: release
+                hostPath:
+                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                  type: DirectoryOrCreate
+              - name: driver-root
+                hostPath:
+                  path: /
+                  type: DirectoryOrCreate
+              - name: dev
+                hostPath:
+                  path: /dev
+                  type: Directory
+              - name: device-plugins
+                hostPath:
+                  path: /var/lib/kubelet/device-plugins
+                  type: Directory
+              - name: pod-resources
+                hostPath:
+                  path: /var/lib/kubelet/pod-resources
+                  type: Directory
+    exporter:
+      apiVersion: apps/v1
+      kind: DaemonSet
+      metadata:
+        name: apportion-exporter
+        namespace: apportion-system
+        labels:
+          app.kubernetes.io/name: apportion
+          app.kubernetes.io/instance: apportion
+          app.kubernetes.io/component: exporter
+          app.kubernetes.io/version: "dev"
+          app.kubernetes.io/managed-by: Helm
+          helm.sh/chart: apportion-0.1.0
+      spec:
+        selector:
+          matchLabels:
+            app.kubernetes.io/name: apportion
+            app.kubernetes.io/instance: apportion
+            app.kubernetes.io/component: exporter
+        updateStrategy:
+          rollingUpdate:
+            maxUnavailable: 10%
+          type: RollingUpdate
+        template:
+          metadata:
+            labels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: exporter
+          spec:
+            serviceAccountName: apportion-exporter
+            # It asks the plugin on its node, and never the API server.
+            automountServiceAccountToken: false
+            enableServiceLinks: false
+            # NVML gives the host's ids of the processes that use a GPU, and /proc says which
+            # container each is in.
+            hostPID: true
+            priorityClassName: system-node-critical
+            tolerations:
+              - key: nvidia.com/gpu
+                operator: Exists
+            securityContext:
+              # The plugin's socket is for root alone.
+              runAsUser: 0
+              runAsGroup: 0
+              seccompProfile:
+                type: RuntimeDefault
+            containers:
+              - name: exporter
+                image: "apportion.dev/apportion:dev"
+                imagePullPolicy: IfNotPresent
+                command: [/usr/bin/apportion-exporter]
+                args:
+                  - --driver-name=gpu.apportion.dev
+                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+                  - --container-driver-root=/driver-root
+                  - --collect-interval=1s
+                  - --web.listen-address=:9400
+                  - --logging-format=text
+                  - -v=2
+                env:
+                  - name: NODE_NAME
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: spec.nodeName
+                ports:
+                  - name: metrics
+                    containerPort: 9400
+                startupProbe:
+                  httpGet:
+                    path: /livez
+                    port: metrics
+                  periodSeconds: 2
+                  timeoutSeconds: 5
+                  failureThreshold: 60
+                livenessProbe:
+                  httpGet:
+                    path: /livez
+                    port: metrics
+                  periodSeconds: 30
+                  timeoutSeconds: 10
+                  failureThreshold: 3
+                resources:
+                  requests:
+                    cpu: 20m
+                    memory: 32Mi
+                securityContext:
+                  # NVML opens the GPUs' device nodes, also those that appear later.
+                  privileged: true
+                  readOnlyRootFilesystem: true
+                # The default is below /dev, which may be the host's.
+                terminationMessagePath: /tmp/termination-log
+                terminationMessagePolicy: FallbackToLogsOnError
+                volumeMounts:
+                  # The folder, as the plugin makes its socket anew when it starts.
+                  - name: ownership
+                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+                    readOnly: true
+                  - name: release
+                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                    readOnly: true
+                  - name: driver-root
+                    mountPath: /driver-root
+                    readOnly: true
+                    # A driver that is mounted there later is seen.
+                    mountPropagation: HostToContainer
+                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
+                  - name: dev
+                    mountPath: /dev
+            volumes:
+              - name: ownership
+                hostPath:
+                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+                  type: DirectoryOrCreate
+              - name: release
+                hostPath:
+                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                  type: DirectoryOrCreate
+              - name: driver-root
+                hostPath:
+                  path: /
+                  type: DirectoryOrCreate
+              - name: dev
+                hostPath:
+                  path: /dev
+                  type: Directory
+
+---
+# Source: apportion/templates/operator-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-operator
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpufleets]
+    verbs: [list, watch, patch, delete]
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpufleets/status]
+    verbs: [patch]
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpunodes]
+    verbs: [list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list, watch, patch]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims]
+    verbs: [list]
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [gpufleets.fleet.apportion.dev, gpunodes.fleet.apportion.dev]
+    verbs: [patch]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create, patch]
+
+---
+# Source: apportion/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Reading a claim before it is prepared, and who has reserved it.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims]
+    verbs: [get]
+  # Who uses the claims. The plugin asks for its node's pods alone, but nothing in the
+  # cluster keeps it to them: RBAC knows no nodes, and admission sees no reads.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  # The status of prepared devices. From Kubernetes 1.36 on it also takes the
+  # permission for the driver's own entries, on claims allocated on its node.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims/status]
+    verbs: [patch]
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims/driver]
+    resourceNames: ["gpu.apportion.dev"]
+    verbs: ["associated-node:patch"]
+  # Publishing devices. The admission policy keeps it to its own node.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceslices]
+    verbs: [list, watch, create, update, delete]
+  # Whether the cluster keeps the extended resource of the driver's class.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    resourceNames: ["gpu.apportion.dev"]
+    verbs: [get]
+  # The owner of the slices, and whether an administrator or the GPU operator asks on the Node
+  # for the NVIDIA driver. The plugin watches its own Node alone, but RBAC cannot say so: the
+  # account is that of all nodes.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get, list, watch]
+  # The labels that describe GPUs. An admission policy keeps it to those, on its own Node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
+  # What its node lacks. An admission policy keeps it to its own.
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpunodes]
+    verbs: [get, create, update]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Its certificates, in its own configuration.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
+# Source: apportion/templates/operator-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-operator
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: apportion-operator
+subjects:
+  - kind: ServiceAccount
+    name: apportion-operator
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: apportion-kubelet-plugin
+subjects:
+  - kind: ServiceAccount
+    name: apportion-kubelet-plugin
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: apportion-webhook
+subjects:
+  - kind: ServiceAccount
+    name: apportion-webhook
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/operator-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: apportion-operator
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  - apiGroups: [apps]
+    resources: [daemonsets]
+    verbs: [list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Its certificates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, update]
+
+---
+# Source: apportion/templates/operator-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: apportion-operator
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: apportion-operator
+subjects:
+  - kind: ServiceAccount
+    name: apportion-operator
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: apportion-webhook
+subjects:
+  - kind: ServiceAccount
+    name: apportion-webhook
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/exporter-service.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: apportion-exporter
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  # Each pod has the metrics of its own node, so that one address for all says nothing.
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+  ports:
+    - name: metrics
+      port: 9400
+      targetPort: metrics
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selector:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+  ports:
+    - name: https
+      port: 443
+      targetPort: https
+
+---
+# Source: apportion/templates/operator.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: apportion-operator
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  # One at a time. No pod waits for it.
+  replicas: 1
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: operator
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: apportion
+        app.kubernetes.io/instance: apportion
+        app.kubernetes.io/component: operator
+      annotations:
+        # The file is read at start.
+        checksum/templates: 40ae08e9c25cca616e9009f2a006447c83b86b76a1ccfafa8ce2a6ed4b3e6ba3
+    spec:
+      serviceAccountName: apportion-operator
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      tolerations:
+        # It has to come back even if the only node for it is one that it has cordoned.
+        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: operator
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          resources:
+            requests:
+              cpu: 10m
+              memory: 64Mi
+          securityContext:
+            privileged: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+          command: [/usr/bin/apportion-operator]
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --logging-format=text
+            - -v=2
+          ports:
+            - name: metrics
+              containerPort: 8080
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: 8081
+            periodSeconds: 30
+            timeoutSeconds: 5
+          volumeMounts:
+            - name: templates
+              mountPath: /etc/apportion
+              readOnly: true
+      volumes:
+        - name: templates
+          configMap:
+            name: apportion-operator
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: webhook
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: apportion
+        app.kubernetes.io/instance: apportion
+        app.kubernetes.io/component: webhook
+    spec:
+      serviceAccountName: apportion-webhook
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: webhook
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: webhook
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/apportion-webhook]
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --namespace=apportion-system
+            - --service-name=apportion-webhook
+            - --secret-name=apportion-webhook
+            - --configuration-name=apportion-webhook
+            - --certificate-lifetime=2160h
+            - --address=:8443
+            - --metrics-address=:8080
+            - --logging-format=text
+            - -v=2
+          ports:
+            - name: https
+              containerPort: 8443
+            - name: metrics
+              containerPort: 8080
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: metrics
+            periodSeconds: 30
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              # API servers may call it until they know that it ends.
+              sleep:
+                seconds: 5
+          resources:
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            privileged: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+
+---
+# Source: apportion/templates/webhook-configuration.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+webhooks:
+  # Claims and templates cannot be changed once they are made.
+  - name: resourceclaims.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims]
+        scope: Namespaced
+        operations: [CREATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.?devices.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+  - name: resourceclaimtemplates.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaimtemplates]
+        scope: Namespaced
+        operations: [CREATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.spec.?devices.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+  # The chart's own classes may have parameters, and are installed before the
+  # webhook serves: they must not wait for it.
+  - name: deviceclasses.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [deviceclasses]
+        scope: Cluster
+        operations: [CREATE, UPDATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+
+---
+# Source: apportion/templates/deviceclasses.yaml
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: gpu.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  extendedResourceName: nvidia.com/gpu
+  selectors:
+    - cel:
+        expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "gpu"
+
+---
+# Source: apportion/templates/deviceclasses.yaml
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: mig.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selectors:
+    - cel:
+        expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "mig"
+
+---
+# Source: apportion/templates/operator.yaml
+apiVersion: fleet.apportion.dev/v1alpha1
+kind: GPUFleet
+metadata:
+  name: default
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  migration:
+    mode: Replace
+
+---
+# Source: apportion/templates/admissionpolicy-node.yaml
+# RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
+# own GPUNode.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [nodes, nodes/status]
+        operations: [UPDATE]
+      - apiGroups: [fleet.apportion.dev]
+        apiVersions: ["*"]
+        resources: [gpunodes]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: isGPUNode
+      expression: request.resource.resource == "gpunodes"
+    - name: labels
+      expression: object.metadata.?labels.orValue({})
+    - name: oldLabels
+      expression: oldObject.metadata.?labels.orValue({})
+    # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
+    - name: gpuLabel
+      expression: >-
+        r"^(apportion\.dev/gpu-products|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|compute\.(major|minor))))$"
+  validations:
+    - expression: object.metadata.name == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
+    - expression: >-
+        variables.isGPUNode ||
+        [variables.labels, variables.oldLabels].all(labels, labels.all(key,
+        variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
+      reason: Forbidden
+      message: the GPU driver may change only the labels that describe GPUs
+    - expression: >-
+        variables.isGPUNode ||
+        object.?spec == oldObject.?spec &&
+        ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+      reason: Forbidden
+      message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
+    - expression: >-
+        variables.isGPUNode ||
+        [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
+        field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
+        object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==
+        oldObject.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady")
+      reason: Forbidden
+      message: of a Node's status the GPU driver may change only the condition AcceleratedHardwareReady
+
+---
+# Source: apportion/templates/admissionpolicy.yaml
+# RBAC cannot say "the slices of your own node": this can. Whoever takes over
+# one node's plugin must not be able to change what other nodes publish.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceslices]
+        operations: [CREATE, UPDATE, DELETE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # Kubernetes puts the node into the token of a pod that runs on it.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: slice
+      expression: 'request.operation == "DELETE" ? oldObject : object'
+    - name: sliceNode
+      expression: variables.slice.spec.?nodeName.orValue("")
+  validations:
+    - expression: variables.node != ""
+      reason: Forbidden
+      message: the account of the GPU driver may be used only with the token of a pod that runs on a node
+    - expression: variables.sliceNode == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a ResourceSlice of node \"" + variables.sliceNode + "\""'
+    - expression: variables.slice.spec.driver == "gpu.apportion.dev"
+      reason: Forbidden
+      messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+
+---
+# Source: apportion/templates/admissionpolicy-node.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-node
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-kubelet-plugin
+  validationActions: [Deny]
+

@@ -1,0 +1,191 @@
+// Package daemonsets makes the DaemonSets of a GPUFleet.
+//
+// The chart is the one place that says what the driver's pods look like. With the operator it hands
+// its DaemonSets over as templates, and this package applies the GPUFleet to them. It is pure.
+package daemonsets
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/yaml"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/health"
+)
+
+// noProfile is the profile of nodes that match none.
+const noProfile = "none"
+
+// Templates are the chart's DaemonSets. The first container of each is its program.
+type Templates struct {
+	Plugin *appsv1.DaemonSet `json:"plugin"`
+	// Exporter is nil if it is turned off.
+	Exporter *appsv1.DaemonSet `json:"exporter"`
+}
+
+// Parse reads templates from YAML.
+func Parse(data []byte) (Templates, error) {
+	var t Templates
+	if err := yaml.UnmarshalStrict(data, &t); err != nil {
+		return t, err
+	}
+	usable := func(set *appsv1.DaemonSet) bool {
+		return set != nil && set.Spec.Selector != nil && len(set.Spec.Template.Spec.Containers) > 0
+	}
+	if !usable(t.Plugin) || t.Exporter != nil && !usable(t.Exporter) {
+		return t, errors.New("plugin and exporter must be DaemonSets, as the chart writes them")
+	}
+	return t, nil
+}
+
+// For returns copies of the templates with the settings that a fleet has for all nodes.
+func (t Templates) For(spec fleet.GPUFleetSpec) Templates {
+	result := Templates{Plugin: placed(t.Plugin, spec)}
+	if t.Exporter != nil && (spec.Exporter == nil || *spec.Exporter) {
+		result.Exporter = placed(t.Exporter, spec)
+	}
+	if spec.Labels != nil && !*spec.Labels {
+		addFlag(result.Plugin, "node-labels", false)
+	}
+	if spec.Migration.Mode == fleet.ModeOff {
+		addFlag(result.Plugin, "fence", false)
+	}
+	addHealth(result.Plugin, spec.Health)
+	return result
+}
+
+// Build returns all DaemonSets of a fleet: the plugin's, one more for each profile, and the
+// exporter's. It fails for settings with which the plugin would not start.
+func (t Templates) Build(spec fleet.GPUFleetSpec) ([]*appsv1.DaemonSet, error) {
+	if err := validate(fleet.NodeConfig{Health: spec.Health}); err != nil {
+		return nil, err
+	}
+	t = t.For(spec)
+	sets := []*appsv1.DaemonSet{t.Plugin}
+	for _, profile := range spec.Profiles {
+		if err := validate(profile.Config); err != nil {
+			return nil, fmt.Errorf("profile %s: %w", profile.Name, err)
+		}
+		set, label := t.Plugin.DeepCopy(), labels.Set{fleet.LabelProfile: profile.Name}
+		set.Name += "-" + profile.Name
+		set.Spec.Selector.MatchLabels = labels.Merge(set.Spec.Selector.MatchLabels, label)
+		set.Spec.Template.Labels = labels.Merge(set.Spec.Template.Labels, label)
+		set.Spec.Template.Spec.NodeSelector = labels.Merge(set.Spec.Template.Spec.NodeSelector, label)
+		addConfig(set, profile.Config)
+		sets = append(sets, set)
+	}
+	if pod := &t.Plugin.Spec.Template.Spec; len(spec.Profiles) > 0 {
+		// A new node waits for its label, so that it never offers GPUs with the wrong settings.
+		pod.NodeSelector = labels.Merge(pod.NodeSelector, labels.Set{fleet.LabelProfile: noProfile})
+	}
+	if t.Exporter != nil {
+		sets = append(sets, t.Exporter)
+	}
+	return sets, nil
+}
+
+// ProfileOf is the value of [fleet.LabelProfile] for a node with some labels.
+func ProfileOf(profiles []fleet.Profile, node labels.Set) string {
+	for _, profile := range profiles {
+		if labels.ValidatedSetSelector(profile.NodeSelector).Matches(node) {
+			return profile.Name
+		}
+	}
+	return noProfile
+}
+
+func validate(c fleet.NodeConfig) error {
+	policy := devicemodel.Policy{Exclude: c.Exclude, Profiles: c.Partitions.Profiles, HealthEffects: map[health.Action]resourceapi.DeviceTaintEffect{}}
+	for action, effect := range c.Health.Effects {
+		policy.HealthEffects[health.Action(action)] = resourceapi.DeviceTaintEffect(effect)
+	}
+	return policy.Validate()
+}
+
+// placed is a copy with the fleet's nodes, image and driver root.
+func placed(template *appsv1.DaemonSet, spec fleet.GPUFleetSpec) *appsv1.DaemonSet {
+	set := template.DeepCopy()
+	pod := &set.Spec.Template.Spec
+	if len(spec.NodeSelector) > 0 {
+		pod.NodeSelector = spec.NodeSelector
+	}
+	if len(spec.Tolerations) > 0 {
+		pod.Tolerations = spec.Tolerations
+	}
+	if spec.Image != "" {
+		for _, containers := range [][]corev1.Container{pod.InitContainers, pod.Containers} {
+			for i := range containers {
+				containers[i].Image = spec.Image
+			}
+		}
+	}
+	if spec.Driver.Root != "" {
+		setDriverRoot(pod, path.Clean(spec.Driver.Root))
+	}
+	return set
+}
+
+// setDriverRoot does what the chart does for its value nvidiaDriverRoot: the folder around the root
+// is mounted.
+func setDriverRoot(pod *corev1.PodSpec, root string) {
+	for _, volume := range pod.Volumes {
+		if volume.Name == "driver-root" && volume.HostPath != nil {
+			volume.HostPath.Path = path.Dir(root)
+		}
+	}
+	values := map[string]string{"--nvidia-driver-root": root, "--container-driver-root": path.Join("/driver-root", path.Base(root))}
+	for _, container := range pod.Containers {
+		for i, argument := range container.Args {
+			if flag, _, _ := strings.Cut(argument, "="); values[flag] != "" {
+				container.Args[i] = flag + "=" + values[flag]
+			}
+		}
+	}
+}
+
+// addFlag gives the program a flag, which wins over the chart's environment variable. A flag that is
+// a list may be given several times.
+func addFlag(set *appsv1.DaemonSet, name string, value any) {
+	program := &set.Spec.Template.Spec.Containers[0]
+	program.Args = append(program.Args, fmt.Sprintf("--%s=%v", name, value))
+}
+
+func addHealth(set *appsv1.DaemonSet, h fleet.Health) {
+	for _, action := range slices.Sorted(maps.Keys(h.Effects)) {
+		addFlag(set, "health-effects", action+"="+string(h.Effects[action]))
+	}
+	for _, xid := range h.IgnoreXIDs {
+		addFlag(set, "ignore-xids", xid)
+	}
+}
+
+func addConfig(set *appsv1.DaemonSet, c fleet.NodeConfig) {
+	if c.Partitions.Enabled != nil {
+		addFlag(set, "no-partitions", !*c.Partitions.Enabled)
+	}
+	if c.Sharing.Enabled != nil {
+		addFlag(set, "no-shares", !*c.Sharing.Enabled)
+	}
+	if c.Sharing.MaxShares != nil {
+		addFlag(set, "sharing-max-shares", *c.Sharing.MaxShares)
+	}
+	for _, flag := range [][2]string{
+		{"partition-profiles", strings.Join(c.Partitions.Profiles, ",")}, {"exclude-devices", strings.Join(c.Exclude, ",")},
+		{"sharing-min-memory", c.Sharing.MinMemory}, {"sharing-reserved-memory", c.Sharing.ReservedMemory},
+	} {
+		if flag[1] != "" {
+			addFlag(set, flag[0], flag[1])
+		}
+	}
+	addHealth(set, c.Health)
+}

@@ -1,0 +1,209 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/fleet/rollout"
+)
+
+// behind is how long to wait for a cache that has an older object than the API server.
+const behind = 200 * time.Millisecond
+
+var fleetKind = fleet.GroupVersion.WithKind("GPUFleet")
+
+type reconciler struct {
+	options   Options
+	api       client.Client
+	evictions rest.Interface
+	cache     client.Reader
+	events    events.EventRecorder
+	// applied has what each DaemonSet was last made to be, by name.
+	applied map[string]appliedSet
+	// replaced has the resource versions of Nodes that the last round wrote over. While the cache
+	// has one of them, more nodes would seem free to start than are.
+	replaced map[types.UID]string
+}
+
+type appliedSet struct {
+	set        *appsv1.DaemonSet
+	uid        types.UID
+	generation int64
+}
+
+// snapshot is the cache's own objects, which must not be changed.
+type snapshot struct {
+	nodes    corev1.NodeList
+	gpuNodes fleet.GPUNodeList
+	pods     corev1.PodList
+	sets     appsv1.DaemonSetList
+}
+
+// failures collects the errors of a round, which goes on after each.
+type failures struct {
+	errs []error
+	// raced is true if a write lost against somebody else's. That is no fault, but needs another round.
+	raced bool
+}
+
+// ok notes an error, and says whether there was none.
+func (f *failures) ok(err error, doing, name string) bool {
+	if apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) {
+		f.raced = true
+	} else if err != nil {
+		f.errs = append(f.errs, fmt.Errorf("%s %s: %w", doing, name, err))
+	}
+	return err == nil
+}
+
+// Reconcile takes the whole fleet one step further. It waits for nothing.
+func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
+	var object fleet.GPUFleet
+	if err := r.cache.Get(ctx, fleetKey, &object); err != nil {
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	var s snapshot
+	for _, list := range []client.ObjectList{&s.nodes, &s.gpuNodes, &s.pods, &s.sets} {
+		if err := r.cache.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
+			return reconcile.Result{}, err
+		}
+	}
+	if slices.ContainsFunc(s.nodes.Items, func(n corev1.Node) bool { return r.replaced[n.UID] == n.ResourceVersion }) {
+		return reconcile.Result{RequeueAfter: behind}, nil
+	}
+	clear(r.replaced)
+	slices.SortFunc(s.nodes.Items, func(a, b corev1.Node) int { return strings.Compare(a.Name, b.Name) })
+
+	var f failures
+	var again time.Duration
+	if object.DeletionTimestamp != nil {
+		again = r.finalize(ctx, &object, &s, &f)
+	} else {
+		again = r.advance(ctx, &object, &s, &f)
+	}
+	if len(f.errs) > 0 {
+		return reconcile.Result{}, errors.Join(f.errs...)
+	}
+	if f.raced {
+		again = behind
+	}
+	return reconcile.Result{RequeueAfter: again}, nil
+}
+
+// advance returns the time until the next deadline, 0 if there is none.
+func (r *reconciler) advance(ctx context.Context, object *fleet.GPUFleet, s *snapshot, f *failures) time.Duration {
+	r.editFinalizers(ctx, object, controllerutil.AddFinalizer, f)
+	sets, invalid := r.options.Templates.Build(object.Spec)
+	nodes, progress := r.advanceNodes(ctx, object.Spec, invalid == nil, s, f)
+	var updating []string
+	if invalid == nil {
+		updating = r.applySets(ctx, object, sets, s.sets.Items, f)
+	} else {
+		progress.Stuck = slices.Insert(progress.Stuck, 0, rollout.Event{Reason: fleet.InvalidSpec, Message: "the DaemonSets stay as they are: " + invalid.Error()})
+	}
+	if len(f.errs) > 0 {
+		progress.Stuck = slices.Insert(progress.Stuck, 0, rollout.Event{Reason: fleet.WriteFailed, Message: f.errs[0].Error()})
+	}
+	f.ok(r.writeStatus(ctx, object, rollout.Status(nodes, progress, updating)), "write the status of GPUFleet", object.Name)
+	return progress.Again
+}
+
+func (r *reconciler) editFinalizers(ctx context.Context, object *fleet.GPUFleet, edit func(client.Object, string) bool, f *failures) {
+	if before := object.DeepCopy(); edit(object, finalizer) {
+		f.ok(client.IgnoreNotFound(r.patch(ctx, before, object)), "write the finalizers of GPUFleet", object.Name)
+	}
+}
+
+// patch writes the difference, unless somebody else has written since before was read.
+func (r *reconciler) patch(ctx context.Context, before, after client.Object) error {
+	return r.api.Patch(ctx, after, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}))
+}
+
+// applySets applies the DaemonSets that the fleet or somebody else has changed, and deletes the
+// fleet's other ones. It returns the names of those whose pods are being replaced.
+func (r *reconciler) applySets(ctx context.Context, owner *fleet.GPUFleet, wanted []*appsv1.DaemonSet, present []appsv1.DaemonSet, f *failures) (updating []string) {
+	unwanted := map[string]*appsv1.DaemonSet{}
+	for i := range present {
+		unwanted[present[i].Name] = &present[i]
+	}
+	for _, set := range wanted {
+		set.OwnerReferences = []metav1.OwnerReference{{APIVersion: fleet.GroupVersion.String(), Kind: fleetKind.Kind, Name: owner.Name, UID: owner.UID, Controller: new(true)}}
+		is, last := unwanted[set.Name], r.applied[set.Name]
+		delete(unwanted, set.Name)
+		changed := is == nil || is.UID != last.uid || is.Generation > last.generation || !reflect.DeepEqual(set, last.set)
+		if changed {
+			f.ok(r.applySet(ctx, set), "apply DaemonSet", set.Name)
+		}
+		if is == nil || is.Status.ObservedGeneration < r.applied[set.Name].generation || is.Status.UpdatedNumberScheduled < is.Status.DesiredNumberScheduled {
+			updating = append(updating, set.Name)
+		}
+	}
+	for name, set := range unwanted {
+		if metav1.IsControlledBy(set, owner) && set.DeletionTimestamp == nil {
+			f.ok(r.delete(ctx, set), "delete DaemonSet", name)
+			delete(r.applied, name)
+		}
+	}
+	return updating
+}
+
+// delete deletes an object, but not another one of its name.
+func (r *reconciler) delete(ctx context.Context, object client.Object) error {
+	return client.IgnoreNotFound(r.api.Delete(ctx, object.DeepCopyObject().(client.Object), client.Preconditions{UID: new(object.GetUID())}))
+}
+
+func (r *reconciler) applySet(ctx context.Context, set *appsv1.DaemonSet) error {
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(set)
+	if err != nil {
+		return err
+	}
+	delete(content, "status")
+	object := &unstructured.Unstructured{Object: content}
+	if err := r.api.Apply(ctx, client.ApplyConfigurationFromUnstructured(object), client.ForceOwnership); err != nil {
+		return err
+	}
+	r.applied[set.Name] = appliedSet{set, object.GetUID(), object.GetGeneration()}
+	return nil
+}
+
+// writeStatus applies a status if the fleet has another. Conditions that it leaves out stay.
+func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, status fleet.GPUFleetStatus) error {
+	conditions := slices.Clone(object.Status.Conditions)
+	for _, condition := range status.Conditions {
+		condition.ObservedGeneration = object.Generation
+		meta.SetStatusCondition(&conditions, condition)
+	}
+	status.Conditions = conditions
+	if equality.Semantic.DeepEqual(status, object.Status) {
+		return nil
+	}
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&status)
+	if err != nil {
+		return err
+	}
+	applied := &unstructured.Unstructured{Object: map[string]any{"status": content}}
+	applied.SetGroupVersionKind(fleetKind)
+	applied.SetName(object.Name)
+	return client.IgnoreNotFound(r.api.Status().Apply(ctx, client.ApplyConfigurationFromUnstructured(applied), client.ForceOwnership))
+}

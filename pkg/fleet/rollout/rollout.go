@@ -1,0 +1,167 @@
+// Package rollout decides which nodes move from the device plugin, back to it, or to another NVIDIA
+// driver, and sums up the fleet.
+//
+// It is pure. All that it remembers is in annotations of the Nodes, and each step is one write of
+// one Node, so the operator may be restarted at any moment.
+package rollout
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/client-go/tools/cache"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/display"
+)
+
+// Node is one node of the fleet. [Step] changes Object into what is to be written, and sets the
+// fields after Status.
+type Node struct {
+	Object *corev1.Node
+	Status fleet.GPUNodeStatus
+
+	// Events are to be recorded once Object is written.
+	Events []Event
+	// Evict are pods to evict, if they are on this node.
+	Evict []types.NamespacedName
+}
+
+// Event is a reason with its message.
+type Event struct {
+	Reason  fleet.Reason
+	Message string
+}
+
+// Progress is what goes on in the fleet. Nodes are in the order in which they were given.
+type Progress struct {
+	// Moving and Upgrading say of each node that is under way what it waits for.
+	Moving, Upgrading []string
+	// Waiting are the nodes that have yet to be migrated or upgraded.
+	WaitingToMove, WaitingToUpgrade []string
+	// Stuck are nodes that need an administrator.
+	Stuck []Event
+	// Again is the time until the next deadline; 0 if there is none.
+	Again time.Duration
+}
+
+// evictAgain is the time between attempts to evict a pod that a disruption budget protects.
+const evictAgain = 10 * time.Second
+
+// Step takes each node one step further, if it can go on. A node that cannot holds up others only
+// by counting against maxParallel or maxUnavailable.
+func Step(spec fleet.GPUFleetSpec, nodes []*Node, now time.Time) Progress {
+	r := &round{spec: spec, now: now}
+	for _, n := range nodes {
+		r.migrate(n)
+		r.upgrade(n)
+	}
+	for _, n := range nodes {
+		r.startMigration(n)
+		r.startUpgrade(n)
+	}
+	return r.Progress
+}
+
+type round struct {
+	Progress
+	spec fleet.GPUFleetSpec
+	now  time.Time
+	// switching counts the nodes that are on their way from the device plugin.
+	switching int32
+}
+
+// note is the value of an annotation of the operator's.
+type note struct {
+	Step  string      `json:"step"`
+	Since metav1.Time `json:"since"`
+	// PluginLabel is what [fleet.LabelDevicePlugin] was before the migration; empty if it was absent.
+	PluginLabel string `json:"pluginLabel,omitempty"`
+	// Cordoned is true if the cordon is the operator's own.
+	Cordoned bool `json:"cordoned,omitempty"`
+}
+
+// unreadable is the step of a note that somebody has damaged.
+const unreadable = "unreadable"
+
+// note returns a note of the node; its step is empty if there is none.
+func (n *Node) note(annotation string) (read note) {
+	if text, ok := n.Object.Annotations[annotation]; ok && (json.Unmarshal([]byte(text), &read) != nil || read.Step == "") {
+		return note{Step: unreadable}
+	}
+	return read
+}
+
+// enter records that the node has begun a step.
+func (r *round) enter(n *Node, annotation string, at note, step string) {
+	at.Step, at.Since = step, metav1.NewTime(r.now)
+	text, _ := json.Marshal(at) // Strings, a time and a bool cannot fail.
+	metav1.SetMetaDataAnnotation(&n.Object.ObjectMeta, annotation, string(text))
+}
+
+// overdue says whether a step has taken longer than a limit, and has the fleet looked at again
+// when it will have.
+func (r *round) overdue(at note, limit time.Duration) bool {
+	left := at.Since.Add(limit).Sub(r.now)
+	if left > 0 {
+		r.lookAgain(left)
+	}
+	return left <= 0
+}
+
+func (r *round) lookAgain(after time.Duration) { r.Again = min(cmp.Or(r.Again, after), after) }
+
+func (r *round) stuck(n *Node, reason fleet.Reason, message string) {
+	r.Stuck = append(r.Stuck, Event{reason, n.says(message)})
+}
+
+func (r *round) unknownStep(n *Node, annotation string) {
+	r.stuck(n, fleet.NodeNotReady, "has an annotation "+annotation+" that this operator cannot read; remove it")
+}
+
+// evict has the node's blockers evicted, as far as they are pods.
+func (r *round) evict(n *Node) {
+	if !n.reports() {
+		return
+	}
+	for _, blocker := range n.Status.Blockers {
+		pod, err := cache.ParseObjectName(blocker)
+		if err == nil && len(validation.IsDNS1123Label(pod.Namespace))+len(validation.IsDNS1123Subdomain(pod.Name)) == 0 {
+			n.Evict = append(n.Evict, pod.AsNamespacedName())
+			r.lookAgain(evictAgain)
+		}
+	}
+}
+
+func (n *Node) says(what string) string { return n.Object.Name + " " + what }
+
+func (n *Node) event(reason fleet.Reason, format string, args ...any) {
+	n.Events = append(n.Events, Event{reason, fmt.Sprintf(format, args...)})
+}
+
+// reports says whether the status is that of a plugin that runs.
+func (n *Node) reports() bool { return n.Status.Stage != fleet.StageUnknown }
+
+// works says whether claims could use the node, even if some of its GPUs are broken.
+func (n *Node) works() bool {
+	return !slices.ContainsFunc([]string{fleet.StageDriver, fleet.StagePlugin, fleet.StageSlices, fleet.StageProbe}, func(stage string) bool {
+		return !meta.IsStatusConditionTrue(n.Status.Conditions, stage)
+	})
+}
+
+// empty says whether the plugin has confirmed that it knows of no blocker, with or without a claim.
+func (n *Node) empty() bool {
+	return n.reports() && n.Status.ListsClaims && len(n.Status.Blockers) == 0
+}
+
+func (n *Node) waitsForBlockers() string {
+	return "waits for " + cmp.Or(display.Some(n.Status.Blockers, 3), "its kubelet plugin")
+}
