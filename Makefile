@@ -85,7 +85,7 @@ e2e: ## Test the chart, the images and everything on a local cluster. Needs root
 .PHONY: e2e-kind
 e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. Needs root.
 	@# Skipped: tests that need more than kubectl and a node's files, or no cluster at all.
-	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned|InTwoPods' ./suite
+	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned|InTwoPods|TheOperator' ./suite
 
 # For example: make e2e-versions K8S=1.34.4
 .PHONY: e2e-versions
@@ -122,6 +122,10 @@ bench: fake-library ## Measure prepare and unprepare of the real plugin, ownersh
 .PHONY: bench-allocator
 bench-allocator: ## Measure the allocator beside kube-scheduler's and Karpenter's.
 	cd bench/allocator && go run .
+
+.PHONY: bench-operator
+bench-operator: ## Measure the operator on 200 nodes that are only objects.
+	cd e2e && go test -run '^$$' -bench . -benchtime 10x ./suite/operator
 
 .PHONY: bench-scheduler
 bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish. Takes half an hour.

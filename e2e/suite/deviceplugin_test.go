@@ -64,6 +64,13 @@ func usesResource(name string, resource corev1.ResourceName) *corev1.Pod {
 // not know its pod's name, so it has to find it through the kubelet.
 func (s *space) runDevicePlugin(n *cluster.Node, offers ...string) {
 	s.t.Helper()
+	s.run(s.devicePluginOn(n, offers...))
+	wantAllocatable(s.t, n, 1)
+}
+
+// devicePluginOn puts the program on a node and returns a pod for it.
+func (s *space) devicePluginOn(n *cluster.Node, offers ...string) *corev1.Pod {
+	s.t.Helper()
 	const program = "/var/lib/apportion/" + devicePlugin
 	if output, err := exec.CommandContext(s.t.Context(), "go", "build", "-buildvcs=false", "-o", n.BackingPath(program), "../cmd/deviceplugin").CombinedOutput(); err != nil {
 		s.t.Fatalf("build the device plugin: %v: %s", err, output)
@@ -71,8 +78,7 @@ func (s *space) runDevicePlugin(n *cluster.Node, offers ...string) {
 	pod := withHostPaths(on(n, podWith(devicePlugin)), program, devicePluginsDir)
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	pod.Spec.Containers[0].Image, pod.Spec.Containers[0].Command = image.DriverName, append([]string{program}, offers...)
-	s.run(pod)
-	wantAllocatable(s.t, n, 1)
+	return pod
 }
 
 // wantAllocatable waits until the node has so many nvidia.com/gpu of a device plugin.

@@ -57,7 +57,13 @@ func TestThePluginChangesOnlyWhatDescribesTheGPUsOfItsOwnNode(t *testing.T) {
 			must(t, err)
 		})
 	}
-	nodes := asPlugin(t, n).CoreV1().Nodes()
+	plugin := asPlugin(t, n).CoreV1()
+	nodes := plugin.Nodes()
+	const others = "/apis/fleet.apportion.dev/v1alpha1/gpunodes/node-b"
+	wantGPUNode(t, "node-b", "2 NVIDIA A100-SXM4-40GB")
+	object, err := plugin.RESTClient().Get().AbsPath(others).DoRaw(t.Context())
+	must(t, err)
+	wantForbidden(t, "update of another node's GPUNode", plugin.RESTClient().Put().AbsPath(others).SetHeader("Content-Type", "application/json").Body(object).Do(t.Context()).Error())
 	patch := func(node, subresource, patch string) error {
 		_, err := nodes.Patch(t.Context(), node, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}, strings.Fields(subresource)...)
 		return err
