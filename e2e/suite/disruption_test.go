@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -133,6 +134,7 @@ func TestAfterARebootPodsRunWithTheirDevices(t *testing.T) {
 	if err := n.Reboot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	nudged := time.Now()
 	waitFor(t, "the pod runs again", func(ctx context.Context) (bool, error) {
 		now, err := client.CoreV1().Pods(s.name).Get(ctx, pod.Name, metav1.GetOptions{})
 		if err != nil {
@@ -140,6 +142,11 @@ func TestAfterARebootPodsRunWithTheirDevices(t *testing.T) {
 		}
 		for _, c := range now.Status.ContainerStatuses {
 			if c.RestartCount == 0 || c.State.Running == nil {
+				// The kubelet may have tried before the plugin was back, and would wait a minute.
+				if time.Since(nudged) > 5*time.Second {
+					nudged = time.Now()
+					s.nudge(pod.Name)
+				}
 				return false, fmt.Errorf("container is %+v", c.State)
 			}
 		}

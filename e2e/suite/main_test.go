@@ -117,6 +117,10 @@ func newSpace(t *testing.T) *space {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.remove)
+	waitFor(t, "the namespace has the account that pods need", func(ctx context.Context) (bool, error) {
+		_, err := client.CoreV1().ServiceAccounts(s.name).Get(ctx, "default", metav1.GetOptions{})
+		return err == nil, err
+	})
 	return s
 }
 

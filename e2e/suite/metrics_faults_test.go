@@ -94,9 +94,10 @@ func ownersWithoutPlugin(t *testing.T, m *measured, n *cluster.Node) {
 	if now := m.value("apportion_ownership_errors_total"); now <= failures {
 		t.Errorf("the exporter counts %v errors of the ownership service, %v before the plugin was killed", now, failures)
 	}
-	if age := m.value("apportion_ownership_age_seconds"); age > 5 {
-		t.Errorf("afterwards owners are %v seconds old", age)
-	}
+	waitFor(t, "the exporter has found the plugin again", func(context.Context) (bool, error) {
+		age := m.value("apportion_ownership_age_seconds")
+		return age <= 5, fmt.Errorf("owners are %v seconds old", age)
+	})
 }
 
 // value is that of a metric without labels of its own in the last scrape of the only
