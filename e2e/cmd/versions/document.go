@@ -133,7 +133,11 @@ func testTable(runs []run) string {
 			fmt.Fprintf(&notes, "- %s: a part of the tests was run, with `%s`.\n", r.name(), r.Flags)
 		}
 		for _, name := range r.Failed {
-			fmt.Fprintf(&notes, "- %s: `%s` failed.\n", r.name(), name)
+			later := ""
+			if slices.Contains(r.PassedAlone, name) {
+				later = ", and passed when it was run again"
+			}
+			fmt.Fprintf(&notes, "- %s: `%s` failed%s.\n", r.name(), name, later)
 		}
 		tests := map[string][]string{}
 		for _, name := range slices.Sorted(maps.Keys(r.Skipped)) {

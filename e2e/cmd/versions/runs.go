@@ -30,6 +30,11 @@ type run struct {
 	Passed  int               `json:"passed"`
 	Failed  []string          `json:"failed,omitempty"`
 	Skipped map[string]string `json:"skipped,omitempty"`
+	// PassedAlone are those of the failed tests that passed in a later run of only some tests.
+	PassedAlone []string `json:"passedAlone,omitempty"`
+
+	// Passing names the tests that passed. It is not kept.
+	Passing []string `json:"-"`
 }
 
 // event is a line of "go test -json" (see go doc test2json).
@@ -73,6 +78,7 @@ func (r *run) add(e event, said string) {
 	case e.Test == "" || strings.Contains(e.Test, "/"): // the package, or a part of a test
 	case e.Action == "pass":
 		r.Passed++
+		r.Passing = append(r.Passing, e.Test)
 	case e.Action == "fail":
 		r.Failed = append(r.Failed, e.Test)
 	case e.Action == "skip":
@@ -81,11 +87,16 @@ func (r *run) add(e event, said string) {
 }
 
 // keep puts a run in the place of the one before with the same version and feature gates, and
-// sorts all.
+// sorts all. A run of some tests does not replace one of all: it only says which of that one's
+// failures did not come back.
 func keep(runs []run, now run) []run {
-	runs = slices.DeleteFunc(slices.Clone(runs), func(r run) bool {
-		return r.Kubernetes == now.Kubernetes && r.GatesOn == now.GatesOn
-	})
+	same := func(r run) bool { return r.Kubernetes == now.Kubernetes && r.GatesOn == now.GatesOn }
+	if i := slices.IndexFunc(runs, same); i >= 0 && runs[i].Flags == "" && now.Flags != "" {
+		passing := now.Passing
+		now = runs[i]
+		now.PassedAlone = slices.DeleteFunc(slices.Clone(now.Failed), func(test string) bool { return !slices.Contains(passing, test) })
+	}
+	runs = slices.DeleteFunc(slices.Clone(runs), same)
 	runs = append(runs, now)
 	slices.SortFunc(runs, func(a, b run) int {
 		return cmp.Or(compare(a.Kubernetes, b.Kubernetes), len(a.GatesOn)-len(b.GatesOn))

@@ -28,7 +28,7 @@ var older = run{
 	Kubernetes: "v1.34.4", Date: "2026-01-02",
 	Gates:  map[string]bool{"DRAConsumableCapacity": false, "DRAAdminAccess": true},
 	Seen:   map[string]string{"DRAConsumableCapacity": "A whole GPU."},
-	Passed: 1, Failed: []string{"TestWhatUsersSee"}, Skipped: map[string]string{"TestSharesAreLimits": "the gate is off"},
+	Passed: 1, Passing: []string{"TestFeaturesOfTheCluster"}, Failed: []string{"TestWhatUsersSee"}, Skipped: map[string]string{"TestSharesAreLimits": "the gate is off"},
 }
 
 func TestARunIsReadFromTheTestsOutput(t *testing.T) {
@@ -85,5 +85,15 @@ func TestTheDocumentIsThatOfTheResults(t *testing.T) {
 	}
 	if diff := cmp.Diff(render(runs), string(got)); diff != "" {
 		t.Errorf("%s is not what \"go run ./cmd/versions\" writes (-want +got):\n%s", document, diff)
+	}
+}
+
+func TestARunOfSomeTestsHidesNoFailure(t *testing.T) {
+	all := run{Kubernetes: "v1.36.3", Passed: 40, Failed: []string{"TestA", "TestB"}}
+	got := testTable(keep([]run{all}, run{Kubernetes: "v1.36.3", Flags: "-run=TestA", Passed: 1, Passing: []string{"TestA"}}))
+	for _, want := range []string{"| 40 | 0 | 2 |", "`TestA` failed, and passed when it was run again.", "`TestB` failed."} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s\nlacks %q", got, want)
+		}
 	}
 }
