@@ -61,7 +61,7 @@ test-scheduler: ## Compare the allocator with kube-scheduler's in 200,000 genera
 .PHONY: test-arm64
 test-arm64: ## Test what containers get on an arm64 machine, with qemu.
 	GOARCH=arm64 CGO_ENABLED=1 CC=aarch64-linux-gnu-gcc \
-		go test -vet=off -exec 'qemu-aarch64-static -L /usr/aarch64-linux-gnu' ./pkg/node/cdi ./pkg/fake/internal/clibrary
+		go test -vet=off -trimpath -exec 'qemu-aarch64-static -L /usr/aarch64-linux-gnu' ./pkg/node/cdi ./pkg/fake/internal/clibrary
 
 .PHONY: test-arm64-image
 test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
@@ -79,7 +79,7 @@ lint: ## Check formatting, go.mod files, and run vet, staticcheck and logcheck.
 
 .PHONY: e2e
 e2e: ## Test the chart, the images and everything on a local cluster. Needs root.
-	cd e2e && go test -count=1 ./chart/... ./image/... ./cluster/... ./validation/... ./promtest/...
+	cd e2e && go test -count=1 ./chart/... ./image/... ./cluster/... ./validation/... ./promtest/... ./cmd/versions
 	cd e2e && go test -count=1 -p 1 -timeout 60m -v ./suite/...
 
 .PHONY: e2e-kind
@@ -129,7 +129,7 @@ bench-operator: ## Measure the operator on 200 nodes that are only objects.
 
 .PHONY: bench-scheduler
 bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish. Takes half an hour.
-	cd bench/allocator && go run . -scheduler
+	cd bench/allocator && go run . -scheduler -short
 	cd e2e && go run ./cmd/schedulerbench
 
 .PHONY: demo

@@ -158,6 +158,9 @@ func (p program) compile(ctx context.Context, repoRoot, output string, options O
 	args := []string{"build", "-buildvcs=false"}
 	if options.Version != "" {
 		ldflags += " -X apportion.dev/apportion/cmd/internal/command.version=" + options.Version
+	}
+	// A cross build shares nothing with other builds here, so it may as well with a release.
+	if options.Version != "" || options.foreign() {
 		args = append(args, "-trimpath")
 	}
 	if p.static {

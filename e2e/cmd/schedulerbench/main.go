@@ -39,7 +39,7 @@ func main() {
 	var o options
 	flag.IntVar(&o.nodes, "nodes", 500, "how many nodes of 8 H100 there are")
 	flag.IntVar(&o.pods, "pods", 200, "how many pods want a GPU each")
-	flag.IntVar(&o.events, "events", 2, "how many claims end on full nodes while pods wait")
+	flag.IntVar(&o.events, "events", 1, "how many claims end on full nodes while pods wait")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
 	flag.StringVar(&o.only, "run", "", "measure only rows whose names have this in them")
 	flag.Parse()
