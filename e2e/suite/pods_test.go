@@ -271,9 +271,16 @@ func TestALostGPUShowsInThePodsStatus(t *testing.T) {
 	needs(t, healthGate)
 	_, machine := node(t, "node-b")
 	s := newSpace(t)
-	// Kubernetes 1.34 shows it only for a claim with the name of the pod's entry.
-	s.claim(entry, asks(request("gpu", wholeOf(is("productName", a100)))))
-	s.run(usesClaim("pod", entry))
+	// Kubernetes 1.34 shows it only for a claim with the name of the pod's entry, and 1.35
+	// only for a claim from a template.
+	oneGPU := asks(request("gpu", wholeOf(is("productName", a100))))
+	if takesCounters(t) {
+		s.template("gpu", oneGPU)
+		s.run(usesTemplate("pod", "gpu"))
+	} else {
+		s.claim(entry, oneGPU)
+		s.run(usesClaim("pod", entry))
+	}
 	pod := s.pod("pod")
 	gpu := *device(t, "node-b", s.claimOf(pod, "gpu").Status.Allocation.Devices.Results[0].Device).Attributes["uuid"].StringValue
 	s.wantHealth("pod", corev1.ResourceHealthStatusHealthy, "")
@@ -291,6 +298,9 @@ func TestALostGPUShowsInThePodsStatus(t *testing.T) {
 // wantHealth waits until the pod's status says this about its GPU.
 func (s *space) wantHealth(podName string, want corev1.ResourceHealthStatus, message string) {
 	s.t.Helper()
+	if !hasFeature(s.t, "ResourceHealthStatusMessage") {
+		message = ""
+	}
 	waitFor(s.t, fmt.Sprintf("health of pod %s is %s", podName, want), func(ctx context.Context) (bool, error) {
 		pod, err := client.CoreV1().Pods(s.name).Get(ctx, podName, metav1.GetOptions{})
 		if err != nil {

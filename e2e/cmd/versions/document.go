@@ -42,6 +42,9 @@ const faults = `
 - **1.34, partitions and shares.** Apportion offers neither, also with their feature gates on. The API server of 1.34 refuses a device whose counters are in another slice, as all later versions want them. Its scheduler looks at the capacity of a slice's first device for all of them: once that GPU is full, it gives out no other GPU of the node ([kubernetes#133705](https://github.com/kubernetes/kubernetes/issues/133705)).
 - **1.34, taints.** With ` + "`DRADeviceTaints`" + ` on, the scheduler starts no pod unless the API server also serves the alpha API of taint rules: ` + "`--runtime-config=resource.k8s.io/v1alpha3=true`" + `.
 - **1.34, health.** With ` + "`ResourceHealthStatus`" + ` on, the pod's status has the health of a GPU only if the ResourceClaim has the name of its entry in the pod, so never for claims from a template.
+- **1.35, partitions together with shares.** Turn on one of the two feature gates, not both. The scheduler of 1.35.4 does not charge the counters of a device that can be shared ([kubernetes#139040](https://github.com/kubernetes/kubernetes/pull/139040) mended that), so it can give out a GPU and a partition of it at once. The driver refuses the second claim, and its pod does not start.
+- **1.35, order of devices.** The scheduler does not sort a node's slices, and a node with partitions has several. Shares are then spread over GPUs instead of filling one first, and a pod may get another GPU than ` + "`apportion simulate`" + ` names. The tests that expect a certain GPU fail there.
+- **1.35, health.** With ` + "`ResourceHealthStatus`" + ` on, the pod's status has the health of a GPU only for claims from a template. Before 1.36 it has no message; the pod's Events have it.
 `
 
 // render writes the document.
