@@ -48,7 +48,22 @@ func hasFeature(t *testing.T, gate string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return gates[gate] && (gate != partitionsGate && gate != sharesGate || takesCounters(t))
+	switch gate {
+	case partitionsGate:
+		return gates[gate] && takesCounters(t) && !crashesOnCounters(t)
+	case sharesGate:
+		return gates[gate] && takesCounters(t)
+	}
+	return gates[gate]
+}
+
+// crashesOnCounters says whether the scheduler crashes on a claim for all devices if they
+// consume counters. Short of trying it, only the version tells.
+func crashesOnCounters(t *testing.T) bool {
+	t.Helper()
+	version, err := client.Discovery().ServerVersion()
+	must(t, err)
+	return strings.HasPrefix(version.GitVersion, "v1.35.")
 }
 
 // takesCounters says whether the API server takes a device with counters of another slice.

@@ -92,8 +92,11 @@ func (r *run) add(e event, said string) {
 func keep(runs []run, now run) []run {
 	same := func(r run) bool { return r.Kubernetes == now.Kubernetes && r.GatesOn == now.GatesOn }
 	if i := slices.IndexFunc(runs, same); i >= 0 && runs[i].Flags == "" && now.Flags != "" {
-		passing := now.Passing
+		passing, seen := now.Passing, now.Seen
 		now = runs[i]
+		if len(seen) > 0 {
+			now.Seen = seen
+		}
 		now.PassedAlone = slices.DeleteFunc(slices.Clone(now.Failed), func(test string) bool { return !slices.Contains(passing, test) })
 	}
 	runs = slices.DeleteFunc(slices.Clone(runs), same)

@@ -70,13 +70,18 @@ func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
 		return follow.Gates{}, err
 	}
 	probe := d.gateProbe()
-	if version.Major == "1" && strings.TrimSuffix(version.Minor, "+") == "34" {
+	switch version.Major + "." + strings.TrimSuffix(version.Minor, "+") {
+	case "1.34":
 		// With its gates on, Kubernetes 1.34 refuses counters of another slice, and once the
 		// first shared GPU of a slice is full it gives out none of the others
 		// (github.com/kubernetes/kubernetes/issues/133705).
 		probe.Spec.Devices[0].ConsumesCounters = nil
 		probe.Spec.Devices[0].AllowMultipleAllocations = nil
 		probe.Spec.Devices[0].Capacity = nil
+	case "1.35":
+		// Its scheduler crashes on a claim for all devices if they consume counters, and
+		// charges none for shares (github.com/kubernetes/kubernetes/pull/139040).
+		probe.Spec.Devices[0].ConsumesCounters = nil
 	}
 	slice, err := d.Client.ResourceV1().ResourceSlices().Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {

@@ -354,6 +354,16 @@ func TestOnKubernetes134WithItsGatesOnWholeGPUsAreOffered(t *testing.T) {
 		t.Errorf("published is %+v, want a GPU for one claim", d)
 	}
 	for _, reason := range []string{"PartitionsNotOffered", "SharesNotOffered"} {
-		r.eventually("an Event about the version", func() bool { return r.hasEvent(reason, "node-a", "Kubernetes 1.35") })
+		r.eventually("an Event about the version", func() bool { return r.hasEvent(reason, "node-a", "need Kubernetes 1.3") })
 	}
+}
+
+func TestAClaimForAllGPUsDoesNotCrashTheSchedulerOfKubernetes135(t *testing.T) {
+	r := newStoppedRig(t, nil, "h100-sxm5-80gb")
+	r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{Major: "1", Minor: "35"}
+	r.start()
+	if d := r.published(1)[0]; len(d.ConsumesCounters) > 0 || d.AllowMultipleAllocations == nil {
+		t.Errorf("published is %+v, want a GPU with shares and without counters", d)
+	}
+	r.eventually("an Event about the version", func() bool { return r.hasEvent("PartitionsNotOffered", "node-a", "Kubernetes 1.36") })
 }

@@ -261,7 +261,7 @@ func (s State) setGates(found Gates) (State, []Effect) {
 	}
 	var effects []Effect
 	if before.Partitions && !found.Partitions && !s.policy.NoPartitions {
-		effects = append(effects, warnOff("PartitionsNotOffered", "MIG partitions, which need Kubernetes 1.35 or newer, are not offered", PartitionsGate))
+		effects = append(effects, warnOff("PartitionsNotOffered", "MIG partitions, which need Kubernetes 1.36 or newer, are not offered", PartitionsGate))
 	}
 	if before.Shares && !found.Shares && !s.policy.NoShares {
 		effects = append(effects, warnOff("SharesNotOffered", "Shares of GPUs, which need Kubernetes 1.35 or newer, are not offered", SharesGate))
