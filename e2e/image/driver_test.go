@@ -45,6 +45,7 @@ func TestBuildDriver(t *testing.T) {
 		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-mps -tags=grpcnotrace,one,two ./cmd/apportion-mps\n" +
 		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-exporter -tags=grpcnotrace,one,two ./cmd/apportion-exporter\n" +
 		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-webhook -tags=grpcnotrace,one,two ./cmd/apportion-webhook\n" +
+		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-operator -tags=grpcnotrace,one,two ./cmd/apportion-operator\n" +
 		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion -tags=grpcnotrace,one,two ./cmd/apportion\n" +
 		"build -buildvcs=false -buildmode=c-shared -ldflags=-s -w -extldflags=-Wl,-soname,libnvidia-ml.so.1 -o " + out + "/bin/libnvidia-ml.so -tags=grpcnotrace,one,two ./pkg/fake/libnvidia-ml\n" +
 		"build -buildvcs=false -ldflags=-s -w -linkmode=external -extldflags=-static -o " + out + "/bin/nvidia-cdi-hook -tags=grpcnotrace,one,two github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook\n"
@@ -56,8 +57,8 @@ func TestBuildDriver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lazy := strings.Count(string(flags), "-Wl,-z,lazy\n"); lazy != 8 {
-		t.Errorf("%d of 8 programs bind NVML's functions when they are called: %s", lazy, flags)
+	if lazy := strings.Count(string(flags), "-Wl,-z,lazy\n"); lazy != 9 {
+		t.Errorf("%d of 9 programs bind NVML's functions when they are called: %s", lazy, flags)
 	}
 
 	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
@@ -69,8 +70,8 @@ func TestBuildDriver(t *testing.T) {
 		}
 	}
 	at, after := slices.Index(order, "/usr/bin"), slices.Index(order, "/usr/lib")
-	if after-at != 8 {
-		t.Errorf("/usr/bin has other files than the seven programs: %v", order[at:])
+	if after-at != 9 {
+		t.Errorf("/usr/bin has other files than the eight programs: %v", order[at:])
 	}
 	if got := found["/usr/lib/apportion/libnvidia-ml.so"].Content; got != "program of libnvidia-ml.so\n" {
 		t.Errorf("the fake library is %q", got)
@@ -85,7 +86,7 @@ func TestBuildDriver(t *testing.T) {
 	if diff := cmp.Diff([]string{"/usr/bin/apportion-kubelet-plugin"}, config.Config.Entrypoint); diff != "" {
 		t.Errorf("entry point (-want +got):\n%s", diff)
 	}
-	for _, line := range []string{"compiling nvidia-cdi-hook (8 of 8)", "wrote image apportion.dev/apportion:dev to " + tarPath} {
+	for _, line := range []string{"compiling nvidia-cdi-hook (9 of 9)", "wrote image apportion.dev/apportion:dev to " + tarPath} {
 		if !strings.Contains(progress.String(), line+"\n") {
 			t.Errorf("progress has no line %q:\n%s", line, progress.String())
 		}
@@ -114,7 +115,7 @@ func TestADriverForOtherProcessorsHasTheirCLibrary(t *testing.T) {
 		t.Fatal(err)
 	}
 	targets, err := os.ReadFile(filepath.Join(repo, "target"))
-	if want := strings.Repeat(arch+" "+compiler+"\n", 8); err != nil || string(targets) != want {
+	if want := strings.Repeat(arch+" "+compiler+"\n", 9); err != nil || string(targets) != want {
 		t.Errorf("compiled for %q, %v; want %q", targets, err, want)
 	}
 	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
@@ -143,8 +144,8 @@ func TestAReleaseSaysItsVersionAndNotWhereItWasBuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, flag := range []string{" -trimpath ", " -X apportion.dev/apportion/cmd/internal/command.version=1.2.3 "} {
-		if got := strings.Count(string(calls), flag); got != 8 {
-			t.Errorf("%d of 8 programs are compiled with %q:\n%s", got, flag, calls)
+		if got := strings.Count(string(calls), flag); got != 9 {
+			t.Errorf("%d of 9 programs are compiled with %q:\n%s", got, flag, calls)
 		}
 	}
 }
