@@ -230,7 +230,7 @@ func TestNodeIsWhatTheInventorySays(t *testing.T) {
 				gpu := &want.GPUs[i]
 				gpu.UUID = []string{"GPU-00000000-0000-0000-0000-000000000000", "GPU-00000001-0000-0000-0000-000000000000"}[i]
 				gpu.PCIBusID, gpu.PCIeRoot, gpu.NUMANode, gpu.MemoryLimits = placeholders[gpu.PCIBusID], "", nil, nil
-				gpu.Condition = inventory.Condition{}
+				gpu.Condition, gpu.PCIClass = inventory.Condition{}, ""
 				for j, peer := range gpu.NVLink.Peers {
 					gpu.NVLink.Peers[j] = placeholders[peer]
 				}
