@@ -24,6 +24,8 @@ import (
 	"github.com/prometheus/procfs"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
@@ -256,14 +258,30 @@ func (r *rig) reconciling() float64 {
 // that follow from it.
 func BenchmarkOneOf200NodesChanges(b *testing.B) {
 	r := newRig(b, 200)
+	// A watch, as starting kubectl again and again would take a processor from what is measured.
+	fleets, err := dynamic.NewForConfigOrDie(r.central.Config).Resource(fleet.GroupVersion.WithResource("gpufleets")).Watch(b.Context(), metav1.ListOptions{})
+	r.must(err)
+	defer fleets.Stop()
+	waitReady := func(nodes int64) {
+		for event := range fleets.ResultChan() {
+			if object, ok := event.Object.(*unstructured.Unstructured); ok {
+				ready, _, err := unstructured.NestedInt64(object.Object, "status", "stages", "Ready")
+				if r.must(err); ready == nodes {
+					return
+				}
+			}
+		}
+		b.Fatalf("the watch ended before %d nodes were ready", nodes)
+	}
 	calls, seconds, changes := r.calls.Load(), r.reconciling(), 0.0
 	for b.Loop() {
 		r.must(r.client.CoreV1().Pods("default").Delete(b.Context(), "n7-plugin", metav1.DeleteOptions{}))
-		r.want(stages, `{"Ready":199,"Unknown":1}`)
+		waitReady(199)
 		r.addPod("n7", "kubelet-plugin", "plugin")
-		r.want(stages, `{"Ready":200}`)
+		waitReady(200)
 		changes += 2
 	}
+	<-time.After(time.Second) // for the rounds that the last writes cause
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(r.calls.Load()-calls)/changes, "calls/change")
 	b.ReportMetric((r.reconciling()-seconds)*1000/changes, "ms/change")

@@ -69,12 +69,8 @@ func editable(node *corev1.Node) *rollout.Node {
 
 func (r *reconciler) writeNode(ctx context.Context, before *corev1.Node, n *rollout.Node, f *failures) {
 	if !maps.Equal(before.Labels, n.Object.Labels) || !maps.Equal(before.Annotations, n.Object.Annotations) || before.Spec.Unschedulable != n.Object.Spec.Unschedulable {
-		written := n.Object.DeepCopy()
-		if !f.ok(client.IgnoreNotFound(r.patch(ctx, before, written)), "write Node", before.Name) {
+		if !f.ok(client.IgnoreNotFound(r.patch(ctx, before, n.Object.DeepCopy())), "write Node", before.Name) {
 			return
-		}
-		if written.ResourceVersion != before.ResourceVersion {
-			r.replaced[before.UID] = before.ResourceVersion
 		}
 	}
 	for _, e := range n.Events {

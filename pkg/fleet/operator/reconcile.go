@@ -41,8 +41,8 @@ type reconciler struct {
 	events    events.EventRecorder
 	// applied has what each DaemonSet was last made to be, by name.
 	applied map[string]appliedSet
-	// replaced has the resource versions of Nodes that the last round wrote over. While the cache
-	// has one of them, more nodes would seem free to start than are.
+	// replaced has the resource versions that the last round wrote over. While the cache has one of
+	// them, writes would be repeated, and more nodes would seem free to start than are.
 	replaced map[types.UID]string
 }
 
@@ -89,7 +89,9 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 			return reconcile.Result{}, err
 		}
 	}
-	if slices.ContainsFunc(s.nodes.Items, func(n corev1.Node) bool { return r.replaced[n.UID] == n.ResourceVersion }) {
+	if r.stale(&object.ObjectMeta) ||
+		slices.ContainsFunc(s.nodes.Items, func(n corev1.Node) bool { return r.stale(&n.ObjectMeta) }) ||
+		slices.ContainsFunc(s.gpuNodes.Items, func(n fleet.GPUNode) bool { return r.stale(&n.ObjectMeta) }) {
 		return reconcile.Result{RequeueAfter: behind}, nil
 	}
 	clear(r.replaced)
@@ -137,7 +139,21 @@ func (r *reconciler) editFinalizers(ctx context.Context, object *fleet.GPUFleet,
 
 // patch writes the difference, unless somebody else has written since before was read.
 func (r *reconciler) patch(ctx context.Context, before, after client.Object) error {
-	return r.api.Patch(ctx, after, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}))
+	if err := r.api.Patch(ctx, after, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})); err != nil {
+		return err
+	}
+	r.wrote(before, after)
+	return nil
+}
+
+func (r *reconciler) wrote(before, after client.Object) {
+	if after.GetResourceVersion() != before.GetResourceVersion() {
+		r.replaced[before.GetUID()] = before.GetResourceVersion()
+	}
+}
+
+func (r *reconciler) stale(cached *metav1.ObjectMeta) bool {
+	return r.replaced[cached.UID] == cached.ResourceVersion
 }
 
 // applySets applies the DaemonSets that the fleet or somebody else has changed, and deletes the
@@ -205,5 +221,9 @@ func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, st
 	applied := &unstructured.Unstructured{Object: map[string]any{"status": content}}
 	applied.SetGroupVersionKind(fleetKind)
 	applied.SetName(object.Name)
-	return client.IgnoreNotFound(r.api.Status().Apply(ctx, client.ApplyConfigurationFromUnstructured(applied), client.ForceOwnership))
+	if err := r.api.Status().Apply(ctx, client.ApplyConfigurationFromUnstructured(applied), client.ForceOwnership); err != nil {
+		return client.IgnoreNotFound(err)
+	}
+	r.wrote(object, applied)
+	return nil
 }
