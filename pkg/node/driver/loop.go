@@ -42,14 +42,18 @@ func signal(to chan<- struct{}) {
 	}
 }
 
-// settling is how long the loop waits after a claim was prepared or unprepared, so that it looks
-// once at several that change together.
-const settling = 100 * time.Millisecond
+// The loop looks at claims when none was prepared or unprepared for settling, so that publishing
+// does not slow down a burst of pods; but no later than maxSettling after the first.
+const (
+	settling    = 100 * time.Millisecond
+	maxSettling = time.Second
+)
 
 // loop takes events and does the effects that package follow decides on, until the driver
 // ends. It returns the reason, which is the cause of ctx if that ended.
 func (d *Driver) loop(ctx context.Context) error {
 	var settled <-chan time.Time
+	var latest time.Time
 	for {
 		var event follow.Event
 		select {
@@ -59,8 +63,9 @@ func (d *Driver) loop(ctx context.Context) error {
 			event = follow.Found{Node: node, Held: d.held(ctx)}
 		case <-d.claimed:
 			if settled == nil {
-				settled = time.After(settling)
+				latest = time.Now().Add(maxSettling)
 			}
+			settled = time.After(min(settling, time.Until(latest)))
 			continue
 		case <-settled:
 			settled = nil
