@@ -90,6 +90,14 @@ func wantAllocatable(t *testing.T, n *cluster.Node, want int64) {
 	})
 }
 
+// forgetDevicePlugins is for tests that stop the API server. A kubelet reports only once, after five
+// minutes, that an earlier test's device plugin has left. If that is lost, its GPUs are allocatable again.
+func forgetDevicePlugins(t *testing.T) {
+	t.Helper()
+	kubectl(t, "patch nodes node-a node-b --subresource=status --type=merge -p",
+		`{"status":{"capacity":{"nvidia.com/gpu":"0"},"allocatable":{"nvidia.com/gpu":"0"}}}`)
+}
+
 // gpusInPods maps GPUs to the test's pods whose processes have their device node, in /dev or
 // open. It asks the kernel, and neither the driver nor the fake machine.
 func (s *space) gpusInPods(ctx context.Context) (map[string]sets.Set[string], error) {

@@ -20,6 +20,7 @@ import (
 // together again by themselves.
 func TestOwnersStayRightWhateverFails(t *testing.T) {
 	needs(t, sharesGate)
+	defer forgetDevicePlugins(t)
 	n, machine := node(t, "node-b")
 	found := gpus(t, machine, a100)
 	s := newSpace(t)
