@@ -49,6 +49,17 @@ func wantFence(t *testing.T, n *cluster.Node, value string, fenced ...fakegpu.GP
 	})
 }
 
+// wantNothingOffered waits until the node publishes no device without a taint.
+func wantNothingOffered(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	waitPublished(t, n.Name, "no device without a taint", func(devices []resourceapi.Device) error {
+		if free := len(devices) - len(tainted(devices)); free > 0 {
+			return fmt.Errorf("%d have none", free)
+		}
+		return nil
+	})
+}
+
 // wantNodeEvent waits for an Event about a node that contains a text, and logs it.
 func wantNodeEvent(t *testing.T, n *cluster.Node, reason, text string) {
 	t.Helper()

@@ -174,6 +174,7 @@ func migrateAndReturn(t *testing.T) {
 
 	kubectl(t, "label node", b.Name, fleet.LabelMigrate+"=false")
 	wantGPUNode(t, b.Name, "Returning "+s.name+"/new-b")
+	wantNothingOffered(t, b)
 	s.start(on(b, usesResource("back", gpuResource)))
 	s.pending("back")
 	s.deletePods("new-b")

@@ -54,6 +54,7 @@ func TestPodsKeepTheirGPUsThroughADriverUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantMPSDaemons(t, n, 0)
+	wantNothingOffered(t, n)
 	s.start(usesTemplate("new", "new"))
 	s.pending("new")
 	if err := unload(t, n); err != nil {
