@@ -158,7 +158,7 @@ func (r *rig) report(name, migration string, blockers ...string) {
 	r.must(r.gpuNodes.Write(r.Context(), node, status))
 }
 
-// What tests look at: objects and a JSONPath.
+// Queries for the tests: objects and a JSONPath.
 const (
 	stages     = "gpufleet/default {.status.stages}"
 	degraded   = `gpufleet/default {.status.conditions[?(@.type=="Degraded")].message}`

@@ -147,7 +147,7 @@ func (d *Driver) Run(ctx context.Context) error {
 
 // run takes the node over from the driver before, and serves until ctx ends.
 func (d *Driver) run(ctx context.Context) error {
-	// What the driver needs to finish calls under way outlives ctx.
+	// Calls in progress must be able to finish after ctx ends.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	stopListening := func() {}
