@@ -107,10 +107,10 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 			_, held := owned.ours[p]
 			return !held || exists(e.Node, p)
 		})
-		return s.takeOver(e.Node, owned, now)
+		return s.takeOver(e.Node, owned, now, roomLater)
 	case Reread:
 		s.judge.Used = e.Used
-		return s.takeOver(e.Node, compare(e.Node, e.Before, e.After, e.Released), now)
+		return s.takeOver(e.Node, compare(e.Node, e.Before, e.After, e.Released), now, roomNow)
 	case ClaimsChanged:
 		matters := s.prepared != nil || e.Prepared != nil
 		s.prepared = e.Prepared
@@ -119,12 +119,12 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 			return s, []Effect{ReadAgain{}}
 		}
 		if matters {
-			return s.publish(nil)
+			return s.publish(nil, roomNow)
 		}
 	case FenceChanged:
 		s.fence, s.awaitFence = &e.State, false
 		s, show := s.show(s.view.Node, s.view.Health, s.owned)
-		return s.publish([]Effect{show})
+		return s.publish([]Effect{show}, roomLater)
 	case Due:
 		s.due = time.Time{}
 		return s, []Effect{ReadAgain{}}
@@ -160,7 +160,7 @@ func (s State) end(err error) (State, []Effect) {
 
 // takeOver shows a reading, publishes it, and has the claims repaired if it has another
 // NVIDIA driver, or one again, or GPUs with other device nodes.
-func (s State) takeOver(node inventory.Node, owned partitions, now time.Time) (State, []Effect) {
+func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, room roomTiming) (State, []Effect) {
 	if node.RestartNeeded {
 		return s.end(ErrReplaced)
 	}
@@ -168,7 +168,7 @@ func (s State) takeOver(node inventory.Node, owned partitions, now time.Time) (S
 	back := s.view.Node.Changing != "" && node.Changing == ""
 	moved := slices.ContainsFunc(node.GPUs, s.view.movedTo)
 	s, show := s.show(node, s.examine(s.view.Health, node, now), owned)
-	s, effects := s.publish([]Effect{show})
+	s, effects := s.publish([]Effect{show}, room)
 	s, effects = s.keepHealth(effects)
 	if (after != before || back || moved) && after != "" {
 		effects = append(effects, Repair{From: before, To: after}, RenewStatus{})
@@ -210,6 +210,16 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 	return s, Show{View: s.view}
 }
 
+// roomTiming says when to publish if nothing changed but the room that claims leave for partitions.
+type roomTiming bool
+
+const (
+	// roomNow is for [ClaimsChanged] and for [Reread], which may stand in for it.
+	roomNow roomTiming = true
+	// roomLater waits for the next ClaimsChanged.
+	roomLater roomTiming = false
+)
+
 // publish adds to effects that the devices are published, if they can be and are not yet. A
 // driver that was started while an administrator has the GPUs does not know them: what the
 // last one published stays.
@@ -217,7 +227,7 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 // If claims took or gave back GPUs and nothing else changed, one slice is published at a
 // time. With more, the helper would start a new generation of the pool, which kube-scheduler
 // cannot use until all slices are written.
-func (s State) publish(effects []Effect) (State, []Effect) {
+func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 	node := s.view.Node
 	unknown := len(node.GPUs) == 0 && node.Changing != "" && node.Problem == ""
 	if s.gates == nil || s.awaitFence || s.publishing || unknown {
@@ -228,7 +238,10 @@ func (s State) publish(effects []Effect) (State, []Effect) {
 		s.published, s.publishedOf = devices, s.view.Model
 		return s, effects
 	}
-	if s.publishedOf == s.view.Model && len(devices) == len(s.published) {
+	if s.prepared != nil && len(devices) == len(s.published) && reflect.DeepEqual(s.publishedOf.Slices(nil), s.view.Model.Slices(nil)) {
+		if room == roomLater {
+			return s, append(effects, LookAtClaims{})
+		}
 		changed := 0
 		for reflect.DeepEqual(devices[changed], s.published[changed]) {
 			changed++
@@ -243,12 +256,11 @@ func (s State) publish(effects []Effect) (State, []Effect) {
 // not be published wait for the next event that would publish, changed or not.
 func (s State) afterPublishing(err error) (State, []Effect) {
 	s.publishing = false
-	changed := !reflect.DeepEqual(s.view.Model.Slices(s.prepared), s.published)
-	switch {
-	case err == nil && changed && s.publishedOf == s.view.Model:
-		return s, []Effect{LookAtClaims{}}
-	case err == nil || changed:
-		return s.publish(nil)
+	if err == nil {
+		return s.publish(nil, roomLater)
+	}
+	if !reflect.DeepEqual(s.view.Model.Slices(s.prepared), s.published) {
+		return s.publish(nil, roomNow)
 	}
 	s.published = nil
 	return s, nil
@@ -272,5 +284,5 @@ func (s State) setGates(found Gates) (State, []Effect) {
 	}
 	s.gates = &found
 	s, show := s.show(s.view.Node, s.view.Health, s.owned)
-	return s.publish(append(effects, show))
+	return s.publish(append(effects, show), roomLater)
 }

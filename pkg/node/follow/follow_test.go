@@ -298,24 +298,39 @@ func TestOneSliceIsPublishedAtATimeWhenClaimsTakeSeveralGPUs(t *testing.T) {
 		taken.Prepared[strings.ToLower(gpu.UUID[:12])] = true
 	}
 	started := []Event{Started{Node: n}, all, Published{}}
-	t.Run("after the start", func(t *testing.T) { wantOneSliceAtATime(t, started, taken) })
-	t.Run("after a reading that changed no device", func(t *testing.T) { wantOneSliceAtATime(t, append(started, Found{Node: n}), taken) })
+	first := []row{{taken, []string{"publish 81"}}, {Published{}, []string{"lookatclaims"}}}
+	second := []row{{taken, []string{"publish 42"}}, {Published{}, nil}, {taken, nil}}
+	t.Run("after the start", func(t *testing.T) { wantPublishing(t, started, first, second) })
+	t.Run("after a reading that changed no device", func(t *testing.T) { wantPublishing(t, append(started, Found{Node: n}), first, second) })
+	t.Run("with such a reading in between", func(t *testing.T) {
+		wantPublishing(t, started, first, []row{{Found{Node: n}, []string{"lookatclaims"}}}, second)
+	})
+	t.Run("with such a reading while one is published", func(t *testing.T) {
+		wantPublishing(t, started, first[:1], []row{{Found{Node: n}, nil}}, first[1:], second)
+	})
+	t.Run("a reading that claims asked for goes on", func(t *testing.T) {
+		wantPublishing(t, started, first, []row{{Reread{Node: n}, []string{"publish 42"}}})
+	})
+	t.Run("a lost GPU does not wait", func(t *testing.T) {
+		wantPublishing(t, started, first, []row{{Found{Node: with(n, lost)}, []string{"publish 42"}}})
+	})
 }
 
-func wantOneSliceAtATime(t *testing.T, before []Event, taken ClaimsChanged) {
+// wantPublishing checks the effects that are about publishing.
+func wantPublishing(t *testing.T, before []Event, rows ...[]row) {
 	s := New(devicemodel.Policy{}, "boot-1")
 	for _, e := range before {
 		s, _ = Step(s, e, noon)
 	}
-	for _, row := range []row{
-		{taken, []string{"publish 81"}}, {Published{}, []string{"lookatclaims"}},
-		{taken, []string{"publish 42"}}, {Published{}, nil}, {taken, nil},
-	} {
+	for _, row := range slices.Concat(rows...) {
 		var effects []Effect
 		s, effects = Step(s, row.event, noon)
 		var got []string
 		for _, e := range effects {
-			got = append(got, brief(e))
+			switch e.(type) {
+			case Publish, LookAtClaims:
+				got = append(got, brief(e))
+			}
 		}
 		if !slices.Equal(got, row.want) {
 			t.Errorf("%T: effects are %q, want %q", row.event, got, row.want)
