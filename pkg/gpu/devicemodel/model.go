@@ -112,6 +112,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 	domains := nvlinkDomains(node)
 	m := &Model{byName: map[string]int{}}
 	seen := map[string]string{}
+	shared := sharedMaps{}
 	for i, gpu := range gpus {
 		reason, byPolicy := skipReason(gpu, policy, seen)
 		if reason != "" {
@@ -124,7 +125,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 			m.Skipped = append(m.Skipped, Skipped{UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, Reason: l.nothing})
 			continue
 		}
-		m.addGPU(name, node, gpu, l, policy, domains[i])
+		m.addGPU(name, node, gpu, l, policy, domains[i], shared)
 	}
 	return m
 }
@@ -151,7 +152,7 @@ func skipReason(gpu inventory.GPU, policy Policy, seen map[string]string) (reaso
 }
 
 // addGPU adds the devices of one GPU: its partitions, and itself last.
-func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layout, policy Policy, nvlinkDomain string) {
+func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layout, policy Policy, nvlinkDomain string, shared sharedMaps) {
 	all := l.counters.counters()
 	if !policy.NoPartitions {
 		m.CounterSets = append(m.CounterSets, resourceapi.CounterSet{Name: name.String(), Counters: all})
@@ -159,8 +160,7 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 	sharing := policy.sharingOf(gpu)
 	record := policy.Health[gpu.UUID]
 	common := commonAttributes(node, gpu)
-	add := func(d Device, takes amounts, instances []int, claimed bool) {
-		consumed := takes.counters()
+	add := func(d Device, consumed map[string]resourceapi.Counter, instances []int, claimed bool) {
 		d.PartOfGPU = PartOfGPU(consumed, all)
 		if !policy.NoPartitions {
 			d.API.ConsumesCounters = []resourceapi.DeviceCounterConsumption{{CounterSet: name.String(), Counters: consumed}}
@@ -174,16 +174,17 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 		d, known := onDemand[p.profile.Name]
 		if !known || p.uuid != "" {
 			d = p.device(gpu, common, sharing)
+			d.API.Capacity = shared.capacity(p, d.API.Capacity)
 		}
 		if p.uuid == "" {
 			onDemand[p.profile.Name] = d
 		}
 		d = p.place(d)
 		d.OnDemand = p.uuid == "" && !p.claimed
-		add(d, p.takes, p.instances, p.claimed)
+		add(d, shared.counters(p), p.instances, p.claimed)
 	}
 	if l.whole {
-		add(wholeGPU(name, gpu, common, nvlinkDomain, sharing, policy.MemoryEnforcement == MemoryEnforcementNVML), l.counters, nil, false)
+		add(wholeGPU(name, gpu, common, nvlinkDomain, sharing, policy.MemoryEnforcement == MemoryEnforcementNVML), all, nil, false)
 	}
 }
 

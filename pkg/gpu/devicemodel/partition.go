@@ -3,7 +3,10 @@ package devicemodel
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -156,4 +159,42 @@ func (p partition) device(gpu inventory.GPU, common attributes, sharing SharingP
 	d.setMemory(publishedMemory(memory, 0), sharing)
 	d.setCapacity(partitionAmounts(p.profile))
 	return d
+}
+
+// sharedMaps lets the partitions of equal GPUs use the same maps, which are half of a model. It has
+// the last ones of each profile and start.
+type sharedMaps map[inventory.Partition]*partitionMaps
+
+type partitionMaps struct {
+	takes    amounts
+	counters map[string]resourceapi.Counter
+	capacity capacities
+}
+
+type capacities = map[resourceapi.QualifiedName]resourceapi.DeviceCapacity
+
+func (s sharedMaps) of(p partition) *partitionMaps {
+	key := inventory.Partition{Profile: p.profile.Name, Start: p.placement.Start}
+	if s[key] == nil {
+		s[key] = &partitionMaps{}
+	}
+	return s[key]
+}
+
+// counters is the published form of what the partition takes.
+func (s sharedMaps) counters(p partition) map[string]resourceapi.Counter {
+	last := s.of(p)
+	if !maps.Equal(last.takes, p.takes) {
+		last.takes, last.counters = p.takes, p.takes.counters()
+	}
+	return last.counters
+}
+
+// capacity returns a map that is equal to c.
+func (s sharedMaps) capacity(p partition, c capacities) capacities {
+	last := s.of(p)
+	if !reflect.DeepEqual(last.capacity, c) {
+		last.capacity = c
+	}
+	return last.capacity
 }
