@@ -151,8 +151,9 @@ func (c *Claims) Expect(expected []Expected) {
 			c.queue.Add(e.UID)
 		}
 	}
+	lately := time.Now().Add(-learnedFor)
 	for uid, k := range c.claims {
-		if !now[uid] && (k.wanted || time.Since(k.learned) > learnedFor) {
+		if (k.wanted || k.learned.Before(lately)) && !now[uid] {
 			delete(c.claims, uid)
 			c.queue.Forget(uid)
 		}

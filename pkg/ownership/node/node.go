@@ -34,6 +34,9 @@ const (
 	firstAnswer = 10 * time.Second
 	// heldAgain is the time until Held is called again after an error.
 	heldAgain = time.Second
+	// updateInterval is the least time between two updates. Each reads all records, and would
+	// take the processor from a burst of pods that start.
+	updateInterval = 25 * time.Millisecond
 )
 
 // Options say what an Owners is to publish, and where.
@@ -196,6 +199,10 @@ func (o *Owners) Run(ctx context.Context) {
 		}
 		if !o.update(ctx) {
 			again.Reset(heldAgain)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(updateInterval):
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/klog/v2/ktesting"
@@ -45,4 +49,31 @@ func TestNothingIsSaidAtTheStartWhilePodsAreMissing(t *testing.T) {
 	if generation := o.server.Snapshot().Generation; generation != 0 {
 		t.Errorf("generation %d was published, want none", generation)
 	}
+}
+
+func TestAChangeIsPublishedAtOnceAndTheRestOfItsBurstTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int32
+		o := New(Options{
+			NodeName: "node-a", Client: fake.NewSimpleClientset(),
+			Socket: "/dev/null/none", // A listener would stop synctest's clock.
+			Held:   func() ([]ownership.Owner, error) { reads.Add(1); return nil, nil },
+		})
+		_, ctx := ktesting.NewTestContext(t)
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go o.Run(ctx)
+		time.Sleep(time.Second)
+		reads.Store(0)
+		for range 10 {
+			o.Changed()
+			synctest.Wait()
+		}
+		atOnce := reads.Load()
+		time.Sleep(25 * time.Millisecond)
+		synctest.Wait()
+		if all := reads.Load(); atOnce != 1 || all != 2 {
+			t.Errorf("records were read %d times at once and %d in all, want 1 and 2", atOnce, all)
+		}
+	})
 }
