@@ -240,7 +240,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx), AwaitFence: d.fence != nil})
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
-		err = d.config.metadataSpecs().restore(d.config.DriverName, prepared)
+		err = d.config.restoreMetadataSpecs(prepared)
 	}
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Some CDI specs of device metadata could not be restored; containers that need them do not start again")
@@ -327,8 +327,9 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 		kubeletplugin.NodeV1beta1(false), // Every kubelet since 1.34 uses v1.
 		kubeletplugin.GRPCInterceptor(d.whileServing),
 		kubeletplugin.EnableDeviceMetadata(true, []schema.GroupVersion{metadatav1beta1.SchemeGroupVersion}),
-		kubeletplugin.CDIDirectory(d.config.metadataSpecs().kept),
-		kubeletplugin.MetadataFileOps(kubeletplugin.MetadataFileOperations{WriteFile: d.config.metadataSpecs().write, Remove: d.config.metadataSpecs().remove}),
+		kubeletplugin.CDIDirectory(d.config.CDIRoot),
+		// Prepare is called again after a restart of the machine, so these need not wait for the disk.
+		kubeletplugin.MetadataFileOps(kubeletplugin.MetadataFileOperations{WriteFile: atomicfile.WriteVolatile}),
 	}
 }
 

@@ -2,81 +2,86 @@ package driver
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
+	metadataapi "k8s.io/dynamic-resource-allocation/api/metadata"
+	"k8s.io/dynamic-resource-allocation/devicemetadata"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"k8s.io/utils/ptr"
+	"tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/internal/atomicfile"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 
-// metadataSpecs are the CDI specs of the metadata files that pods see. The helper library
-// writes them when a claim is prepared, and never again. The folder that the container
-// runtime reads may be emptied while the pod runs, so they are kept in one of the driver's
-// own, and published from there.
-type metadataSpecs struct{ kept, published string }
-
-func (c Config) metadataSpecs() metadataSpecs {
-	return metadataSpecs{kept: filepath.Join(c.Dir(), "metadata-specs"), published: c.CDIRoot}
+// metadataSpec is the path of the CDI spec that mounts a request's metadata file (KEP-5304).
+func (c Config) metadataSpec(claim types.UID, request string) string {
+	return filepath.Join(c.CDIRoot, fmt.Sprintf("%s_metadata_%s_%s.json", c.DriverName, claim, request))
 }
 
-// write is how the helper library writes a spec or a metadata file. Every Prepare writes them
-// again, and Prepare is called again after a restart of the machine, so they need not wait for
-// the disk.
-func (m metadataSpecs) write(name string, data []byte, perm os.FileMode) error {
-	if err := atomicfile.WriteVolatile(name, data, perm); err != nil || filepath.Dir(name) != m.kept {
-		return err
-	}
-	return atomicfile.WriteVolatile(filepath.Join(m.published, filepath.Base(name)), data, perm)
-}
-
-// remove is how the helper library removes a spec when its claim was unprepared.
-func (m metadataSpecs) remove(name string) error {
-	if err := os.Remove(filepath.Join(m.published, filepath.Base(name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return os.Remove(name)
-}
-
-// forget removes the specs of a claim that the driver unprepared by itself.
-func (m metadataSpecs) forget(driver string, claim types.UID) error {
-	names, err := filepath.Glob(filepath.Join(m.kept, driver+"_metadata_"+string(claim)+"_*.json"))
+// removeMetadataSpecs is for a claim that the driver unprepared without the helper library.
+func (c Config) removeMetadataSpecs(claim types.UID) error {
+	names, err := filepath.Glob(c.metadataSpec(claim, "*"))
 	errs := []error{err}
 	for _, name := range names {
-		errs = append(errs, m.remove(name))
+		errs = append(errs, os.Remove(name))
 	}
 	return errors.Join(errs...)
 }
 
-// restore publishes the specs of prepared claims that are missing, and forgets those of other
-// claims. It is for the start, when none are written.
-func (m metadataSpecs) restore(driver string, prepared []*prepare.Record) error {
-	entries, err := os.ReadDir(m.kept)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	errs := []error{err}
-	for _, e := range entries {
-		from, to := filepath.Join(m.kept, e.Name()), filepath.Join(m.published, e.Name())
-		if !slices.ContainsFunc(prepared, func(r *prepare.Record) bool {
-			return strings.HasPrefix(e.Name(), driver+"_metadata_"+string(r.Claim.UID)+"_")
-		}) {
-			errs = append(errs, os.Remove(from))
-			continue
-		}
-		data, err := os.ReadFile(from)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if there, err := os.ReadFile(to); err != nil || !bytes.Equal(there, data) {
-			errs = append(errs, atomicfile.WriteVolatile(to, data, 0o644))
+// restoreMetadataSpecs writes the specs of prepared claims that are missing or damaged. The helper
+// library writes them only when a claim is prepared, and the CDI folder may be emptied while the
+// pod runs. It is for the start, when the helper writes none.
+func (c Config) restoreMetadataSpecs(prepared []*prepare.Record) error {
+	var errs []error
+	for _, record := range prepared {
+		for _, device := range record.Devices {
+			if err := c.restoreMetadataSpec(record.Claim, resourceclaim.BaseRequestRef(device.Request)); err != nil {
+				errs = append(errs, fmt.Errorf("request %s of claim %s: %w", device.Request, record.Claim, err))
+			}
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (c Config) restoreMetadataSpec(claim prepare.ClaimRef, request string) error {
+	if spec, err := os.ReadFile(c.metadataSpec(claim.UID, request)); err == nil && json.Valid(spec) {
+		return nil
+	}
+	file := filepath.Join(c.Dir(), "dra-device-metadata", claim.Namespace+"_"+claim.Name, request, "metadata.json")
+	data, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(data) == 0 {
+		return nil // The last Prepare was cut short, or the power failed: the kubelet calls again.
+	}
+	var content metadataapi.DeviceMetadata
+	if err := devicemetadata.DecodeMetadataFromStream(json.NewDecoder(bytes.NewReader(data)), &content); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	if content.UID != claim.UID {
+		return nil // A later claim has the name.
+	}
+	inContainer := metadataapi.ResourceClaimFilePath(c.DriverName, claim.Name, request)
+	if name := ptr.Deref(content.PodClaimName, ""); name != "" {
+		inContainer = metadataapi.ResourceClaimTemplateFilePath(c.DriverName, name, request)
+	}
+	spec := &specs.Spec{Kind: c.DriverName + "/metadata", Devices: []specs.Device{{
+		Name:           string(claim.UID) + "_" + request,
+		ContainerEdits: specs.ContainerEdits{Mounts: []*specs.Mount{{HostPath: file, ContainerPath: inContainer, Options: []string{"ro", "bind"}}}},
+	}}}
+	if spec.Version, err = specs.MinimumRequiredVersion(spec); err != nil {
+		return err
+	}
+	if data, err = json.MarshalIndent(spec, "", "  "); err != nil {
+		return err
+	}
+	return atomicfile.WriteVolatile(c.metadataSpec(claim.UID, request), data, 0o644)
 }

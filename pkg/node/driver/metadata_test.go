@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // The claim's own spec was made again, and that of its metadata was not: the runtime could
@@ -34,5 +37,40 @@ func TestContainersStartAgainAfterTheCDIFolderWasEmptied(t *testing.T) {
 	r.unprepare(claim)
 	if got := r.specs(); len(got) != 0 {
 		t.Errorf("left %q", got)
+	}
+}
+
+func TestARestoredMetadataSpecIsTheOneThatTheHelperWrote(t *testing.T) {
+	r := newRig(t, "t4")
+	gpu := r.published(1)[0].Name
+	named, generated := r.claimOf("c1", gpu, "1Gi"), r.claimOf("c2", gpu, "1Gi")
+	claims := r.client.ResourceV1().ResourceClaims("team")
+	claim, err := claims.Get(t.Context(), generated.Name, metav1.GetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	claim.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: "in-the-pod"}
+	claim.Status.Allocation.Devices.Results[0].Request = "gpu/small"
+	if _, err := claims.Update(t.Context(), claim, metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	r.prepare(named, generated)
+	r.stop()
+	written := map[string][]byte{}
+	for _, name := range []string{"gpu.apportion.dev_metadata_c1_gpu.json", "gpu.apportion.dev_metadata_c2_gpu.json"} {
+		path := filepath.Join(r.config.CDIRoot, name)
+		if written[path], err = os.ReadFile(path); err == nil {
+			err = os.Truncate(path, 20)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.start()
+	r.prepare() // Returns when the driver serves.
+	for path, want := range written {
+		if got, err := os.ReadFile(path); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s is\n%s\n(error %v), want\n%s", path, got, err, want)
+		}
 	}
 }

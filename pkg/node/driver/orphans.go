@@ -58,7 +58,7 @@ func (d *Driver) releaseOrphans(ctx context.Context, before []ownership.ClaimRef
 			return reason != "", err
 		})
 		if released && err == nil {
-			err = d.config.metadataSpecs().forget(d.config.DriverName, claim.UID)
+			err = d.config.removeMetadataSpecs(claim.UID)
 		}
 		if err != nil && ctx.Err() == nil {
 			logger.Error(err, "A claim that no pod uses could not be unprepared; this is tried again")
