@@ -21,7 +21,7 @@ func (d *Driver) newOwners() *ownershipnode.Owners {
 	facts := newDeviceFacts(d.config)
 	return ownershipnode.New(ownershipnode.Options{
 		NodeName: d.config.NodeName, Client: d.Client,
-		Socket: d.config.OwnershipSocket(), PodsFile: filepath.Join(d.config.Dir(), "pods.json"),
+		Socket: d.config.OwnershipSocket(), PodsFile: filepath.Join(d.config.Dir(), "pods.pb"),
 		MappingDir: d.config.DCGMJobMappingDir, PodsChanged: d.wakeFence,
 		Held: func() ([]ownership.Owner, error) {
 			seen := d.seen.Load()

@@ -9,7 +9,6 @@ package kube
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -124,7 +123,7 @@ func (p *NodePods) load(ctx context.Context) {
 	}
 	var pods []*corev1.Pod
 	if err == nil {
-		err = json.Unmarshal(data, &pods)
+		pods, err = decodePods(data)
 	}
 	if err != nil {
 		klog.FromContext(ctx).Info("The saved pods could not be read; none are known until the API server answers", "file", p.file, "reason", err)
@@ -149,7 +148,7 @@ func (p *NodePods) keepSaved(ctx context.Context, unsaved <-chan struct{}) {
 		if p.file == "" || !state.Complete {
 			continue
 		}
-		data, err := json.Marshal(withClaims(pods))
+		data, err := encodePods(withClaims(pods))
 		if err == nil && bytes.Equal(data, saved) {
 			continue
 		}
@@ -167,4 +166,26 @@ func (p *NodePods) keepSaved(ctx context.Context, unsaved <-chan struct{}) {
 		case <-time.After(saveInterval):
 		}
 	}
+}
+
+// encodePods makes a PodList in protobuf. encoding/json would keep 0.3 MB of tables for the types
+// that a pod can have.
+func encodePods(pods []*corev1.Pod) ([]byte, error) {
+	list := corev1.PodList{Items: make([]corev1.Pod, len(pods))}
+	for i, pod := range pods {
+		list.Items[i] = *pod
+	}
+	return list.Marshal()
+}
+
+func decodePods(data []byte) ([]*corev1.Pod, error) {
+	var list corev1.PodList
+	if err := list.Unmarshal(data); err != nil {
+		return nil, err
+	}
+	pods := make([]*corev1.Pod, len(list.Items))
+	for i := range list.Items {
+		pods[i] = &list.Items[i]
+	}
+	return pods, nil
 }

@@ -1,9 +1,10 @@
 package kube
 
 import (
-	"encoding/json"
 	"os"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -134,7 +135,36 @@ func (r *rig) saved(names ...string) {
 	r.t.Helper()
 	r.api.poll(r.t, "the pods are saved", func() bool {
 		data, err := os.ReadFile(r.file)
-		var pods []*corev1.Pod
-		return err == nil && json.Unmarshal(data, &pods) == nil && equalNames(pods, names)
+		pods, damaged := decodePods(data)
+		return err == nil && damaged == nil && equalNames(pods, names)
+	})
+}
+
+func TestABurstOfPodsIsSavedOnceAndNoneIsLostAtTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, newPod("a"))
+		want := func(names ...string) {
+			t.Helper()
+			synctest.Wait()
+			var pods []*corev1.Pod
+			data, err := os.ReadFile(r.file)
+			if err == nil {
+				pods, err = decodePods(data)
+			}
+			if err != nil || !equalNames(pods, names) {
+				t.Errorf("saved pods are %q (error %v), want %q", podNames(pods), err, names)
+			}
+		}
+		r.start()
+		want("a")
+		r.add(newPod("b"))
+		r.add(newPod("c"))
+		want("a")
+		time.Sleep(100 * time.Millisecond)
+		want("a", "b", "c")
+		r.add(newPod("d"))
+		want("a", "b", "c")
+		r.stop()
+		want("a", "b", "c", "d")
 	})
 }

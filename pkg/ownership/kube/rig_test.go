@@ -106,7 +106,7 @@ type rig struct {
 // newRig makes a rig that follows nothing yet.
 func newRig(t *testing.T, objects ...runtime.Object) *rig {
 	t.Helper()
-	return &rig{t: t, api: newAPIServer(objects...), file: filepath.Join(t.TempDir(), "pods.json")}
+	return &rig{t: t, api: newAPIServer(objects...), file: filepath.Join(t.TempDir(), "pods.pb")}
 }
 
 // start follows the pods anew until the test ends or stop is called.

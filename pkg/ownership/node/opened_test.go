@@ -115,9 +115,9 @@ func TestAPodIsNotGoneBecauseTheAPIServerIsSlowToListPods(t *testing.T) {
 		t.Fatal(err)
 	}
 	folder := t.TempDir()
-	saved, err := json.Marshal([]*corev1.Pod{podNamed("old")})
+	saved, err := (&corev1.PodList{Items: []corev1.Pod{*podNamed("old")}}).Marshal()
 	if err == nil {
-		err = os.WriteFile(filepath.Join(folder, "pods.json"), saved, 0o600)
+		err = os.WriteFile(filepath.Join(folder, "pods.pb"), saved, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -125,7 +125,7 @@ func TestAPodIsNotGoneBecauseTheAPIServerIsSlowToListPods(t *testing.T) {
 	var mu sync.Mutex
 	held := []ownership.Owner{holdOf("new"), holdOf("old")}
 	o := New(Options{
-		NodeName: "node-a", Client: client, Socket: filepath.Join(folder, "o.sock"), PodsFile: filepath.Join(folder, "pods.json"),
+		NodeName: "node-a", Client: client, Socket: filepath.Join(folder, "o.sock"), PodsFile: filepath.Join(folder, "pods.pb"),
 		Held: func() ([]ownership.Owner, error) {
 			mu.Lock()
 			defer mu.Unlock()
