@@ -2,22 +2,9 @@
 // GPUs as ResourceSlices and prepares claims for the kubelet.
 package main
 
-import (
-	"os"
-	"runtime/debug"
+import "apportion.dev/apportion/cmd/internal/service"
 
-	"apportion.dev/apportion/cmd/internal/service"
-)
-
-func main() {
-	// Most of the heap is the published devices, in the forms that the ResourceSlice
-	// controller and its caches keep, and lives on. Half the usual garbage beside it
-	// lowers the peaks, and saves 0.7 MB at rest on a node of 8 H100.
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50)
-	}
-	newProgram(defaultOptions()).Main()
-}
+func main() { newProgram(defaultOptions()).Main() }
 
 func newProgram(o *options) service.Program {
 	return service.Program{

@@ -319,7 +319,7 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 	return []kubeletplugin.Option{
 		kubeletplugin.DriverName(d.config.DriverName),
 		kubeletplugin.NodeName(d.config.NodeName),
-		kubeletplugin.KubeClient(d.Client),
+		kubeletplugin.KubeClient(transformingClient{d.Client, d.deduplicate}),
 		kubeletplugin.PluginDataDirectoryPath(d.config.Dir()),
 		kubeletplugin.RegistrarDirectoryPath(d.config.RegistrarDir),
 		kubeletplugin.Serialize(false),
