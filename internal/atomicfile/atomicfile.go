@@ -57,7 +57,20 @@ func replace(name string, data []byte, perm os.FileMode, durable bool) (err erro
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(temp, name)
+	return Rename(temp, name)
+}
+
+// Rename is os.Rename without its look at the new name, which matters only for folders.
+func Rename(from, to string) error {
+	for {
+		err := unix.Rename(from, to)
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+		}
+	}
 }
 
 // Open is os.OpenFile without the five system calls that prepare a file for polling, which

@@ -112,6 +112,10 @@ func (d *Driver) unprepareClaim(ctx context.Context, claim kubeletplugin.Namespa
 
 // inParallel calls do for all claims at once and returns what each call returned.
 func inParallel[C, R any](claims []C, do func(C) (types.UID, R)) map[types.UID]R {
+	if len(claims) == 1 {
+		uid, result := do(claims[0])
+		return map[types.UID]R{uid: result}
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	results := make(map[types.UID]R, len(claims))
@@ -130,11 +134,10 @@ func inParallel[C, R any](claims []C, do func(C) (types.UID, R)) map[types.UID]R
 // metadata is what the pod can read about its device: its published attributes, and for
 // a share how much of the device it is.
 func metadata(model *devicemodel.Model, device prepare.Device) *kubeletplugin.DeviceMetadata {
-	attributes := map[string]resourceapi.DeviceAttribute{}
-	if published, ok := model.Device(device.Device); ok {
-		for name, value := range published.API.Attributes {
-			attributes[string(name)] = value
-		}
+	published, _ := model.Device(device.Device)
+	attributes := make(map[string]resourceapi.DeviceAttribute, len(published.API.Attributes)+len(device.Consumed))
+	for name, value := range published.API.Attributes {
+		attributes[string(name)] = value
 	}
 	if device.MIG != nil {
 		attributes[devicemodel.AttributeUUID] = resourceapi.DeviceAttribute{StringValue: ptr.To(device.MIG.UUID)}

@@ -186,7 +186,7 @@ func (s *store) put(r *Record, write writeFile) error {
 // not wait for the disk: after a power failure either name is right.
 func (s *store) prepared(r *Record) (*Record, error) {
 	to := s.path(r.Claim.UID, Prepared)
-	if err := os.Rename(s.path(r.Claim.UID, Preparing), to); err != nil {
+	if err := atomicfile.Rename(s.path(r.Claim.UID, Preparing), to); err != nil {
 		return nil, err
 	}
 	done := *r
@@ -202,7 +202,7 @@ func (s *store) prepared(r *Record) (*Record, error) {
 func (s *store) unfinished(r *Record) error {
 	from := s.path(r.Claim.UID, Prepared)
 	s.cache.Delete(from)
-	if err := os.Rename(from, s.path(r.Claim.UID, Preparing)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Rename(from, s.path(r.Claim.UID, Preparing)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("record of claim %s: %w", r.Claim, err)
 	}
 	return nil

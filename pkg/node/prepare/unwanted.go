@@ -31,6 +31,8 @@ const longestCall = 10 * time.Minute
 type unprepares struct {
 	mu   sync.Mutex
 	last map[types.UID]time.Time
+	// pruned is when old entries were last dropped.
+	pruned time.Time
 }
 
 func (u *unprepares) note(uid types.UID) {
@@ -40,7 +42,10 @@ func (u *unprepares) note(uid types.UID) {
 	if u.last == nil {
 		u.last = map[types.UID]time.Time{}
 	}
-	maps.DeleteFunc(u.last, func(_ types.UID, at time.Time) bool { return now.Sub(at) > longestCall })
+	if now.Sub(u.pruned) > time.Minute {
+		u.pruned = now
+		maps.DeleteFunc(u.last, func(_ types.UID, at time.Time) bool { return now.Sub(at) > longestCall })
+	}
 	u.last[uid] = now
 }
 
