@@ -114,7 +114,7 @@ generate: ## Generate the config API's files, the ownership service and the fake
 
 .PHONY: bench
 bench: fake-library ## Measure prepare and unprepare of the real plugin, ownership and scrapes.
-	go build $(TAGS) -ldflags "-s -w" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
+	go build $(TAGS) -ldflags "-s -w -funcalign=16" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
 	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/apportion-kubelet-plugin
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter

@@ -24,15 +24,15 @@ ARG VERSION=dev
 # plugin half as large again.
 ENV CGO_ENABLED=1 CGO_LDFLAGS="-O2 -g -Wl,-z,lazy" GOFLAGS=-tags=grpcnotrace
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    go build -buildvcs=false -ldflags "-s -w -X apportion.dev/apportion/cmd/internal/command.version=$VERSION" -o /out/ \
+    go build -buildvcs=false -ldflags "-s -w -funcalign=16 -X apportion.dev/apportion/cmd/internal/command.version=$VERSION" -o /out/ \
       ./cmd/apportion-kubelet-plugin ./cmd/apportion-cdi-hook ./cmd/apportion-mps ./cmd/apportion-exporter ./cmd/apportion-webhook ./cmd/apportion-operator ./cmd/apportion-provisioner ./cmd/apportion
 # What "apportion fake create" gives to fake nodes.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    go build -buildvcs=false -buildmode=c-shared -ldflags "-s -w -extldflags=-Wl,-soname,libnvidia-ml.so.1" \
+    go build -buildvcs=false -buildmode=c-shared -ldflags "-s -w -funcalign=16 -extldflags=-Wl,-soname,libnvidia-ml.so.1" \
       -o /lib-out/libnvidia-ml.so ./pkg/fake/libnvidia-ml
 # Static, as it runs on the host, whose C library may be another one.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    go build -buildvcs=false -ldflags "-s -w -linkmode=external -extldflags=-static" \
+    go build -buildvcs=false -ldflags "-s -w -funcalign=16 -linkmode=external -extldflags=-static" \
       -o /out/ github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook
 
 # Has the C library that the programs and the host's libnvidia-ml.so.1 need.

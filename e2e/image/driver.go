@@ -155,7 +155,8 @@ func report(progress io.Writer, format string, args ...any) {
 }
 
 func (p program) compile(ctx context.Context, repoRoot, output string, options Options) error {
-	ldflags := "-s -w"
+	// Half of amd64's padding between functions saves the plugin half a megabyte of memory.
+	ldflags := "-s -w -funcalign=16"
 	args := []string{"build", "-buildvcs=false"}
 	if options.Version != "" {
 		ldflags += " -X apportion.dev/apportion/cmd/internal/command.version=" + options.Version

@@ -40,16 +40,16 @@ func TestBuildDriver(t *testing.T) {
 	if err != nil {
 		t.Fatalf("not compiled in the repository: %v", err)
 	}
-	want := "build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-kubelet-plugin -tags=grpcnotrace,one,two ./cmd/apportion-kubelet-plugin\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-cdi-hook -tags=grpcnotrace,one,two ./cmd/apportion-cdi-hook\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-mps -tags=grpcnotrace,one,two ./cmd/apportion-mps\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-exporter -tags=grpcnotrace,one,two ./cmd/apportion-exporter\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-webhook -tags=grpcnotrace,one,two ./cmd/apportion-webhook\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-operator -tags=grpcnotrace,one,two ./cmd/apportion-operator\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion-provisioner -tags=grpcnotrace,one,two ./cmd/apportion-provisioner\n" +
-		"build -buildvcs=false -ldflags=-s -w -o " + out + "/bin/apportion -tags=grpcnotrace,one,two ./cmd/apportion\n" +
-		"build -buildvcs=false -buildmode=c-shared -ldflags=-s -w -extldflags=-Wl,-soname,libnvidia-ml.so.1 -o " + out + "/bin/libnvidia-ml.so -tags=grpcnotrace,one,two ./pkg/fake/libnvidia-ml\n" +
-		"build -buildvcs=false -ldflags=-s -w -linkmode=external -extldflags=-static -o " + out + "/bin/nvidia-cdi-hook -tags=grpcnotrace,one,two github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook\n"
+	want := "build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-kubelet-plugin -tags=grpcnotrace,one,two ./cmd/apportion-kubelet-plugin\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-cdi-hook -tags=grpcnotrace,one,two ./cmd/apportion-cdi-hook\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-mps -tags=grpcnotrace,one,two ./cmd/apportion-mps\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-exporter -tags=grpcnotrace,one,two ./cmd/apportion-exporter\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-webhook -tags=grpcnotrace,one,two ./cmd/apportion-webhook\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-operator -tags=grpcnotrace,one,two ./cmd/apportion-operator\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-provisioner -tags=grpcnotrace,one,two ./cmd/apportion-provisioner\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion -tags=grpcnotrace,one,two ./cmd/apportion\n" +
+		"build -buildvcs=false -buildmode=c-shared -ldflags=-s -w -funcalign=16 -extldflags=-Wl,-soname,libnvidia-ml.so.1 -o " + out + "/bin/libnvidia-ml.so -tags=grpcnotrace,one,two ./pkg/fake/libnvidia-ml\n" +
+		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -linkmode=external -extldflags=-static -o " + out + "/bin/nvidia-cdi-hook -tags=grpcnotrace,one,two github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook\n"
 	if diff := cmp.Diff(want, string(calls)); diff != "" {
 		t.Errorf("calls of go (-want +got):\n%s", diff)
 	}
