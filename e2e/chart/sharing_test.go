@@ -52,7 +52,7 @@ func TestPolicyReachesThePlugin(t *testing.T) {
 	} {
 		got := map[string]string{}
 		for _, variable := range container(t, test.values, "plugin").Env {
-			if variable.Name == "NODE_NAME" || variable.Name == "POD_UID" {
+			if variable.Name == "NODE_NAME" || variable.Name == "POD_UID" || variable.Name == "GOMAXPROCS" {
 				continue
 			}
 			got[variable.Name] = variable.Value
@@ -156,6 +156,21 @@ func TestANewDriverContainerIsSeen(t *testing.T) {
 					t.Errorf("%q: container %s has the arguments %q and the mount %+v", test.values, c.Name, c.Args, c.VolumeMounts[mount])
 				}
 			}
+		}
+	}
+}
+
+// Server-side apply refuses a variable that a container has twice.
+func TestThePluginUsesTwoProcessorsUnlessToldOtherwise(t *testing.T) {
+	for values, want := range map[string]string{"": "2", `extraEnv: [{name: GOMAXPROCS, value: "8"}]`: "8"} {
+		var got []string
+		for _, variable := range container(t, values, "plugin").Env {
+			if variable.Name == "GOMAXPROCS" {
+				got = append(got, variable.Value)
+			}
+		}
+		if len(got) != 1 || got[0] != want {
+			t.Errorf("with values %q GOMAXPROCS is %q, want only %s", values, got, want)
 		}
 	}
 }

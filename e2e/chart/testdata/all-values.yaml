@@ -392,6 +392,8 @@ spec:
               value: "lost=NoExecute"
             - name: NODE_CONDITION
               value: "true"
+            - name: GOMAXPROCS
+              value: "2"
             - name: POLL_INTERVAL
               value: 30s
           ports:
@@ -450,6 +452,9 @@ spec:
             - --multi-user=false
             - --logging-format=json
             - -v=6
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             limits:
               memory: 1Gi
@@ -598,6 +603,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: GOMAXPROCS
+              value: "2"
             - name: SCRAPE_TIMEOUT
               value: 1s
           ports:

@@ -277,6 +277,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -343,6 +345,9 @@ spec:
             - --multi-user=true
             - --logging-format=text
             - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             requests:
               cpu: 10m
@@ -474,6 +479,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 9400

@@ -294,6 +294,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -360,6 +362,9 @@ spec:
             - --multi-user=true
             - --logging-format=text
             - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             requests:
               cpu: 10m

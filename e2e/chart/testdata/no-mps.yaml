@@ -379,6 +379,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -527,6 +529,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 9400

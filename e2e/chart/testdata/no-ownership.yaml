@@ -334,6 +334,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -400,6 +402,9 @@ spec:
             - --multi-user=true
             - --logging-format=text
             - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             requests:
               cpu: 10m

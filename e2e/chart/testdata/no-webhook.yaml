@@ -214,6 +214,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -280,6 +282,9 @@ spec:
             - --multi-user=true
             - --logging-format=text
             - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             requests:
               cpu: 10m
@@ -411,6 +416,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 9400

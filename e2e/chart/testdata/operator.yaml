@@ -196,6 +196,8 @@ data:
                     valueFrom:
                       fieldRef:
                         fieldPath: metadata.uid
+                  - name: GOMAXPROCS
+                    value: "2"
                 ports:
                   - name: metrics
                     containerPort: 8080
@@ -262,6 +264,9 @@ data:
                   - --multi-user=true
                   - --logging-format=text
                   - -v=2
+                env:
+                  - name: GOMAXPROCS
+                    value: "2"
                 resources:
                   requests:
                     cpu: 10m
@@ -391,6 +396,8 @@ data:
                     valueFrom:
                       fieldRef:
                         fieldPath: spec.nodeName
+                  - name: GOMAXPROCS
+                    value: "2"
                 ports:
                   - name: metrics
                     containerPort: 9400
@@ -812,7 +819,7 @@ spec:
         app.kubernetes.io/component: operator
       annotations:
         # The file is read at start.
-        checksum/templates: 40ae08e9c25cca616e9009f2a006447c83b86b76a1ccfafa8ce2a6ed4b3e6ba3
+        checksum/templates: 7ccf0c4b00e0ee0b2489bb90862016cc303b04d5858d235dc0ed1902037862a7
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true

@@ -292,6 +292,8 @@ spec:
                   fieldPath: metadata.uid
             - name: SHARING_MAX_SHARES
               value: "4"
+            - name: GOMAXPROCS
+              value: "2"
           ports:
             - name: metrics
               containerPort: 8080
@@ -358,6 +360,9 @@ spec:
             - --multi-user=true
             - --logging-format=text
             - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
           resources:
             requests:
               cpu: 10m

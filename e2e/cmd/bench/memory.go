@@ -49,7 +49,8 @@ func memory(ctx context.Context, programs, dir string) (err error) {
 			return err
 		}
 	}
-	p, err := standalone.Start(ctx, standalone.Options{Program: filepath.Join(work, "apportion-kubelet-plugin"), Parent: work, Library: library})
+	const processors = "GOMAXPROCS=2" // As in the chart.
+	p, err := standalone.Start(ctx, standalone.Options{Program: filepath.Join(work, "apportion-kubelet-plugin"), Parent: work, Library: library, Environment: []string{processors}})
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,9 @@ func memory(ctx context.Context, programs, dir string) (err error) {
 	folders := []string{"--driver-name=" + standalone.DriverName, "--kubelet-plugins-directory-path=" + p.PluginsDir(), "--container-driver-root=" + work}
 	const address = "127.0.0.1:19400"
 	start := func(name string, arguments ...string) (*child.Process, error) {
-		return child.Start(exec.CommandContext(ctx, filepath.Join(work, name), append(arguments, folders...)...), filepath.Join(work, name+".log"))
+		command := exec.CommandContext(ctx, filepath.Join(work, name), append(arguments, folders...)...)
+		command.Env = append(os.Environ(), processors)
+		return child.Start(command, filepath.Join(work, name+".log"))
 	}
 	exporter, err := start("apportion-exporter", "--nvml-library="+library, "--web.listen-address="+address)
 	if err != nil {

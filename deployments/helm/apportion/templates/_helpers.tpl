@@ -250,3 +250,17 @@ config:
         {{- toYaml . | nindent 8 }}
 {{- end }}
 {{- end }}
+
+{{/*
+The last variables of a node's daemon: the given extra ones, and GOMAXPROCS unless they have it.
+Go takes memory for each processor before a program can decline, and GPU nodes have a hundred or more.
+*/}}
+{{- define "apportion.daemonEnv" -}}
+{{- $defaults := list (dict "name" "GOMAXPROCS" "value" "2") }}
+{{- range . }}
+{{- if eq .name "GOMAXPROCS" }}
+{{- $defaults = list }}
+{{- end }}
+{{- end }}
+{{- concat $defaults (. | default list) | toYaml }}
+{{- end }}

@@ -123,9 +123,7 @@ spec:
             {{- with include "apportion.policyEnv" . | trim }}
             {{- . | nindent 12 }}
             {{- end }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "apportion.daemonEnv" .Values.extraEnv | nindent 12 }}
           {{- $http := and .Values.ownership.enabled .Values.ownership.httpAddress }}
           {{- if or .Values.metrics.enabled $http }}
           ports:
@@ -205,6 +203,8 @@ spec:
             - --multi-user={{ .Values.mps.multiUser }}
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
+          env:
+            {{- include "apportion.daemonEnv" list | nindent 12 }}
           {{- with .Values.mps.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

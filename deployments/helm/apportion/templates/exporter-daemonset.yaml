@@ -101,9 +101,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            {{- with .Values.exporter.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "apportion.daemonEnv" .Values.exporter.extraEnv | nindent 12 }}
           ports:
             - name: metrics
               containerPort: {{ .Values.exporter.port }}
