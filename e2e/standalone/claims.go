@@ -34,9 +34,13 @@ func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceap
 			Allocation: &resourceapi.AllocationResult{
 				Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
 			},
-			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "claim-" + string(uid), UID: uid}},
 		},
 	}
+	if p.options.NoPods {
+		_, err := p.api.put("resourceclaims", claim)
+		return claim, err
+	}
+	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: claim.Name, UID: uid}}
 	if _, err := p.api.put("resourceclaims", claim); err != nil {
 		return nil, err
 	}

@@ -57,6 +57,8 @@ type Options struct {
 	DriverVersion string
 	// Environment is added to that of this process.
 	Environment []string
+	// NoPods has [Plugin.Allocate] make claims that no pod uses.
+	NoPods bool
 }
 
 // Plugin is a running plugin and what it needs. Its methods for claims may be

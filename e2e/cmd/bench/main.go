@@ -51,13 +51,14 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time
 	if rounds < 1 {
 		return fmt.Errorf("--rounds is %d: at least one is needed to measure anything", rounds)
 	}
-	p, err := standalone.Start(ctx, standalone.Options{Program: program, Parent: dir, GPUs: fmt.Sprintf("h100-sxm5-80gb:%d", atOnce)})
+	// The table is of the calls alone. churn measures them while pods are made and deleted.
+	p, err := standalone.Start(ctx, standalone.Options{Program: program, Parent: dir, GPUs: fmt.Sprintf("h100-sxm5-80gb:%d", atOnce), NoPods: true})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Stop()) }()
 
-	fmt.Printf("apportion-kubelet-plugin, %d rounds, %s/%s, %d CPUs, %s; records in %s, CDI specs in memory as on a node\n\n",
+	fmt.Printf("apportion-kubelet-plugin, %d rounds, %s/%s, %d CPUs, %s; records in %s, CDI specs in memory as on a node, no pods\n\n",
 		rounds, runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), cpuModel(), dir)
 	b := &bench{Plugin: p}
 	var rows []row

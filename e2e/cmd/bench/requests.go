@@ -186,7 +186,7 @@ func churn(ctx context.Context, program, dir string) (err error) {
 		}
 		side.took = append(side.took, t.prepare...)
 	}
-	fmt.Printf("\npublishing churn: %d claims take a GPU and give it back, %d at once, and %d more to warm up\n", turns*rounds*gpus, gpus, turns*warmUp*gpus)
+	fmt.Printf("\npublishing churn: %d claims with a pod each take a GPU and give it back, %d at once, and %d more to warm up\n", turns*rounds*gpus, gpus, turns*warmUp*gpus)
 	for _, side := range sides {
 		written := side.bench.Traffic().Since(side.before).Of("resourceslices")
 		fmt.Printf("%-21s %3d slice writes, %7d bytes; prepare p50 %s (%.2fx), p99 %s\n",
