@@ -51,11 +51,15 @@ func Join(held []Owner, claims []*resourceapi.ResourceClaim, pods []*corev1.Pod,
 	}
 	j := &joiner{
 		claims: newest(claims), pods: newest(pods),
-		workloadOf: workload, workloads: map[*corev1.Pod]*Workload{},
+		workloadOf: workload, workloads: make(map[*corev1.Pod]*Workload, min(len(owners), len(pods))),
 	}
-	j.findReferring(owners)
+	claimOf := make([]*resourceapi.ResourceClaim, len(owners))
 	for i := range owners {
-		owners[i].Consumers = j.consumersOf(&owners[i])
+		claimOf[i] = j.claimOf(&owners[i])
+	}
+	j.findReferring(owners, claimOf)
+	for i := range owners {
+		owners[i].Consumers = j.consumersOf(&owners[i], claimOf[i])
 	}
 	return owners
 }
@@ -113,10 +117,10 @@ func (j *joiner) claimOf(o *Owner) *resourceapi.ResourceClaim {
 
 // findReferring finds the pods that refer to claims whose reservations do not name all
 // pods. Their order is random: consumers get sorted.
-func (j *joiner) findReferring(owners []Owner) {
+func (j *joiner) findReferring(owners []Owner, claimOf []*resourceapi.ResourceClaim) {
 	j.referring, j.others = map[claimName][]*corev1.Pod{}, map[claimName][]*resourceapi.ResourceClaim{}
-	for i := range owners {
-		if claim := j.claimOf(&owners[i]); claim == nil || slices.ContainsFunc(claim.Status.ReservedFor, isNoPod) {
+	for i, claim := range claimOf {
+		if claim == nil || slices.ContainsFunc(claim.Status.ReservedFor, isNoPod) {
 			j.referring[nameOf(&owners[i])] = nil
 		}
 	}
@@ -124,7 +128,7 @@ func (j *joiner) findReferring(owners []Owner) {
 		return
 	}
 	for _, pod := range j.pods {
-		for _, r := range references(pod) {
+		for r := range references(pod) {
 			name := claimName{pod.Namespace, r.claim}
 			pods, wanted := j.referring[name]
 			if wanted && (len(pods) == 0 || pods[len(pods)-1] != pod) {
@@ -140,10 +144,9 @@ func (j *joiner) findReferring(owners []Owner) {
 	}
 }
 
-// consumersOf are the pods that use a device by its claim.
-func (j *joiner) consumersOf(o *Owner) []Consumer {
+// consumersOf are the pods that use a device by its claim, which is nil if it is not known.
+func (j *joiner) consumersOf(o *Owner, claim *resourceapi.ResourceClaim) []Consumer {
 	var consumers []Consumer
-	claim := j.claimOf(o)
 	if claim != nil {
 		for i := range claim.Status.ReservedFor {
 			reserved := &claim.Status.ReservedFor[i]
@@ -173,7 +176,7 @@ func (j *joiner) consumer(pod *corev1.Pod, o *Owner) Consumer {
 	}
 	return Consumer{
 		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Node: pod.Spec.NodeName, State: stateOf(pod),
-		Workload: workload, Labels: pod.Labels, Containers: containersOf(pod, usesOf(pod, o.Claim.Name, o.Request)),
+		Workload: workload, Labels: pod.Labels, Containers: containersOf(pod, o.Claim.Name, o.Request),
 	}
 }
 
@@ -207,7 +210,7 @@ func (j *joiner) usesUnknown(pod *corev1.Pod, name claimName) bool {
 	if slices.ContainsFunc(others, func(other *resourceapi.ResourceClaim) bool { return mayUse(pod, other) }) {
 		return false
 	}
-	return hasStarted(pod) || len(others) == 0 && slices.ContainsFunc(references(pod), func(r reference) bool {
+	return hasStarted(pod) || len(others) == 0 && hasReference(pod, func(r reference) bool {
 		return r.made && r.claim == name.name
 	})
 }

@@ -51,10 +51,13 @@ func ran(end *corev1.ContainerStateTerminated) bool {
 	return end != nil && end.StartedAt.Unix() > 0
 }
 
-// containersOf are the pod's containers that use something: init containers and
-// sidecars, regular ones, ephemeral ones. The API does not let ephemeral containers use
+// containersOf are the pod's containers that use a request of a claim: init containers
+// and sidecars, regular ones, ephemeral ones. The API does not let ephemeral containers use
 // claims yet.
-func containersOf(pod *corev1.Pod, u uses) []Container {
+func containersOf(pod *corev1.Pod, claim, request string) []Container {
+	request, _, _ = strings.Cut(request, "/")
+	u := uses{request: request, entries: map[string]bool{}, containers: map[string]bool{}}
+	u.find(pod, claim)
 	var containers []Container
 	add := func(kind ContainerKind, c *corev1.Container, statuses []corev1.ContainerStatus) {
 		if !u.by(c.Name, c.Resources.Claims) {

@@ -1,8 +1,8 @@
 package ownership
 
 import (
+	"iter"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -18,26 +18,38 @@ type reference struct {
 	made bool
 }
 
-func references(pod *corev1.Pod) []reference {
-	made := map[string]string{}
-	for i := range pod.Status.ResourceClaimStatuses {
-		if s := &pod.Status.ResourceClaimStatuses[i]; s.ResourceClaimName != nil {
-			made[s.Name] = *s.ResourceClaimName
+// references are all of a pod's, in the order of its spec.
+func references(pod *corev1.Pod) iter.Seq[reference] {
+	return func(yield func(reference) bool) {
+		made := map[string]*string{}
+		for _, status := range pod.Status.ResourceClaimStatuses {
+			if status.ResourceClaimName != nil {
+				made[status.Name] = status.ResourceClaimName
+			}
+		}
+		for _, entry := range pod.Spec.ResourceClaims {
+			claim := entry.ResourceClaimName
+			if claim == nil && entry.ResourceClaimTemplateName != nil {
+				claim = made[entry.Name]
+			}
+			if claim != nil && !yield(reference{claim: *claim, entry: entry.Name, made: entry.ResourceClaimName == nil}) {
+				return
+			}
+		}
+		if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {
+			yield(reference{claim: extended.ResourceClaimName, made: true})
 		}
 	}
-	all := make([]reference, 0, len(pod.Spec.ResourceClaims)+1)
-	for i := range pod.Spec.ResourceClaims {
-		entry := &pod.Spec.ResourceClaims[i]
-		if entry.ResourceClaimName != nil {
-			all = append(all, reference{claim: *entry.ResourceClaimName, entry: entry.Name})
-		} else if claim, ok := made[entry.Name]; ok && entry.ResourceClaimTemplateName != nil {
-			all = append(all, reference{claim: claim, entry: entry.Name, made: true})
+}
+
+// hasReference says whether a pod has a reference that matches.
+func hasReference(pod *corev1.Pod, matches func(reference) bool) bool {
+	for r := range references(pod) {
+		if matches(r) {
+			return true
 		}
 	}
-	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {
-		all = append(all, reference{claim: extended.ResourceClaimName, made: true})
-	}
-	return all
+	return false
 }
 
 // HasClaims says whether a pod refers to claims, or has one for extended resources.
@@ -48,7 +60,7 @@ func HasClaims(pod *corev1.Pod) bool {
 // Refers says whether a pod refers to the claim of that name in its namespace: by name,
 // by a template, or for extended resources.
 func Refers(pod *corev1.Pod, namespace, claim string) bool {
-	return pod.Namespace == namespace && slices.ContainsFunc(references(pod), func(r reference) bool { return r.claim == claim })
+	return pod.Namespace == namespace && hasReference(pod, func(r reference) bool { return r.claim == claim })
 }
 
 // uses says which containers of a pod use one request of a claim.
@@ -61,23 +73,20 @@ type uses struct {
 	containers map[string]bool
 }
 
-func usesOf(pod *corev1.Pod, claim, request string) uses {
-	u := uses{entries: map[string]bool{}}
-	u.request, _, _ = strings.Cut(request, "/")
-	for _, r := range references(pod) {
+// find fills the empty maps with what a pod says about a request of a claim.
+func (u *uses) find(pod *corev1.Pod, claim string) {
+	for r := range references(pod) {
 		if r.claim == claim {
 			u.entries[r.entry] = true
 		}
 	}
 	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil && extended.ResourceClaimName == claim {
-		u.containers = map[string]bool{}
-		for i := range extended.RequestMappings {
-			if extended.RequestMappings[i].RequestName == u.request {
-				u.containers[extended.RequestMappings[i].ContainerName] = true
+		for _, mapping := range extended.RequestMappings {
+			if mapping.RequestName == u.request {
+				u.containers[mapping.ContainerName] = true
 			}
 		}
 	}
-	return u
 }
 
 // by says whether a container with a name and claims uses the request. A container
