@@ -3,12 +3,12 @@ package gpu
 
 import "regexp"
 
-// MemoryLimitsSince is the branch of NVIDIA's driver that brought limits on the
-// memory of a cgroup (nvmlDeviceSetMemoryLimits_v1).
+// MemoryLimitsSince is the branch of NVIDIA's driver that introduced per-cgroup memory limits
+// (nvmlDeviceSetMemoryLimits_v1).
 const MemoryLimitsSince = 615
 
 var uuid = regexp.MustCompile(`^GPU-[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 
-// IsUUID says whether s has the form of a GPU's UUID ("GPU-4f3a1b2c-..."), as NVML
-// writes it. That of a MIG device begins with "MIG-".
+// IsUUID says whether s has the form of a GPU's UUID ("GPU-4f3a1b2c-..."), as NVML writes it. A
+// MIG device's UUID begins with "MIG-".
 func IsUUID(s string) bool { return uuid.MatchString(s) }

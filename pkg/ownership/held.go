@@ -14,10 +14,10 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
-// Held is what claims hold of the devices by their allocation, without consumers: the
-// owners to [Join] where the records of the nodes are not at hand, as for a whole
-// cluster. What only the node knows (the UUID of a partition made on demand, when it was
-// prepared) is read from what the driver wrote to the claim's status.
+// Held returns the devices that claims hold according to their allocation, without consumers:
+// the owners to [Join] where the records of the nodes are not at hand, as for a whole cluster.
+// What only the node knows (the UUID of a partition made on demand, when it was prepared) is
+// read from what the driver wrote to the claim's status.
 //
 // The result is sorted and never nil.
 func (p *Published) Held(claims []*resourceapi.ResourceClaim) []Owner {
@@ -90,7 +90,7 @@ func (o *Owner) prepared(s *resourceapi.AllocatedDeviceStatus) {
 	o.Device.ParentUUID = cmp.Or(o.Device.ParentUUID, data.ParentUUID)
 	o.Device.Profile = cmp.Or(o.Device.Profile, data.Profile)
 	if !isMIG || data.UUID != o.Device.ParentUUID {
-		// With admin access to a partition that nobody has made, it is its GPU's.
+		// With admin access to a partition that nobody has made, the UUID is its GPU's.
 		o.Device.UUID = cmp.Or(o.Device.UUID, data.UUID)
 	}
 	if isMIG {
@@ -104,8 +104,8 @@ type DeviceData struct {
 	// UUID is the GPU's, or the MIG device's on the GPU of ParentUUID.
 	UUID       string `json:"uuid"`
 	ParentUUID string `json:"parentUUID,omitempty"`
-	// Profile, GPUInstance and PartOfGPU are a partition's; PartOfGPU is over 0 and up
-	// to 1, for the whole partition.
+	// Profile, GPUInstance and PartOfGPU are a partition's; PartOfGPU is in (0, 1], for the
+	// whole partition.
 	Profile       string            `json:"profile,omitempty"`
 	GPUInstance   *int              `json:"gpuInstance,omitempty"`
 	PartOfGPU     float64           `json:"partOfGPU,omitempty"`

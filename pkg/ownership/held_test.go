@@ -182,7 +182,7 @@ devices: [{driver: gpu.example.com, pool: node, device: gpu-4f3a1b2c-mig-1g-10gb
 	}
 }
 
-// While a pool is published anew, its devices are in slices of two generations.
+// While a pool is republished, its devices are in slices of two generations.
 func TestDevicesDoNotVanishWhileAPoolIsPublished(t *testing.T) {
 	slices := parse[resourceapi.ResourceSlice](t, `
 metadata: {name: a}

@@ -131,8 +131,8 @@ func TestNothingThere(t *testing.T) {
 	}
 }
 
-// A pod may have thousands of claims and containers: the join looks these up, where it
-// looks through the few of others.
+// A pod may have thousands of claims and containers: the join looks these up, whereas it scans
+// the few that other pods have.
 func TestHugePod(t *testing.T) {
 	const n = 3000
 	pod := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodRunning}}

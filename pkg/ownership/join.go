@@ -18,8 +18,8 @@ import (
 // claims and pods are what is known of the cluster or the node. workload says what made a
 // pod, nil for [WorkloadOf]; it is called once for each pod that consumes something.
 //
-// Join takes held over, as append does: it is sorted and gets the consumers, and only the
-// result may be used afterwards.
+// Join takes ownership of held, as append does: it is sorted and gets the consumers, and only
+// the result may be used afterwards.
 //
 // A pod consumes a claim that is reserved for it (status.reservedFor, by UID), or for
 // its PodGroup if it refers to the claim. Users who make pods cannot write reservations,
@@ -28,19 +28,18 @@ import (
 // those of a node or of the cluster. With nil pods, unlike with none, it is not known who
 // uses anything, and there are no consumers.
 //
-// Where the claim itself is not known, as on a node that cannot reach the API server,
-// its consumers are the pods whose status names it (of a template, or for extended
-// resources), and those whose spec does, which anybody can write, once they have started,
-// because the kubelet starts no pod that the claim is not reserved for. Where another
-// claim of that name is known, the held one was deleted while it was prepared: its
-// consumers are pods that refer to the name and have started without being consumers of
-// the other.
+// Where the claim itself is not known, as on a node that cannot reach the API server, its
+// consumers are the pods whose status names it (from a template, or for extended resources).
+// Pods whose spec names it, which anybody can write, count once they have started, because the
+// kubelet starts no pod that the claim is not reserved for. Where another claim of that name is
+// known, the held one was deleted while it was prepared: its consumers are pods that refer to
+// the name and have started without being consumers of the other.
 //
-// [PrunePod] and [PruneClaim] keep what is read of a pod and of a claim. Of several
-// objects with one UID the newest resource version counts.
+// [PrunePod] and [PruneClaim] keep the fields that Join reads. Among several objects with one
+// UID, the newest resource version counts.
 //
-// The result is sorted and never nil. It shares maps and what pointers lead to with
-// the objects and with copies of held, and must not be changed.
+// The result is sorted and never nil. It shares maps and pointer targets with the objects and
+// with copies of held, and must not be changed.
 func Join(held []Owner, claims []*resourceapi.ResourceClaim, pods []*corev1.Pod, workload func(*corev1.Pod) *Workload) []Owner {
 	owners := inOrder(held)
 	if pods == nil {
@@ -101,7 +100,7 @@ type joiner struct {
 	// workloads are the answers of workloadOf.
 	workloadOf func(*corev1.Pod) *Workload
 	workloads  map[*corev1.Pod]*Workload
-	// referring are the pods that refer to a name, and others the known claims with it.
+	// referring are the pods that refer to a name, and others the known claims with that name.
 	// Only claims whose reservations do not name all pods are here.
 	referring map[claimName][]*corev1.Pod
 	others    map[claimName][]*resourceapi.ResourceClaim
@@ -180,9 +179,8 @@ func (j *joiner) consumer(pod *corev1.Pod, o *Owner) Consumer {
 	}
 }
 
-// holds says whether a claim may hold a device: it is in the claim's allocation, or there
-// is no allocation. A claim that was allocated anew says nothing about who uses what it had
-// before.
+// holds says whether a claim may hold a device: it is in the claim's allocation, or there is no
+// allocation. A claim that was reallocated says nothing about who uses what it had before.
 func holds(claim *resourceapi.ResourceClaim, d *Device) bool {
 	if claim.Status.Allocation == nil {
 		return true
@@ -203,8 +201,8 @@ func usesByGroup(pod *corev1.Pod, claim *resourceapi.ResourceClaim) bool {
 	return mayUse(pod, claim) && !resourceclaim.IsReservedForPod(pod, claim, false)
 }
 
-// usesUnknown says whether a pod that refers to a claim's name uses the one that is
-// held, of which nothing else is known.
+// usesUnknown says whether a pod that refers to a claim's name uses the one that is held, about
+// which nothing else is known.
 func (j *joiner) usesUnknown(pod *corev1.Pod, name claimName) bool {
 	others := j.others[name]
 	if slices.ContainsFunc(others, func(other *resourceapi.ResourceClaim) bool { return mayUse(pod, other) }) {

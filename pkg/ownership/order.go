@@ -70,9 +70,9 @@ func inOrder(owners []Owner) []Owner {
 	return compact(owners)
 }
 
-// compareOwners orders owners by what tells those of an allocation apart. Different owners
-// of one key, which no allocation has, are ordered by their JSON, so that the answer does
-// not depend on the order of the input.
+// compareOwners orders owners by the fields that distinguish them within an allocation.
+// Different owners of one key, which no allocation has, are ordered by their JSON, so that the
+// answer does not depend on the order of the input.
 func compareOwners(a, b *Owner) int {
 	names := func(o *Owner) [8]string {
 		return [...]string{
@@ -96,13 +96,13 @@ func compareConsumers(a, b Consumer) int {
 	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
 }
 
-// compact leaves the first owner of each key of sorted owners.
+// compact keeps the first owner of each key in a sorted list.
 func compact(owners []Owner) []Owner {
 	return slices.CompactFunc(owners, func(a, b Owner) bool { return a.Key() == b.Key() })
 }
 
-// Equal says whether two lists of owners are the same in JSON: nil and empty lists and maps
-// are, and one moment in two zones is. Each watcher waits for it, so it uses no reflection.
+// Equal says whether two lists of owners are the same in JSON: nil and empty lists and maps count as
+// equal, as does one moment in two time zones. Each watcher waits for it, so it uses no reflection.
 func Equal(a, b []Owner) bool {
 	return slices.EqualFunc(a, b, func(a, b Owner) bool { return a.EqualTo(&b) })
 }
@@ -122,9 +122,9 @@ func equalConsumers(a, b Consumer) bool {
 		ptr.Equal(a.Workload, b.Workload) && maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Containers, b.Containers)
 }
 
-// Diff is what leads from one list of owners to another: those of the second that are
-// new or differ, in its order, and the keys of those that are gone, in the order of
-// the first. Each list has a key once.
+// Diff returns the changes from one list of owners to another: the owners in the second that
+// are new or differ, in its order, and the keys of those that are gone, in the order of the
+// first. Keys are unique within each list.
 func Diff(before, after []Owner) (changed []Owner, removed []Key) {
 	old := make(map[Key]*Owner, len(before))
 	for i := range before {

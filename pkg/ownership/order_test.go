@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// full is an owner of which every field says something.
+// full is an owner with every field set.
 func full() Owner {
 	return Owner{
 		Device: Device{

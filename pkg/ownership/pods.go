@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// stateOf says how far a pod is. The kubelet ends a pod only when all its containers have
-// ended.
+// stateOf says which state a pod is in. The kubelet ends a pod only when all its containers
+// have ended.
 func stateOf(pod *corev1.Pod) PodState {
 	switch {
 	case HasEnded(pod):

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// What is dropped of objects must not be missing where they are joined.
+// Pruning must not drop anything that the join needs.
 func TestPruneKeepsAllThatOwnersAreMadeOf(t *testing.T) {
 	ofClaim := corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}
 	pod := &corev1.Pod{
@@ -47,7 +47,7 @@ func TestPruneKeepsAllThatOwnersAreMadeOf(t *testing.T) {
 	pod.Status.ContainerStatuses[0].RestartCount = 40
 	pod.Status.ContainerStatuses[0].State.Running.StartedAt = metav1.Unix(9, 0)
 	pod.Status.ContainerStatuses[0].LastTerminationState.Terminated.Message = "large"
-	for range 2 { // Pruning twice is as pruning once.
+	for range 2 { // Pruning twice is the same as pruning once.
 		pod = PrunePod(pod)
 		if diff := cmp.Diff(want, pod); diff != "" {
 			t.Fatal(diff)

@@ -24,7 +24,7 @@ type Published struct {
 type deviceName struct{ pool, name string }
 
 type publishedDevice struct {
-	// device is without a share, its Fraction that of all of the device.
+	// device has no share; its Fraction is that of the entire device.
 	device Device
 	// memory is the device's in bytes, if memoryKnown.
 	memory      resource.Quantity
@@ -61,8 +61,8 @@ func NewPublished(driver string, resourceSlices []*resourceapi.ResourceSlice) *P
 }
 
 // CurrentSlices are a driver's slices, sorted by generation, without older generations of a
-// pool whose newest is complete: while a pool is published anew, what is not in the
-// newest yet has not left.
+// pool whose newest is complete: while a pool is republished, a device that is not in the
+// newest generation yet is not gone.
 func CurrentSlices(all []*resourceapi.ResourceSlice, driver string) []*resourceapi.ResourceSlice {
 	current := slices.DeleteFunc(slices.Clone(all), func(s *resourceapi.ResourceSlice) bool { return s == nil || s.Spec.Driver != driver })
 	slices.SortStableFunc(current, func(a, b *resourceapi.ResourceSlice) int {
@@ -112,7 +112,7 @@ func (p *Published) Memory(pool, name string) (memory resource.Quantity, ok bool
 // Node is the node of a pool, empty if it is not published.
 func (p *Published) Node(pool string) string { return p.nodes[pool] }
 
-// Device describes the driver's device of a pool, or a share of it that takes an amount of
+// Device describes the driver's device of a pool, or a share of it that takes an amount from
 // each capacity. A device that is not published is described by its name alone.
 func (p *Published) Device(pool, name string, share types.UID, consumed map[string]string) Device {
 	memory := math.NaN()
@@ -124,8 +124,8 @@ func (p *Published) Device(pool, name string, share types.UID, consumed map[stri
 	return d
 }
 
-// device is a device, with the Fraction of all of it, and the part of it that is taken: for
-// a share with memory in bytes (NaN if unknown) its part of the device's memory.
+// device returns a device, with the Fraction of the entire device, and the part that is taken:
+// for a share with memory in bytes (NaN if unknown), its part of the device's memory.
 func (p *Published) device(pool, name string, share types.UID, memory float64) (d Device, taken float64) {
 	published, ok := p.devices[deviceName{pool, name}]
 	if !ok {

@@ -18,8 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// world is a small cluster in which everything is likely to be called like something
-// else.
+// world is a small cluster in which names are likely to collide.
 type world struct {
 	held   []Owner
 	claims []*resourceapi.ResourceClaim

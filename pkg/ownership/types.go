@@ -28,8 +28,8 @@ type Owner struct {
 	// capacity name -> quantity in its canonical form. Empty for a device that is not
 	// shared.
 	Consumed map[string]string `json:"consumed,omitempty"`
-	// MemoryLimitBytes is the limit that the hardware driver keeps for each container;
-	// nil where nothing limits it.
+	// MemoryLimitBytes is the limit that the hardware driver enforces for each container; nil
+	// where nothing limits it.
 	MemoryLimitBytes *int64 `json:"memoryLimitBytes,omitempty"`
 	// Since is when the claim was prepared on the node, or allocated where that is not
 	// known. In UTC.
@@ -60,9 +60,9 @@ type Device struct {
 	// ShareID tells the shares of a device apart; empty for a device that is not
 	// shared.
 	ShareID types.UID `json:"shareID,omitempty"`
-	// Fraction is the part of the whole GPU that is held, over 0 and up to 1: 1 for a
-	// whole GPU, a partition's memory slices over the GPU's, and for a share that times
-	// its part of the memory. 0 where it is not known, and for admin access.
+	// Fraction is the part of the whole GPU that is held, in (0, 1]: 1 for a whole GPU, a
+	// partition's memory slices divided by the GPU's, and for a share that times its part of
+	// the memory. 0 where it is not known, and for admin access.
 	Fraction float64 `json:"fraction,omitempty"`
 }
 
@@ -79,8 +79,8 @@ func (d *Device) GPUUUID() string {
 	return d.UUID
 }
 
-// PartOfGPU is Fraction up to 1, and for a GPU that is neither partitioned nor shared 1
-// where Fraction is not known.
+// PartOfGPU is Fraction capped at 1. It is 1 if Fraction is not known and the GPU is neither
+// partitioned nor shared.
 func (d *Device) PartOfGPU() float64 {
 	if d.Fraction <= 0 && !d.IsPartition() && d.ShareID == "" {
 		return 1
@@ -102,10 +102,10 @@ type Consumer struct {
 	UID       types.UID `json:"uid"`
 	// Node is the name of the pod's node, empty before it has one.
 	Node string `json:"node,omitempty"`
-	// State says how far the pod is.
+	// State is the pod's state.
 	State PodState `json:"state"`
-	// Workload is what the pod was made by, if that is known: a Deployment rather than
-	// its ReplicaSet, a CronJob rather than its Job.
+	// Workload is what created the pod, if that is known: a Deployment rather than its
+	// ReplicaSet, a CronJob rather than its Job.
 	Workload *Workload `json:"workload,omitempty"`
 	// Labels are the pod's.
 	Labels map[string]string `json:"labels,omitempty"`
@@ -115,7 +115,7 @@ type Consumer struct {
 	Containers []Container `json:"containers,omitempty"`
 }
 
-// PodState is how far a pod is.
+// PodState is where a pod is in its lifecycle.
 type PodState string
 
 const (
@@ -130,7 +130,7 @@ const (
 	Gone PodState = "Gone"
 )
 
-// Workload is what a pod was made by.
+// Workload is what created a pod.
 type Workload struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -168,8 +168,8 @@ type Snapshot struct {
 	Instance string `json:"instance"`
 	// Generation grows with every change of Owners.
 	Generation uint64 `json:"generation"`
-	// Time is when Owners last became what they are. Verified is when it was last
-	// known that they still are. In UTC.
+	// Time is when Owners last changed. Verified is when they were last known to be current. In
+	// UTC.
 	Time     time.Time `json:"time"`
 	Verified time.Time `json:"verified"`
 	// Problem says why Owners may be stale or lack pods ("pods: connection refused");

@@ -12,13 +12,13 @@ type reference struct {
 	claim string
 	// entry is the claim's name in the pod, empty for the claim for extended resources.
 	entry string
-	// made is true for a claim that was made for the pod, as its status says: of a
-	// template, or for extended resources. Otherwise the spec names the claim, which
-	// anybody who makes pods can write.
+	// made is true for a claim that was made for the pod, as its status says: from a template,
+	// or for extended resources. Otherwise the spec names the claim, which anybody who makes
+	// pods can write.
 	made bool
 }
 
-// references are all of a pod's, in the order of its spec.
+// references are all of a pod's references, in the order of its spec.
 func references(pod *corev1.Pod) iter.Seq[reference] {
 	return func(yield func(reference) bool) {
 		made := map[string]*string{}
@@ -69,7 +69,7 @@ type uses struct {
 	request string
 	// entries are the names that the claim has in the pod.
 	entries map[string]bool
-	// containers are those for whose extended resources the request is.
+	// containers are the containers whose extended resources the request is for.
 	containers map[string]bool
 }
 

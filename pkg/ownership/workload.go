@@ -10,9 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// WorkloadOf is what a pod was made by, as far as the pod itself says: its controller, or
-// the Deployment of its ReplicaSet. It is nil for a pod without a controller, and the Job
-// for a pod of a CronJob, which only the Job knows.
+// WorkloadOf is what created a pod, as far as the pod itself says: its controller, or the
+// Deployment of its ReplicaSet. It is nil for a pod without a controller, and the Job for a pod
+// of a CronJob, which only the Job knows.
 func WorkloadOf(pod *corev1.Pod) *Workload {
 	controller := metav1.GetControllerOfNoCopy(pod)
 	if controller == nil {
@@ -28,8 +28,8 @@ func WorkloadOf(pod *corev1.Pod) *Workload {
 	return w
 }
 
-// deploymentOf takes the name of a Deployment from that of its ReplicaSet, which is the
-// Deployment's with the hash that pods have as a label.
+// deploymentOf derives a Deployment's name from its ReplicaSet's, which is the Deployment's
+// name plus the hash that pods have as a label.
 func deploymentOf(replicaSet, hash string) (string, bool) {
 	if hash == "" || len(replicaSet) >= validation.DNS1123SubdomainMaxLength {
 		// The controller cuts a name that gets too long.

@@ -43,15 +43,15 @@ type allocation struct {
 	Holder string `json:"holder"`
 	// Cgroups are the process's cgroup and those above it.
 	Cgroups []cgroupID `json:"cgroups"`
-	// PID is as the process sees it.
+	// PID is the PID as the process sees it.
 	PID   uint32 `json:"pid"`
 	Name  string `json:"name"`
 	Bytes uint64 `json:"bytes"`
-	// MIGDevice is the UUID of the MIG device that the memory is of, empty for the
-	// GPU's own.
+	// MIGDevice is the UUID of the MIG device that the memory belongs to, empty for the GPU's
+	// own.
 	MIGDevice string `json:"migDevice,omitempty"`
-	// BusyPercent is the part of the time in which the process keeps the device busy.
-	// It is in one of the process's allocations, or in one of no bytes.
+	// BusyPercent is the percentage of time the process keeps the device busy. It is in one of
+	// the process's allocations, or in a zero-byte one.
 	BusyPercent uint32 `json:"busyPercent,omitempty"`
 }
 
@@ -60,8 +60,8 @@ const allocationDir = "allocations"
 
 func (s *state) holderPath(name string) string { return filepath.Join(s.dir, allocationDir, name) }
 
-// alive are the allocations of processes that have not ended. Those of others are
-// free, though nobody has taken them off the list yet.
+// alive are the allocations of processes that have not ended. The other allocations are free,
+// even if nobody has taken them off the list yet.
 func (v view) alive() []allocation {
 	if len(v.Allocations) == 0 {
 		return nil
@@ -84,7 +84,7 @@ func (v view) allocated() uint64 {
 	return sum
 }
 
-// allocatedIn is what the processes of a cgroup have of the GPU's memory in bytes.
+// allocatedIn is the GPU memory that a cgroup's processes hold, in bytes.
 func (v view) allocatedIn(cgroup cgroupID) uint64 {
 	var sum uint64
 	for _, a := range v.alive() {

@@ -39,7 +39,7 @@ func wantNoHolders(t *testing.T, m *Machine) {
 func TestAllocationsBeyondTheLimitAreRefused(t *testing.T) {
 	m, d := newLimitsMachine(t)
 	host := t.TempDir()
-	// What the container sees its cgroup as is another path to the same folder.
+	// The container sees its cgroup through another path to the same folder.
 	inside := filepath.Join(t.TempDir(), "memory")
 	must(t, os.Symlink(host, inside))
 	setLimit(t, d, host, 10*gib, 10*gib)
@@ -342,8 +342,8 @@ func TestMemoryOfAProcessThatWasKilledIsFree(t *testing.T) {
 	wantNoHolders(t, m)
 }
 
-// A container sees another PID of its processes than the node: the PID that NVML gives
-// is the one that whoever asks knows.
+// A container sees different PIDs for its processes than the node does: NVML gives the PID as
+// the caller sees it.
 func TestPIDIsTheOneOfWhoAsks(t *testing.T) {
 	m, d := newLimitsMachine(t)
 	must(t, os.Mkdir(filepath.Join(m.Dir(), "cgroup"), 0o700))

@@ -23,8 +23,8 @@ type Allocator struct {
 	release func() error
 }
 
-// NewAllocator returns an Allocator for a GPU (index, UUID or PCI address) or a MIG
-// device (UUID) and a process in the cgroup whose folder it sees at a path.
+// NewAllocator returns an Allocator for a GPU (index, UUID or PCI address) or a MIG device
+// (UUID) and a process in the cgroup whose folder is at the given path.
 func (m *Machine) NewAllocator(id, cgroup string) (*Allocator, error) {
 	st, err := m.store.read()
 	if err != nil {
@@ -89,9 +89,9 @@ func (a *Allocator) Allocate(bytes uint64) error {
 	})
 }
 
-// Work keeps the device busy from now on, for a part of the time in percent, until Close
-// or another call. It does so together with other processes: if all want more than the
-// whole of it, each gets its part.
+// Work keeps the device busy from now on, for a percentage of the time, until Close or another
+// call. It does so together with other processes: if they want more than 100% in total, each is
+// scaled down.
 func (a *Allocator) Work(percent uint32) error {
 	if percent > 100 {
 		return inputErrorf("a process keeps a device busy for at most 100 percent of the time, not %d", percent)
@@ -131,7 +131,7 @@ func (a *Allocator) change(doing string, change func(view) error) error {
 		v.Allocations = v.alive()
 		return change(v)
 	})
-	// Looking at the allocations, this process looked at its own.
+	// Inspecting the allocations, this process also inspected its own.
 	return errors.Join(err, a.holder.ShowPID())
 }
 

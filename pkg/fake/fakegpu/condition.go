@@ -8,7 +8,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 
-// Condition is what the driver says of a GPU's health, in words.
+// Condition is what the driver says about a GPU's health, in words.
 type Condition = condition.Condition
 
 // RecoveryActions are the words for what a driver can ask for.
@@ -33,7 +33,7 @@ func (v view) hasFabric() bool {
 	return v.product.NVLink.Topology == products.TopologySwitch && v.hasGPM()
 }
 
-// UpdateCondition changes what the driver says of a GPU's health. Every process that waits
+// UpdateCondition changes what the driver says about a GPU's health. Every process that waits
 // for a change of the recovery action wakes.
 func (m *Machine) UpdateCondition(id string, change func(*Condition)) error {
 	return m.changeGPU(id, func(v view) error {

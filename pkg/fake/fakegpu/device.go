@@ -28,7 +28,7 @@ func (d device) read(call string) (view, nvml.Return) {
 	return d.readAs("nvmlDevice", call)
 }
 
-// readAs is read for a C function whose name begins otherwise.
+// readAs is read for a C function whose name has a different prefix.
 func (d device) readAs(prefix, call string) (view, nvml.Return) {
 	st, ret := d.lib.read(prefix + call)
 	if ret != nvml.SUCCESS {

@@ -54,10 +54,10 @@ func migMode(enabled bool) int {
 	return nvml.DEVICE_MIG_DISABLE
 }
 
-// SetMigMode changes the mode. The first result is the activation status: on a
-// product that must be reset for it, processes on the GPU leave the new mode
-// pending and the status is ERROR_IN_USE. Other products refuse while they are in
-// use, and all refuse to leave the mode while instances exist.
+// SetMigMode changes the mode. The first result is the activation status: on a product that
+// must be reset for the change, processes on the GPU leave the new mode pending and the status
+// is ERROR_IN_USE. Other products refuse while they are in use, and all refuse to leave the
+// mode while instances exist.
 func (d device) SetMigMode(mode int) (activation, ret nvml.Return) {
 	if mode != nvml.DEVICE_MIG_ENABLE && mode != nvml.DEVICE_MIG_DISABLE {
 		return nvml.ERROR_UNKNOWN, nvml.ERROR_INVALID_ARGUMENT

@@ -247,8 +247,8 @@ func TestMIGCapabilitiesFollowThePartitions(t *testing.T) {
 	}
 }
 
-// Who keeps what was found in a driver's folders until they change keeps it while
-// partitions come and go.
+// A cache of a driver's folders that lasts until they change stays valid while partitions come
+// and go.
 func TestPartitionsLeaveTheDriversFoldersAlone(t *testing.T) {
 	m := newMachine(t, "a30")
 	files := func() (inodes []uint64) {

@@ -9,8 +9,8 @@ import (
 	"apportion.dev/apportion/pkg/fake/internal/notsupported"
 )
 
-// recheckPeriod is how often a waiting set looks at the machine although nothing
-// told it to; it serves file systems that do not report changes.
+// recheckPeriod is how often a waiting set looks at the machine without being notified; it
+// serves file systems that do not report changes.
 const recheckPeriod = time.Second
 
 // eventSet waits for events of the GPUs registered with it. It must be freed.
@@ -92,9 +92,8 @@ func (s *eventSet) next() (nvml.EventData, nvml.Return) {
 	return nvml.EventData{}, nvml.ERROR_TIMEOUT
 }
 
-// Wait gives the next event, or ERROR_TIMEOUT after the milliseconds. It wakes
-// for events that other processes raise. Once a GPU of the set is lost there is no more
-// waiting.
+// Wait gives the next event, or ERROR_TIMEOUT after the given milliseconds. It wakes for events
+// that other processes raise. Once a GPU of the set is lost there is no more waiting.
 func (s *eventSet) Wait(timeoutMilliseconds uint32) (nvml.EventData, nvml.Return) {
 	timeout := time.NewTimer(time.Duration(timeoutMilliseconds) * time.Millisecond)
 	defer timeout.Stop()

@@ -27,9 +27,9 @@ func (m *Machine) changeGPU(id string, change func(view) error) error {
 	})
 }
 
-// AddGPU plugs a GPU in and returns its UUID. The slot is the first free one if
-// negative. A GPU that was pulled out of the slot comes back if its product is
-// named, or none; then it is in order again.
+// AddGPU plugs a GPU in and returns its UUID. The slot is the first free one if negative. A GPU
+// that was pulled out of the slot comes back if its product is named, or none; then it is
+// healthy again.
 func (m *Machine) AddGPU(product string, slotNumber int) (uuid string, err error) {
 	err = m.update(func(st *state) error {
 		g, err := st.slotForNew(slotNumber)
@@ -93,8 +93,8 @@ func (m *Machine) RemoveGPU(id string) error {
 	})
 }
 
-// LoseGPU lets a GPU fall off the bus: it is still counted, but every call on it
-// returns ERROR_GPU_IS_LOST. XID 79 is raised.
+// LoseGPU makes a GPU fall off the bus: it is still counted, but every call on it returns
+// ERROR_GPU_IS_LOST. XID 79 is raised.
 func (m *Machine) LoseGPU(id string) error {
 	return m.changeGPU(id, func(v view) error {
 		if v.Lost {
@@ -132,8 +132,8 @@ func (m *Machine) ResetGPU(id string) error {
 	})
 }
 
-// Fail lets the calls that read a property of a GPU return a code. The property
-// is one of [Properties], the code one of [FailureCodes].
+// Fail makes the calls that read a property of a GPU return a code. The property is one of
+// [Properties], the code one of [FailureCodes].
 func (m *Machine) Fail(id, property, code string) error {
 	if err := checkProperty(property); err != nil {
 		return err
@@ -227,9 +227,9 @@ func (v view) checkLoad() error {
 	return nil
 }
 
-// SetDriverVersion installs another driver: the driver root's libraries follow.
-// "none" unloads it, which fails while programs use it, and takes all MIG partitions, as on
-// real machines. What counts from when the driver was loaded begins anew.
+// SetDriverVersion installs another driver: the driver root's libraries follow. "none" unloads
+// it, which fails while programs use it, and removes all MIG partitions, as on real machines.
+// Counters that run from when the driver was loaded restart.
 func (m *Machine) SetDriverVersion(version string) (err error) {
 	version, err = parseDriverVersion(version)
 	if err != nil {
@@ -259,8 +259,8 @@ func (m *Machine) SetDriverVersion(version string) (err error) {
 	})
 }
 
-// unload takes from a GPU what only a loaded driver keeps: its partitions and, where it is
-// changed without a reset, the mode for them.
+// unload drops the GPU state that only a loaded driver keeps: its partitions and, on GPUs that
+// change it without a reset, the MIG mode.
 func (v view) unload() {
 	v.Instances = nil
 	v.MIGPending = v.MIGPending && v.product.MIG.ModeNeedsReset
@@ -271,7 +271,7 @@ func (v view) unload() {
 // ends.
 func (m *Machine) HoldDriver() (release func() error, err error) { return m.holdDriver(unix.LOCK_SH) }
 
-// holdDriver locks the machine's folder, which those can who may only read it.
+// holdDriver locks the machine's folder, which even read-only users can do.
 func (m *Machine) holdDriver(how int) (release func() error, err error) {
 	folder, err := os.Open(m.store.dir)
 	if err != nil {

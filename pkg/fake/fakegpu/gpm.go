@@ -33,9 +33,9 @@ type gpmSample struct {
 	filled *gpmReading
 }
 
-// gpmReading is what a sample holds: which device it is of, how long that was busy
-// (utilization, of which whole is all, times microseconds) until a time, and whether
-// it has links of its own.
+// gpmReading is what a sample holds: which device it is from, how long that was busy
+// (in microseconds times utilization, where [whole] is 100%) until a time, and whether it has
+// links of its own.
 type gpmReading struct {
 	device string
 	at     int64

@@ -20,7 +20,7 @@ type library struct {
 	changes bell.Bell
 
 	mu sync.Mutex
-	// users counts the calls of Init that have had no Shutdown.
+	// users counts the calls of Init without a matching Shutdown.
 	users int
 	// meters are the latest that were read, by GPU.
 	meters map[string]meter
@@ -53,7 +53,7 @@ func (l *library) Init() nvml.Return {
 // InitWithFlags is Init; the flags change nothing here.
 func (l *library) InitWithFlags(uint32) nvml.Return { return l.Init() }
 
-// Shutdown takes one Init back.
+// Shutdown undoes one Init.
 func (l *library) Shutdown() nvml.Return {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,7 +130,7 @@ func (s *state) SystemGetProcessName(pid int) (string, nvml.Return) {
 // UnitGetCount gives 0: S-class units are no longer made.
 func (s *state) UnitGetCount() int { return 0 }
 
-// DeviceGetCount counts the GPUs in the machine, also those that are lost.
+// DeviceGetCount counts the GPUs in the machine, including lost ones.
 func (s *state) DeviceGetCount() int { return len(s.present()) }
 
 func (l *library) device(uuid string) device { return device{lib: l, uuid: uuid} }

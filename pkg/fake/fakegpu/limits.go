@@ -41,8 +41,8 @@ func cgroupAt(path string) (id cgroupID, ok bool) {
 	return cgroupID{Device: uint64(sys.Dev), Inode: sys.Ino}, true
 }
 
-// lineage is the cgroup whose folder is seen at a path and those above it, as far as
-// they are seen: a limit is of all processes below.
+// lineage is the cgroup whose folder is at a path and those above it, as far as they are
+// visible: a limit applies to all processes below.
 func lineage(path string) ([]cgroupID, error) {
 	path = filepath.Clean(path)
 	id, ok := cgroupAt(path)
@@ -121,8 +121,8 @@ func (d device) SetMemoryLimits_v1(cgroup string, soft, hard uint64) nvml.Return
 	})
 }
 
-// gone says whether the limit's cgroup no longer exists. A cgroup made again under the
-// same name is another.
+// gone says whether the limit's cgroup no longer exists. A cgroup made again under the same
+// name is a different one.
 func (l memoryLimit) gone() bool {
 	id, ok := cgroupAt(l.Cgroup)
 	return !ok || id != l.ID

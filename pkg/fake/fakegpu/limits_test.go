@@ -151,7 +151,7 @@ func TestPartitionsHaveNoLimits(t *testing.T) {
 	}
 }
 
-// A container that is started again has a new cgroup, if maybe with the old one's name.
+// A container that is started again has a new cgroup, though perhaps with the old one's name.
 func TestALimitEndsWithItsCgroup(t *testing.T) {
 	m, d := newLimitsMachine(t)
 	cgroup := filepath.Join(t.TempDir(), "c")

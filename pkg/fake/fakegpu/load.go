@@ -1,7 +1,6 @@
 package fakegpu
 
-// processLoad is a process on a GPU, and the part of the time in which it keeps the
-// device that it runs on busy, in percent.
+// processLoad is a process on a GPU, and the percentage of time it keeps its device busy.
 type processLoad struct {
 	Process
 	percent uint32
@@ -39,10 +38,9 @@ func (v view) processLoads(allocations []allocation) []processLoad {
 	return loads
 }
 
-// busyOn are the processes on a MIG device, or on the GPU itself if it is empty, and how
-// busy they keep it together, in percent. Processes that do not say what they do share
-// the GPU's utilization evenly. All together are never more than 100: then each gets
-// its part of that.
+// busyOn are the processes on a MIG device, or on the GPU itself if it is empty, and how busy
+// they keep it together, in percent. Processes that do not say what they do share the GPU's
+// utilization evenly. The total never exceeds 100; if it would, each is scaled down.
 func (v view) busyOn(migDevice string, allocations []allocation) (loads []processLoad, percent uint32) {
 	var silent []int
 	for _, p := range v.processLoads(allocations) {
@@ -54,7 +52,7 @@ func (v view) busyOn(migDevice string, allocations []allocation) (loads []proces
 		}
 		loads = append(loads, p)
 	}
-	// What the load says is the GPU's own, unless there are processes to do it.
+	// The load counts as the GPU's own, unless there are processes to attribute it to.
 	var own uint32
 	if len(silent) > 0 {
 		for i, part := range split(v.Load.GPUPercent, make([]uint32, len(silent))) {
@@ -100,8 +98,7 @@ func split(total uint32, weights []uint32) []uint32 {
 	return parts
 }
 
-// whole is a device that is busy all the time, in the unit of utilization that is
-// reckoned with.
+// whole is a device that is busy all the time, in the unit of utilization used in calculations.
 const whole = 10_000
 
 // activity is how busy the GPU is as a whole, and each of its MIG devices by UUID. In MIG

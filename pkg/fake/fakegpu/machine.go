@@ -29,7 +29,7 @@ type Spec struct {
 	// GPUs are the names of the products, one for each GPU, at most [MaxGPUs].
 	GPUs []string
 	// Library is the file that the machine's drivers have as libnvidia-ml, made from
-	// pkg/fake/libnvidia-ml. If it is empty, theirs has no code and loads as no NVML.
+	// pkg/fake/libnvidia-ml. If it is empty, their library has no code and does not load as NVML.
 	Library string
 }
 
@@ -148,9 +148,9 @@ func Open(dir string) (*Machine, error) {
 // Dir is the machine's folder.
 func (m *Machine) Dir() string { return m.store.dir }
 
-// NVML is the machine's NVML library. As with the C library, there is one in a
-// process and its initialisation is counted: each Init needs a Shutdown, and
-// calls in between are answered from the machine as it then is.
+// NVML is the machine's NVML library. As with the C library, there is one in a process and its
+// initialisation is counted: each Init needs a Shutdown, and calls in between are answered from
+// the machine as it is at that moment.
 func (m *Machine) NVML() nvml.Interface { return m.library }
 
 // DriverRoot is the folder that looks like the root of a file system with an

@@ -22,11 +22,11 @@ const meterDir = "meters"
 // meter is how long a GPU was busy since its driver was loaded: the utilization summed
 // up over time. From it come energy and all else that only grows.
 //
-// A file has it as it was when the load last changed, beside the state, which does not
-// change with time. It is written before the state with the new load, so a reader of
-// the state and then of the meter never sees an old meter with a new load.
+// A file next to the state holds the meter as of the last load change; the state does not
+// change with time. The file is written before the state with the new load, so whoever reads
+// the state and then the meter never sees an old meter with a new load.
 type meter struct {
-	// StartMicros and AtMicros are from when to when it counted (Unix time in
+	// StartMicros and AtMicros are the start and end of the counted period (Unix time in
 	// microseconds).
 	StartMicros int64 `json:"startMicros"`
 	AtMicros    int64 `json:"atMicros"`
@@ -55,8 +55,8 @@ func (v view) meter() (meter, error) {
 	return m, nil
 }
 
-// meterAt is the GPU's meter at a time. Processes that ended count until somebody takes
-// them off the list.
+// meterAt is the GPU's meter at a time. Processes that ended count until they are taken off the
+// list.
 func (v view) meterAt(now time.Time) (meter, error) {
 	m, err := v.meter()
 	if err != nil {
@@ -86,7 +86,7 @@ func (v view) settle() error {
 	return v.writeMeter(m)
 }
 
-// resetMeter lets the meter begin now.
+// resetMeter restarts the meter.
 func (v view) resetMeter() error {
 	now := time.Now().UnixMicro()
 	return v.writeMeter(meter{StartMicros: now, AtMicros: now})
@@ -120,7 +120,7 @@ func (m *Machine) reap(uuid string) error {
 		return nil
 	})
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		// A process that may only read leaves it to others; until then the ended ones count.
+		// A read-only process leaves this to others; until then the ended processes count.
 		return nil
 	}
 	return err
@@ -159,7 +159,7 @@ func (d device) meter(v view) (meter, error) {
 	return d.lib.neverBack(d.uuid, m), nil
 }
 
-// neverBack keeps a meter from going back: a state that was just being replaced counts a
+// neverBack keeps a meter from running backwards: a state that was just being replaced counts a
 // load a moment too long.
 func (l *library) neverBack(uuid string, m meter) meter {
 	l.mu.Lock()

@@ -126,7 +126,7 @@ func (v view) GetMemoryAffinity(nodes int, scope nvml.AffinityScope) ([]uint, nv
 	return affinity(nodes, scope, v.slot.NUMANode(), 1)
 }
 
-// affinity is a set of numbers as bits. Like go-nvml's it has a word for each 8 numbers
+// affinity is a set of numbers as bits. Like go-nvml's, it uses one word for every 8 numbers
 // that the caller has, although 64 fit.
 func affinity(numbers int, scope nvml.AffinityScope, first, count int) ([]uint, nvml.Return) {
 	if numbers <= 0 || scope > nvml.AFFINITY_SCOPE_SOCKET {
@@ -190,7 +190,7 @@ func (v view) GetP2PStatus(other nvml.Device, capability nvml.GpuP2PCapsIndex) (
 	return nvml.P2P_STATUS_CHIPSET_NOT_SUPPORTED, ret
 }
 
-// other is another GPU of the machine. Its handle may be wrapped, so it is known by its
+// other finds another GPU of the machine. Its handle may be wrapped, so it is known by its
 // UUID.
 func (v view) other(d nvml.Device) (view, nvml.Return) {
 	if d == nil {

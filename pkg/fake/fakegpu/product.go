@@ -56,9 +56,8 @@ var knownProducts = sync.OnceValue(func() map[string]*Product {
 	return known
 })
 
-// knownProduct is a product whose name was looked up before. States with
-// unknown names are refused when they are read or made. There is one pointer for each
-// name.
+// knownProduct is a product whose name was looked up before. States with unknown names are
+// refused when they are read or made. Each name always gives the same pointer.
 func knownProduct(name string) *Product {
 	if p, ok := knownProducts()[name]; ok {
 		return p

@@ -8,8 +8,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// properties are what can be made to fail on a GPU, and the NVML calls (methods
-// of nvml.Device and of its MIG handles) that then return the error.
+// properties are the things that can be made to fail on a GPU, and the NVML calls (methods of
+// nvml.Device and of its MIG handles) that then return the error.
 var properties = map[string][]string{
 	"architecture":       {"GetArchitecture"},
 	"attributes":         {"GetAttributes"},

@@ -44,7 +44,7 @@ type state struct {
 
 	// dir is the machine's folder.
 	dir string
-	// views are what present gives, for a state that does not change any more.
+	// views caches the result of present, for a state that no longer changes.
 	views []view
 }
 
@@ -54,9 +54,9 @@ type gpu struct {
 	Product string `json:"product"`
 	Removed bool   `json:"removed,omitempty"`
 	Lost    bool   `json:"lost,omitempty"`
-	// Failures give for a property the name of the code that its calls return.
+	// Failures map a property to the name of the code that its calls return.
 	Failures map[string]string `json:"failures,omitempty"`
-	// Condition is what the driver says of the GPU's health.
+	// Condition is what the driver says about the GPU's health.
 	Condition Condition `json:"condition,omitzero"`
 	// MIGEnabled is the current mode, MIGPending the mode after the next reset.
 	MIGEnabled bool                `json:"migEnabled,omitempty"`
@@ -97,7 +97,7 @@ type event struct {
 	// Type is an nvmlEventType* bit, Data what goes with it: an XID's number.
 	Type uint64 `json:"type"`
 	Data uint64 `json:"data,omitempty"`
-	// GPUInstance and ComputeInstance are noInstance unless the event is of one.
+	// GPUInstance and ComputeInstance are noInstance unless the event concerns an instance.
 	GPUInstance     uint32 `json:"gpuInstance"`
 	ComputeInstance uint32 `json:"computeInstance"`
 }
@@ -105,7 +105,7 @@ type event struct {
 // noInstance stands for "no MIG instance" in NVML's structures.
 const noInstance = ^uint32(0)
 
-// clone is a copy that shares nothing with the state that may change.
+// clone is a copy that shares nothing mutable with the state.
 func (s *state) clone() *state {
 	c := *s
 	c.views = nil

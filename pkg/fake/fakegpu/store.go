@@ -46,8 +46,8 @@ func stampOf(info os.FileInfo) fileStamp {
 
 func (s *store) path() string { return filepath.Join(s.dir, stateFile) }
 
-// read gives the current state; it must not be changed. The file is parsed only
-// when it is another than the last time.
+// read gives the current state; it must not be changed. The file is parsed only when it has
+// changed since the last read.
 func (s *store) read() (*state, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,7 +27,7 @@ type GPUSummary struct {
 	State string `json:"state"`
 	// Failures give the code for each property that fails.
 	Failures map[string]string `json:"failures,omitempty"`
-	// Condition is what the driver says of the GPU's health.
+	// Condition is what the driver says about the GPU's health.
 	Condition        Condition `json:"condition,omitzero"`
 	MemoryTotalBytes uint64    `json:"memoryTotalBytes"`
 	MemoryUsedBytes  uint64    `json:"memoryUsedBytes"`

@@ -37,12 +37,12 @@ var libraries = []struct{ name, soname string }{
 	{"libnvidia-ptxjitcompiler", "1"},
 }
 
-// libraryFile is, in the machine's folder, its own copy of the library that its drivers
-// have as libnvidia-ml: whatever version is installed next gets a copy of it. Without it
-// theirs has no code, like the other libraries.
+// libraryFile is the machine's own copy, in its folder, of the library that its drivers use as
+// libnvidia-ml: whatever version is installed next gets a copy of it. Without it, libnvidia-ml
+// has no code, like the other libraries.
 const libraryFile = "libnvidia-ml.so"
 
-// KeepLibrary copies a library, as the one of all its drivers, to a machine's folder.
+// KeepLibrary copies a library to a machine's folder, for all its drivers to use.
 func KeepLibrary(dir, from string) error {
 	data, err := os.ReadFile(from)
 	if err != nil {
@@ -67,10 +67,10 @@ const machineLibrary = "libnvidia-fake-machine"
 // driver's installer make. A library without a number in its soname is known by
 // its full version.
 //
-// One more names the machine's folder, by which NVML's library finds its machine: behind
-// the shared object follow, as text, the folder's path from the library and the one where
-// it was made. It looks like a library of the driver, so that what takes those into a
-// container takes it too.
+// One more library names the machine's folder, so that the NVML library can find its machine:
+// the shared object is followed, as text, by the folder's path relative to the library and the
+// path where it was made. It looks like a driver library, so whatever brings those into a
+// container brings it too.
 func addLibraries(files Files, m Machine) {
 	version := m.DriverVersion
 	machine := machineLibrary + ".so." + version
@@ -90,10 +90,9 @@ func addLibraries(files Files, m Machine) {
 	files[path.Join(LibraryDir, "libcuda.so")] = symlink("libcuda.so.1")
 }
 
-// Device numbers. 195 is NVIDIA's own major number. The driver takes dynamic ones
-// for nvidia-uvm and the MIG capabilities; here they are minors of 195 that the
-// driver does not use, so that a fake node never stands for a device of somebody
-// else.
+// Device numbers. 195 is NVIDIA's own major number. The driver takes dynamic ones for
+// nvidia-uvm and the MIG capabilities; here they are minors of 195 that the driver does not
+// use, so that a fake node never stands for somebody else's device.
 const (
 	nvidiaMajor      = 195
 	ctlMinor         = 255

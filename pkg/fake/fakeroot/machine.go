@@ -1,9 +1,9 @@
-// Package fakeroot lays out the files of an NVIDIA driver installation for GPUs that
-// do not exist: versioned libraries, device nodes, nvidia-smi, the control of MPS,
-// procfs and sysfs.
+// Package fakeroot lays out the files of an NVIDIA driver installation for GPUs that do not
+// exist: versioned libraries, device nodes, nvidia-smi, the MPS control program, procfs and
+// sysfs.
 //
-// It knows what a driver installs and where. What GPUs there are is given to it as a
-// [Machine]; it knows nothing of NVML and of how a machine changes.
+// It knows what a driver installs and where. The GPUs are given to it as a [Machine]; it knows
+// nothing about NVML or how a machine changes.
 package fakeroot
 
 // MaxGPUs is how many GPUs a machine has at most; their minor numbers are below it.

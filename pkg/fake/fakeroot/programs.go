@@ -17,9 +17,9 @@ var smiTemplate string
 //go:embed mps-control.sh
 var mpsControlScript string
 
-// addPrograms adds nvidia-smi and the control of MPS. nvidia-smi is a link to a
-// file elsewhere: that file changes with the GPUs, and a driver's programs do not
-// change without the driver.
+// addPrograms adds nvidia-smi and the MPS control program. nvidia-smi is a link to a file
+// elsewhere: that file changes with the GPUs, and a driver's programs do not change without the
+// driver.
 func addPrograms(files Files, m Machine) {
 	files["usr/lib/nvidia/nvidia-smi"] = regular(smiScript(m), 0o755)
 	files["usr/bin/nvidia-smi"] = symlink("../lib/nvidia/nvidia-smi")

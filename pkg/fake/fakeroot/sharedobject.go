@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// sharedObjects are those made already, by soname: each change of a machine asks for the
-// same ones again.
+// sharedObjects caches the objects already made, by soname: each change of a machine asks for
+// the same ones again.
 var sharedObjects sync.Map
 
 // sharedObject is the smallest ELF shared library that ldconfig indexes and the

@@ -1,5 +1,5 @@
-// Package migrules are the NVIDIA driver's rules for MIG: where on a GPU its instances may
-// lie, and how many fit beside each other.
+// Package migrules has the NVIDIA driver's rules for MIG: where on a GPU its instances may lie,
+// and how many fit together.
 package migrules
 
 import (
@@ -75,9 +75,9 @@ func allEngines(m *products.MIG) products.Engines {
 	return all
 }
 
-// Fits reports whether an instance of the profile can be made at place beside
-// those that exist: memory slices are not shared, and the engines must suffice
-// (which is why there is one "+me" instance).
+// Fits reports whether an instance of the profile can be made at place alongside those that
+// exist: memory slices are not shared, and the engines must suffice (which is why there is one
+// "+me" instance).
 func Fits(p *products.Product, existing []Instance, profile *products.Profile, place Placement) bool {
 	engines := profile.Engines
 	same := 0

@@ -18,7 +18,7 @@ import (
 type Program struct {
 	// Amounts of memory, in bytes, are allocated one after the other.
 	Amounts []uint64
-	// SMPercent is the part of the time for which it keeps the multiprocessors busy.
+	// SMPercent is the percentage of time it keeps the multiprocessors busy.
 	SMPercent uint32
 	// Hold keeps the memory until the program is told to end.
 	Hold bool
@@ -36,9 +36,9 @@ func FirstVisible(m *fakegpu.Machine, dev string) (string, error) {
 	return devices[0], nil
 }
 
-// Run runs the program in the cgroup whose folder it sees at a path, and frees all memory
-// at the end. It says on out what it allocates and, if that was refused, why: then
-// enough is false.
+// Run runs the program in the cgroup whose folder is at the given path, and frees all memory at
+// the end. It says on out what it allocates and, if that was refused, why: then enough is
+// false.
 func (p Program) Run(ctx context.Context, out io.Writer, m *fakegpu.Machine, device, cgroup string) (enough bool, err error) {
 	allocator, err := m.NewAllocator(device, cgroup)
 	if err != nil {

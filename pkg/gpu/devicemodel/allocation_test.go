@@ -138,8 +138,8 @@ func devices(class string, count int64, expression string) resourceapi.DeviceCla
 	return resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &request}}}
 }
 
-// amounting is the claim with amounts of the memory, and then of the other
-// capacities, that it asks for.
+// amounting is the claim asking for the given amounts of memory and then of the other
+// capacities.
 func amounting(claim resourceapi.DeviceClaim, memory string, others ...string) resourceapi.DeviceClaim {
 	requests := map[resourceapi.QualifiedName]resource.Quantity{CapacityMemory: resource.MustParse(memory)}
 	for i := 0; i < len(others); i += 2 {

@@ -13,7 +13,7 @@ import (
 )
 
 // Attributes in the driver's own domain. The standard attributes
-// resource.kubernetes.io/pciBusID, pcieRoot and numaNode come beside them.
+// resource.kubernetes.io/pciBusID, pcieRoot and numaNode are published alongside them.
 const (
 	AttributeType = "type"
 	// AttributeUUID is NVML's identifier. A partition that is made on demand has none, as
@@ -29,8 +29,8 @@ const (
 	AttributeCUDAComputeCapability = "cudaComputeCapability"
 	AttributeDriverVersion         = "driverVersion"
 	AttributeCUDADriverVersion     = "cudaDriverVersion"
-	// AttributeNVLinkDomain is equal for the GPUs of a node that NVLink connects, and
-	// absent for a GPU without; claims ask for linked GPUs with matchAttribute.
+	// AttributeNVLinkDomain is equal for the GPUs of a node that NVLink connects, and absent
+	// for a GPU without NVLink; claims ask for linked GPUs with matchAttribute.
 	AttributeNVLinkDomain = "nvlinkDomain"
 	AttributeMIGCapable   = "migCapable"
 	// AttributeMemoryEnforcement is MemoryEnforcementNVML or MemoryEnforcementNone.
@@ -46,7 +46,7 @@ const (
 // maxStringValue is the API's limit for string and version values in bytes.
 const maxStringValue = resourceapi.DeviceAttributeMaxValueLength
 
-// attributes are a device's. A fact that is absent or has no valid form has none.
+// attributes are a device's attributes. A fact that is absent or has no valid form gets none.
 type attributes map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 
 // commonAttributes are those that a GPU shares with its partitions.
@@ -79,8 +79,8 @@ func (a attributes) text(name resourceapi.QualifiedName, value string) {
 	}
 }
 
-// cleanText returns value without invalid UTF-8, control characters and outer
-// space, and at most maxStringValue bytes of it, cut between characters.
+// cleanText returns value without invalid UTF-8, control characters and surrounding whitespace,
+// and at most maxStringValue bytes of it, cut between characters.
 func cleanText(value string) string {
 	value = strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || unicode.IsControl(r) {

@@ -34,9 +34,9 @@ const (
 
 const mebibyte = 1 << 20
 
-// CheckShare returns an error if a share that takes these amounts of the device's
-// capacities must not be prepared. The scheduler cannot refuse such a share, as request
-// policies must allow 0 for claims with admin access. Those must not be checked.
+// CheckShare returns an error if a share that takes these amounts of the device's capacities
+// must not be prepared. The scheduler cannot refuse such a share, as request policies must
+// allow 0 for claims with admin access. Such claims must not be checked.
 func (d Device) CheckShare(consumed map[resourceapi.QualifiedName]resource.Quantity) error {
 	if memory, ok := consumed[CapacityMemory]; ok && d.MinShareBytes > 0 && memory.CmpInt64(d.MinShareBytes) < 0 {
 		return fmt.Errorf("a share of device %s with %s of memory is too small: ask for at least %s, or for no capacity to get the whole device",
@@ -112,7 +112,7 @@ func requestPolicy(name resourceapi.QualifiedName, value resource.Quantity) *res
 	}
 }
 
-// partitionAmounts are the capacities of a partition beside memory and shares.
+// partitionAmounts are the capacities of a partition besides memory and shares.
 func partitionAmounts(profile inventory.MIGProfile) map[resourceapi.QualifiedName]int64 {
 	return map[resourceapi.QualifiedName]int64{
 		CapacityMultiprocessors: int64(profile.Multiprocessors),

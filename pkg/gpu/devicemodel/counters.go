@@ -37,11 +37,11 @@ func memorySliceCounter(slice int) string {
 	return memorySlicePrefix + strconv.Itoa(slice)
 }
 
-// memorySlicePrefix is what the names of the counters of memory slices start with.
+// memorySlicePrefix is the prefix of the names of memory slice counters.
 const memorySlicePrefix = "memory-slice-"
 
-// PartOfGPU is the part of a GPU that a device is, over 0 and up to 1: the memory slices
-// that it consumes over those of the GPU's counter set. It is 0 if there are none.
+// PartOfGPU is the fraction of a GPU that a device makes up, in (0, 1]: the memory slices that
+// it consumes divided by those in the GPU's counter set. It is 0 if there are none.
 func PartOfGPU(consumed, all map[string]resourceapi.Counter) float64 {
 	count := func(counters map[string]resourceapi.Counter) (slices float64) {
 		for name, counter := range counters {
@@ -57,8 +57,8 @@ func PartOfGPU(consumed, all map[string]resourceapi.Counter) float64 {
 	return 0
 }
 
-// instancesCounter is the name of the counter of a profile's instances. It is empty
-// for what is no profile.
+// instancesCounter is the name of a profile's instance counter. It is empty for an invalid
+// profile.
 func instancesCounter(profile string) string {
 	label, err := profileLabel(profile)
 	if err != nil {
@@ -67,7 +67,7 @@ func instancesCounter(profile string) string {
 	return "instances-" + label
 }
 
-// amounts are of counters, by their names.
+// amounts maps counter names to amounts.
 type amounts map[string]int
 
 // gpuCounters makes the counters of one GPU from its MIG profiles. A GPU that cannot be
@@ -82,8 +82,8 @@ func gpuCounters(profiles []inventory.MIGProfile) amounts {
 				total[memorySliceCounter(slice)] = 1
 			}
 		}
-		// A GPU has at least what the most instances of any profile take together, and
-		// the profile of the whole GPU has the rest.
+		// A GPU has at least the engines that the maximum number of instances of any profile
+		// needs, and the whole-GPU profile accounts for the rest.
 		for counter, n := range profileEngines(profile) {
 			if n > 0 {
 				total[counter] = max(total[counter], n*profile.MaxInstances)
@@ -106,7 +106,7 @@ func needsLimit(profile inventory.MIGProfile, total amounts) bool {
 			return false
 		}
 	}
-	// Taking the placement that ends first gives the most that lie side by side.
+	// Picking the placement that ends first maximizes how many fit side by side.
 	side, end := 0, 0
 	for {
 		next := -1
@@ -122,7 +122,7 @@ func needsLimit(profile inventory.MIGProfile, total amounts) bool {
 	}
 }
 
-// profileEngines is what one instance of a profile takes beside memory slices.
+// profileEngines is what one instance of a profile takes besides memory slices.
 func profileEngines(profile inventory.MIGProfile) amounts {
 	return amounts{
 		CounterMultiprocessors: profile.Multiprocessors,

@@ -7,7 +7,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// A node with two GPUs, one of which the administrator keeps for himself.
+// A node with two GPUs, one of which the administrator keeps back.
 func ExampleBuild() {
 	memory := uint64(24 << 30)
 	node := inventory.Node{GPUs: []inventory.GPU{

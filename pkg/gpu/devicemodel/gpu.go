@@ -8,9 +8,9 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// wholeGPU makes the device that is one physical GPU of a node. limits says whether the
-// node has a share's memory limited by NVML where the GPU can. common are
-// the attributes of all devices of the GPU.
+// wholeGPU makes the device that is one physical GPU of a node. limits says whether the node
+// uses NVML to limit a share's memory on GPUs that support it. common are the attributes of all
+// devices of the GPU.
 func wholeGPU(name Name, gpu inventory.GPU, common attributes, nvlinkDomain string, sharing SharingPolicy, limits bool) Device {
 	d := Device{
 		Name:     name,

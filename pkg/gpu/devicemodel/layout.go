@@ -68,9 +68,9 @@ func layOut(name Name, gpu inventory.GPU, policy Policy) layout {
 	return l
 }
 
-// takeOut takes what an instance that somebody else made uses out of the counter set,
-// except its memory slices. Its own device consumes these, so that the scheduler can tell
-// a device with shares from a free one whatever becomes of its other properties.
+// takeOut removes the resources of an instance that somebody else made from the counter set,
+// except its memory slices. The instance's own device consumes those, so that the scheduler can
+// tell a device with shares from a free one whatever happens to its other properties.
 func (l *layout) takeOut(foreign partition) {
 	kept := memorySlices(foreign.placement)
 	for counter, n := range foreign.takes {
@@ -93,8 +93,8 @@ func anyUnclear(claimed map[Name]claimedPartition, known ...[]partition) bool {
 	return false
 }
 
-// fittingClaims returns the claimed partitions that fit beside each other, those
-// that exist before those that are missing.
+// fittingClaims returns the claimed partitions that fit together, those that exist before those
+// that are missing.
 //
 // The scheduler must never see more of a counter in use than its set has: it would then
 // give out no device of the node that consumes counters, on any GPU, as its allocator

@@ -143,8 +143,8 @@ func TestWhatAGPUOffers(t *testing.T) {
 	}
 }
 
-// checkCounters checks that a device consumes what is there, and that what claims
-// hold is there for all of them at once.
+// checkCounters checks that a device consumes only counters that exist, and that there is
+// enough for all held devices at once.
 func checkCounters(t *testing.T, m *Model, policy Policy) {
 	t.Helper()
 	if policy.NoPartitions {

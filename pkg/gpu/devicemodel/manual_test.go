@@ -260,8 +260,7 @@ func joined(words map[string]bool) string {
 	return strings.Join(slices.Sorted(maps.Keys(words)), " or ")
 }
 
-// TestManual compares the manual with what the model publishes, and writes it anew
-// with -update.
+// TestManual compares the manual with what the model publishes, and rewrites it with -update.
 func TestManual(t *testing.T) {
 	devices := manualDevices(t)
 	manual.Check(t, "../../../docs/attributes.md", template.FuncMap{
@@ -276,7 +275,7 @@ func TestManual(t *testing.T) {
 	})
 }
 
-// The expressions in the manual select devices, and fail none of their class.
+// The expressions in the manual select devices, and fail on no device of their class.
 func TestTheManualsExamplesSelectDevices(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/attributes.md")
 	if err != nil {

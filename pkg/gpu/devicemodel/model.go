@@ -23,9 +23,9 @@ import (
 // Model is what one node publishes. It and all that its methods return must not
 // be modified.
 type Model struct {
-	// Devices are in publishing order, which is the order in which the scheduler
-	// tries them: by PCI address of the GPU, and of one GPU the smallest first.
-	// All devices of one GPU are neighbours.
+	// Devices are in publishing order, which is the order in which the scheduler tries them: by
+	// PCI address of the GPU, and within a GPU smallest first. All devices of one GPU are
+	// adjacent.
 	Devices []Device
 	// CounterSets has one set for each physical GPU that has devices, in the same
 	// order; none where the policy offers no partitions.
@@ -53,8 +53,8 @@ type Device struct {
 	// MIGDevice is the UUID ("MIG-...") of a partition that somebody else made,
 	// which must not be destroyed. It is empty for one that is made on demand.
 	MIGDevice string
-	// PartOfGPU is 1 for a whole GPU and for a partition its memory slices over the
-	// GPU's, also where no counters are published.
+	// PartOfGPU is 1 for a whole GPU. For a partition it is its memory slices divided by the
+	// GPU's, even where no counters are published.
 	PartOfGPU float64
 	// MemoryBytes is the published memory capacity in bytes, 0 if unknown. HeldBack says
 	// whether the GPU has more, which the policy gives to no share.
@@ -69,10 +69,10 @@ type Device struct {
 	MinShareBytes int64
 	// Enforced says whether NVML limits the memory of a share.
 	Enforced bool
-	// Health is how well the device is.
+	// Health is the device's health.
 	Health health.Status
-	// Problem says in words why the device should not be used now, empty if it is in
-	// order. It is still published, so that its name and its claims stay valid.
+	// Problem says in words why the device should not be used now, empty if it is healthy. It
+	// is still published, so that its name and its claims stay valid.
 	Problem string
 	// Withheld is true for a device that is not published, because a taint should keep
 	// claims from it and the cluster drops taints.
@@ -84,7 +84,7 @@ type Device struct {
 	// its Problem. Preparing its claim makes it again.
 	Missing bool
 	// Changing is true while the NVIDIA driver is being changed, which is also its Problem.
-	// What was set on the device can be taken back only afterwards.
+	// Settings on the device can only be reverted afterwards.
 	Changing bool
 	// API is the device as published. Its attributes are also those of the
 	// claim's metadata files (KEP-5304).
@@ -188,7 +188,7 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 	}
 }
 
-// Device returns the device with a name as it is published.
+// Device returns the device with the given published name.
 func (m *Model) Device(name string) (Device, bool) {
 	i, ok := m.byName[name]
 	if !ok {

@@ -19,7 +19,7 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-// l4 is a GPU without MIG and NVLink, of which everything is known.
+// l4 is a GPU without MIG and NVLink, about which everything is known.
 func l4(uuid, address string) inventory.GPU {
 	return inventory.GPU{
 		UUID:                  uuid,

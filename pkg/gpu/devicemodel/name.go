@@ -16,8 +16,8 @@ import (
 const (
 	namePrefix      = "gpu-"
 	partitionMarker = "-mig-"
-	// shortUUID is how many hexadecimal digits of its UUID name a GPU if no other
-	// GPU of the node has the same.
+	// shortUUID is how many hexadecimal digits of its UUID name a GPU, unless another GPU of
+	// the node starts with the same ones.
 	shortUUID = 8
 )
 
@@ -200,10 +200,10 @@ func uuidDigits(uuid string) string {
 	return strings.ToLower(strings.Join(parts[1:], ""))
 }
 
-// gpuNames returns the name of each GPU by the digits of its UUID. It looks at
-// all GPUs of the node, also those that are not published, so that a policy does
-// not change names. GPUs that would have the same name all get a longer one, of
-// as many digits as tell them apart.
+// gpuNames returns the name of each GPU by the digits of its UUID. It looks at all GPUs of the
+// node, including those that are not published, so that a policy does not change names. GPUs
+// that would have the same name all get a longer one, with as many digits as it takes to tell
+// them apart.
 func gpuNames(gpus []inventory.GPU) map[string]Name {
 	byPrefix := map[string][]string{}
 	for _, gpu := range gpus {

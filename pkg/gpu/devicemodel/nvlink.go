@@ -10,11 +10,10 @@ import (
 // fabric, and a claim's devices lie on one node.
 const nvswitchDomain = "nvswitch"
 
-// nvlinkDomains returns the nvlinkDomain of each GPU that is linked with another,
-// by its index in node.GPUs. The domain of a group without switch is made from
-// the lowest PCI address that its GPUs and their links name, so it does not
-// depend on indices or on anything else that may be unreadable, and stays the
-// same while a member is lost.
+// nvlinkDomains returns the nvlinkDomain of each GPU that is linked with another, by its index
+// in node.GPUs. The domain of a group without a switch is derived from the lowest PCI address
+// that its GPUs and their links name, so it does not depend on indices or on anything else that
+// may be unreadable, and stays the same while a member is lost.
 func nvlinkDomains(node inventory.Node) map[int]string {
 	domains := map[int]string{}
 	for _, group := range inventory.NVLinkGroups(node) {

@@ -23,7 +23,7 @@ type partition struct {
 	uuid string
 	// instances are the ids of the GPU instances that it is.
 	instances []int
-	// claimed is true if it holds a claim, and missing if somebody else destroyed it then.
+	// claimed is true if it holds a claim, and missing if somebody else has since destroyed it.
 	claimed, missing bool
 }
 
@@ -66,8 +66,8 @@ func isPlacement(p inventory.MIGPlacement) bool {
 	return p.Start >= 0 && p.Start < maxMemorySlices && p.Size >= 1 && p.Size <= maxMemorySlices-p.Start
 }
 
-// possiblePartitions are the partitions that can be made of an empty GPU, each
-// profile at each placement.
+// possiblePartitions are the partitions that can be created on an empty GPU, each profile at
+// each placement.
 func possiblePartitions(gpu Name, profiles []inventory.MIGProfile, total amounts) []partition {
 	var partitions []partition
 	for _, profile := range profiles {
@@ -109,18 +109,18 @@ func (p partition) overlaps(instance inventory.MIGInstance) bool {
 	return p.placement.Overlaps(instance.Placement)
 }
 
-// comparePartitions orders the partitions of a GPU so that the scheduler, which takes the
-// first that suffices, wastes least.
+// comparePartitions orders the partitions of a GPU so that the scheduler, which takes the first
+// that is big enough, wastes the least.
 func comparePartitions(a, b partition) int {
 	return cmp.Or(
 		// The smallest first.
 		cmp.Compare(a.placement.Size, b.placement.Size),
 		cmp.Compare(a.profile.Slices, b.profile.Slices),
-		// Of one size, the fewest engines that others may need: "-me", plain, "+me",
+		// Within one size, the fewest engines that others may need: "-me", plain, "+me",
 		// "+me.all".
 		cmp.Compare(mediaEngines(a.profile), mediaEngines(b.profile)),
 		cmp.Compare(a.profile.Name, b.profile.Name),
-		// What exists already takes nothing from anybody.
+		// An existing partition takes nothing away from anybody.
 		-cmp.Compare(len(a.uuid), len(b.uuid)),
 		// Large profiles can start at few places, and all of these at the front.
 		-cmp.Compare(a.placement.Start, b.placement.Start),
@@ -131,8 +131,8 @@ func mediaEngines(p inventory.MIGProfile) int {
 	return p.Decoders + p.Encoders + p.JPEGEngines + p.OFAEngines
 }
 
-// place makes the device of a partition out of one that [partition.device] made for its
-// profile. It shares that one's attributes and capacities, of which a node has thousands.
+// place turns a device that [partition.device] made for the profile into this partition's
+// device. The two share their attributes and capacities, as a node has thousands of them.
 func (p partition) place(d Device) Device {
 	d.Name, d.API.Name = p.name, p.name.String()
 	d.Partition = &inventory.Partition{GPU: d.GPUUUID, Profile: p.profile.Name, Start: p.placement.Start}
@@ -140,8 +140,8 @@ func (p partition) place(d Device) Device {
 	return d
 }
 
-// device makes a device of the partition's profile and MIG device, which is nowhere yet.
-// common are the attributes of all devices of its GPU.
+// device makes a device, not yet placed, for the partition's profile and MIG device. common are
+// the attributes of all devices of its GPU.
 func (p partition) device(gpu inventory.GPU, common attributes, sharing SharingPolicy) Device {
 	d := Device{GPUUUID: gpu.UUID, PCIBusID: gpu.PCIBusID, Minor: gpu.Minor}
 	a := maps.Clone(common)
@@ -161,8 +161,8 @@ func (p partition) device(gpu inventory.GPU, common attributes, sharing SharingP
 	return d
 }
 
-// sharedMaps lets the partitions of equal GPUs use the same maps, which are half of a model. It has
-// the last ones of each profile and start.
+// sharedMaps lets the partitions of equal GPUs use the same maps, which are half of a model. It
+// keeps the latest maps for each profile and start.
 type sharedMaps map[inventory.Partition]*partitionMaps
 
 type partitionMaps struct {

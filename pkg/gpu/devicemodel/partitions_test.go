@@ -153,7 +153,7 @@ func TestSchedulerKeepsTheSharingPolicy(t *testing.T) {
 		// is shared already.
 		{"but not where partitions are offered beside", Policy{NoShares: true}, []step{{gpus(1), on(a, "")}, {looking(gpus(1)), "[]"}}},
 		{"nor at the whole of what is partitioned", Policy{}, []step{{partitions(1, "1g.10gb"), on(a, "1g-10gb-6")}, {looking(gpus(1)), "[]"}}},
-		// A share that does not count is refused by CheckShare.
+		// A share that is not counted is refused by CheckShare.
 		{"who asks for no shares is not counted", Policy{Sharing: SharingPolicy{MaxShares: 1}}, []step{{share, on(a, "")}, {amounting(gpus(1), "10Gi", CapacityShares, "0"), on(a, "")}}},
 		{"memory held back", Policy{Sharing: SharingPolicy{ReservedMemory: 1559 << 20}}, []step{{amounting(gpus(1), "79Gi"), "[]"}, {amounting(gpus(1), "80000Mi"), on(a, "")}, {share, "[]"}}},
 		{"no sharing: who asks for a share gets all", Policy{NoShares: true}, []step{{amounting(gpus(1), "10Gi", CapacityComputePercent, "30"), on(a, "")}, {share, "[]"}, {gpus(1), "[]"}, {half, "[]"}}},
@@ -202,9 +202,9 @@ func TestSchedulerAllocatesThePairsThatTheHardwareDoes(t *testing.T) {
 	}
 }
 
-// A claim has a partition that somebody destroyed, and in its place somebody made
-// one with the same engine. With both counted the node had less than nothing of the
-// engine, and the scheduler gave out none of its GPUs.
+// A claim has a partition that somebody destroyed, and in its place somebody made one with the
+// same engine. With both counted the node's count of that engine was negative, and the
+// scheduler gave out none of its GPUs.
 func TestReplacedPartitionDoesNotKeepTheNodesOtherGPUsFromUse(t *testing.T) {
 	n := h100s(t, uuidA, uuidB)
 	s := newScheduler()

@@ -189,17 +189,17 @@ func describe(things []thing) string {
 	return strings.Join(names, " ")
 }
 
-// checkEverySet compares counters with rules for every set of devices that can be
-// at once, and each device on top of it. That covers every pair and every set that
-// cannot grow. There are instances already that are no devices, or whose devices
-// are among those given. It returns the number of sets.
+// checkEverySet compares counters with rules for every set of devices that can coexist, and
+// each device on top of it. That covers every pair and every set that cannot grow. Instances
+// that already exist either are not devices, or have their devices among those given. It
+// returns the number of sets.
 func checkEverySet(t *testing.T, r rules, m *Model, there []thing) int {
 	t.Helper()
 	// There are many sets, so nothing is looked up by name in them.
 	stock := stockOf(m)
 	for _, d := range m.Devices {
 		for name := range consumed(d) {
-			stock[name] += 0 // also of what there is nothing
+			stock[name] += 0 // including counters that the GPU lacks
 		}
 	}
 	counters := slices.Sorted(maps.Keys(stock))
@@ -291,9 +291,9 @@ func TestCountersAllowWhatTheHardwareDoes(t *testing.T) {
 	}
 }
 
-// What an administrator made is taken into account in the same way: what remains is
-// offered, and no more. Two instances are tried on one product of those whose
-// partitions lie alike, as there are many pairs.
+// What an administrator made is taken into account in the same way: what remains is offered,
+// and no more. Two instances are tried on only one product per partition layout, as there are
+// many pairs.
 func TestCountersAllowWhatTheHardwareDoesBesideForeignInstances(t *testing.T) {
 	seen := map[string]bool{}
 	for _, product := range migProducts() {
@@ -349,8 +349,8 @@ func foreignInstance(gpu inventory.GPU, profile string, start, id int) inventory
 	}
 }
 
-// The scheduler takes the first device that will do. Of each profile that one must
-// leave room for as many other profiles as any of its placements would.
+// The scheduler takes the first device that will do. For each profile, that device must leave
+// room for as many other profiles as any of its placements would.
 func TestFirstPlacementLeavesRoomForMostProfiles(t *testing.T) {
 	for _, product := range migProducts() {
 		t.Run(product.Name, func(t *testing.T) {

@@ -35,21 +35,20 @@ type Policy struct {
 	// MemoryEnforcementNVML or MemoryEnforcementNone, the default. NVML can do so on some
 	// GPUs only.
 	MemoryEnforcement string
-	// NoPartitions is true where partitions are not offered, by choice or because
-	// the cluster drops counters (gate DRAPartitionableDevices). GPUs are published
-	// without counters then. Those that an administrator made are still published.
+	// NoPartitions is true where partitions are not offered, by choice or because the cluster
+	// drops counters (gate DRAPartitionableDevices). GPUs are published without counters then.
+	// Partitions that an administrator made are still published.
 	NoPartitions bool
-	// Profiles are those of which partitions are made on demand, all if it is empty. An entry
-	// is a MIG profile as nvidia-smi shows it ("1g.10gb") or a pattern of path.Match ("3g.*").
+	// Profiles are the profiles offered for on-demand partitions; empty means all. An entry is
+	// a MIG profile as nvidia-smi shows it ("1g.10gb") or a pattern of path.Match ("3g.*").
 	Profiles []string
 	// NoShares is true where sharing is not offered, by choice or because the
 	// cluster drops request policies (gate DRAConsumableCapacity).
 	NoShares bool
-	// NoTaints is true where the cluster drops taints (gate DRADeviceTaints). What a taint
-	// should keep claims from is not published then, unless a claim holds it.
+	// NoTaints is true where the cluster drops taints (gate DRADeviceTaints). A device that
+	// would need a taint to keep claims away is then not published, unless a claim holds it.
 	NoTaints bool
-	// Sharing is the policy for shares; Products has exceptions, and the first that matches
-	// counts.
+	// Sharing is the policy for shares; Products has exceptions, and the first match wins.
 	Sharing  SharingPolicy
 	Products []ProductPolicy
 	// TaintDomain is the domain of taint keys, the driver's name. Keys have no
@@ -61,7 +60,7 @@ type Policy struct {
 	// IgnoreXIDs are Xid errors that say nothing about a GPU's health.
 	IgnoreXIDs []int
 
-	// Health has how well the GPUs are, by UUID. Like the fields below it is no choice, but
+	// Health is the health of each GPU, by UUID. Like the fields below it is not a choice, but
 	// what the driver knows beyond the hardware.
 	Health map[string]health.Record
 	// Held are the partitions that the driver made for claims, with the ids of their GPU

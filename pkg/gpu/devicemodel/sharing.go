@@ -12,9 +12,8 @@ import (
 // SharingPolicy is what an administrator decides about shares of a GPU and of its
 // partitions.
 type SharingPolicy struct {
-	// MaxShares is how many shares one device can have at once, 0 for as many as
-	// its memory has room for. It is published as the capacity "shares", so that the
-	// scheduler keeps it.
+	// MaxShares is how many shares one device can have at once, 0 for as many as its memory has
+	// room for. It is published as the capacity "shares", so that the scheduler enforces it.
 	MaxShares int
 	// MinMemory is the least memory that a share may take, in bytes, 0 for 1 MiB.
 	// The scheduler does not know it (see [Device.CheckShare]).
@@ -35,8 +34,8 @@ type ProductPolicy struct {
 	SharingPolicy
 }
 
-// sharingOf returns the policy of a GPU: that of the first product that it is, else
-// the default. They are not mixed.
+// sharingOf returns the policy for a GPU: that of the first matching product, else the default.
+// Policies are not merged.
 func (p Policy) sharingOf(gpu inventory.GPU) SharingPolicy {
 	sharing := p.Sharing
 	for _, product := range p.Products {

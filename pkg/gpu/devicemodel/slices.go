@@ -18,11 +18,11 @@ type Slice struct {
 // counter sets, which the API keeps apart from devices, then those of the
 // devices. An empty pool has one empty slice, which shows that the node was read.
 //
-// Partitions that cannot be made beside the devices that claims hold, by name, are left out,
-// as nobody could get them. Nil publishes them all.
+// Partitions that cannot be created alongside the devices that claims hold (given by name) are
+// left out, as nobody could get them. A nil map publishes them all.
 //
-// The devices of one GPU share a slice, whose place depends on the model alone. So a change
-// to one GPU, or to what is held of it, rewrites one slice.
+// The devices of one GPU share a slice, whose place depends on the model alone. So a change to
+// one GPU, or to which of its devices are held, rewrites one slice.
 func (m *Model) Slices(held map[string]bool) []Slice {
 	left := m.left(held)
 	published := func(d Device) bool {
@@ -36,7 +36,7 @@ func (m *Model) Slices(held map[string]bool) []Slice {
 		result = append(result, Slice{SharedCounters: slices.Clone(sets)})
 	}
 	var current []resourceapi.Device
-	places := 0 // in the current slice, also those of devices that are not published
+	places := 0 // in the current slice, including those of unpublished devices
 	for rest := m.Devices; len(rest) > 0; {
 		ofGPU := len(rest)
 		if i := slices.IndexFunc(rest, func(d Device) bool { return d.GPUUUID != rest[0].GPUUUID }); i > 0 {
@@ -59,8 +59,8 @@ func (m *Model) Slices(held map[string]bool) []Slice {
 	return append(result, Slice{Devices: current})
 }
 
-// countersLeft are what held devices leave of counters, by the name of the set. Sets of which
-// they take nothing are absent.
+// countersLeft returns the counters that held devices leave over, by set name. Sets that they
+// consume nothing from are absent.
 type countersLeft map[string]amounts
 
 func (m *Model) left(held map[string]bool) countersLeft {

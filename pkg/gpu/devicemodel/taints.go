@@ -10,8 +10,8 @@ import (
 
 // Names of taint keys, after [Policy.TaintDomain] and a slash.
 const (
-	// TaintHealth is on a device that is not in order. Its value is the [health.Action]
-	// that it takes, its effect the administrator's choice ([Policy.HealthEffects]).
+	// TaintHealth is on a device that is unhealthy. Its value is the [health.Action] that the
+	// device needs, its effect the administrator's choice ([Policy.HealthEffects]).
 	TaintHealth = "health"
 	// TaintDriverChanging is on all devices while the NVIDIA driver is being changed
 	// ([inventory.Node.Changing]). It has no value, and its effect is NoSchedule.

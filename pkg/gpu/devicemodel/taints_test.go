@@ -28,8 +28,8 @@ func tainted(m *Model) []string {
 	return lines
 }
 
-// needs is the health of GPU uuidA with something that takes this action; with an
-// instance, in that GPU instance.
+// needs is the health of GPU uuidA with a fault that needs this action; with an instance, in
+// that GPU instance.
 func needs(action health.Action, instance ...int) map[string]health.Record {
 	cause := health.Cause{Name: "xid-95", XID: 95, Action: action, Reason: "Xid 95", First: time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)}
 	if len(instance) > 0 {

@@ -2,8 +2,8 @@ package health
 
 import "slices"
 
-// Action is what it takes until a GPU is as good as new. It is also the value of the
-// health taint, so that a toleration can name it.
+// Action is what it takes to make a GPU healthy again. It is also the value of the health
+// taint, so that a toleration can name it.
 type Action string
 
 // The actions, from the least severe to the worst. This is the order in which [Status]
@@ -28,7 +28,7 @@ const (
 // actions are all of them, from the least severe to the worst.
 var actions = []struct {
 	action Action
-	// state is what a GPU that needs it is in.
+	// state is the state of a GPU that needs the action.
 	state string
 	// advice says what to do. It is empty where the reason says so already.
 	advice string
@@ -65,7 +65,7 @@ func (a Action) severity() int {
 			return i
 		}
 	}
-	// A record of a newer version: it knows something that is wrong.
+	// A record from a newer version, which knows that something is wrong.
 	return Reset.severity()
 }
 
@@ -74,8 +74,8 @@ func (a Action) atLeast(b Action) bool { return a.severity() >= b.severity() }
 // State is the state of a GPU that needs the action, such as "ResetRequired".
 func (a Action) State() string { return actions[a.severity()].state }
 
-// IsUnhealthy says whether pods that have the device should be told that it is not in
-// order, rather than that something is to be known about it.
+// IsUnhealthy says whether pods that have the device should be told that it is unhealthy,
+// rather than merely informed about it.
 func (a Action) IsUnhealthy() bool { return a.atLeast(Fabric) }
 
 // NeedsRepair says whether somebody must reset, reboot or replace something.

@@ -1,9 +1,8 @@
-// Package health decides how well a GPU is, from what its driver says and has said.
+// Package health decides how healthy a GPU is, from what its driver says and has said.
 //
-// [Step] is a pure function: the record of a GPU, a reading and the time give the next
-// record. It reads no clock, file or hardware. The record has everything that the next
-// step needs, also that of another process after a restart: so a restart forgets nothing
-// and cures nothing.
+// [Step] is a pure function: the record of a GPU, a reading and the time give the next record.
+// It reads no clock, file or hardware. The record has everything that the next step needs, even
+// in another process after a restart, so a restart forgets nothing and cures nothing.
 //
 // The NVIDIA driver's own word decides (field 230, NVML_FI_DEV_GET_GPU_RECOVERY_ACTION).
 // The Xid catalog explains it, and stands in for drivers that say nothing.
@@ -17,14 +16,13 @@ import (
 	"time"
 )
 
-// Record is what is known of one GPU's health. The zero value is that of a GPU of which
-// nothing is known.
+// Record is what is known about one GPU's health. The zero value means that nothing is known.
 type Record struct {
 	// GPU is its UUID, PCIBusID and Serial are the last ones that were read.
 	GPU      string `json:"gpu"`
 	PCIBusID string `json:"pciBusID,omitempty"`
 	Serial   string `json:"serial,omitempty"`
-	// BootID and DriverVersion are those of the last reading in which the GPU answered.
+	// BootID and DriverVersion are from the last reading in which the GPU answered.
 	BootID        string `json:"bootID,omitempty"`
 	DriverVersion string `json:"driverVersion,omitempty"`
 	// Causes are what is wrong, and what was and still counts, by name.
@@ -37,21 +35,21 @@ type Record struct {
 type Cause struct {
 	// Name tells the causes of a GPU apart: "xid-95", "recovery-action".
 	Name string `json:"name"`
-	// XID is the error's code, 0 for what is no Xid. GPUInstance is the id of the GPU
-	// instance that alone has it, nil for the whole GPU.
+	// XID is the error's code, 0 for a cause that is not an Xid. GPUInstance is the id of the
+	// GPU instance affected, nil for the whole GPU.
 	XID         int  `json:"xid,omitempty"`
 	GPUInstance *int `json:"gpuInstance,omitempty"`
-	// Action is what it takes, None once that was done.
+	// Action is what is needed to cure it, None once that was done.
 	Action Action `json:"action,omitempty"`
 	// Reason says in words what is wrong.
 	Reason string `json:"reason,omitempty"`
-	// First and Last are when it was reported since it is wrong, and Count how often.
+	// First and Last are when it was reported since it went wrong, and Count how often.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
 	Count uint64    `json:"count"`
 	// BootID is the boot in which it was reported last.
 	BootID string `json:"bootID,omitempty"`
-	// Resets are those after which it was gone, of the last seven days.
+	// Resets are the resets in the last seven days that cured it.
 	Resets []time.Time `json:"resets,omitempty"`
 	// Waived is true if an administrator said that it does not count, until it is gone.
 	Waived bool `json:"waived,omitempty"`
@@ -59,7 +57,7 @@ type Cause struct {
 	Heard heard `json:"heard,omitzero"`
 }
 
-// heard identifies a count of [inventory.XID], which begins anew with each process.
+// heard identifies a count of [inventory.XID], which restarts with each process.
 type heard struct {
 	First time.Time `json:"first,omitzero"`
 	Count uint64    `json:"count,omitempty"`
@@ -76,14 +74,14 @@ const (
 	// A GPU is on probation for goodReadings, which are at least readingEvery apart.
 	goodReadings = 5
 	readingEvery = 12 * time.Second
-	// suspectFor is how long an error counts that is an application's own.
+	// suspectFor is how long an error caused by an application counts.
 	suspectFor = 10 * time.Minute
 	// maxResets for one cause within strikesWithin mean that resets do not help.
 	maxResets     = 3
 	strikesWithin = 7 * 24 * time.Hour
 )
 
-// Status is how well a device is: the worst of the causes that concern it.
+// Status is a device's health: the worst of the causes that concern it.
 type Status struct {
 	Action Action
 	// Reason says in words what is wrong, and Since is when that began.
@@ -94,8 +92,7 @@ type Status struct {
 	Unusable bool
 }
 
-// String says what is wrong, since when, and what to do. It is empty for a GPU that is
-// well.
+// String says what is wrong, since when, and what to do. It is empty for a healthy GPU.
 func (s Status) String() string {
 	if s.Action == None {
 		return ""
@@ -107,8 +104,8 @@ func (s Status) String() string {
 	return text
 }
 
-// Status is that of the whole GPU; with ids of GPU instances, that of a partition which
-// is them.
+// Status is the status of the whole GPU or, given GPU instance ids, of the partition they make
+// up.
 func (r Record) Status(instances ...int) Status {
 	causes := slices.DeleteFunc(slices.Clone(r.Causes), func(c Cause) bool {
 		return c.Action == None || c.GPUInstance != nil && !slices.Contains(instances, *c.GPUInstance)
@@ -133,8 +130,8 @@ func (r Record) Status(instances ...int) Status {
 	return s
 }
 
-// Due is when the record changes although nothing happens, so that a reading is wanted
-// then. It is zero if it does not.
+// Due is when the record will change even if nothing happens, so a reading is needed then. It
+// is zero if there is no such time.
 func (r Record) Due() time.Time {
 	var due time.Time
 	add := func(t time.Time) {
@@ -154,15 +151,15 @@ func (r Record) Due() time.Time {
 }
 
 // expires says whether a cause ends by itself, [suspectFor] after it was reported last. One
-// that explains what the driver asks for stays as long as that.
+// that explains what the driver asks for stays as long as the driver asks.
 func (r Record) expires(c Cause) bool {
 	action, _ := ofXID(c.XID)
 	return c.Action == RestartApp && (!action.isReset() || actionIn(r.Causes, causeWord) == None)
 }
 
-// Clear is the record after an administrator said that the GPU is in order: what was
-// wrong no longer counts, until it is gone and comes back. What keeps the GPU from
-// working at all shows again with the next reading.
+// Clear is the record after an administrator said that the GPU is healthy: what was wrong no
+// longer counts, until it is gone and comes back. What keeps the GPU from working at all shows
+// again with the next reading.
 func (r Record) Clear() Record {
 	r.Trial = nil
 	r.Causes = slices.Clone(r.Causes)
@@ -174,8 +171,8 @@ func (r Record) Clear() Record {
 	return r
 }
 
-// Differs says whether a record is worth being saved in the place of another: more has
-// changed than that an error came again within a minute.
+// Differs says whether a record is worth saving in place of another: the change is more than an
+// error recurring within a minute.
 func (r Record) Differs(saved Record) bool {
 	if len(r.Causes) != len(saved.Causes) || r.BootID != saved.BootID || r.DriverVersion != saved.DriverVersion ||
 		r.PCIBusID != saved.PCIBusID || r.Serial != saved.Serial || (r.Trial == nil) != (saved.Trial == nil) || r.Trial != nil && *r.Trial != *saved.Trial {

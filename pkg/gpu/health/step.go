@@ -21,7 +21,7 @@ type Facts struct {
 	Setting
 }
 
-// Setting is what the caller knows beside the hardware.
+// Setting is what the caller knows besides the hardware.
 type Setting struct {
 	// BootID identifies this boot of the machine.
 	BootID string
@@ -31,7 +31,7 @@ type Setting struct {
 	Used map[string]bool
 }
 
-// Names of causes that are no Xid.
+// Names of causes that are not Xids.
 const (
 	causeAbsent  = "absent"
 	causeDriver  = "driver"
@@ -43,8 +43,8 @@ const (
 	causeResets  = "resets"
 )
 
-// StepAll takes the step of each GPU of a node. Records are by the GPU's UUID. That of a
-// GPU that is gone stays until another GPU is in its place.
+// StepAll runs Step for each GPU of a node. Records are keyed by GPU UUID. The record of a GPU
+// that is gone stays until another GPU takes its place.
 func StepAll(records map[string]Record, node inventory.Node, setting Setting, now time.Time) map[string]Record {
 	f := Facts{DriverProblem: node.Problem, DriverVersion: node.DriverVersion.Raw, Setting: setting}
 	next := map[string]Record{}
@@ -102,8 +102,8 @@ func Step(r Record, f Facts, now time.Time) Record {
 // wallClock is a time as a file has it.
 func wallClock(t time.Time) time.Time { return t.Round(0).UTC() }
 
-// wasReset says whether a GPU has been reset since the last reading in which it answered:
-// the machine or the driver was started anew, it was away, or its memory was repaired.
+// wasReset says whether a GPU has been reset since the last reading in which it answered: the
+// machine or the driver was restarted, it was away, or its memory was repaired.
 func (r Record) wasReset(f Facts) bool {
 	if f.GPU == nil || f.GPU.Problem != "" || r.BootID == "" {
 		return false
@@ -134,14 +134,14 @@ func (r *Record) cause(name string) *Cause {
 	return &r.Causes[i]
 }
 
-// finding is what a reading says of one thing that can be wrong: None if it is in order.
+// finding is what a reading says about one thing that can be wrong: None if it is fine.
 type finding struct {
 	name   string
 	action Action
 	reason string
 }
 
-// findings are about everything that could be read. What is left out is as it was.
+// findings cover everything that could be read. Anything left out stays as it was.
 func (f Facts) findings() []finding {
 	found := []finding{{causeDriver, None, ""}}
 	if f.DriverProblem != "" {
@@ -212,7 +212,7 @@ func driversWord(c inventory.Condition) (word finding, said bool) {
 	return asked[nvml.GPU_RECOVERY_ACTION_NONE], c.ResetRequired != nil || c.DrainAndReset != nil
 }
 
-// take takes over a finding.
+// take records a finding.
 func (r *Record) take(found finding, bootID string, now time.Time) {
 	c := r.cause(found.name)
 	switch {
@@ -234,7 +234,7 @@ func (r *Record) take(found finding, bootID string, now time.Time) {
 	c.Count++
 }
 
-// hear takes over the errors that were reported since the last reading.
+// hear records the errors that were reported since the last reading.
 func (r *Record) hear(f Facts, now time.Time) {
 	for _, xid := range f.GPU.XIDs {
 		action, listed := ofXID(xid.Code)
@@ -269,8 +269,8 @@ func (r *Record) hear(f Facts, now time.Time) {
 	}
 }
 
-// weigh decides what the errors mean that were reported. Where the driver says what a GPU
-// needs, they explain it and take nothing else.
+// weigh decides what the reported errors mean. Where the driver says what a GPU needs, the
+// errors only explain that and call for no other action.
 func (r *Record) weigh(gpu *inventory.GPU) {
 	_, said := driversWord(gpu.Condition)
 	others := slices.ContainsFunc(r.Causes, func(c Cause) bool { return c.Action != None && c.XID != xidCleanup })
@@ -291,7 +291,7 @@ func (r *Record) weigh(gpu *inventory.GPU) {
 	}
 }
 
-// expire ends what is an application's own after a while, or once nobody has the GPU.
+// expire ends errors caused by an application after a while, or once nobody holds the GPU.
 func (r *Record) expire(unused bool, now time.Time) {
 	for i := range r.Causes {
 		c := &r.Causes[i]
@@ -318,7 +318,7 @@ func worst(causes []Cause) Action {
 	return action
 }
 
-// afterCure puts a GPU on probation whose causes are gone, and counts the resets.
+// afterCure puts a GPU whose causes are gone on probation, and counts the resets.
 func (r *Record) afterCure(before []Cause, now time.Time) {
 	was, is := worst(before), worst(r.Causes)
 	if !was.atLeast(Degraded) || was == Fabric || is.atLeast(was) || is.atLeast(DrainP2P) {
@@ -368,7 +368,7 @@ func recent(resets []time.Time, now time.Time) []time.Time {
 	return slices.DeleteFunc(slices.Clone(resets), func(t time.Time) bool { return now.Sub(t) >= strikesWithin })
 }
 
-// tryOut counts a good reading of a GPU on probation, or ends that.
+// tryOut counts a good reading of a GPU on probation, or ends the probation.
 func (r *Record) tryOut(gpu *inventory.GPU, now time.Time) {
 	if r.Trial == nil {
 		return

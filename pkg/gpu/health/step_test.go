@@ -101,8 +101,8 @@ func trial() []row {
 	return append(rows, row{12 * time.Second, nothing, healthy})
 }
 
-// replay reads a GPU that never had an error after each change of it. The record passes
-// through its file each time, as it does when the driver restarts.
+// replay reads a GPU that never had an error after each change. The record passes through its
+// file each time, as it does when the driver restarts.
 func replay(t *testing.T, rows []row) Record {
 	t.Helper()
 	w := &world{facts: Facts{DriverVersion: "580.95.05", Setting: Setting{BootID: "boot-1", IgnoreXIDs: []int{64}}}, gpu: inventory.GPU{UUID: "GPU-1", PCIBusID: "0000:07:00.0"}}

@@ -2,9 +2,9 @@ package health
 
 import "slices"
 
-// The Xid catalog: what NVIDIA advises to do at once after an error. Source:
-// https://docs.nvidia.com/deploy/xid-errors/analyzing-xid-catalog.html ("Resolution
-// Bucket, Immediate Action"), as of December 2026.
+// The Xid catalog: what NVIDIA advises doing immediately after an error. Source:
+// https://docs.nvidia.com/deploy/xid-errors/analyzing-xid-catalog.html ("Resolution Bucket,
+// Immediate Action"), as of December 2026.
 var catalog = []struct {
 	action Action
 	codes  []int
@@ -27,16 +27,16 @@ var catalog = []struct {
 }
 
 const (
-	// xidCleanup comes when the driver ends a program's work on the GPU, so beside another
+	// xidCleanup comes when the driver ends a program's work on the GPU, so alongside another
 	// error it says nothing new.
 	xidCleanup        = 45
 	xidRecoveryAction = 154
 )
 
-// endedBy has the errors that another one takes back.
+// endedBy has the errors that another one cancels.
 var endedBy = map[int]int{163: 162}
 
-// ofXID is the catalog's action for an error. One that is not listed takes a reset.
+// ofXID is the catalog's action for an error. One that is not listed requires a reset.
 func ofXID(code int) (action Action, listed bool) {
 	for _, entry := range catalog {
 		if slices.Contains(entry.codes, code) {

@@ -7,8 +7,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// Advise is the error of a call with which NVML was to change a GPU: its code, and what to
-// do about it where that does not depend on the call.
+// Advise is the error for an NVML call that should have changed a GPU: its code, and what to do
+// about it where that does not depend on the call.
 func Advise(ret nvml.Return) error {
 	advice := ""
 	switch ret {

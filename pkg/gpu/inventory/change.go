@@ -57,7 +57,7 @@ func (n *NVML) readOrGiveBack(ctx context.Context, whole bool) Node {
 }
 
 // unreadable is a node whose driver as a whole cannot be read. In the middle of a change its
-// GPUs stay as they were read last.
+// GPUs stay as last read.
 func (n *NVML) unreadable(ret nvml.Return) Node {
 	node := Node{GPUs: []GPU{}, Problem: InitError(n.lib, ret).Problem}
 	mismatch := ret == nvml.ERROR_LIB_RM_VERSION_MISMATCH
@@ -69,7 +69,7 @@ func (n *NVML) unreadable(ret nvml.Return) Node {
 	if ret == givenBack {
 		node.Problem = ""
 	}
-	// A new process would fail too unless the halves fit.
+	// A new process would fail too unless the halves match.
 	lib, ok := n.lib.(*Library)
 	if ok && (mismatch || ret == nvml.ERROR_LIBRARY_NOT_FOUND) && lib.Replaced() && Halves(lib).Problem() == "" {
 		node.RestartNeeded = true

@@ -70,8 +70,8 @@ func (g *gpuReading) recovery() {
 	numbers := make([]*uint32, len(values))
 	for i, v := range values {
 		if g.ok("recovery action", nvml.Return(v.NvmlReturn)) {
-			// The processors that NVIDIA's driver is for put the low bytes first, so
-			// this is right for every type of number.
+			// The processors that NVIDIA's driver supports are little-endian, so this is right
+			// for every numeric type.
 			number := binary.LittleEndian.Uint32(v.Value[:])
 			numbers[i] = &number
 		}

@@ -28,7 +28,7 @@ type DriverError struct {
 func (e *DriverError) Error() string { return e.Problem }
 func (e *DriverError) Unwrap() error { return e.Code }
 
-// InitError is why the Init of a library returned a code that is no success.
+// InitError explains why the Init of a library returned a code other than success.
 func InitError(lib nvml.Interface, ret nvml.Return) *DriverError {
 	l, _ := lib.(*Library)
 	e := &DriverError{Code: ret, Unloaded: ret == nvml.ERROR_DRIVER_NOT_LOADED}

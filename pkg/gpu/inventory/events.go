@@ -45,9 +45,9 @@ type ear struct {
 	worked bool
 }
 
-// follow listens to the GPUs of a reading. It says whether it is new to one of them: then
-// nothing has woken anybody for what has happened to it since the reading. Where there are no
-// events to wait for, only polling finds changes.
+// follow listens to the GPUs of a reading. It says whether it has just started listening to one
+// of them, in which case nobody was woken for anything that happened to that GPU since the
+// reading. Where there are no events to wait for, only polling finds changes.
 func (l *listener) follow(node Node, polled bool) (anew bool) {
 	if node.Problem != "" || node.Changing != "" || len(node.GPUs) == 0 {
 		// Whoever has initialised the library keeps it from finding another driver, and the
@@ -96,13 +96,13 @@ func (l *listener) register(gpu *GPU) nvml.EventSet {
 		return nil
 	}
 	if uuid, ret := dev.GetUUID(); ret == nvml.SUCCESS && uuid != gpu.UUID {
-		return nil // The GPUs have other indices since the reading.
+		return nil // The GPUs' indices have changed since the reading.
 	}
 	supported, ret := dev.GetSupportedEventTypes()
 	if ret != nvml.SUCCESS {
 		return nil
 	}
-	// XIDs matter most, so no other event may be the reason not to hear of them.
+	// XIDs matter most, so no other event type may keep us from receiving them.
 	for _, wanted := range []uint64{wantedEvents, nvml.EventTypeXidCriticalError} {
 		if supported&wanted == 0 {
 			return nil
@@ -160,7 +160,7 @@ func (l *listener) hear(e *ear, set nvml.EventSet) {
 // noteXID counts an XID, and says whether it is news.
 func (n *NVML) noteXID(logger klog.Logger, e *ear, event nvml.EventData, instances bool) bool {
 	var instance *int
-	// Some drivers name an instance also where there is none.
+	// Some drivers name an instance even where there is none.
 	if instances && e.partitioned.Load() && event.GpuInstanceId != noInstance {
 		instance = new(int(event.GpuInstanceId))
 	}

@@ -23,7 +23,7 @@ type registry struct {
 	mu      sync.Mutex
 	events  map[string]chan nvml.EventData
 	failing map[string]nvml.Return
-	// undefined are the sets that a failure left so and that are not freed yet.
+	// undefined are the sets that a failure left undefined and that are not freed yet.
 	undefined map[nvml.EventSet]bool
 }
 

@@ -171,7 +171,7 @@ func lose(d *mock.Device) {
 	d.GetSupportedEventTypesFunc = func() (uint64, nvml.Return) { return 0, nvml.ERROR_GPU_IS_LOST }
 }
 
-// sysFS is a sysfs in which the addresses are at the NVIDIA driver.
+// sysFS is a sysfs in which the addresses are bound to the NVIDIA driver.
 func sysFS(addresses ...string) fstest.MapFS {
 	tree := fstest.MapFS{}
 	for _, address := range addresses {

@@ -93,7 +93,7 @@ func (r *reading) gpu(index int) GPU {
 	return g.gpu
 }
 
-// recognize fills in what a GPU is, if it is known and was well.
+// recognize fills in a GPU's properties from the last reading, if it is known and had no problem.
 func (g *gpuReading) recognize() bool {
 	before, known := g.pass.known[g.gpu.PCIBusID]
 	if !known || before.UUID != g.gpu.UUID || before.Problem != "" || before.MIG.Problem != "" {
@@ -178,8 +178,8 @@ func (g *gpuReading) memoryLimits() {
 		// It looked for limits, and there are none.
 		supported = true
 	case nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_FUNCTION_NOT_FOUND, nvml.ERROR_OPERATING_SYSTEM:
-		// The GPU or the library cannot, or NVML cannot open the folder as a cgroup: the
-		// node does not run on cgroup v2.
+		// The GPU or the library does not support it, or NVML cannot open the folder as a
+		// cgroup: the node does not run on cgroup v2.
 	default:
 		g.gpu.MemoryLimits = nil
 		g.ok("memory limits", ret)

@@ -6,9 +6,9 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// Handle finds a GPU or a MIG device by its UUID. While any GPU is lost NVML finds none
-// by UUID (nvmlDeviceGetHandleByUUID), so the GPUs that answer are asked for theirs.
-// A GPU that is lost itself is ERROR_GPU_IS_LOST.
+// Handle finds a GPU or a MIG device by its UUID. While any GPU is lost NVML finds none by UUID
+// (nvmlDeviceGetHandleByUUID), so the GPUs that answer are asked for theirs. If the GPU itself
+// is lost, the result is ERROR_GPU_IS_LOST.
 func Handle(lib nvml.Interface, uuid string) (nvml.Device, nvml.Return) {
 	device, lost := lib.DeviceGetHandleByUUID(uuid)
 	if lost != nvml.ERROR_GPU_IS_LOST {

@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// recall completes what was just read with what was known before, and remembers it. A
-// GPU that answers keeps only its UUID from before, where that cannot be read now. A GPU
-// that is lost answers nothing, often not even its address; what was known of it stays
-// known, with the problem.
+// recall completes what was just read with what was known before, and remembers it. A GPU that
+// responds keeps only its earlier UUID, and only if that cannot be read now. A GPU that is lost
+// answers nothing, often not even its address; what was known about it is kept, with the
+// problem.
 func (n *NVML) recall(read []GPU) []GPU {
 	gpus := make([]GPU, 0, len(read))
 	var silent []GPU
@@ -28,8 +28,8 @@ func (n *NVML) recall(read []GPU) []GPU {
 		}
 		gpus = append(gpus, gpu)
 	}
-	// NVML's indices follow the PCI addresses, so the silent GPUs are the missing
-	// ones in order, unless their numbers differ: then nobody knows which is which.
+	// NVML's indices follow the PCI addresses, so the silent GPUs are the missing ones in
+	// order, unless the two counts differ: then nobody knows which is which.
 	missing := n.missing(gpus)
 	for i, gpu := range silent {
 		if len(silent) == len(missing) {
@@ -65,8 +65,8 @@ func (n *NVML) missing(present []GPU) []GPU {
 	return missing
 }
 
-// withProblem is a GPU as it was known before, with the problem that was read now. Its
-// condition of before says nothing about now.
+// withProblem is a GPU as it was known before, with the problem that was read now. Its earlier
+// condition says nothing about its current one.
 func withProblem(before, now GPU) GPU {
 	before.Condition = Condition{Serial: before.Condition.Serial}
 	before.Index = now.Index

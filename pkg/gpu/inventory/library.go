@@ -66,9 +66,9 @@ func FindLibrary(explicit, driverRoot string) (string, error) {
 		nvmlSoname, driverRoot, strings.Join(libraryFolders(), ", "), fs.ErrNotExist)
 }
 
-// resolveInRoot returns the path under root of a file that exists. The target of a link
-// is taken as a path under root, as the host sees it. A link that leads there without
-// that stays in the path, so that [Library.Replaced] sees when it is changed.
+// resolveInRoot returns the path under root of a file that exists. The target of a link is
+// taken as a path under root, as the host sees it. A link that reaches the same file without
+// this translation stays in the path, so that [Library.Replaced] sees when it is changed.
 func resolveInRoot(root, name string) (string, error) {
 	resolved, err := securejoin.SecureJoin(root, name)
 	if err != nil {
@@ -159,7 +159,7 @@ func (l *Library) Init() nvml.Return {
 	return ret
 }
 
-// Shutdown takes one Init back.
+// Shutdown undoes one Init.
 func (l *Library) Shutdown() nvml.Return {
 	ret := l.Interface.Shutdown()
 	if ret != nvml.ERROR_UNINITIALIZED {
@@ -168,8 +168,8 @@ func (l *Library) Shutdown() nvml.Return {
 	return ret
 }
 
-// begin counts a use of the driver, unless somebody has asked for it. The lock comes first,
-// so that whoever asks waits for this use or is seen by it.
+// begin counts a use of the driver, unless somebody has asked for it. The lock comes first, so
+// either the requester waits for this use, or this use sees the request.
 func (l *Library) begin() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,7 +193,7 @@ func (l *Library) end() {
 	l.drop()
 }
 
-// drop takes back what begin counted. The caller holds the lock.
+// drop undoes what begin counted. The caller holds the lock.
 func (l *Library) drop() {
 	l.users = max(l.users-1, 0)
 	if l.users == 0 && l.held != nil {
@@ -242,8 +242,8 @@ func (l *Library) Replaced() bool {
 	return err == nil && (!os.SameFile(now, l.loaded) || !now.ModTime().Equal(l.loaded.ModTime()))
 }
 
-// Halves are the versions of the driver that is loaded and installed now. They are known of
-// a [Library] alone.
+// Halves are the versions of the driver that is loaded and installed now. They are only known
+// for a [Library].
 func Halves(lib nvml.Interface) DriverHalves {
 	var halves DriverHalves
 	l, ok := lib.(*Library)
@@ -257,7 +257,7 @@ func Halves(lib nvml.Interface) DriverHalves {
 	if err != nil {
 		return halves
 	}
-	// Links are those of the driver root.
+	// Links are resolved within the driver root.
 	if within, err := filepath.Rel(l.driverRoot, path); err == nil && filepath.IsLocal(within) {
 		path, err = securejoin.SecureJoin(l.driverRoot, within)
 		if err != nil {
@@ -281,8 +281,8 @@ type Symbols struct {
 // it is asked for one.
 func NewSymbols(lib nvml.Interface) Symbols { return Symbols{lib: lib, found: map[string]bool{}} }
 
-// Has says whether the library has all of some functions. Each may be given by the names
-// that it has at different versions, separated by "|", of which one is enough.
+// Has says whether the library has all of some functions. Each may be given by the names that
+// it has at different versions, separated by "|", any one of which is enough.
 func (s Symbols) Has(functions ...string) bool {
 	return !slices.ContainsFunc(functions, func(names string) bool {
 		return !slices.ContainsFunc(strings.Split(names, "|"), s.has)
@@ -298,7 +298,7 @@ func (s Symbols) has(name string) bool {
 	return found
 }
 
-// EventSymbols are the functions by which errors and other events of GPUs are learned.
+// EventSymbols are the functions needed to receive GPU errors and other events.
 var EventSymbols = []string{
 	"nvmlEventSetCreate", "nvmlEventSetFree", "nvmlEventSetWait_v2|nvmlEventSetWait", "nvmlDeviceRegisterEvents", "nvmlDeviceGetSupportedEventTypes",
 }

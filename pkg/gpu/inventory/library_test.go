@@ -114,7 +114,7 @@ func TestLibraryIsFoundOnceItIsInstalled(t *testing.T) {
 
 	path := filepath.Join(root, "usr/lib64/libnvidia-ml.so.1")
 	write(t, path)
-	// The file is no library, so it is found and does not load.
+	// The file is not a library, so it is found and does not load.
 	if got := snapshot(t, n).Problem; !strings.Contains(got, path) || !strings.Contains(got, "is it whole") {
 		t.Errorf("problem is %q, want one that names %s", got, path)
 	}
@@ -157,7 +157,7 @@ func install(t *testing.T, root, version string) {
 	link(t, "libnvidia-ml.so."+version, folder+"libnvidia-ml.so.1")
 }
 
-// loadModule makes a version that of the loaded kernel module.
+// loadModule sets the version of the loaded kernel module.
 func loadModule(t *testing.T, root, version string) {
 	t.Helper()
 	if err := os.MkdirAll(root+"/sys/bus/pci/devices", 0o755); err != nil {
@@ -187,7 +187,7 @@ func TestAnUpgradeThatWaitsForARebootIsOneClearProblem(t *testing.T) {
 	if got := snapshot(t, n); got.Changing != want || got.Problem != "" || got.RestartNeeded || len(got.GPUs) != 1 {
 		t.Errorf("node is %+v, want a working one that is changing", got)
 	}
-	// Another process has not.
+	// Another process does not.
 	fake.initRet = nvml.ERROR_LIB_RM_VERSION_MISMATCH
 	other := OpenLibrary("", root)
 	other.Load = lib.Load
@@ -234,7 +234,7 @@ func TestAProcessIsRestartedOnlyWhenTheNewDriverIsComplete(t *testing.T) {
 	}
 }
 
-// A driver container mounts its root anew, so the same path leads to other files.
+// A driver container remounts its root, so the same path leads to other files.
 func TestADriverContainerWasReplaced(t *testing.T) {
 	run := t.TempDir()
 	root := run + "/driver"

@@ -44,8 +44,8 @@ func (g *gpuReading) mig() {
 	}
 }
 
-// migOK is ok for what tells which partitions there are. A code other than that there are
-// none hides some, perhaps in use.
+// migOK is ok for the calls that list partitions. Any error other than "there are none" hides
+// partitions, which may be in use.
 func (g *gpuReading) migOK(property string, ret nvml.Return) bool {
 	switch ret {
 	case nvml.SUCCESS, nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_INVALID_ARGUMENT, nvml.ERROR_NOT_FOUND:
@@ -145,9 +145,9 @@ type NamedMIGProfile struct {
 	Info nvml.GpuInstanceProfileInfo
 }
 
-// MIGProfiles yields the GPU instance profiles of a GPU under the names by which
-// a [Node] knows them, in the order of NVML's constants. Two constants may mean the same
-// profile. A profile that cannot be read is an error in its place. The library must have
+// MIGProfiles yields the GPU instance profiles of a GPU under the names by which a [Node] knows
+// them, in the order of NVML's constants. Two constants may mean the same profile. A profile
+// that cannot be read yields an error instead. The library must have
 // nvmlDeviceGetGpuInstanceProfileInfo.
 func MIGProfiles(ctx context.Context, lib nvml.Interface, dev nvml.Device) iter.Seq2[NamedMIGProfile, error] {
 	return func(yield func(NamedMIGProfile, error) bool) {
@@ -199,7 +199,7 @@ func (g *gpuReading) migProfileNameFromNVML(index int) string {
 	}
 	handler := g.dev.GetGpuInstanceProfileInfoV(index)
 	if handler == (nvml.GpuInstanceProfileInfoHandler{}) {
-		return "" // of a fake, which cannot make one that works
+		return "" // from a fake, which cannot make a working handler
 	}
 	info, ret := handler.V2()
 	if ret != nvml.SUCCESS {

@@ -21,7 +21,7 @@ func NVLinkGroups(n Node) [][]int {
 			continue
 		}
 		group := []int{first}
-		// The group grows while it is gone through.
+		// The group grows while it is iterated over.
 		for i := 0; i < len(group); i++ {
 			grouped[group[i]] = true
 			for j := range n.GPUs {
@@ -39,7 +39,7 @@ func NVLinkGroups(n Node) [][]int {
 	return groups
 }
 
-// linked says whether two GPUs have a link to each other, or both one to an NVSwitch.
+// linked says whether two GPUs have a link to each other, or both have one to an NVSwitch.
 func linked(a, b GPU) bool {
 	reports := func(from, to GPU) bool {
 		return slices.ContainsFunc(from.NVLink.Peers, func(peer string) bool { return to.PCIBusID != "" && strings.EqualFold(peer, to.PCIBusID) })

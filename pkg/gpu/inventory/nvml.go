@@ -36,7 +36,7 @@ type NVML struct {
 
 	xids *xidLog
 
-	// lastRead is when the hardware was last read to the end; nil before.
+	// lastRead is when the hardware was last read completely; nil until then.
 	lastRead atomic.Pointer[time.Time]
 
 	// mu is held while the hardware is read.
@@ -44,11 +44,11 @@ type NVML struct {
 	// initialized says whether the source holds an Init, and listening whether Watch
 	// holds another one to listen to events.
 	initialized, listening bool
-	// bound are the PCI addresses at the driver when NVML was initialised.
+	// bound are the PCI addresses bound to the driver when NVML was initialised.
 	bound []string
 	// known are the GPUs that were read before, by PCI address.
 	known map[string]GPU
-	// last is what was read when the driver could be read last.
+	// last is the last reading in which the driver could be read.
 	last Node
 	// asked is what Snapshot returned since Watch last read, nil if it was not called.
 	asked *Node
@@ -82,8 +82,8 @@ func (n *NVML) Snapshot(ctx context.Context) (Node, error) {
 	return node, err
 }
 
-// snapshot reads the node: the whole of it, or of GPUs that are known only what can change
-// from one moment to the next. The caller holds n.mu.
+// snapshot reads the node: either everything or, for known GPUs, only what can change from one
+// moment to the next. The caller holds n.mu.
 func (n *NVML) snapshot(ctx context.Context, whole bool) (Node, error) {
 	if err := ctx.Err(); err != nil {
 		return Node{}, err
@@ -115,8 +115,8 @@ func (n *NVML) Close() error {
 
 func (n *NVML) read(ctx context.Context, whole bool) Node {
 	logger := klog.FromContext(ctx)
-	// NVML lists the GPUs that were there when it was initialised. While Watch listens
-	// it cannot be initialised again: Watch sees the change itself, and ends that.
+	// NVML lists the GPUs that were there when it was initialised. While Watch listens it
+	// cannot be initialised again: Watch sees the change itself, and stops listening.
 	if bound := n.boundAddresses(); n.initialized && !n.listening && !slices.Equal(bound, n.bound) {
 		logger.V(2).Info("The set of GPUs at the driver changed, initializing NVML again", "before", n.bound, "now", bound)
 		n.shutdownLogged(logger)
@@ -180,8 +180,8 @@ func (n *NVML) shutdown() error {
 	return nil
 }
 
-// shutdownLogged is for a library that is to be initialised again, which succeeds or
-// fails whatever became of the shutdown.
+// shutdownLogged is for a library that is to be initialised again, which succeeds or fails
+// regardless of how the shutdown went.
 func (n *NVML) shutdownLogged(logger klog.Logger) {
 	if err := n.shutdown(); err != nil {
 		logger.V(2).Info("NVML did not shut down", "reason", err.Error())

@@ -22,7 +22,7 @@ func snapshot(t *testing.T, n *NVML) Node {
 	return node
 }
 
-// wantPlain is what is known of plainGPU(uuid, address) with sysFS.
+// wantPlain is what is known about plainGPU(uuid, address) with sysFS.
 func wantPlain(index int, uuid, address string) GPU {
 	return GPU{
 		UUID:                  uuid,
@@ -329,7 +329,7 @@ func TestDriverThatCannotBeRead(t *testing.T) {
 			if !strings.Contains(got.Problem, tc.want) || got.GPUs == nil || len(got.GPUs) > 0 || got.RestartNeeded {
 				t.Errorf("node is %+v, want no GPUs and a problem with %q", got, tc.want)
 			}
-			// It gets in order without a restart.
+			// It recovers without a restart.
 			lib.set(func(f *fakeLibrary) { f.initRet = nvml.SUCCESS })
 			if got := snapshot(t, n); got.Problem != "" || len(got.GPUs) != 1 {
 				t.Errorf("node is %+v, want one GPU and no problem", got)

@@ -2,8 +2,8 @@ package inventory
 
 import "github.com/NVIDIA/go-nvml/pkg/nvml"
 
-// ProcessLists returns those of NVML's lists of processes that the library has, one for each
-// kind of context. A process with several kinds is in several lists.
+// ProcessLists returns the NVML process lists that the library supports, one for each kind of
+// context. A process with several kinds is in several lists.
 func (s Symbols) ProcessLists() []func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return) {
 	var lists []func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return)
 	add := func(symbol string, read func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return)) {

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// SysFS returns the sysfs of the machine whose NVIDIA driver is installed below a
-// folder. A driver root that is a whole system has one of its own, as the host's root
-// folder and that of NVIDIA's driver container do, and it shows the same devices as
-// /sys; that is read where there is none. As the driver may be installed later than this
-// process starts, it is looked for at each access.
+// SysFS returns the sysfs of the machine whose NVIDIA driver is installed below a folder. A
+// driver root that is a whole system has one of its own, as the host's root folder and that of
+// NVIDIA's driver container do, and it shows the same devices as /sys; /sys is read otherwise.
+// As the driver may be installed later than this process starts, it is looked for at each
+// access.
 func SysFS(driverRoot string) fs.ReadLinkFS { return sysfs(filepath.Join(driverRoot, "sys")) }
 
 // sysfs is the path of a driver root's own sysfs, which may not exist.

@@ -36,7 +36,7 @@ type Node struct {
 	// Halves are the driver's versions on the machine, where they are known.
 	Halves DriverHalves `json:"driver,omitzero"`
 	// Changing says in words why the GPUs cannot be used for now: an administrator has the
-	// driver, or its halves do not fit. They are then as they were read last.
+	// driver, or its halves do not match. The GPUs are then reported as last read.
 	Changing string `json:"changing,omitempty"`
 	// RestartNeeded is true if only a new process can read the driver: it was
 	// replaced, and this process holds the library of the old one, which cannot
@@ -49,8 +49,8 @@ type Node struct {
 type Version struct {
 	// Raw is the version as NVML gives it.
 	Raw string `json:"raw,omitempty"`
-	// Semver is the same as major.minor.patch without leading zeros, or empty
-	// where Raw has no such reading.
+	// Semver is the same as major.minor.patch without leading zeros, or empty where Raw cannot
+	// be read that way.
 	Semver string `json:"semver,omitempty"`
 }
 
@@ -86,7 +86,7 @@ type GPU struct {
 	// MemoryBytes is the size of the GPU's memory in bytes
 	// (nvmlMemory_t.total).
 	MemoryBytes *uint64 `json:"memoryBytes,omitempty"`
-	// MIG is which partitions the GPU can have and has.
+	// MIG says which partitions the GPU can have and has.
 	MIG MIG `json:"mig,omitzero"`
 	// NVLink says which GPUs it is linked with.
 	NVLink NVLink `json:"nvlink,omitzero"`
@@ -99,9 +99,8 @@ type GPU struct {
 	// XIDs are the critical errors that the driver has reported since this process began
 	// to listen, sorted by code and instance, each code of an instance once.
 	XIDs []XID `json:"xids,omitempty"`
-	// Problem says in words why the GPU cannot be used or read ("GPU is lost"). It is
-	// empty for a GPU in order. A property that does not exist on this hardware is no
-	// problem.
+	// Problem says in words why the GPU cannot be used or read ("GPU is lost"). It is empty for
+	// a healthy GPU. A property that does not exist on this hardware is not a problem.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -109,8 +108,8 @@ type GPU struct {
 type XID struct {
 	// Code is the number in NVIDIA's Xid catalog, for example 79.
 	Code int `json:"code"`
-	// GPUInstance is the id of the GPU instance that has it ([MIGInstance.ID]), nil for
-	// the whole GPU.
+	// GPUInstance is the id of the GPU instance affected ([MIGInstance.ID]), nil for the whole
+	// GPU.
 	GPUInstance *int `json:"gpuInstance,omitempty"`
 	// Count is how often it was reported, First and Last when.
 	Count uint64    `json:"count"`
@@ -127,7 +126,7 @@ type Condition struct {
 	// (NVML_FI_DEV_RESET_STATUS and NVML_FI_DEV_DRAIN_AND_RESET_STATUS, fields 226, 227).
 	ResetRequired *bool `json:"resetRequired,omitempty"`
 	DrainAndReset *bool `json:"drainAndReset,omitempty"`
-	// RepairPending is true if memory rows wait to be remapped, pages to be retired, or
+	// RepairPending is true if memory rows are waiting to be remapped, pages to be retired, or
 	// channels or TPCs to be repaired, all of which the next reset does
 	// (nvmlDeviceGetRemappedRows, nvmlDeviceGetRetiredPagesPendingStatus,
 	// nvmlDeviceGetRepairStatus).
@@ -160,7 +159,7 @@ type MIG struct {
 	Profiles []MIGProfile `json:"profiles,omitempty"`
 	// Instances are the GPU instances that exist, by placement start.
 	Instances []MIGInstance `json:"instances,omitempty"`
-	// Problem says in words why Profiles and Instances may lack some of a GPU in MIG mode.
+	// Problem says in words why Profiles and Instances may be incomplete for a GPU in MIG mode.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -169,8 +168,8 @@ type MIG struct {
 type MIGProfile struct {
 	// Name is what users know, for example "1g.10gb" or "1g.10gb+me".
 	Name string `json:"name"`
-	// ID is nvmlGpuInstanceProfileInfo_t.id, with which instances are created;
-	// Index is the NVML_GPU_INSTANCE_PROFILE_* constant it was asked for by.
+	// ID is nvmlGpuInstanceProfileInfo_t.id, with which instances are created; Index is the
+	// NVML_GPU_INSTANCE_PROFILE_* constant used to query it.
 	ID    int `json:"id"`
 	Index int `json:"index"`
 	// Slices is the number of compute slices.
@@ -232,8 +231,8 @@ type MIGInstance struct {
 type NVLink struct {
 	// Switch is true if at least one active link ends at an NVSwitch.
 	Switch bool `json:"switch,omitempty"`
-	// Peers are the PCI addresses of GPUs at the other end of a direct link,
-	// sorted and without repetition.
+	// Peers are the PCI addresses of GPUs at the other end of a direct link, sorted and without
+	// duplicates.
 	Peers []string `json:"peers,omitempty"`
 }
 

@@ -8,8 +8,8 @@ import (
 	"apportion.dev/apportion/internal/natural"
 )
 
-// DriverHalves are the versions of the two halves of an NVIDIA driver on a machine. They
-// work together only if they are the same, which they are not in the middle of an upgrade.
+// DriverHalves are the versions of the two halves of an NVIDIA driver on a machine. The halves
+// work together only if the versions match, which they do not in the middle of an upgrade.
 type DriverHalves struct {
 	// Module is that of the kernel module that is loaded (/sys/module/nvidia/version), empty
 	// if none is.
@@ -19,12 +19,12 @@ type DriverHalves struct {
 	Library string `json:"library,omitempty"`
 }
 
-// DriverState says how the halves of a driver fit.
+// DriverState says how the halves of a driver match.
 type DriverState string
 
 const (
 	DriverMatches DriverState = "match"
-	// DriverLibraryNewer waits for the module to be loaded anew, DriverModuleNewer for the
+	// DriverLibraryNewer waits for the module to be reloaded, DriverModuleNewer for the
 	// libraries to be installed.
 	DriverLibraryNewer DriverState = "library_newer"
 	DriverModuleNewer  DriverState = "module_newer"
@@ -32,7 +32,7 @@ const (
 	DriverAbsent DriverState = "absent"
 )
 
-// State says how the halves fit.
+// State says how the halves match.
 func (d DriverHalves) State() DriverState {
 	switch order := natural.Compare(d.Library, d.Module); {
 	case d.Library == "" || d.Module == "":
@@ -45,7 +45,7 @@ func (d DriverHalves) State() DriverState {
 	return DriverMatches
 }
 
-// Problem says in words what to do about halves that do not fit, empty for others.
+// Problem says in words what to do about halves that do not match; otherwise it is empty.
 func (d DriverHalves) Problem() string {
 	switch d.State() {
 	case DriverLibraryNewer:

@@ -24,8 +24,8 @@ func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 	polled := true
 	for {
 		if n.wanted() || n.hardwareChanged() {
-			// The listener's Init would keep NVML from looking for GPUs anew, and the driver
-			// from being given back. What is reported until it listens again is lost, but for
+			// The listener's Init would keep NVML from rescanning for GPUs, and the driver from
+			// being given back. What is reported until it listens again is lost, except for
 			// what a reading shows.
 			events.stop()
 		}

@@ -94,9 +94,8 @@ func TestWatchPolls(t *testing.T) {
 	})
 }
 
-// A device goes, comes back and goes again. The driver reads the
-// node itself in between: what it saw then is not so any more, though it is what
-// Watch reported last.
+// A device goes, comes back and goes again. The driver reads the node itself in between: what
+// it saw then is no longer true, though it is what Watch reported last.
 func TestAPartitionThatIsDestroyedTwiceIsSeenToBeGoneTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lib := newFakeLibrary(plainGPU(uuid0, "00000000:07:00.0"))

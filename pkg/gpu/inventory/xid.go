@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// xidLog counts the XIDs that were heard of, by the GPU's UUID. Events come in while the
+// xidLog counts the XIDs that were reported, by the GPU's UUID. Events come in while the
 // hardware is read, so it has a lock of its own.
 type xidLog struct {
-	// quiet is how long an XID must not have come to be news again.
+	// quiet is how long an XID must be absent before it counts as news again.
 	quiet time.Duration
 
 	mu    sync.Mutex

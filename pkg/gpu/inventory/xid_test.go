@@ -12,7 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
-// follow watches a fake machine until the test ends. It returns once XID 999 was heard of
+// follow watches a fake machine until the test ends. It returns once XID 999 was received from
 // every GPU: the source listens only after its first report.
 func follow(t *testing.T, machine *fakegpu.Machine, gpus ...string) <-chan Node {
 	t.Helper()

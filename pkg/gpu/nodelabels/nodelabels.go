@@ -28,7 +28,7 @@ type Options struct {
 }
 
 // Of returns the labels of a node, given the model of its devices. A node without GPUs has none.
-// last are the labels from before, whose values stay for what cannot be read now.
+// last are the labels from before, whose values are kept for anything that cannot be read now.
 func Of(node inventory.Node, model *devicemodel.Model, last map[string]string, o Options) map[string]string {
 	byProduct := map[string][]inventory.GPU{}
 	for _, gpu := range node.GPUs {
@@ -43,7 +43,7 @@ func Of(node inventory.Node, model *devicemodel.Model, last map[string]string, o
 	if len(byProduct) == 0 {
 		return nil
 	}
-	// Of equally frequent products, the first by name.
+	// Among equally frequent products, the first by name.
 	product := slices.MaxFunc(slices.Sorted(maps.Keys(byProduct)), func(a, b string) int { return cmp.Compare(len(byProduct[a]), len(byProduct[b])) })
 	l := labeler{options: o, labels: map[string]string{}, last: last}
 	if len(byProduct) > 1 {
@@ -106,8 +106,8 @@ func (l labeler) machine(node inventory.Node) {
 	l.set("mig.capable", capable)
 }
 
-// resource sets what GFD says of each resource of the device plugin. There are no replicas here:
-// a claim says how much of a GPU it wants.
+// resource sets what GFD says about each resource of the device plugin. There are no replicas
+// here: a claim says how much of a GPU it wants.
 func (l labeler) resource(name, product string, count int) {
 	if l.options.Shared {
 		product += "-SHARED"
@@ -147,8 +147,8 @@ func (l labeler) gpus(gpus []inventory.GPU) {
 	l.set("gpu.clique", clique)
 }
 
-// partitions describes those that an administrator made, as GFD's strategy "mixed" does. Those of
-// claims come and go, and are nothing to select a node by.
+// partitions describes the partitions that an administrator made, as GFD's strategy "mixed"
+// does. Partitions of claims come and go, so they are no basis for selecting a node.
 func (l labeler) partitions(node inventory.Node, model *devicemodel.Model) {
 	counts := map[string]int{}
 	for _, gpu := range node.GPUs {

@@ -55,7 +55,7 @@ type Power struct {
 	LimitWatts uint32 `json:"limitWatts"`
 }
 
-// Clocks are a product's highest, in MHz.
+// Clocks are a product's maximum clock rates, in MHz.
 type Clocks struct {
 	GraphicsMHz uint32 `json:"graphicsMHz"`
 	MemoryMHz   uint32 `json:"memoryMHz"`

@@ -9,8 +9,8 @@ const (
 	// TopologyBridge links the GPUs of places 2n and 2n+1 where both hold the same
 	// product.
 	TopologyBridge Topology = "bridge"
-	// TopologyMesh links GPUs with each other as the hybrid cube mesh of V100 servers
-	// does: the four of places 4n to 4n+3 all with each other, and each with one of the
+	// TopologyMesh links GPUs with each other as the hybrid cube mesh of V100 servers does: the
+	// four GPUs in places 4n to 4n+3 are all linked, and each is linked with one of the
 	// neighbouring four.
 	TopologyMesh Topology = "mesh"
 	// TopologySwitch links all GPUs through NVSwitches.

@@ -27,9 +27,8 @@ const (
 	maxMemorySlices = 16
 )
 
-// Validate returns what is missing or wrong, each with the field's name, among the facts
-// that a node's published devices depend on. The others, which only fake hardware uses,
-// may be left out.
+// Validate returns the missing or wrong fields, by name, among the facts that a node's
+// published devices depend on. The others, which only fake hardware uses, may be left out.
 func (p *Product) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

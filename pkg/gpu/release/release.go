@@ -1,10 +1,10 @@
 // Package release gives the NVIDIA driver back to an administrator who wants to reset a GPU
 // or to change the driver.
 //
-// The driver cannot be unloaded, nor a GPU be reset, while a program uses it. So the
-// programs that run on a node for long share a folder: while there is a request in it, they
-// do not use the driver. As long as one does it holds a lock, which ends with the program at
-// the latest, so whoever asked can wait until all have let go.
+// The driver cannot be unloaded, nor a GPU reset, while a program uses it. So the long-running
+// programs on a node share a folder: while it contains a request, they do not use the driver. A
+// program holds a lock for as long as it uses the driver, at most until it exits, so the
+// requester can wait until all have let go.
 package release
 
 import (
@@ -25,8 +25,8 @@ import (
 	"apportion.dev/apportion/internal/atomicfile"
 )
 
-// Default is for how long the driver is given back if nobody says otherwise: an upgrade
-// drains the node and unloads the old driver in that time.
+// Default is how long the driver is given back if nobody says otherwise: an upgrade drains the
+// node and unloads the old driver in that time.
 const Default = 30 * time.Minute
 
 // requestFile is the request's name in the folder.
@@ -34,13 +34,12 @@ const requestFile = "request.json"
 
 // Request asks for the driver.
 type Request struct {
-	// GPU is the UUID of the GPU whose MPS daemon has to end, empty for all. NVML is given
-	// back in any case: it has no part for a single GPU.
+	// GPU is the UUID of the GPU whose MPS daemon has to end, empty for all. NVML is given back
+	// in any case: it cannot be released for a single GPU.
 	GPU string `json:"gpu,omitempty"`
-	// Until is when the programs use the driver again, unless the request is taken back
-	// before.
+	// Until is when the programs use the driver again, unless the request is withdrawn earlier.
 	Until time.Time `json:"until"`
-	// Node is what on the Node object asks, empty for the command line.
+	// Node is the annotation or label on the Node object that asks, empty for the command line.
 	Node string `json:"node,omitempty"`
 	// Boot is the boot in which it was made: a restart of the machine is a reset too.
 	Boot string `json:"boot"`
@@ -53,10 +52,10 @@ func (r Request) String() string {
 // Concerns says whether the MPS daemon of a GPU has to end.
 func (r *Request) Concerns(gpu string) bool { return r != nil && (r.GPU == "" || r.GPU == gpu) }
 
-// Folder is the folder that the programs share. Where it is empty nobody can ask.
+// Folder is the folder that the programs share. If the path is empty, nobody can ask.
 type Folder string
 
-// In is the folder in that of the DRA driver on the node.
+// In is the shared folder inside the DRA driver's folder on the node.
 func In(driver string) Folder { return Folder(filepath.Join(driver, "release")) }
 
 // Ask makes r the request. [Free] says when it has been met.
@@ -72,7 +71,7 @@ func (f Folder) Ask(r Request) error {
 	return nil
 }
 
-// End takes the request back. It is no error if there is none.
+// End withdraws the request. It is not an error if there is none.
 func (f Folder) End() error {
 	if err := os.Remove(f.file()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("take the request for the NVIDIA driver back: %w", err)
@@ -82,14 +81,14 @@ func (f Folder) End() error {
 
 func (f Folder) file() string { return filepath.Join(string(f), requestFile) }
 
-// boot identifies this boot of the machine. Where the kernel does not say, all are one.
+// boot identifies this boot of the machine. If the kernel does not say, all boots count as the same.
 func boot() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))
 }
 
-// Last is the request that was made last, also if its time is over; nil if it was taken
-// back, or the machine was restarted since.
+// Last is the most recent request, even if it has expired; nil if it was withdrawn, or the
+// machine has restarted since.
 func (f Folder) Last() (*Request, error) {
 	if f == "" {
 		return nil, nil
@@ -111,8 +110,8 @@ func (f Folder) Last() (*Request, error) {
 	return &r, nil
 }
 
-// Request is the request that holds now, nil if there is none. One that cannot be read
-// holds nobody up; [Folder.Last] says why.
+// Request is the request in effect now, nil if there is none. One that cannot be read blocks
+// nobody; [Folder.Last] says why.
 func (f Folder) Request() *Request {
 	r, err := f.Last()
 	if err != nil || r == nil || !time.Now().Before(r.Until) {
@@ -121,7 +120,7 @@ func (f Folder) Request() *Request {
 	return r
 }
 
-// Follow calls changed whenever [Folder.Request] may have another answer, until ctx ends.
+// Follow calls changed whenever [Folder.Request] may have changed, until ctx ends.
 func (f Folder) Follow(ctx context.Context, changed func()) {
 	if f == "" {
 		return
@@ -153,7 +152,7 @@ func (f Folder) Follow(ctx context.Context, changed func()) {
 	}
 }
 
-// Hold has whoever asks for the driver wait until the file is closed. It is nil where there
+// Hold makes whoever asks for the driver wait until the file is closed. It is nil where there
 // is no folder that can be locked: then nobody waits.
 func (f Folder) Hold() *os.File { return Hold(string(f)) }
 
@@ -197,7 +196,7 @@ func Free(ctx context.Context, folders ...string) error {
 	case err := <-free:
 		return err
 	case <-ctx.Done():
-		// A lock cannot be waited for until a deadline: the wait ends with the holder.
+		// There is no way to wait for a lock with a deadline: the wait ends with the holder.
 		return ctx.Err()
 	}
 }

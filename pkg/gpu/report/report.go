@@ -67,7 +67,7 @@ func Table(nodeName string, node inventory.Node, model *devicemodel.Model) strin
 	return text
 }
 
-// Health is how well the GPUs of a node are, with a line for each GPU and for each partition
+// Health shows the health of a node's GPUs, with a line for each GPU and for each partition
 // that has errors of its own.
 func Health(records []health.Record) string {
 	rows := [][]string{{"GPU", "PCI ADDRESS", "STATE", "ACTION", "REASON"}}
@@ -106,7 +106,7 @@ func migMode(m inventory.MIG) string {
 	return "off"
 }
 
-// Slices are the ResourceSlices that a driver of the name would write for the node.
+// Slices are the ResourceSlices that a driver with the given name would write for the node.
 func Slices(driver, nodeName string, model *devicemodel.Model) []resourceapi.ResourceSlice {
 	slices := model.Slices(nil)
 	var objects []resourceapi.ResourceSlice

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// The race detector throws away pooled buffers at random, so it is not in its tests.
+// The race detector throws away pooled buffers at random, so this file is left out of race tests.
 
-// A scrape costs the same number of allocations for any number of owners, but for lists
-// of pointers that grow where an old Prometheus wants names to be escaped.
+// A scrape costs the same number of allocations for any number of owners, except for lists of
+// pointers that grow where an old Prometheus wants names to be escaped.
 func TestAScrapeCopiesNothing(t *testing.T) {
 	allocations := func(owners int, accept string) float64 {
 		e, _ := fullNode(owners)

@@ -23,8 +23,8 @@ type attribution struct {
 	users []user
 	// alone is set if nobody else can be using the device.
 	alone *user
-	// changed is when the attribution became what it is. aloneSince is when alone did,
-	// which is earlier if only others of several users changed.
+	// changed is when the attribution became what it is. aloneSince is when alone last changed,
+	// which is earlier if the change was only among several users.
 	changed, aloneSince time.Time
 }
 
@@ -114,7 +114,7 @@ func deviceOfOwner(o *ownership.Owner) string {
 
 func placeOf(gpu string, instance int) string { return gpu + "/" + strconv.Itoa(instance) }
 
-// of is who holds a device. It is nobody's before the first answer.
+// of returns who holds a device. It is nobody's before the first answer.
 func (h *holdings) of(d *gpumetrics.Device) *attribution {
 	if h == nil {
 		return nobody
@@ -131,8 +131,8 @@ func (h *holdings) of(d *gpumetrics.Device) *attribution {
 	return a
 }
 
-// follow takes over aloneSince from the attribution before (nil for that of nobody) if
-// the same container, or none, was alone with the device.
+// follow carries aloneSince over from the previous attribution (nil means nobody) if the same
+// container, or none, was alone on the device.
 func (a *attribution) follow(before *attribution) {
 	if before == nil {
 		before = nobody
@@ -176,9 +176,9 @@ func newAttribution(owners []*ownership.Owner, at time.Time) *attribution {
 	return a
 }
 
-// using are the containers of a pod that use its device: init containers and sidecars
-// while they run, until another container has started, and from then on all but the init
-// containers. A device is its pod's before the pod starts, too, and until it has ended.
+// using are the containers of a pod that use its device: init containers and sidecars while
+// they run, until another container has started, and from then on all but the init containers.
+// A device belongs to its pod even before the pod starts, and until the pod has ended.
 func using(consumer *ownership.Consumer) []*ownership.Container {
 	if consumer.State == ownership.Gone {
 		return nil

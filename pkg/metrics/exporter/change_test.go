@@ -131,7 +131,7 @@ func TestTheLabelsOfANewOwnerDoNotChangeWithTheNextSample(t *testing.T) {
 	r.expect([]string{ownerInfo.name}, info("a"), info("b"), ownerInfo.name+partitioned)
 }
 
-// What is measured over a time began under the owner before.
+// A measurement over a period began under the previous owner.
 func TestANewPodHasNothingOfTheWorkOfThePodBefore(t *testing.T) {
 	r := newRig(t)
 	r.o.Fields = []gpumetrics.Field{{Name: "DCGM_FI_PROF_SM_ACTIVE", Help: "Active.", Type: gpumetrics.Gauge, OverTime: true}}
@@ -159,7 +159,7 @@ func TestANewPodHasNothingOfTheWorkOfThePodBefore(t *testing.T) {
 	read(6, temp("6", ""))
 	r.owners(6.5, share(0, "a", 0.25, "a"), share(0, "b", 0.25, "b"), share(0, "c", 0.25, "c"))
 	read(7, temp("7", ""))
-	// One is left, and is alone from then on, also with another claim beside.
+	// One is left, and is alone from then on, also with another claim alongside.
 	r.owners(7.5, share(0, "b", 0.25, "b"))
 	read(8)
 	read(9, temp("9", "b"))

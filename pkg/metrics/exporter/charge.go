@@ -28,7 +28,7 @@ type account struct {
 	gpu    gpumetrics.GPUIdentity
 
 	amount
-	// totals are those that it counts in, nil before its GPU is known.
+	// totals are the totals that it counts toward, nil before its GPU is known.
 	totals []*total
 	// holds is the number of its holds that have not ended; ended is when the last did.
 	holds int
@@ -57,8 +57,8 @@ type gpuCharge struct {
 	// holds are those that have not been charged to their end, in the order of the
 	// owners at the time when each began.
 	holds []hold
-	// timed is when its time was charged last, metered when its energy was and its
-	// counter was at millijoules; zero before the first.
+	// timed is when its time was last charged; metered is when its energy was, with the counter
+	// at millijoules. Both are zero until the first charge.
 	timed, metered time.Time
 	millijoules    uint64
 }
@@ -160,7 +160,7 @@ func (c *charger) setHolds(g *gpuCharge, order []accountKey, held map[accountKey
 			continue
 		}
 		o, from := held[key], at
-		// A hold that goes on for another pod does so from the change on.
+		// A hold that continues for another pod counts for that pod from the change on.
 		if !going[key.owner] && !o.Since.IsZero() {
 			from = latest(onClock(o.Since, at), c.changed, g.timed)
 		}
@@ -172,8 +172,8 @@ func (c *charger) setHolds(g *gpuCharge, order []accountKey, held map[accountKey
 	g.makeRoom(before, at)
 }
 
-// makeRoom ends holds that ended with this change earlier where holds that began before
-// it leave no room for them: several changes may be seen at once.
+// makeRoom moves up the end of holds that ended with this change, where holds that began before
+// the change leave no room for them: several changes may be seen at once.
 func (g *gpuCharge) makeRoom(began int, at time.Time) {
 	total, first, goOn := 0.0, at, map[ownership.Key]bool{}
 	for _, h := range g.holds {
@@ -193,8 +193,8 @@ func (g *gpuCharge) makeRoom(began int, at time.Time) {
 	}
 }
 
-// goingOn returns the key by which a hold is charged already if the only difference is
-// that the pod's workload is no longer known, as when the pod has gone.
+// goingOn returns the key under which a hold is already charged, if the only difference is that
+// the pod's workload is no longer known, as when the pod has gone.
 func (g *gpuCharge) goingOn(key accountKey) accountKey {
 	if key.pod == (podKey{}) || key.workload != (ownership.Workload{}) {
 		return key

@@ -120,7 +120,7 @@ func TestSharesPayForTheirMemoryAndForWhatWasMeasured(t *testing.T) {
 	d.Processes = nil
 	r.Update(sample(16, d))
 	r.expectCharged(amounts{"a/a": 4, "b/b": 8, "rest": 4}, amounts{"a/a": 125, "b/b": 500, "rest": 1175})
-	// More than all is measured, as each was at another moment.
+	// More than 100% is measured, as each was measured at a different moment.
 	d = drawn(0, 2300)
 	r.process(&d, 1, "a", 10, ptr.To(1.0))
 	r.process(&d, 2, "b", 10, ptr.To(0.25))

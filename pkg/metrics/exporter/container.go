@@ -43,8 +43,8 @@ func containerOfCgroups(text string) string {
 }
 
 // containerCgroup is what runtimes call a container's cgroup: with systemd
-// "cri-containerd-ID.scope", "crio-ID.scope" or "docker-ID.scope", with the cgroupfs
-// driver "ID", and "slice:cri-containerd:ID" where the two are mixed up.
+// "cri-containerd-ID.scope", "crio-ID.scope" or "docker-ID.scope", with the cgroupfs driver
+// "ID", and "slice:cri-containerd:ID" where the two are mixed.
 var containerCgroup = regexp.MustCompile(`^(?:(.*)[-:])?([0-9a-f]{64})(?:\.scope)?$`)
 
 // containerOfPath finds the id in the path of a cgroup. The outermost one below the

@@ -19,7 +19,7 @@ type Options struct {
 	Fields []gpumetrics.Field
 	// Hostname is the name of the node, for the label of all series.
 	Hostname string
-	// LowerCaseHostname adds the label hostname, which dcgm-exporter has since 4.9, beside
+	// LowerCaseHostname adds the label hostname, which dcgm-exporter has since 4.9, alongside
 	// Hostname.
 	LowerCaseHostname bool
 	// Interval is how often Run takes a sample, 1 second if zero.
@@ -35,9 +35,9 @@ type Options struct {
 	// MaxSampleAge is how long values stay published while no new ones can be read; 10
 	// intervals and at least 10 seconds if zero.
 	MaxSampleAge time.Duration
-	// OwnershipGrace is for how long after its start an Exporter waits for the first
-	// owners before it publishes devices without any, 10 seconds if zero. Otherwise series
-	// would change their labels whenever it starts.
+	// OwnershipGrace is how long after its start an Exporter waits for the first owners before
+	// it publishes devices without any, 10 seconds if zero. Otherwise series would change their
+	// labels whenever it starts.
 	OwnershipGrace time.Duration
 	// PodLabels are the labels of pods that their series get, as label_NAME.
 	PodLabels []string
@@ -83,8 +83,7 @@ type Exporter struct {
 	generation uint64
 	views      []*view
 	charger    *charger
-	// families are all series of the views and of the accounts as they were at a
-	// version of theirs.
+	// families are all series of the views and of the accounts as of one version of them.
 	families []*family
 	accounts uint64
 
@@ -97,8 +96,8 @@ type Exporter struct {
 	current atomic.Pointer[published]
 }
 
-// view is what is published of a device: values, and who held it when they were read.
-// There is another one when the device's labels change.
+// view is what is published about a device: values, and who held it when they were read. It is
+// replaced when the device's labels change.
 type view struct {
 	device      gpumetrics.Device
 	usage       deviceUsage
@@ -113,7 +112,7 @@ type view struct {
 // and by this process's.
 type verification struct{ said, at time.Time }
 
-// onClock is a time that another process noted, by the monotonic clock of now: the wall
+// onClock converts a time that another process noted to the monotonic clock of now: the wall
 // clock may be set at any moment afterwards. It is never after now.
 func onClock(t, now time.Time) time.Time {
 	return now.Add(min(t.Round(0).Sub(now.Round(0)), 0))
@@ -151,9 +150,9 @@ func (e *Exporter) SetOwnership(verified time.Time, errors uint64) {
 	e.errors.Store(errors)
 }
 
-// Update publishes a sample. The values of a device whose owners have changed since it
-// was taken may be theirs or those of the owners before: what was published of it stays
-// until the next sample. A sample with a problem has no values that are new.
+// Update publishes a sample. If a device's owners have changed since the sample was taken, its
+// values may belong to the old or the new owners, so its published series stay as they are
+// until the next sample. A sample with a problem has no new values.
 func (e *Exporter) Update(sample gpumetrics.Sample) {
 	usages := make([]deviceUsage, len(sample.Devices))
 	for i := range sample.Devices {

@@ -284,7 +284,7 @@ func TestLabelFieldsAreLabelsOfTheDevicesSeries(t *testing.T) {
 	}
 }
 
-// The driver was upgraded, and NVML numbers the GPUs anew, while the pod went on.
+// The driver was upgraded, and NVML renumbers the GPUs, while the pod kept running.
 func TestLabelsFollowTheHardwareWhileTheOwnerStays(t *testing.T) {
 	r := newRig(t)
 	r.owners(0, whole(0, "a", "a"))

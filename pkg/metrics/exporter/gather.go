@@ -42,12 +42,12 @@ func (e *Exporter) ownFamilies(p *published, now time.Time) []*dto.MetricFamily 
 	return families
 }
 
-// maxScrapes is how many scrapes are answered at a time. Each that lasts holds memory.
+// maxScrapes is how many scrapes are answered at a time. Each one in progress holds memory.
 const maxScrapes = 8
 
-// Handler answers scrapes, in Prometheus' text format or OpenMetrics. They are
-// compressed at the lowest level, which costs a third of promhttp's and makes them as
-// small: most of the text repeats itself.
+// Handler answers scrapes, in Prometheus' text format or OpenMetrics. They are compressed at
+// the lowest level, which costs a third of promhttp's and makes them just as small: most of the
+// text repeats itself.
 func (e *Exporter) Handler() (http.Handler, error) {
 	compressed, err := gzhttp.NewWrapper(gzhttp.CompressionLevel(gzip.BestSpeed))
 	if err != nil {

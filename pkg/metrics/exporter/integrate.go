@@ -13,8 +13,8 @@ type reading struct {
 	gpu gpumetrics.GPUIdentity
 	// millijoules is the GPU's counter, nil if it has none.
 	millijoules *uint64
-	// busy is the part of the time in which a partition was at work, or the GPU for a
-	// share's processes, 0 to 1; not ok if that was not measured.
+	// busy is the fraction of time a partition was busy, or the GPU was busy with a share's
+	// processes, 0 to 1; not ok if that was not measured.
 	busy func(*ownership.Owner) (float64, bool)
 }
 
@@ -59,9 +59,9 @@ func (c *charger) charge(r *reading) {
 	g.settle()
 }
 
-// identify notes which GPU an account is of.
+// identify notes which GPU an account belongs to.
 func (c *charger) identify(a *account, gpu gpumetrics.GPUIdentity) {
-	gpu.Minor = nil // No label of accounts, and another pointer with every sample.
+	gpu.Minor = nil // Not an account label, and a different pointer in every sample.
 	if a.gpu != gpu || a.totals == nil {
 		a.gpu, a.series = gpu, nil
 		a.totals = c.totalsOf(a)
@@ -81,8 +81,8 @@ func (g *gpuCharge) drawn(millijoules uint64) (joules float64, counted bool) {
 	return float64(millijoules) / 1000, true
 }
 
-// spans are where the holds lie between a reading and now; without a reading before,
-// holds that go on have all of it.
+// spans are where the holds lie between a reading and now; without a previous reading, ongoing
+// holds span the whole time.
 func (g *gpuCharge) spans(start, now time.Time) []span {
 	length := now.Sub(start)
 	place := func(t time.Time) float64 {
@@ -108,8 +108,8 @@ func (g *gpuCharge) spans(start, now time.Time) []span {
 	return spans
 }
 
-// chargeTime shares the time out. Should holds together be more than the GPU, each gets
-// less, so that the parts add up.
+// chargeTime divides up the time. If the holds add up to more than the GPU, each is scaled down
+// so that the parts add up.
 func (g *gpuCharge) chargeTime(spans []span, elapsed float64, counted bool) {
 	g.rest.addTime(0)
 	edges := []float64{0, 1}
@@ -142,10 +142,10 @@ func (g *gpuCharge) chargeTime(spans []span, elapsed float64, counted bool) {
 	}
 }
 
-// chargeEnergy shares the energy out: all of it to the holder of the whole GPU; to a
-// share the part of the time in which the GPU worked for it; to a partition its slices
-// times how busy it was, or just its slices where that was not measured. The rest, and
-// what was not measured, is nobody's.
+// chargeEnergy divides up the energy: all of it to the holder of the whole GPU; to a share the
+// part of the time in which the GPU worked for it; to a partition its slices times how busy it
+// was, or just its slices where that was not measured. The rest, and what was not measured, is
+// nobody's.
 func (g *gpuCharge) chargeEnergy(r *reading, spans []span, joules float64, counted bool) {
 	g.rest.addEnergy(0)
 	parts := make([]float64, len(spans))

@@ -134,8 +134,8 @@ func (e *Exporter) consumerLabels(l labels, c *ownership.Consumer) {
 	e.podLabels(l, c)
 }
 
-// podLabels adds the labels of the pod that are wanted. Of two that become the same
-// name the first wins, whatever the pod.
+// podLabels adds the labels of the pod that are wanted. If two map to the same name, the first
+// wins, whatever the pod.
 func (e *Exporter) podLabels(l labels, c *ownership.Consumer) {
 	for _, key := range e.o.PodLabels {
 		name := podLabel(key)

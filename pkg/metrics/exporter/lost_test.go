@@ -115,7 +115,7 @@ func TestQueriesForEitherDCGMExporterFindTheHostAndTheError(t *testing.T) {
 		of("DCGM_EXP_XID_ERRORS_COUNT", `,window_size_in_ms="300000",xid="79"} 1`))
 }
 
-// NVML measures each process at another moment.
+// NVML measures each process at a different moment.
 func TestSharesWorkNoLongerThanTheirGPU(t *testing.T) {
 	r := newRig(t)
 	r.owners(0, share(0, "a", 0.5, "a"), share(0, "b", 0.5, "b"))

@@ -109,8 +109,7 @@ func fieldsTable() string {
 	return rows.String()
 }
 
-// TestManual compares the manual with what the code publishes, and writes it anew with
-// -update.
+// TestManual compares the manual with what the code publishes, and rewrites it with -update.
 func TestManual(t *testing.T) {
 	families := manualScrape(t)
 	for _, f := range families {

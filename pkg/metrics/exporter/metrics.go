@@ -2,7 +2,7 @@ package exporter
 
 import dto "github.com/prometheus/client_model/go"
 
-// metric is a metric of this package's own, beside DCGM's fields.
+// metric is one of this package's own metrics, as opposed to DCGM's fields.
 type metric struct {
 	name string
 	kind dto.MetricType

@@ -103,7 +103,7 @@ func since(seconds float64, owners ...ownership.Owner) []ownership.Owner {
 	return owners
 }
 
-// rig is an exporter whose processes have their container's id by a table.
+// rig is an exporter whose processes get their container's id from a table.
 type rig struct {
 	*Exporter
 	t          *testing.T
@@ -124,7 +124,7 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-// owners has the exporter learn of a change as soon as it has happened.
+// owners tells the exporter of a change as soon as it has happened.
 func (r *rig) owners(seconds float64, owners ...ownership.Owner) {
 	r.t.Helper()
 	r.generation++

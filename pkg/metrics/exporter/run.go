@@ -93,10 +93,10 @@ type runner struct {
 	source   inventory.Source
 	reader   Reader
 	owners   Owners
-	// wake has room for one signal: if it is full, a sample follows already.
+	// wake has room for one signal: if it is full, a sample is already due.
 	wake chan struct{}
 
-	// node is nil before the first.
+	// node is nil until it is first read.
 	node atomic.Pointer[inventory.Node]
 
 	// looked is the state for which the node was last read again. It belongs to loop.
@@ -150,8 +150,8 @@ func (r *runner) sample(ctx context.Context) error {
 	return nil
 }
 
-// lookForDevices returns the node, read again if owners hold a partition that it lacks,
-// because it was only just made. It is nil before the first.
+// lookForDevices returns the node, read again if owners hold a partition that it lacks, because
+// it was only just made. It is nil until the node is first read.
 func (r *runner) lookForDevices(ctx context.Context) *inventory.Node {
 	node := r.node.Load()
 	if node == nil {

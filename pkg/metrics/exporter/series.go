@@ -26,8 +26,8 @@ type published struct {
 	generation uint64
 }
 
-// series is one that a device, an owner or an account can have. It is made when its
-// labels change, which is most of the work of a sample; until then only its value does.
+// series is a series that a device, an owner or an account can have. It is rebuilt when its
+// labels change, which is most of the work of a sample; until then only its value changes.
 type series struct {
 	metric *metric
 	labels labelSet
@@ -78,7 +78,7 @@ func (e *Exporter) arrange() []*family {
 		add(v.series)
 	}
 	add(e.otherSeries())
-	// Of accounts with the same labels the one with the most time is published.
+	// Among accounts with the same labels, the one with the most time is published.
 	accounts := slices.Collect(maps.Values(e.charger.accounts))
 	for _, a := range accounts {
 		if a.series == nil {
@@ -164,8 +164,8 @@ func (e *Exporter) viewSeries(v *view) []*series {
 	return all
 }
 
-// stateSeries are whether a GPU answers, and how often it has reported which error. Who
-// holds it is no part of them, so that they stay the same.
+// stateSeries report whether a GPU responds, and how often it has reported each error. They do
+// not include its holder, so that they stay the same.
 func (e *Exporter) stateSeries(v *view) []*series {
 	l := e.gpuLabels(&v.device.GPU)
 	l[labelPCIBusID] = dcgmBusID(v.device.GPU.PCIBusID)
@@ -178,7 +178,7 @@ func (e *Exporter) stateSeries(v *view) []*series {
 	return append(all, v.countSeries(&xidErrors, l, gpumetrics.ByXID)...)
 }
 
-// countSeries are the values of a counter that has several, which are 0 at first.
+// countSeries are the values of a multi-valued counter, which start at 0.
 func (v *view) countSeries(m *metric, l labels, by string) []*series {
 	var all []*series
 	for i, c := range v.device.Counts(by) {
@@ -193,8 +193,8 @@ func (v *view) countSeries(m *metric, l labels, by string) []*series {
 	return all
 }
 
-// recentSeries are the values of a gauge that has several: those that are not 0, or a 0 without
-// the label.
+// recentSeries are the values of a multi-valued gauge: those that are not 0, or a 0 without the
+// label.
 func (v *view) recentSeries(m *metric, l labels, by string, n int) []*series {
 	l = l.with(labelWindow, strconv.FormatInt(gpumetrics.Window.Milliseconds(), 10))
 	add := func(all []*series, of string) []*series {
@@ -253,7 +253,7 @@ func (e *Exporter) userSeries(v *view, u *user) []*series {
 		}
 	}
 	if len(u.owners) > 1 {
-		measured = labelsBy(nil) // What a container uses by several claims cannot be told apart.
+		measured = labelsBy(nil) // A container's usage cannot be split among its claims.
 	}
 	return append(all,
 		&series{metric: &shareMemoryUsed, labels: measured, value: func() (float64, bool) {
@@ -298,9 +298,8 @@ func (e *Exporter) infoSeries(o *ownership.Owner, d *gpumetrics.Device) []*serie
 	return all
 }
 
-// otherSeries are those of the owners of devices that are not published, or not yet
-// under their present owners. They have fewer labels unless another device of their GPU
-// is published.
+// otherSeries are the series for owners of devices that are not published, or not yet under
+// their current owners. They have fewer labels unless another device of their GPU is published.
 func (e *Exporter) otherSeries() []*series {
 	if e.holdings == nil {
 		return nil

@@ -23,7 +23,7 @@ type totalKey struct {
 type total struct {
 	key totalKey
 	amount
-	// held is when somebody of it last had a device.
+	// held is when any of its members last held a device.
 	held   time.Time
 	series []*series
 }
@@ -61,8 +61,8 @@ func (a *account) addEnergy(joules float64) {
 	}
 }
 
-// totalsOf are those that an account counts in: of its namespace and of its workload. The
-// rest of a GPU counts in those without a namespace.
+// totalsOf are the totals that an account counts toward: its namespace's and its workload's.
+// The rest of a GPU counts toward the totals without a namespace.
 func (c *charger) totalsOf(a *account) []*total {
 	ofNamespace := totalKey{model: a.gpu.ModelName, namespace: a.key.claim.Namespace}
 	ofWorkload := ofNamespace
@@ -111,9 +111,9 @@ func (c *charger) sweepTotals() {
 // age is how long ago the total's last device was released.
 func (t *total) age(now time.Time) time.Duration { return now.Sub(t.held) }
 
-// beginsAtZero is for how long a total is served as 0 at first. Prometheus counts what a
-// counter grows by from one scrape to the next, so it must have scraped the 0: this is
-// the longest interval at which it may scrape.
+// beginsAtZero is how long a total is served as 0 at first. Prometheus counts what a counter
+// grows by from one scrape to the next, so it must have scraped the 0: this is the longest
+// interval at which it may scrape.
 const beginsAtZero = 2 * time.Minute
 
 // totalSeries are a total's counters of time and energy.
@@ -127,7 +127,7 @@ func (e *Exporter) totalSeries(t *total) []*series {
 	set := l.set()
 	all := []*series{{metric: joules, labels: set, value: e.charger.fromZero(func() (float64, bool) { return t.joules, t.metered })}}
 	if t.key.namespace != "" {
-		// The time of nobody has a metric of its own.
+		// Time that belongs to nobody has a metric of its own.
 		all = append(all, &series{metric: seconds, labels: set, value: e.charger.fromZero(func() (float64, bool) { return t.seconds, t.timed })})
 	}
 	return all

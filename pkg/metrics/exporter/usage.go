@@ -17,7 +17,7 @@ type usage struct {
 	measured bool
 }
 
-// deviceUsage is what was measured of a device by container id.
+// deviceUsage is what was measured on a device, by container id.
 type deviceUsage struct {
 	containers map[string]usage
 	// complete is true if containers that are not listed have no process on the device.
@@ -27,9 +27,8 @@ type deviceUsage struct {
 	measurable bool
 }
 
-// measure sums up the processes on a device by their containers. NVML measures each at
-// another moment: together they may seem to have had more than all of the time, and then
-// each gets less.
+// measure sums up the processes on a device by their containers. NVML measures each at a
+// different moment, so they may add up to more than 100%; each is then scaled down.
 func measure(d *gpumetrics.Device, containerOf func(pid int) (string, bool)) deviceUsage {
 	u := deviceUsage{
 		containers: map[string]usage{}, complete: d.Processes != nil,

@@ -7,8 +7,8 @@ import (
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
-// A sample of 8 GPUs with two processes each. What the fake machine takes is in it: it
-// reads its state for each of the calls.
+// A sample of 8 GPUs with two processes each. This includes the fake machine's time: it reads
+// its state for each of the calls.
 func BenchmarkRead(b *testing.B) {
 	r := newRig(b, []string{
 		"h100-sxm5-80gb", "h100-sxm5-80gb", "h100-sxm5-80gb", "h100-sxm5-80gb",

@@ -45,8 +45,7 @@ func identityOf(gpu *inventory.GPU) GPUIdentity {
 	return GPUIdentity{Index: gpu.Index, Minor: gpu.Minor, UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, ModelName: gpu.ProductName}
 }
 
-// readInstance reads a partition of a GPU. The GPU's processes are known already if
-// listed.
+// readInstance reads a partition of a GPU. The GPU's processes are already known if listed.
 func (r *reading) readInstance(instance *inventory.MIGInstance, ofGPU []runningProcess, listed bool) Device {
 	id := instance.ID
 	device := Device{Kind: Instance, UUID: instance.UUID, GPU: identityOf(r.gpu), Profile: profileOf(r.gpu, instance), GPUInstanceID: &id}
@@ -107,7 +106,7 @@ func (r *reading) fill(device *Device) {
 	device.SMUtil = r.busy()
 }
 
-// busy is the part of the time in which the device was at work, 0 to 1.
+// busy is the fraction of time the device was busy, 0 to 1.
 func (r *reading) busy() *float64 {
 	if r.instance == nil && r.reader.symbols.Has(symbolUtilization) {
 		if u, ret := r.utilization(); r.ok("utilization", ret) {

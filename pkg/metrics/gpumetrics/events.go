@@ -13,7 +13,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// Window is the time that [Count.Recent] is about, as by default in dcgm-exporter.
+// Window is the time that [Count.Recent] covers, as by default in dcgm-exporter.
 const Window = 5 * time.Minute
 
 // tally counts what happens to a GPU.
@@ -29,7 +29,7 @@ type occurrence struct {
 	at    time.Time
 }
 
-// edit returns the count of something in a copy: the counts before may be in use.
+// edit returns the count of something in a copy, as the previous counts may be in use.
 func (t *tally) edit(of string, now time.Time) *Count {
 	t.counts = slices.Clone(t.counts)
 	i := slices.IndexFunc(t.counts, func(c Count) bool { return c.Of == of })
@@ -57,7 +57,7 @@ func (t *tally) forget(now time.Time) {
 // thisBoot stands for the boot of the machine, which a process does not outlive.
 const thisBoot = "this"
 
-// xidState is what is remembered of a GPU's critical errors.
+// xidState is what is remembered about a GPU's critical errors.
 type xidState struct {
 	// reports says whether the GPU reports them, nil before it was asked.
 	reports *bool
@@ -145,7 +145,7 @@ var clockEvents = []struct {
 // sampleEvery is how often DCGM by default looks at why clocks are low, and counts the reasons.
 const sampleEvery = 30 * time.Second
 
-// clockState is what is remembered of why a GPU's clocks were lower: the reasons at the last
+// clockState is what is remembered about why a GPU's clocks were lower: the reasons at the last
 // reading, and all since the last sample.
 type clockState struct {
 	reasons, seen uint64

@@ -20,7 +20,7 @@ func (f field) standardField() field {
 	return f
 }
 
-// perInstance marks a field of which MIG partitions have values, too.
+// perInstance marks a field for which MIG partitions have values, too.
 func (f field) perInstance() field {
 	f.PerInstance = true
 	return f

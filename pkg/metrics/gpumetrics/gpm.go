@@ -12,7 +12,7 @@ import (
 // gpmSymbols are the functions of NVML's GPM, which measures between two samples.
 var gpmSymbols = []string{"nvmlGpmQueryDeviceSupport", "nvmlGpmSampleAlloc", "nvmlGpmSampleFree", "nvmlGpmSampleGet", "nvmlGpmMetricsGet"}
 
-// symbolGPMInstance is the one for partitions, which is younger.
+// symbolGPMInstance is the one for partitions, which is newer.
 const symbolGPMInstance = "nvmlGpmMigSampleGet"
 
 // highestPercentage is the highest value that counts as a percentage measured a little
@@ -35,8 +35,8 @@ type gpmSampler struct {
 	since  time.Time
 }
 
-// free frees the buffers. NVML refuses that once the driver was given back: then they end
-// with the process.
+// free frees the buffers. NVML refuses once the driver has been given back; they are then freed
+// when the process exits.
 func (s *gpmSampler) free(lib nvml.Interface) error {
 	var errs []error
 	for _, sample := range []nvml.GpmSample{s.last, s.spare} {

@@ -107,7 +107,7 @@ func TestBuffersOfADeviceThatIsGoneAreFreed(t *testing.T) {
 	if freed := len(p.lib.GpmSampleFreeCalls()); freed != 2 {
 		t.Errorf("%d buffers were freed", freed)
 	}
-	// It comes back as another.
+	// It comes back as a different device.
 	p.want(t, 2, absent)
 	node := oneGPU()
 	node.DriverVersion.Raw = "590.44"
@@ -148,7 +148,7 @@ func TestWithoutMemoryForBuffersThereAreNoMetrics(t *testing.T) {
 	}
 }
 
-// A partition is sampled by its number on the GPU, which older libraries cannot.
+// A partition is sampled by its number on the GPU, which older libraries cannot do.
 func TestPartitionsNeedACallOfTheirOwn(t *testing.T) {
 	node := oneGPU(func(g *inventory.GPU) {
 		g.MIG.Enabled = new(true)

@@ -16,9 +16,9 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// TestOldLibraryDoesNotAbort reads the inventory and all fields through the real go-nvml
-// from a library that lacks most functions. A call of one of those would end the process,
-// so it is done in another.
+// TestOldLibraryDoesNotAbort reads the inventory and all fields through the real go-nvml from a
+// library that lacks most functions. A call of one of those would end the process, so it is
+// done in another process.
 func TestOldLibraryDoesNotAbort(t *testing.T) {
 	const variable = "APPORTION_TEST_NVML_LIBRARY"
 	if path := os.Getenv(variable); path != "" {

@@ -15,8 +15,8 @@ const notAvailable = ^uint64(0)
 // noInstance is NVML's number for "no MIG instance".
 const noInstance = ^uint32(0)
 
-// samplingPeriod is the longest period over which NVML samples utilization
-// (nvmlUtilization_t): for that long there may be no new sample of a process at work.
+// samplingPeriod is the longest period over which NVML samples utilization (nvmlUtilization_t):
+// for that long there may be no new sample of a busy process.
 const samplingPeriod = time.Second
 
 // runningProcess is a process as NVML lists it.
@@ -25,9 +25,9 @@ type runningProcess struct {
 	bytes         uint64
 }
 
-// running lists the processes on a handle. One with several kinds of context is in
-// several lists, with the same memory. The result is false if there is no list, if one
-// that there is cannot be read, or if the memory of some process is not known.
+// running lists the processes on a handle. One with several kinds of context is in several
+// lists, with the same memory. The result is false if there is no list, if an existing list
+// cannot be read, or if the memory of some process is not known.
 func (r *reading) running(dev nvml.Device) ([]runningProcess, bool) {
 	var processes []runningProcess
 	listed := false
@@ -100,7 +100,7 @@ func (r *reading) instanceProcesses(ofGPU []runningProcess, listed bool) []Proce
 	return processes
 }
 
-// processUtilization is what is remembered of the utilization of a GPU's processes.
+// processUtilization is what is remembered about the utilization of a GPU's processes.
 type processUtilization struct {
 	// lastSeen is the time of the latest sample, in NVML's microseconds.
 	lastSeen uint64
@@ -111,8 +111,8 @@ type processUtilization struct {
 	read time.Time
 }
 
-// follow moves lastSeen along if the wall clock was set, which is NVML's: after a step
-// back there would seem to be nothing new.
+// follow shifts lastSeen if the wall clock, which NVML uses, was adjusted: after a step back
+// there would seem to be nothing new.
 func (p *processUtilization) follow(now time.Time) {
 	step := now.Round(0).Sub(p.read.Round(0)) - now.Sub(p.read)
 	if !p.read.IsZero() && step.Abs() >= samplingPeriod {

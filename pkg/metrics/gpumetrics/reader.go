@@ -23,8 +23,8 @@ import (
 type Reader struct {
 	lib    nvml.Interface
 	fields []field
-	// fieldIDs are the NVML field values that are needed, and firstID for each field
-	// where its own begin.
+	// fieldIDs are the NVML field values that are needed, and firstID is where each field's
+	// values begin.
 	fieldIDs []fieldID
 	firstID  []int
 	// metricIDs are the GPM metrics that are needed, metricIndex where each is.
@@ -33,8 +33,8 @@ type Reader struct {
 
 	// mu is held while the hardware is read.
 	mu sync.Mutex
-	// symbols remembers for a reading which functions the library has, usable which
-	// fields these allow, gpmUsable whether they allow GPM.
+	// symbols remembers for one reading which functions the library has, usable which fields
+	// these allow, gpmUsable whether they allow GPM.
 	symbols   inventory.Symbols
 	usable    []bool
 	gpmUsable bool
@@ -130,14 +130,14 @@ func (r *Reader) Read(ctx context.Context, node inventory.Node, now time.Time) S
 	return sample
 }
 
-// silent are the devices of the last reading with what is known of them without NVML.
+// silent are the devices of the last reading with what is known about them without NVML.
 func (r *Reader) silent() []Device {
 	devices := make([]Device, 0, len(r.last))
 	for _, d := range r.last {
 		lost := Device{Kind: d.Kind, UUID: d.UUID, GPU: d.GPU, Profile: d.Profile, GPUInstanceID: d.GPUInstanceID, Lost: true, XIDs: d.XIDs, ClockEvents: d.ClockEvents}
 		lost.Values = make([]Value, len(r.fields))
 		for i := range r.fields {
-			// Nobody knows any more what is recent.
+			// It is no longer known what is recent.
 			if f := &r.fields[i]; f.known && f.By == "" || f.Type == Label {
 				lost.Values[i] = d.Values[i]
 			}

@@ -142,7 +142,7 @@ func TestWhatDoesNotChangeIsReadOnce(t *testing.T) {
 	node := oneGPU()
 	node.DriverVersion.Raw = "590.44"
 	wantValues(t, r, readOne(t, r, node, time.Unix(3, 0)), want)
-	// A GPU that was away is another one.
+	// A GPU that was away counts as a different one.
 	r.Read(t.Context(), inventory.Node{}, time.Unix(4, 0))
 	wantValues(t, r, readOne(t, r, oneGPU(), time.Unix(5, 0)), want)
 	if serials := len(d.GetSerialCalls()); serials != 3 {
@@ -286,7 +286,7 @@ func TestFieldValuesOfAllKinds(t *testing.T) {
 		{nvml.VALUE_TYPE_UNSIGNED_SHORT, [8]byte{1, 1, 9}, 257, true},
 		{nvml.VALUE_TYPE_COUNT, [8]byte{1}, 0, false},
 	} {
-		// These bytes are of a little endian machine, as all are that have such GPUs.
+		// These bytes are little-endian, like all machines that have such GPUs.
 		if got, ok := decode(nvml.FieldValue{ValueType: uint32(test.kind), Value: test.bytes}); ok != test.ok || ok && got != test.want {
 			t.Errorf("kind %d, %v: %v, %t, want %v, %t", test.kind, test.bytes, got, ok, test.want, test.ok)
 		}

@@ -176,7 +176,7 @@ func (r *reading) fieldValue(i int, f *field) Value {
 	}
 	at := r.now
 	if micros > 0 {
-		// NVML has the wall clock's time, which may be set.
+		// NVML uses wall-clock time, which may be adjusted.
 		at = r.now.Add(time.UnixMicro(micros).Sub(r.now.Round(0)))
 	}
 	rate := &r.state.rates[i]

@@ -27,7 +27,7 @@ type rig struct {
 	*fakegpu.Machine
 	source *inventory.NVML
 	reader *Reader
-	// library counts what the reader takes of it.
+	// library counts what the reader takes from it.
 	library *countingLibrary
 }
 
@@ -148,7 +148,7 @@ func newMock(devices map[string]*mock.Device, missing ...string) *mock.Interface
 	}
 }
 
-// reading reads the one device of a node with a mocked library.
+// readOne reads the one device of a node with a mocked library.
 func readOne(t *testing.T, r *Reader, node inventory.Node, at time.Time) Device {
 	t.Helper()
 	s := r.Read(t.Context(), node, at)

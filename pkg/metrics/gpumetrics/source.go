@@ -14,11 +14,11 @@ type source struct {
 	// field is one of NVML's field values, metric one of GPM's.
 	field  *fieldSource
 	metric *metricSource
-	// explain says what a number means, if it takes that.
+	// explain says what a number means, where that is needed.
 	explain func(number float64) string
 	// fixed values stay the same for as long as the driver is loaded.
 	fixed bool
-	// known values need no answer of the device: one that is lost has them, too.
+	// known values need no answer from the device: a lost one has them, too.
 	known bool
 	// sampled values are those of NVML's last sampling period.
 	sampled bool

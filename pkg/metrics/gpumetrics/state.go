@@ -2,7 +2,7 @@ package gpumetrics
 
 import "time"
 
-// deviceState is what is remembered of a GPU or a partition between readings.
+// deviceState is what is remembered about a GPU or a partition between readings.
 type deviceState struct {
 	// driver is the driver's version at the time.
 	driver string
@@ -17,24 +17,23 @@ type deviceState struct {
 	clocks    clockState
 }
 
-// shortest is the shortest time over which anything is measured: NVML updates the
-// counters no more often (nvmlGpmSampleGet). A Read that comes sooner has the value of
-// the one before.
+// shortest is the shortest time over which anything is measured: NVML updates the counters no
+// more often than that (nvmlGpmSampleGet). A Read that comes sooner repeats the previous value.
 const shortest = 100 * time.Millisecond
 
 // rate is a counter's growth per second.
 type rate struct {
 	at    time.Time
 	count float64
-	// perSecond is what it last was, since a time, if ok.
+	// perSecond is the last rate, measured from since; it is valid if ok.
 	perSecond float64
 	since     time.Time
 	ok        bool
 }
 
-// add notes the counter at a time and returns its growth per second since the last time,
-// or the growth from before if that is too near. There is none at first, nor where the
-// counter started again.
+// add notes the counter at a time and returns its growth per second since the last time, or the
+// previous rate if that was too recent. There is none at first, nor where the counter started
+// again.
 func (r *rate) add(count float64, at time.Time) (float64, bool) {
 	elapsed := at.Sub(r.at)
 	if !r.at.IsZero() && elapsed >= 0 && elapsed < shortest {

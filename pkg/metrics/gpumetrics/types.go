@@ -26,9 +26,9 @@ type Field struct {
 	// their GPU's. A GPU in MIG mode also has a value for the whole GPU where NVML gives
 	// one.
 	PerInstance bool
-	// By is the label that tells the values of a field apart that has several. They are in
-	// [Device.Counts]: Times for a counter, Recent for a gauge. The device's value is that of
-	// a gauge when nothing is recent, which is absent when the others are.
+	// By is the label that distinguishes the values of a multi-valued field. They are in
+	// [Device.Counts]: Times for a counter, Recent for a gauge. The device's own value is what
+	// a gauge shows when nothing is recent, and is absent when the other values are.
 	By string
 	// OverTime is true if a value is measured from Device.MeasuredSince until it is read.
 	OverTime bool
@@ -55,7 +55,7 @@ type Sample struct {
 type DeviceKind string
 
 const (
-	// GPU is a whole GPU, also one in MIG mode.
+	// GPU is a whole GPU, even one in MIG mode.
 	GPU DeviceKind = "gpu"
 	// Instance is a MIG partition.
 	Instance DeviceKind = "instance"
@@ -63,7 +63,7 @@ const (
 
 // GPUIdentity identifies a GPU.
 type GPUIdentity struct {
-	// Index is NVML's at the time of the inventory.
+	// Index is NVML's index at the time of the inventory.
 	Index int
 	// Minor is the number in /dev/nvidiaN.
 	Minor *int
@@ -99,9 +99,8 @@ type Device struct {
 	// EnergyMillijoules is what the GPU has drawn since its driver was loaded. A
 	// partition has none.
 	EnergyMillijoules *uint64
-	// SMUtil is the part of the time in which the device was at work, 0 to 1: for a GPU
-	// NVML's utilization over its last sampling period, for a partition what GPM measured
-	// since the last Read.
+	// SMUtil is the fraction of time the device was busy, 0 to 1: for a GPU NVML's utilization
+	// over its last sampling period, for a partition what GPM measured since the last Read.
 	SMUtil *float64
 	// Processes are those that use the device, by PID; nil if they cannot be listed with
 	// their memory. A GPU in MIG mode has none: they belong to its partitions.
@@ -113,12 +112,12 @@ type Count struct {
 	Of    string
 	Times uint64
 	First time.Time
-	// Recent is how often it happened in the last [Window]; of a reason for low clocks, in how
+	// Recent is how often it happened in the last [Window]; for a reason for low clocks, in how
 	// many half-minutes.
 	Recent uint64
 }
 
-// Counts are those of a field that has several, see Field.By.
+// Counts are the values of a multi-valued field, see Field.By.
 func (d *Device) Counts(by string) []Count {
 	switch by {
 	case ByXID:
@@ -146,8 +145,8 @@ type Process struct {
 	PID int
 	// UsedBytes is the device's memory that the process has, in bytes.
 	UsedBytes uint64
-	// SMUtil is the part of the device's time in which its multiprocessors worked for
-	// the process, 0 to 1, since the last Read, or in NVML's last sampling period if
-	// that is longer. It is nil where it was not measured: in a partition, always.
+	// SMUtil is the fraction of the device's time in which its multiprocessors worked for the
+	// process, 0 to 1, since the last Read, or in NVML's last sampling period if that is
+	// longer. It is nil where it was not measured, which is always so in a partition.
 	SMUtil *float64
 }

@@ -1,5 +1,5 @@
-// Package client learns who holds what on a node from the driver's ownership service,
-// and keeps knowing it while the driver is away.
+// Package client learns who holds what on a node from the driver's ownership service, and
+// remembers it while the driver is away.
 //
 // It knows the service's socket and protocol, not what the owners mean: what it shows is
 // what one process of the driver said at one moment, with the time at which that was last
@@ -28,14 +28,14 @@ const (
 	maxSilence = 15 * time.Second
 	// largestMessage is far above a snapshot of a full node, some 500 bytes an owner.
 	largestMessage = 64 << 20
-	// window is how many bytes the service may send ahead of what changed has taken.
-	// Without a fixed one gRPC sends messages to find the best.
+	// window is how many bytes the service may send ahead of what changed has taken. Without a
+	// fixed one gRPC sends messages to find the best size.
 	window = 256 << 10
 )
 
-// retry is the time between attempts, which starts anew after a success. It stays short:
-// until a restarted driver is heard, a claim that it unprepares still seems to hold its
-// devices, and a socket on the same node costs nothing.
+// retry is the time between attempts, which resets after a success. It stays short: until a
+// restarted driver is heard, a claim that it unprepares still seems to hold its devices, and a
+// socket on the same node costs nothing.
 var retry = wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.2, Steps: 10, Cap: 500 * time.Millisecond}
 
 var (
@@ -67,12 +67,12 @@ func New(socketPath string) *Client {
 	}
 }
 
-// Run follows the service until the context ends: it connects, and connects again
-// after each failure, at most about half a second later. It calls changed with the first
-// snapshot and after each change of the owners, the problem or the driver's process, one
-// call after the other; changes that come while a call runs may be joined. It is not
-// called when the service is away, nor for a new Verified time alone; see Current for
-// those. The owners must not be changed. Run must not be called again before it returns.
+// Run follows the service until the context ends: it connects, and connects again after each
+// failure, at most about half a second later. It calls changed with the first snapshot and
+// after each change of the owners, the problem or the driver's process, one call after the
+// other; changes that come while a call runs may be merged. It is not called when the service
+// is away, nor for a new Verified time alone; see Current for those. The owners must not be
+// changed. Run must not be called again before it returns.
 func (c *Client) Run(ctx context.Context, changed func(ownership.Snapshot)) {
 	backoff := retry
 	known, _ := c.Current()

@@ -39,7 +39,7 @@ func (c *Client) follow(ctx context.Context, known *ownership.Snapshot, changed 
 		if err != nil {
 			return heard, cause(ctx, err)
 		}
-		// The time that changed takes is not the service's.
+		// Time spent in changed does not count against the service.
 		silence.Stop()
 		after, err := apply(*known, event)
 		if err != nil {

@@ -19,7 +19,7 @@ type at struct {
 	generation uint64
 }
 
-// model is what was set, as JSON, by who counts generations on its own.
+// model is what was set, as JSON, with its own count of generations.
 type model struct {
 	mu    sync.Mutex
 	moved *sync.Cond

@@ -21,7 +21,7 @@ import (
 
 var noon = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
-// owner is of a GPU by a claim, which one container of a pod uses.
+// owner is a claim's hold on a GPU that one container of a pod uses.
 func owner(device, claim, pod string) ownership.Owner {
 	return ownership.Owner{
 		Device:  ownership.Device{Driver: "gpu.apportion.dev", Pool: "node", Name: device, Type: "gpu", UUID: "GPU-" + device, Fraction: 1},

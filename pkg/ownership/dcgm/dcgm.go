@@ -49,8 +49,8 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// contents are the files by name. The errors are about devices that cannot have a file;
-// those of the others are complete.
+// contents are the files by name. The errors are about devices that cannot have a file; the
+// other devices' files are complete.
 func contents(owners []ownership.Owner, index func(uuid string) (int, bool)) (map[string]string, []error) {
 	lines := map[string][]string{}
 	var errs []error
@@ -105,7 +105,7 @@ func ownerLines(owner ownership.Owner) []string {
 	return lines
 }
 
-// longestName is that of a DNS subdomain, the longest of names in Kubernetes.
+// longestName is the length of a DNS subdomain, the longest kind of name in Kubernetes.
 const longestName = 253
 
 // safe replaces what could end a label's value or a line.

@@ -44,19 +44,19 @@ type Expected struct {
 
 type knownClaim struct {
 	Expected
-	// claim is pruned; nil if it was not read yet, or is gone. If replaced, it is another
-	// one that now has the name.
+	// claim is pruned; nil if it was not read yet, or is gone. If replaced, it is a different
+	// claim that now has the name.
 	claim          *resourceapi.ResourceClaim
 	gone, replaced bool
 	// wanted is true once the claim was expected; learned is when Learn was called.
 	wanted  bool
 	learned time.Time
-	// err is why it could not be read, since failing.
+	// err is why it could not be read, and failing is since when.
 	err     error
 	failing time.Time
 }
 
-// learnedFor is how long a claim is kept that is not expected yet.
+// learnedFor is how long a claim that is not expected yet is kept.
 const learnedFor = 5 * time.Minute
 
 // claimReads is how many claims are read at once, and claimTime how long each may
@@ -76,8 +76,8 @@ func NewClaims(client kubernetes.Interface) *Claims {
 	}
 }
 
-// Run reads claims until ctx ends, and returns when nothing it started is running. It
-// calls changed when [Claims.Get] may answer otherwise; changed must not block.
+// Run reads claims until ctx ends, and returns when nothing it started is running. It calls
+// changed when [Claims.Get] may have changed; changed must not block.
 func (c *Claims) Run(ctx context.Context, changed func()) {
 	var workers sync.WaitGroup
 	for range claimReads {
@@ -99,8 +99,8 @@ func (c *Claims) Run(ctx context.Context, changed func()) {
 	workers.Wait()
 }
 
-// Learn takes over a claim that the caller has just read. If it is reserved for a pod that
-// never comes to the node, it is read again until that is over.
+// Learn records a claim that the caller has just read. If it is reserved for a pod that never
+// comes to the node, it is read again until that reservation ends.
 func (c *Claims) Learn(claim *resourceapi.ResourceClaim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,7 +116,7 @@ func (c *Claims) Learn(claim *resourceapi.ResourceClaim) {
 	}
 }
 
-// take takes over the claim unless a newer one is known.
+// take records the claim unless a newer one is known.
 func (k *knownClaim) take(claim *resourceapi.ResourceClaim) {
 	k.err, k.gone = nil, false
 	if k.claim != nil && !k.replaced {
@@ -144,7 +144,7 @@ func (c *Claims) Expect(expected []Expected) {
 		}
 		same := k.wanted && slices.Equal(k.Pods, e.Pods)
 		k.Expected, k.wanted = e, true
-		k.gone = k.gone && same // Its name may be another's now.
+		k.gone = k.gone && same // Its name may now belong to another claim.
 		if !same && !k.settled() {
 			// A claim that waits for its next attempt is read at once.
 			c.queue.Forget(e.UID)
@@ -224,9 +224,9 @@ func (c *Claims) readClaim(ctx context.Context, uid types.UID) bool {
 	return true
 }
 
-// Get returns what is known of the expected claims, by namespace, name and UID: their
-// names, allocations and reservations. They are shared: callers must not change them. A
-// claim that is gone is missing; one whose name another claim now has is replaced by that.
+// Get returns what is known about the expected claims, by namespace, name and UID: their names,
+// allocations and reservations. They are shared: callers must not change them. A claim that is
+// gone is missing; if another claim now has its name, that claim replaces it.
 //
 // problem says which claims may be stale or are missing, and why; it is empty if they
 // are right. since is when the first of them could not be read; zero if there is none,

@@ -170,7 +170,7 @@ func TestTheAPIServerIsAwayForAMinute(t *testing.T) {
 	r.claims.Expect([]Expected{expect("c1", "a")})
 	r.eventually("c1: a", "")
 	r.api.setDown(true)
-	// What agrees is right all the same.
+	// What agrees is right regardless.
 	r.claims.Expect([]Expected{expect("c1", "a")})
 	r.eventually("c1: a", "")
 	r.update(newClaim("c1", "2", "a", "b"))

@@ -70,8 +70,8 @@ func withClaims(pods []*corev1.Pod) []*corev1.Pod {
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !ownership.HasClaims(pod) })
 }
 
-// Run follows the pods until ctx ends, and returns when nothing it started is running.
-// It calls changed when [NodePods.Get] may answer otherwise; changed must not block.
+// Run follows the pods until ctx ends, and returns when nothing it started is running. It calls
+// changed when [NodePods.Get] may have changed; changed must not block.
 func (p *NodePods) Run(ctx context.Context, changed func()) {
 	p.load(ctx)
 	unsaved := make(chan struct{}, 1)
@@ -132,7 +132,7 @@ func (p *NodePods) load(ctx context.Context) {
 	p.set.seed(pods)
 }
 
-// saveInterval is the least time between two saves: each writes all pods, and pods change in bursts.
+// saveInterval is the minimum time between two saves: each writes all pods, and pods change in bursts.
 const saveInterval = 100 * time.Millisecond
 
 // keepSaved saves the pods whenever they have changed, and a last time when ctx ends.

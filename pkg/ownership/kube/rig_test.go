@@ -109,7 +109,7 @@ func newRig(t *testing.T, objects ...runtime.Object) *rig {
 	return &rig{t: t, api: newAPIServer(objects...), file: filepath.Join(t.TempDir(), "pods.pb")}
 }
 
-// start follows the pods anew until the test ends or stop is called.
+// start follows the pods again until the test ends or stop is called.
 func (r *rig) start() {
 	r.watcher = NewNodePods(r.api, "node-a", r.file)
 	r.watcher.set.retry, r.watcher.set.retryMost = 5*time.Millisecond, 20*time.Millisecond

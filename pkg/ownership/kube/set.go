@@ -56,7 +56,7 @@ type Set[T Object] struct {
 	changed          func()
 
 	mu sync.Mutex
-	// objects is nil as long as nothing is known of them.
+	// objects is nil as long as nothing is known about them.
 	objects map[types.NamespacedName]T
 	state   State
 	// watched is true once a watch has begun after, or with, the last list.
@@ -82,8 +82,8 @@ func NewSet[T Object](o SetOptions[T]) *Set[T] {
 	return &Set[T]{o: o, retry: 200 * time.Millisecond, retryMost: 10 * time.Second}
 }
 
-// Run follows the objects until ctx ends, and returns when nothing it started is
-// running. It calls changed when [Set.Get] may answer otherwise; changed must not block.
+// Run follows the objects until ctx ends, and returns when nothing it started is running. It
+// calls changed when [Set.Get] may have changed; changed must not block.
 func (s *Set[T]) Run(ctx context.Context, changed func()) {
 	s.changed = changed
 	calls := &cache.ListWatch{
@@ -99,8 +99,8 @@ func (s *Set[T]) Run(ctx context.Context, changed func()) {
 			}
 			events, err := s.o.Watch(ctx, o)
 			s.watching(err == nil)
-			// A watch that begins with a list says nothing before its end, when replace is
-			// called. A server that knows no such watch is asked for a plain list next.
+			// A watch that begins with a list says nothing before its end, when replace is called.
+			// A server that does not support such watches is asked for a plain list next.
 			if o.SendInitialEvents == nil || err != nil && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err) {
 				s.note(ctx, VerbWatch, err)
 			}
@@ -193,7 +193,7 @@ func (s *Set[T]) heard() {
 
 func (s *Set[T]) wanted(object T) bool { return s.o.Wanted == nil || s.o.Wanted(object) }
 
-// set takes over an object, or that it is gone.
+// set records an object, or that it is gone.
 func (s *Set[T]) set(value any, gone bool) error {
 	object, ok := value.(T)
 	if !ok {
@@ -224,7 +224,7 @@ func (s *Set[T]) put(name types.NamespacedName, object T, gone bool) bool {
 	return true
 }
 
-// replace takes over all objects.
+// replace replaces all objects.
 func (s *Set[T]) replace(values []any) error {
 	objects := make(map[types.NamespacedName]T, len(values))
 	for _, value := range values {

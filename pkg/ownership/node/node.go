@@ -1,7 +1,7 @@
 // Package node works out who holds what on one node whenever that may have changed, and
 // publishes it: on a socket, over HTTP and as files for dcgm-exporter.
 //
-// Its caller says what is held, and the API server who uses it.
+// Its caller says what is held, and the API server says who uses it.
 package node
 
 import (
@@ -34,8 +34,8 @@ const (
 	firstAnswer = 10 * time.Second
 	// heldAgain is the time until Held is called again after an error.
 	heldAgain = time.Second
-	// updateInterval is the least time between two updates. Each reads all records, and would
-	// take the processor from a burst of pods that start.
+	// updateInterval is the minimum time between two updates. Each reads all records, and would
+	// take CPU away from a burst of starting pods.
 	updateInterval = 25 * time.Millisecond
 )
 
@@ -55,7 +55,7 @@ type Options struct {
 	Socket, PodsFile string
 	// MappingDir is the folder for dcgm-exporter, empty for none.
 	MappingDir string
-	// PodsChanged, if set, is called when [Owners.Pods] may answer otherwise. It must not block.
+	// PodsChanged, if set, is called when [Owners.Pods] may have changed. It must not block.
 	PodsChanged func()
 }
 
@@ -98,7 +98,7 @@ func New(options Options) *Owners {
 	return o
 }
 
-// Changed has the owners worked out again. It does not block.
+// Changed triggers a recomputation of the owners. It does not block.
 func (o *Owners) Changed() {
 	if o == nil {
 		return
@@ -126,7 +126,7 @@ func (o *Owners) Pods() (pods []*corev1.Pod, problem string) {
 	return pods, problem
 }
 
-// Learn takes over a claim that the kubelet wants prepared.
+// Learn records a claim that the kubelet wants prepared.
 func (o *Owners) Learn(claim *resourceapi.ResourceClaim) {
 	if o != nil {
 		o.claims.Learn(claim)
@@ -266,8 +266,8 @@ func (o *Owners) update(ctx context.Context) bool {
 	return err == nil
 }
 
-// withoutUnseen leaves out pods of which only a reservation is known. While pods cannot be
-// read, one that is missing may have come as well as gone, and its device is not nobody's.
+// withoutUnseen leaves out pods known only from a reservation. While pods cannot be read, one
+// that is missing may be new as well as gone, and its device is not unowned.
 func withoutUnseen(owners []ownership.Owner) {
 	for i := range owners {
 		owners[i].Consumers = slices.DeleteFunc(owners[i].Consumers, func(c ownership.Consumer) bool {

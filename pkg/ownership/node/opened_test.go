@@ -23,13 +23,13 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// slowServer is an API server that opens a watch of pods at once and sends the list of
-// them, with which a watch begins, as slowly as the test has it. Each pod has a claim of
-// its name, which is reserved for it.
+// slowServer is an API server that opens a watch of pods at once and sends the list of them,
+// with which a watch begins, as slowly as the test wants. Each pod has a claim of its name,
+// which is reserved for it.
 type slowServer struct {
 	*httptest.Server
-	// lists are the watches that were opened; each sends the pods that it is given, and
-	// then that they are all.
+	// lists are the watches that were opened; each sends the pods that it is given, and then
+	// that there are no more.
 	lists chan chan<- []*corev1.Pod
 	// expire ends the watch that is open.
 	expire chan struct{}

@@ -31,7 +31,7 @@ type Cluster struct {
 	Options  *Options
 }
 
-// What is read of a cluster, as errors call it.
+// The cluster resources that are read, as named in errors.
 const (
 	claimsResource = "resourceclaims.resource.k8s.io"
 	slicesResource = "resourceslices.resource.k8s.io"

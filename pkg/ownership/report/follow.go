@@ -18,8 +18,8 @@ import (
 	"apportion.dev/apportion/pkg/ownership/kube"
 )
 
-// leastInterval is the least time between two views, so that a busy cluster is not joined
-// all the time.
+// leastInterval is the minimum time between two views, so that a busy cluster is not joined all
+// the time.
 const leastInterval = 500 * time.Millisecond
 
 // follower follows a cluster's objects.
@@ -112,8 +112,8 @@ func (f *follower) waitForChange(ctx context.Context, pause time.Duration) error
 	}
 }
 
-// objects are what is known now. A failure before all is live is the end: somebody waits
-// at a terminal, and most likely it does not go away.
+// objects are what is known now. A failure before everything is live is fatal: somebody is
+// waiting at a terminal, and the failure is unlikely to go away.
 func (f *follower) objects() (objects, error) {
 	var o objects
 	var claims, pods, slices kube.State

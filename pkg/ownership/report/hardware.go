@@ -18,7 +18,7 @@ type hardware struct {
 	devices   []ownership.Device
 	// gpus are the physical GPUs, sorted.
 	gpus []deviceKey
-	// names are the GPUs' names by pool and UUID, in small letters.
+	// names are the GPUs' names by pool and UUID, in lower case.
 	names map[deviceKey]string
 }
 
@@ -28,8 +28,8 @@ type deviceKey struct{ pool, name string }
 
 func newHardware(published *ownership.Published) *hardware {
 	h := &hardware{published: published, devices: published.Devices(), names: map[deviceKey]string{}}
-	// Whole GPUs come first, by which gpuOf finds those of partitions. A GPU may also be
-	// published as partitions alone.
+	// Whole GPUs come first, as gpuOf uses them to find the GPUs of partitions. A GPU may also
+	// be published as partitions alone.
 	for _, partitions := range []bool{false, true} {
 		for _, d := range h.devices {
 			if d.IsPartition() != partitions {
@@ -78,8 +78,8 @@ func (h *hardware) named(pool, uuid string) string {
 	return h.names[deviceKey{pool, strings.ToLower(uuid)}]
 }
 
-// is says whether a name is that of a device, or of the GPU on which it lies: its UUID
-// or its device name, in capital or small letters.
+// is says whether a name is that of a device, or of the GPU on which it lies: its UUID or its
+// device name, in upper or lower case.
 func (h *hardware) is(d ownership.Device, name string) bool {
 	gpu := h.gpuOf(d)
 	return slices.ContainsFunc([]string{d.Name, d.UUID, d.ParentUUID, gpu.name}, func(known string) bool {

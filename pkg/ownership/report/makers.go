@@ -19,8 +19,8 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// makers knows what made the ReplicaSets and Jobs that pods were made by. Where these may
-// not be read, a pod's own references must do. One goroutine uses it at a time.
+// makers knows what created the ReplicaSets and Jobs that create pods. Where these may not be
+// read, a pod's own references must do. One goroutine uses it at a time.
 type makers struct {
 	metadata  metadata.Interface
 	namespace string
@@ -82,7 +82,7 @@ func (m *makers) of(ctx context.Context) func(*corev1.Pod) *ownership.Workload {
 	if m == nil {
 		return nil
 	}
-	// What failed for any reason but a missing right is asked for again.
+	// Requests that failed for any reason but a missing permission are retried.
 	maps.DeleteFunc(m.refused, func(_ schema.GroupVersionResource, err error) bool { return !apierrors.IsForbidden(err) })
 	return func(pod *corev1.Pod) *ownership.Workload {
 		if w := m.find(ctx, pod); w != nil {
@@ -107,7 +107,7 @@ func (m *makers) find(ctx context.Context, pod *corev1.Pod) *ownership.Workload 
 	if w, known := m.known[controller.UID]; known || m.refused[resource] != nil {
 		return w
 	}
-	// It is younger than the list.
+	// It is newer than the list.
 	o, err := m.metadata.Resource(resource).Namespace(pod.Namespace).Get(ctx, controller.Name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err), err == nil && o.UID != controller.UID:

@@ -26,7 +26,7 @@ const (
 
 var errNoAnswer = fmt.Errorf("it did not answer within %s: see its log", answerWithin)
 
-// NodeClient is what is used of [client.Client].
+// NodeClient is the part of [client.Client] that is used here.
 type NodeClient interface {
 	// Run calls changed with each new snapshot until the context ends.
 	Run(ctx context.Context, changed func(ownership.Snapshot))

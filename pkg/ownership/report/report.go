@@ -23,7 +23,7 @@ type Options struct {
 	// Namespace, Node, Pod and GPU limit what is shown; empty for all. Pod is a name or
 	// NAMESPACE/NAME with the namespace of Namespace, GPU a UUID or a device's name.
 	Namespace, Node, Pod, GPU string
-	// By is what to sum up by, empty for no sums; Output is the form.
+	// By is what to group the sums by, empty for no sums; Output is the form.
 	By, Output string
 	// Program is what the program is called, for hints.
 	Program string
@@ -41,7 +41,7 @@ const (
 	ByNode      = "node"
 )
 
-// Forms of the output.
+// Output formats.
 const (
 	Table = "table"
 	Wide  = "wide"
@@ -72,7 +72,7 @@ type View struct {
 	problem string
 }
 
-// Watch shows the owners, and again whenever they have changed, until the context ends.
+// Watch shows the owners, and again whenever they change, until the context ends.
 func (o *Options) Watch(ctx context.Context, source Source, out io.Writer) error {
 	shown := &screen{options: o, out: out}
 	shown.width, shown.height, shown.terminal = o.Terminal(out)

@@ -19,8 +19,8 @@ const (
 	clearBelow  = "\x1b[J"
 )
 
-// screen shows what a watch sees: in a terminal in place of what it showed before,
-// elsewhere below that.
+// screen shows what a watch sees: in a terminal it replaces the previous output, elsewhere it
+// is appended.
 type screen struct {
 	options       *Options
 	out           io.Writer
@@ -33,9 +33,9 @@ type screen struct {
 }
 
 // show shows a view, unless it looks like the last one. When the watch begins it fails for
-// names that nothing has.
+// names that match nothing.
 func (s *screen) show(v View) error {
-	// What has a name now may go later: then nobody holds it.
+	// Something that exists now may go away later: then nobody holds it.
 	if !s.shown && len(s.options.selected(v)) == 0 {
 		if err := s.options.checkNames(v); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (s *screen) showTable(v View, now time.Time, table string) error {
 // fit cuts off what does not fit into the terminal, and says how much that is.
 func (s *screen) fit(text string) []string {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-	// The cursor stands on the line after the last.
+	// The cursor sits on the line after the last.
 	room, used := s.height-1, 0
 	for i, line := range lines {
 		rows := 1

@@ -30,8 +30,8 @@ func (o *Options) isPod(c ownership.Consumer) bool {
 // podName is the name of the pod without a namespace.
 func (o *Options) podName() string { return o.Pod[strings.Index(o.Pod, "/")+1:] }
 
-// checkNames fails for names that nothing has: a typing mistake must not read as a free
-// GPU. It is for a view with no owners to show.
+// checkNames fails for names that match nothing: a typo must not read as a free GPU. It is for
+// a view with no owners to show.
 func (o *Options) checkNames(v View) error {
 	switch {
 	case o.GPU != "" && v.hardware != nil && !v.hardware.has(o.GPU):

@@ -13,8 +13,8 @@ type stackedLine struct {
 	cells  []string
 }
 
-// stacked has for narrow terminals on several lines what the table has on one: GPU, part,
-// claim, pod and containers. The claim stands beside the part if all fit.
+// stacked spreads a table row over several lines, for narrow terminals: GPU, part, claim, pod
+// and containers. The claim goes next to the part if all fit.
 func stacked(holds []hold, width int) string {
 	if text := inColumns(stackedLines(holds, true)); widest(text) <= width {
 		return text

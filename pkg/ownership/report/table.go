@@ -15,7 +15,7 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// List is what JSON and YAML have.
+// List is the content of the JSON and YAML output.
 type List struct {
 	// Problem says why owners may be stale or lack something, empty if they do not.
 	Problem string            `json:"problem,omitempty"`
@@ -121,9 +121,9 @@ func consumedMemory(owner *ownership.Owner) (resource.Quantity, bool) {
 	return resource.Quantity{}, false
 }
 
-// partOf says what of a GPU is held: "whole", "share", a partition as "1g.10gb@4" by
-// its profile and where it starts, or "1g.10gb@4 share"; "admin" is for claims that only
-// observe. shared says whether the device has several claims.
+// partOf says which part of a GPU is held: "whole", "share", a partition as "1g.10gb@4" by its
+// profile and where it starts, or "1g.10gb@4 share"; "admin" is for claims that only observe.
+// shared says whether the device has several claims.
 func partOf(v View, owner *ownership.Owner, shared bool) string {
 	d := owner.Device
 	share, known := isShare(v, owner, shared)
@@ -197,7 +197,7 @@ func workloadText(w *ownership.Workload) string {
 	return w.Kind + "/" + w.Name
 }
 
-// narrowColumns is how many of the columns a table that is not wide has.
+// narrowColumns is the number of columns in a table that is not wide.
 const narrowColumns = 11
 
 func rows(holds []hold) [][]string {

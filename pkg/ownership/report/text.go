@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 )
 
-// age is for how long something is, "-" if that is not known.
+// age is how old something is, "-" if that is not known.
 func age(since, now time.Time) string {
 	if since.IsZero() || now.IsZero() {
 		return "-"
@@ -21,7 +21,7 @@ func parts(gpus float64) string {
 	return strconv.FormatFloat(math.Round(gpus*1e3)/1e3, 'f', -1, 64)
 }
 
-// rounded takes away what adding up fractions leaves behind.
+// rounded removes the rounding error from adding up fractions.
 func rounded(gpus float64) float64 { return math.Round(gpus*1e9) / 1e9 }
 
 // percent writes a share of a whole.

@@ -39,8 +39,8 @@ type Group struct {
 	GPUs *int     `json:"gpus,omitempty"`
 	Used float64  `json:"used"`
 	Free *float64 `json:"free,omitempty"`
-	// Share is the part of all GPUs that is used here, of a node the part of its own;
-	// 0 to 1.
+	// Share is the fraction of all GPUs that is used here or, for a node, of its own GPUs; 0 to
+	// 1.
 	Share  *float64 `json:"share,omitempty"`
 	Claims int      `json:"claims"`
 	Pods   int      `json:"pods"`
@@ -130,9 +130,9 @@ func sumUp(v View, owners []ownership.Owner, by string) Usage {
 	return u
 }
 
-// split is which groups use what an owner holds, with the pods of each. Workloads that use
-// the same share it evenly, so that their parts add up: it is not measured here which
-// does how much with it.
+// split says which groups use what an owner holds, with the pods of each. Workloads that use
+// the same hold share it evenly, so that their parts add up: their actual usage is not measured
+// here.
 func split(v View, owner ownership.Owner, by string) map[groupKey][]ownership.Consumer {
 	switch by {
 	case ByNamespace:
@@ -175,7 +175,7 @@ func compareGroups(a, b Group) int {
 	return cmp.Or(cmp.Compare(b.Used, a.Used), strings.Compare(a.Namespace, b.Namespace), strings.Compare(workloadText(a.Workload), workloadText(b.Workload)))
 }
 
-// ratio is the part of all GPUs that a number of them is, nil if it is not known.
+// ratio is a number of GPUs as a fraction of all GPUs, nil if that is not known.
 func ratio(part *float64, gpus *int) *float64 {
 	if part == nil || gpus == nil || *gpus == 0 {
 		return nil

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// socketMode lets only root connect, which takes the permission to write.
+	// socketMode lets only root connect, which requires write permission.
 	socketMode = 0o600
 	// longestPath is what fits into a Unix socket's address (sun_path in unix(7)).
 	longestPath = 107
@@ -34,9 +34,9 @@ const (
 	keepaliveTimeout = 20 * time.Second
 )
 
-// Serve answers on a Unix socket, which only root can connect to, until the context ends.
-// The socket's folder must exist. An existing socket is replaced: a process that died left
-// it, or one that is about to end has it.
+// Serve answers on a Unix socket, which only root can connect to, until the context ends. The
+// socket's folder must exist. An existing socket is replaced: it was left by a dead process, or
+// belongs to one that is about to exit.
 func (s *Server) Serve(ctx context.Context, socketPath string) error {
 	listener, socket, err := listen(ctx, socketPath)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Server) Serve(ctx context.Context, socketPath string) error {
 	return nil
 }
 
-// listen makes the socket with its mode: at no moment can others than root connect, and the
+// listen makes the socket with its mode: at no moment can anyone but root connect, and the
 // process's umask, which all its threads share, stays as it is.
 func listen(ctx context.Context, path string) (net.Listener, fs.FileInfo, error) {
 	if len(path) > longestPath {
@@ -89,7 +89,7 @@ func listen(ctx context.Context, path string) (net.Listener, fs.FileInfo, error)
 	if err != nil {
 		return nil, nil, err
 	}
-	// When this process ends the path may be another one's socket.
+	// When this process ends the path may be another process's socket.
 	listener.(*net.UnixListener).SetUnlinkOnClose(false)
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode().Perm()&^socketMode != 0 {

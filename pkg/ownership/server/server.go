@@ -1,9 +1,9 @@
 // Package server publishes who holds what on a node: as a gRPC service on a Unix
 // socket, where it can be watched, and as JSON over HTTP.
 //
-// It keeps the last owners, which its caller gives to Set, and not how they became what
-// they are: each watcher is sent what differs from what it was sent before. So a watcher
-// that reads slowly misses states in between, and holds up neither Set nor others.
+// It keeps only the latest owners, which its caller gives to Set, not their history: each
+// watcher is sent what differs from what it was sent before. So a watcher that reads slowly
+// misses states in between, and holds up neither Set nor others.
 package server
 
 import (

@@ -68,8 +68,8 @@ func (s *Server) Watch(request *ownershipv1.WatchRequest, stream grpc.ServerStre
 	}
 }
 
-// difference is the change from one snapshot to another or, if the owners are the same,
-// since when they and the problem are known.
+// difference is the change from one snapshot to another or, if the owners are the same, when
+// they were verified and the problem.
 func difference(before, after ownership.Snapshot) *ownershipv1.WatchResponse {
 	if before.Generation == after.Generation {
 		return &ownershipv1.WatchResponse{Event: &ownershipv1.WatchResponse_Verified{Verified: wire.VerifiedToProto(after)}}

@@ -89,7 +89,7 @@ func TestWatchSpeaksInTime(t *testing.T) {
 			do()
 			synctest.Wait()
 		}
-		// Verified anew without news: the next heartbeat says so.
+		// Verified again without news: the next heartbeat says so.
 		at(3*time.Second, func() { s.Set(owners(owner("a", "1", "p")), "", noon.Add(3*time.Second)) })
 		// A change restarts the wait for the heartbeat.
 		at(7*time.Second, func() { s.Set(owners(owner("b", "2", "p")), "", noon.Add(7*time.Second)) })
@@ -211,7 +211,7 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// A watcher that resumes is told a problem, also that one is over.
+// A watcher that resumes is told about a problem, and also when one is over.
 func TestResumeTellsTheProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New()

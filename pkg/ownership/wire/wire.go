@@ -18,8 +18,8 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// ErrOtherGeneration is wrapped by ApplyChange's error for a change from another
-// generation than the snapshot's: ask for a new snapshot.
+// ErrOtherGeneration is wrapped by ApplyChange's error for a change from a generation other
+// than the snapshot's: ask for a new snapshot.
 var ErrOtherGeneration = errors.New("the change belongs to another generation")
 
 // SnapshotToProto is the message for a snapshot, with its owners in their order.
@@ -63,9 +63,9 @@ func ChangeToProto(before, after ownership.Snapshot) *ownershipv1.Change {
 	}
 }
 
-// ApplyChange is the snapshot to which a change leads from another, which stays as it
-// is. It fails with ErrOtherGeneration unless the change was made for that snapshot,
-// and if a time in it is not valid.
+// ApplyChange returns the result of applying a change to a snapshot, which is not modified. It
+// fails with ErrOtherGeneration unless the change was made for that snapshot, and if a time in
+// it is not valid.
 func ApplyChange(before ownership.Snapshot, m *ownershipv1.Change) (ownership.Snapshot, error) {
 	if m.GetFrom() != before.Generation {
 		return ownership.Snapshot{}, fmt.Errorf("change from generation %d to %d, known is %d: %w",

@@ -1,5 +1,5 @@
-// Package alive tells processes which others are alive, and their PIDs, by files that
-// those keep locked.
+// Package alive tells processes which others are alive, and their PIDs, through files that each
+// keeps locked.
 package alive
 
 import (
@@ -17,10 +17,10 @@ import (
 // Holder is a file that a process keeps locked for as long as it holds something. The
 // kernel ends the lock with the process, however that ends.
 //
-// The lock that says "alive" is one of the open file (F_OFD_SETLK): whether it is held
-// can be asked without taking it. A second one, of the process (F_SETLK), is there
-// because the kernel tells a process that asks for it the holder's PID in its own PID
-// namespace. A process loses that one when it closes the file once.
+// The lock that says "alive" belongs to the open file (F_OFD_SETLK): whether it is held can be
+// asked without taking it. A second one, owned by the process (F_SETLK), is there because the
+// kernel tells a process that asks for it the holder's PID in its own PID namespace. A process
+// loses that one when it closes the file once.
 type Holder struct{ file *os.File }
 
 // open has the holders that were not closed, so that the garbage collector does not close their files.
@@ -94,8 +94,8 @@ func (h *Holder) Close() error {
 	return errors.Join(os.Remove(h.file.Name()), h.file.Close())
 }
 
-// At says whether the process lives that holds a file, and which it is: 0 if it
-// is this one or cannot be seen from here.
+// At says whether the process that holds a file is alive, and its PID: 0 if it is this one or
+// cannot be seen from here.
 func At(path string) (pid uint32, alive bool) {
 	file, err := os.Open(path)
 	if err != nil {

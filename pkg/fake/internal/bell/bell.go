@@ -11,7 +11,7 @@ import (
 )
 
 // Bell rings when a file is changed or replaced. Its users share one watcher, because the
-// kernel gives a user few.
+// kernel allows each user only a few.
 type Bell struct {
 	mu      sync.Mutex
 	users   int
@@ -73,7 +73,7 @@ func (b *Bell) Next() <-chan struct{} {
 	return b.next
 }
 
-// Leave takes one Join back. After the last one nothing watches the file.
+// Leave undoes one Join. After the last one nothing watches the file.
 func (b *Bell) Leave() error {
 	b.mu.Lock()
 	b.users--

@@ -63,7 +63,7 @@ func bind(f function) handler {
 	return func(args arguments) nvml.Return { return b.call(method.Index, args) }
 }
 
-// binding is how the arguments of a C function become those and the results of a method.
+// binding maps the arguments of a C function to the arguments and results of a method.
 type binding struct {
 	params []string
 	// next is the first parameter that has no use yet.
@@ -85,8 +85,8 @@ type output struct {
 
 var versionSuffix = regexp.MustCompile(`_v[0-9]+$`)
 
-// method finds a function's method: of what its first parameter stands for, or of the
-// library. The version of a function is in the method's name only if two differ.
+// method finds a function's method: on the handle in its first parameter, or on the library.
+// The version of a function is in the method's name only if two differ.
 func (b *binding) method(f function) *reflect.Method {
 	names := []string{f.name, versionSuffix.ReplaceAllString(f.name, "")}
 	if len(f.params) > 0 {
@@ -150,7 +150,7 @@ func (b *binding) param() (number int, cType string) {
 	return b.next - 1, b.params[b.next-1]
 }
 
-// takes finds for each parameter of the method what it is made of.
+// takes finds the source of each of the method's parameters.
 func (b *binding) takes(method reflect.Type) bool {
 	for i := range method.NumIn() {
 		number, cType := b.param()
@@ -163,7 +163,7 @@ func (b *binding) takes(method reflect.Type) bool {
 	return true
 }
 
-// inputOf makes a value of a Go type of an argument.
+// inputOf converts an argument to a value of a Go type.
 func inputOf(t reflect.Type, number int, cType string) func(arguments) (reflect.Value, nvml.Return) {
 	kind, isHandle := handleKinds[cType]
 	isPointer := strings.HasSuffix(cType, "*")
@@ -205,7 +205,7 @@ func inputOf(t reflect.Type, number int, cType string) func(arguments) (reflect.
 	return nil
 }
 
-// gives finds for each result of the method, before the code, where it goes.
+// gives finds the destination of each of the method's results before the return code.
 func (b *binding) gives(method reflect.Type) bool {
 	last := method.NumOut() - 1
 	if last < 0 || method.Out(last) != reflect.TypeFor[nvml.Return]() {
@@ -258,8 +258,8 @@ func (b *binding) gives(method reflect.Type) bool {
 	return true
 }
 
-// width is how many bytes a Go number or truth value has in C, 0 for other types. A Go
-// int stands for an int of C's.
+// width is how many bytes a Go number or boolean has in C, 0 for other types. A Go int stands
+// for a C int.
 func width(t reflect.Type) int {
 	switch t.Kind() {
 	case reflect.Bool, reflect.Int, reflect.Int32, reflect.Uint32:
@@ -270,7 +270,7 @@ func width(t reflect.Type) int {
 	return 0
 }
 
-// pointedWidth is how many bytes a number has to which a C pointer points.
+// pointedWidth is the size in bytes of the number that a C pointer points to.
 func pointedWidth(cType string) int {
 	if strings.Contains(cType, "long") {
 		return 8
@@ -295,7 +295,7 @@ func checked(t reflect.Type) bool {
 	return true
 }
 
-// checkVersion checks the version of a structure of the caller's.
+// checkVersion checks the version of the caller's structure.
 func checkVersion(t reflect.Type, p unsafe.Pointer) nvml.Return {
 	want, versioned := structVersions[t]
 	switch {

@@ -48,8 +48,8 @@ var byHand = map[string]handler{
 	"nvmlDeviceGetMPSComputeRunningProcesses": oldProcesses(nvml.Device.GetMPSComputeRunningProcesses),
 }
 
-// with is the handler of a function on what the first argument stands for, which gets
-// what the argument with a number points to. Neither may be missing.
+// with is the handler of a function that acts on the handle in its first argument and gets the
+// target of the argument with the given number. Neither may be missing.
 func with[Handle, Target any](number int, f func(Handle, *Target, arguments) nvml.Return) handler {
 	return func(args arguments) nvml.Return {
 		handle, ret := behind[Handle](args.pointer(0))
@@ -170,7 +170,7 @@ func fieldValues(device nvml.Device, values *nvml.FieldValue, args arguments) nv
 	return device.GetFieldValues(unsafe.Slice(values, count))
 }
 
-// readText reads a string of C, whose characters are signed on amd64 and unsigned on arm64.
+// readText reads a C string, whose characters are signed on amd64 and unsigned on arm64.
 func readText(s *int8) string { return C.GoString((*C.char)(unsafe.Pointer(s))) }
 
 func setMemoryLimits(device nvml.Device, limits *nvml.SetMemoryLimits_v1, _ arguments) nvml.Return {
@@ -217,8 +217,8 @@ func oldProcesses(list func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return)) hand
 	})
 }
 
-// fill writes the structure that the caller asks for by its version, from 2 on, with the
-// fields of the values that have the same names.
+// fill writes the structure that the caller asks for by its version, from 2 on, from the
+// values' fields of the same name.
 func fill(version *uint32, versions []any, values ...any) nvml.Return {
 	for i, structure := range versions {
 		t := reflect.TypeOf(structure)
@@ -244,8 +244,8 @@ type profileName struct {
 	Name [nvml.DEVICE_NAME_V2_BUFFER_SIZE]int8
 }
 
-// fillProfile writes a profile with its name. Of a wrong version the header says that the
-// argument is invalid.
+// fillProfile writes a profile with its name. According to the header, a wrong version is an
+// invalid argument.
 func fillProfile(version *uint32, versions []any, profile any, text string) nvml.Return {
 	var name profileName
 	for i := range text {
@@ -324,7 +324,7 @@ func affinity(read func(nvml.Device, int, arguments) ([]uint, nvml.Return)) hand
 	})
 }
 
-// nearestGPUs says how many there are to a caller that has no room for any.
+// nearestGPUs returns only the count to a caller that has no room for any.
 func nearestGPUs(device nvml.Device, count *uint32, args arguments) nvml.Return {
 	level := nvml.GpuTopologyLevel(args.number(1))
 	if level > nvml.TOPOLOGY_SYSTEM {

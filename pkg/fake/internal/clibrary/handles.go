@@ -10,9 +10,9 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// handles are the pointers that C programs hold, and what each stands for: a device, a
-// GPU or compute instance, an event set or a GPM sample. A pointer is to memory of C's
-// that nobody reads; it is the same for equal values.
+// handles are the pointers that C programs hold, and what each stands for: a device, a GPU or
+// compute instance, an event set or a GPM sample. A pointer points to C memory that nobody
+// reads; it is the same for equal values.
 var handles = struct {
 	sync.Mutex
 	values   map[unsafe.Pointer]any

@@ -36,7 +36,7 @@ type arguments struct{ first unsafe.Pointer }
 
 func (a arguments) at(i int) unsafe.Pointer { return unsafe.Add(a.first, i*8) }
 
-// number is an argument that is a number; of a shorter type the rest is 0.
+// number is a numeric argument; for a shorter type the remaining bits are 0.
 func (a arguments) number(i int) uint64 { return *(*uint64)(a.at(i)) }
 
 // pointer is an argument that is a pointer or a handle.
@@ -56,9 +56,9 @@ var (
 	library nvml.Interface
 	// starting is held while the library is initialised or shut down.
 	starting sync.Mutex
-	// release gives the driver up, which is held while there are users.
+	// release releases the driver, which is held while there are users.
 	release func() error
-	// users counts the calls of nvmlInit that have had no nvmlShutdown.
+	// users counts the calls of nvmlInit without a matching nvmlShutdown.
 	users atomic.Int64
 	// path and version are those of this library's file when it was loaded: later it may
 	// have been replaced. A file without a version works with every driver.
@@ -92,7 +92,7 @@ func fakeNVML(number C.int, args unsafe.Pointer) (code C.int) {
 // starts are the functions that can be called before the library is initialised.
 var starts = map[string]bool{"nvmlInit": true, "nvmlInit_v2": true, "nvmlInitWithFlags": true}
 
-// initialise finds the machine at the first time, and holds its driver.
+// initialise finds the machine on the first call, and holds its driver.
 func initialise(arguments) nvml.Return {
 	starting.Lock()
 	defer starting.Unlock()

@@ -9,10 +9,10 @@ import (
 // machineVariable is the environment variable that names the machine's folder.
 const machineVariable = "APPORTION_FAKE_MACHINE"
 
-// machineLibrary is the name, before the driver's version, of the file beside the library
-// that names the machine's folder. It looks like one of the driver's libraries, so what
-// takes those into a container takes it as well: a shared object without code, and behind
-// its last zero a list of folders, which may be relative to the file's.
+// machineLibrary is the name, before the driver's version, of the file beside the library that
+// names the machine's folder. It looks like one of the driver's libraries, so whatever brings
+// those into a container brings it too: a shared object without code, and after its last zero
+// byte a list of folders, which may be relative to the file's.
 const machineLibrary = "libnvidia-fake-machine.so."
 
 // machineDir is the folder of the machine of the library at a path: what the environment

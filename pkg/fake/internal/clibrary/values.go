@@ -46,7 +46,7 @@ func writeValue(p unsafe.Pointer, value reflect.Value) {
 	}
 }
 
-// writeText writes a text with the zero that ends it into a buffer of a length.
+// writeText writes a zero-terminated text into a buffer of the given length.
 func writeText(p unsafe.Pointer, length uint64, text string) nvml.Return {
 	if length <= uint64(len(text)) {
 		return nvml.ERROR_INSUFFICIENT_SIZE

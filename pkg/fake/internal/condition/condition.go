@@ -1,4 +1,4 @@
-// Package condition says what a GPU's driver tells of its health, in words.
+// Package condition describes what a GPU's driver reports about its health, in words.
 package condition
 
 import (
@@ -9,8 +9,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// Condition is what the driver says of a GPU's health. Nothing is wrong with a GPU that
-// has the zero value.
+// Condition is what the driver says about a GPU's health. Nothing is wrong with a GPU that has
+// the zero value.
 type Condition struct {
 	// RecoveryAction is what the driver asks for, one of [RecoveryActions]; empty is none.
 	RecoveryAction string `json:"recoveryAction,omitempty"`
@@ -19,7 +19,7 @@ type Condition struct {
 	MemoryRepair string `json:"memoryRepair,omitempty"`
 	// UnitRepairPending is true while a channel or a TPC waits for a reset to be repaired.
 	UnitRepairPending bool `json:"unitRepairPending,omitempty"`
-	// Fabric is how far the GPU's registration with the NVSwitch fabric is: "not-started"
+	// Fabric is the progress of the GPU's registration with the NVSwitch fabric: "not-started"
 	// or "in-progress"; empty is complete.
 	Fabric string `json:"fabric,omitempty"`
 }
@@ -50,8 +50,8 @@ func (c Condition) FabricState() uint8 {
 	return uint8(slices.Index(fabricStates, c.Fabric))
 }
 
-// Normal is the condition with empty words for what is in order. It is an error if a word
-// is not known.
+// Normal is the condition with empty words for everything that is healthy. It is an error if a
+// word is not known.
 func (c Condition) Normal() (Condition, error) {
 	for _, w := range []struct {
 		word    *string
@@ -86,8 +86,8 @@ func (c Condition) Reset() Condition {
 // resetXIDs are the XIDs for which NVIDIA's catalog asks for a reset of the GPU.
 var resetXIDs = []uint64{46, 62, 64, 74, 95, 109, 110, 119, 120, 136, 140, 143, 155, 156, 158}
 
-// After is the condition after an XID of the whole GPU. An action that the driver asks for
-// already stays.
+// After is the condition after an XID of the whole GPU. An action that the driver already asks
+// for stays.
 func (c Condition) After(xid uint64) Condition {
 	switch {
 	case c.RecoveryAction != "":

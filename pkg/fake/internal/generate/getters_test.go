@@ -73,7 +73,7 @@ func compareGetters(machineDir, driverRoot string) (differences []string, answer
 					answered++
 				}
 				if w[len(w)-1] != nvml.SUCCESS || slices.Contains(incomparable, method.Name) {
-					// Results besides a failure mean nothing.
+					// Results that come with a failure mean nothing.
 					w, g = w[len(w)-1:], g[len(g)-1:]
 				}
 				if diff := cmp.Diff(w, g); diff != "" {

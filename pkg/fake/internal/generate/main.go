@@ -62,8 +62,8 @@ var (
 	parameter = regexp.MustCompile(`^(.*?)\s*(\w+)$`)
 )
 
-// parse finds the prototypes of functions that return a code, also those which the
-// header declares only for old programs.
+// parse finds the prototypes of functions that return a code, including those that the header
+// declares only for old programs.
 func parse(header []byte) ([]prototype, error) {
 	var found []prototype
 	seen := map[string]bool{}

@@ -22,7 +22,7 @@ func TestGeneratedFilesAreWhatIsGenerated(t *testing.T) {
 	}
 }
 
-// The names are found in another way than the generator finds them.
+// The names are found differently from how the generator finds them.
 func TestEveryFunctionOfTheHeaderIsExported(t *testing.T) {
 	header, err := readHeader()
 	must(t, err)

@@ -30,9 +30,9 @@ var stubs = []struct {
 	{"Interface", "", reflect.TypeFor[nvml.Interface]()},
 }
 
-// answers are types of package fakegpu whose exported methods answer calls from a state,
-// and the handles that get a method for each: it reads the state and asks. The prefix is
-// how the name begins by which the handle knows a call.
+// answers are types of package fakegpu whose exported methods answer calls from a state, and
+// the handles that get a method for each: it reads the state and asks. The prefix starts the
+// name by which the handle knows a call.
 var answers = []struct{ answer, handle, prefix string }{
 	{"state", "*library", "nvml"},
 	{"view", "device", ""},
@@ -108,7 +108,7 @@ var Unfakeable = map[string]bool{
 // forwarded is the call of a handle's method that a function of the library stands for.
 func forwarded(s signature) string {
 	for _, stub := range stubs {
-		// GPM's functions do not begin as the handle is called.
+		// GPM's function names do not begin with the handle's name.
 		name := strings.TrimPrefix(s.name, stub.prefix)
 		if _, exists := stub.implements.MethodByName(name); exists && stub.prefix != "" && s.code && s.handle == stub.implements {
 			return fmt.Sprintf("a0.%s(%s)", name, strings.Join(s.arguments[1:], ", "))
