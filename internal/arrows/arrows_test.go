@@ -1,5 +1,4 @@
-// Package arrows holds the direction in which packages import each other. It has
-// tests only.
+// Package arrows enforces the direction in which packages import each other. It has tests only.
 package arrows
 
 import (
@@ -15,8 +14,8 @@ import (
 
 const module = "apportion.dev/apportion/"
 
-// mayImport has the rooms of pkg, and below it those that each of them may import
-// beside itself. Everybody may import api and internal.
+// mayImport lists the rooms of pkg, each with the rooms that it may import besides itself. Every
+// package may import api and internal.
 var mayImport = map[string][]string{
 	"pkg/gpu":       {},
 	"pkg/ownership": {"pkg/gpu"},
@@ -73,8 +72,7 @@ func room(importPath string) (name, path string, ours bool) {
 	return parts[0], path, ours
 }
 
-// wrongArrow says why a package of this module may not import another of it; empty
-// if it may.
+// wrongArrow says why a package of this module may not import another one; empty if it may.
 func wrongArrow(from, to string) string {
 	fromRoom, fromPath, _ := room(from)
 	toRoom, toPath, ours := room(to)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestTheWalksNameFilesThatExist holds docs/architecture.md to the tree.
+// TestTheWalksNameFilesThatExist checks docs/architecture.md against the tree.
 func TestTheWalksNameFilesThatExist(t *testing.T) {
 	const root = "../.."
 	text, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))

@@ -1,5 +1,5 @@
-// Package atomicfile replaces files so that a reader, also one after a crash, sees the old
-// content or the new, never a part. It does not know what is in the files.
+// Package atomicfile replaces files so that a reader, even after a crash, sees the old content or
+// the new, never a part. It does not know what is in the files.
 package atomicfile
 
 import (
@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tempMark stands in the names of unfinished files, so that Sweep knows them.
+// tempMark appears in the names of unfinished files, so that Sweep recognizes them.
 const tempMark = ".tmp-"
 
 // Write replaces the file name with data: a temporary file in the same folder,
@@ -33,8 +33,8 @@ func Replace(name string, data []byte, perm os.FileMode) error {
 	return replace(name, data, perm, true)
 }
 
-// WriteVolatile replaces the file name with data like Write but does not wait for the
-// disk. It is for files that are made again after a restart of the machine.
+// WriteVolatile replaces the file name with data like Write but does not wait for the disk. It is
+// for files that are recreated after a reboot.
 func WriteVolatile(name string, data []byte, perm os.FileMode) error {
 	return replace(name, data, perm, false)
 }
@@ -60,7 +60,7 @@ func replace(name string, data []byte, perm os.FileMode, durable bool) (err erro
 	return Rename(temp, name)
 }
 
-// Rename is os.Rename without its look at the new name, which matters only for folders.
+// Rename is os.Rename without its check of the new name, which matters only for folders.
 func Rename(from, to string) error {
 	for {
 		err := unix.Rename(from, to)

@@ -6,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// Set is a time as it is read after the wall clock was set: the monotonic reading is the
-// same. Package time cannot make one, so this changes the seconds in its layout.
+// Set returns t as it would read after the wall clock was set: the monotonic reading is unchanged.
+// Package time cannot make such a value, so this changes the seconds in its memory layout.
 func Set(t time.Time, by time.Duration) time.Time {
 	*(*uint64)(unsafe.Pointer(&t)) += uint64(int64(by/time.Second)) << 30
 	return t

@@ -16,9 +16,9 @@ import (
 
 var unquote = strings.NewReplacer(`\\`, `\`, `\"`, `"`)
 
-// Visible writes characters that a terminal does not show as themselves, such as control
-// characters, as Go does: text that users of a namespace chose must not move the cursor
-// or look like other text.
+// Visible escapes, as Go does, characters that a terminal does not show as themselves, such as
+// control characters: text chosen by a namespace's users must not move the cursor or look like
+// other text.
 func Visible(text string) string {
 	quoted := strconv.Quote(text)
 	return unquote.Replace(quoted[1 : len(quoted)-1])
@@ -94,7 +94,7 @@ func Columns(rows [][]string, spaces int) string {
 		}
 		fmt.Fprintln(w)
 	}
-	_ = w.Flush() // A strings.Builder takes everything.
+	_ = w.Flush() // Writes to a strings.Builder cannot fail.
 	return text.String()
 }
 
@@ -110,7 +110,7 @@ func OrDash(text string) string { return cmp.Or(text, "-") }
 // MiB writes bytes as MiB, the unit in which the memory of GPUs is given.
 func MiB(bytes uint64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
-// Some names the first of many: "a, b and 3 more".
+// Some names the first few of many: "a, b and 3 more".
 func Some(names []string, most int) string {
 	if len(names) <= most {
 		return strings.Join(names, ", ")

@@ -12,8 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "write the pages of the manual anew")
 
-// Check compares a page with what a template of the same name, in testdata, and functions
-// that look at the code make of it. With -update it writes the page anew.
+// Check compares a page with the output of the template of the same name in testdata, whose
+// functions inspect the code. With -update it rewrites the page.
 func Check(t *testing.T, page string, functions template.FuncMap) {
 	t.Helper()
 	name := filepath.Base(page) + ".tmpl"

@@ -23,8 +23,8 @@ var secretKeys = [...]struct{ certificate, key string }{{"tls.crt", "tls.key"}, 
 // servers whose clocks are behind.
 const backdate = time.Hour
 
-// pair is a serving certificate with its key. The certificate signs itself, so it is
-// also what the API server must trust, and nobody holds the key of an authority.
+// pair is a serving certificate with its key. The certificate signs itself, so it is also what the
+// API server must trust, and nobody holds the key of a CA.
 type pair struct {
 	certificate, key []byte // PEM
 	tls              tls.Certificate
@@ -38,8 +38,8 @@ type issuer struct {
 	lifetime time.Duration
 }
 
-// parse reads the data of the Secret without pairs that are damaged or have another name.
-// The newest comes first; an expired one is still listed.
+// parse reads the Secret's data, skipping pairs that are damaged or for another name. The newest
+// comes first; an expired one is still listed.
 func (i issuer) parse(data map[string][]byte) []pair {
 	var pairs []pair
 	for _, names := range secretKeys {
@@ -52,8 +52,8 @@ func (i issuer) parse(data map[string][]byte) []pair {
 	return pairs
 }
 
-// next returns the pairs that the Secret should hold at a time, and whether a new one
-// is among them: one is made when a third of the newest one's life is left.
+// next returns the pairs that the Secret should hold at the given time, and whether a new one is
+// among them: one is made when a third of the newest one's life is left.
 func (i issuer) next(pairs []pair, now time.Time) ([]pair, bool, error) {
 	if len(pairs) > 0 && now.Before(pairs[0].due()) {
 		return pairs, false, nil
@@ -65,7 +65,7 @@ func (i issuer) next(pairs []pair, now time.Time) ([]pair, bool, error) {
 	return append([]pair{made}, pairs[:min(1, len(pairs))]...), true, nil
 }
 
-// serving is the pair to serve with at a time: the newest or, until all API servers know
+// serving is the pair to serve with at the given time: the newest or, until all API servers know
 // that one, the one before it.
 func (i issuer) serving(pairs []pair, now time.Time) pair {
 	if len(pairs) > 1 && now.Before(i.known(pairs[0])) && now.Before(pairs[1].tls.Leaf.NotAfter) {
@@ -78,7 +78,7 @@ func (i issuer) serving(pairs []pair, now time.Time) pair {
 // was made.
 func (i issuer) known(p pair) time.Time { return p.issued().Add(min(time.Minute, i.lifetime/12)) }
 
-// nextLook is when the newest pair is to be served, or else renewed.
+// nextLook is when the newest pair is due to be served, or else to be renewed.
 func (i issuer) nextLook(pairs []pair, now time.Time) time.Time {
 	if known := i.known(pairs[0]); now.Before(known) {
 		return known

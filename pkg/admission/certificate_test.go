@@ -22,8 +22,8 @@ var (
 	maker = issuer{name: "hook.gpus.svc", lifetime: lifetime}
 )
 
-// renew does what the keeper does at a time, and returns the new data of the Secret
-// and whether a certificate was made.
+// renew does what the keeper does at the given time, and returns the new data of the Secret and
+// whether a certificate was made.
 func renew(t *testing.T, i issuer, data map[string][]byte, now time.Time) (map[string][]byte, bool) {
 	t.Helper()
 	next, changed, err := i.next(i.parse(data), now)
@@ -33,12 +33,12 @@ func renew(t *testing.T, i issuer, data map[string][]byte, now time.Time) (map[s
 	return secretData(next), changed
 }
 
-// serves returns the certificate that is served at a time.
+// serves returns the certificate that is served at the given time.
 func serves(i issuer, data map[string][]byte, now time.Time) *x509.Certificate {
 	return i.serving(i.parse(data), now).tls.Leaf
 }
 
-// trusted checks a certificate as the API server does that knows the data of a Secret.
+// trusted checks a certificate like an API server that knows the data of a Secret.
 func trusted(i issuer, data map[string][]byte, certificate *x509.Certificate, now time.Time) bool {
 	return accepted(i, i.parse(data), certificate, now)
 }
@@ -98,8 +98,8 @@ func TestANewCertificateIsKnownBeforeItIsServed(t *testing.T) {
 	}
 }
 
-// TestCertificatesAlwaysWork goes through years with looks at random times, and
-// checks that nobody ever meets a certificate that has expired or is not trusted.
+// TestCertificatesAlwaysWork goes through years with checks at random times, and checks that nobody
+// ever meets a certificate that has expired or is not trusted.
 func TestCertificatesAlwaysWork(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, life := range []time.Duration{MinCertificateLifetime, time.Hour, lifetime} {
@@ -120,7 +120,7 @@ func TestCertificatesAlwaysWork(t *testing.T) {
 			if !accepted(i, pairs, certificate, now) || before != nil && !accepted(i, before, certificate, now) {
 				t.Fatalf("life %s: at %s a certificate is served that is not trusted", life, now)
 			}
-			// A look is never later than it was planned to be by a sixth of a life.
+			// A check is always less than a sixth of a lifetime later than planned.
 			at := i.nextLook(pairs, now)
 			now = now.Add(time.Duration(random.Int64N(int64(at.Sub(now)) + int64(life/6))))
 		}
@@ -186,7 +186,7 @@ func TestKeysAreNotInTheBundle(t *testing.T) {
 	}
 }
 
-// TestWhoHasTheKeyCanSignNothingElse: the certificate is no authority.
+// TestWhoHasTheKeyCanSignNothingElse: the certificate is not a CA.
 func TestWhoHasTheKeyCanSignNothingElse(t *testing.T) {
 	data, _ := renew(t, maker, nil, start)
 	if c := serves(maker, data, start); c.IsCA || c.KeyUsage != x509.KeyUsageDigitalSignature {

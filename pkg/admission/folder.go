@@ -15,8 +15,8 @@ type folder struct {
 	last    atomic.Pointer[tls.Certificate]
 }
 
-// certificate reads the files. While they cannot be read, as between the renewal of
-// one and of the other, it is what they were before.
+// certificate reads the files. While they cannot be read, for example when only one of the two has
+// been renewed, it returns the previous certificate.
 func (f *folder) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	read, err := tls.LoadX509KeyPair(filepath.Join(f.path, "tls.crt"), filepath.Join(f.path, "tls.key"))
 	if err == nil {

@@ -27,7 +27,7 @@ const (
 	// recheck is the longest time between two checks of the certificates. Timers stand
 	// still while a machine is suspended, and certificates still expire.
 	recheck = 12 * time.Hour
-	// callTimeout is for all calls to the API server of one attempt.
+	// callTimeout covers all API server calls of one attempt.
 	callTimeout = 30 * time.Second
 )
 
@@ -52,8 +52,8 @@ func newKeeper(c Config, client kubernetes.Interface, m *Metrics) *keeper {
 	}
 }
 
-// certificate is what a TLS server serves a connection with. It is an error while the
-// API server cannot call this replica.
+// certificate returns the certificate for a TLS connection. It fails while the API server cannot
+// call this replica.
 func (k *keeper) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if current := k.current.Load(); current != nil {
 		return current, nil
@@ -156,7 +156,7 @@ func (k *keeper) syncSecret(ctx context.Context) ([]pair, error) {
 	secrets := k.client.CoreV1().Secrets(k.config.Namespace)
 	secret, err := secrets.Get(ctx, k.config.SecretName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		// The webhook may not make Secrets: that would be a right over any name.
+		// The webhook may not create Secrets: that permission would cover every name.
 		return nil, fmt.Errorf("the Secret %s/%s, which the chart makes, is missing: install the chart again", k.config.Namespace, k.config.SecretName)
 	} else if err != nil {
 		return nil, fmt.Errorf("read the certificates: %w", err)

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// pass lets time pass, and everything happen that is due.
+// pass advances time and lets everything that is due happen.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -48,7 +48,7 @@ func TestReplicasAgreeForAYear(t *testing.T) {
 		a := newAPI()
 		replicas := []*replica{startReplica(t, a), startReplica(t, a)}
 		serials := map[string]bool{}
-		pass(time.Hour) // looks are at other times than renewals
+		pass(time.Hour) // checks do not coincide with renewals
 		for range 40 {
 			pass(10 * day)
 			first := replicas[0].mustCall(t, a)
@@ -96,7 +96,7 @@ func TestWhatSomebodyBreaksIsMended(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		spoil func(*testing.T, *api)
-		// sameCertificate is whether the certificate is none of what was broken.
+		// sameCertificate is whether the damage leaves the certificate itself intact.
 		sameCertificate bool
 	}{
 		{"Secret emptied", func(t *testing.T, a *api) {
@@ -195,7 +195,7 @@ func TestErrorsOfTheAPIAreTriedAgain(t *testing.T) {
 	})
 }
 
-// TestAReplicaThatComesBackAfterYears finds certificates that ended long ago.
+// TestAReplicaThatComesBackAfterYears finds certificates that expired long ago.
 func TestAReplicaThatComesBackAfterYears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAPI()

@@ -41,8 +41,8 @@ func NewMetrics() *Metrics {
 	return m
 }
 
-// observeReview records a review; one that cannot be read has no resource. The resource is
-// one that the webhook knows, so that clients cannot make it keep any number of labels.
+// observeReview records a review; one that cannot be read has no resource. The resource is one that
+// the webhook knows, so that clients cannot make it keep unbounded label values.
 func (m *Metrics) observeReview(resource, result string, started time.Time) {
 	m.reviews.WithLabelValues(resource, result).Observe(time.Since(started).Seconds())
 }

@@ -72,7 +72,7 @@ func (v *reviewer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"user", review.Request.UserInfo.Username, "reason", review.Response.Result.Message)
 	}
 	v.metrics.observeReview(review.Request.Resource.Resource, result, started)
-	review.Request = nil // the answer need not have the object
+	review.Request = nil // the response does not need the object
 	body, err := json.Marshal(review)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -113,8 +113,8 @@ func readReview(w http.ResponseWriter, r *http.Request) (*admissionv1.AdmissionR
 	return review, 0, nil
 }
 
-// answer decides about a request. An error means that the request itself is not
-// understood; then the webhook's failure policy decides.
+// answer decides on a request. An error means that the request itself is not understood; then the
+// webhook's failure policy decides.
 func (v *reviewer) answer(request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
 	allowed := &admissionv1.AdmissionResponse{UID: request.UID, Allowed: true}
 	if request.Resource.Group != resourceapi.GroupName {
@@ -130,8 +130,8 @@ func (v *reviewer) answer(request *admissionv1.AdmissionRequest) (*admissionv1.A
 		return nil, fmt.Errorf("read the object: %w", err)
 	}
 	if request.Operation == admissionv1.Update {
-		// It must still be possible to label an object from before the webhook, or that an
-		// older version allowed, and to remove its finalizers.
+		// It must still be possible to label, and remove finalizers from, an object that predates
+		// the webhook or that an older version allowed.
 		old, err := readSubject(request.Resource.Resource, request.OldObject.Raw)
 		if err == nil && (next.deleted || next.sameParameters(old)) {
 			return allowed, nil

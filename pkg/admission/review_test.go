@@ -199,7 +199,7 @@ func samples(t *testing.T, m *Metrics, name string) map[string]float64 {
 			for _, pair := range metric.GetLabel() {
 				labels = append(labels, pair.GetValue())
 			}
-			// Those that a metric is not of are 0.
+			// The values for types other than the metric's own are 0.
 			values[strings.Join(labels, " ")] = metric.GetGauge().GetValue() + metric.GetCounter().GetValue() + float64(metric.GetHistogram().GetSampleCount())
 		}
 	}

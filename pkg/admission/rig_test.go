@@ -35,13 +35,13 @@ var (
 	configurationsResource = admissionregistrationv1.SchemeGroupVersion.WithResource("validatingwebhookconfigurations")
 )
 
-// api is client-go's fake of an API server, with the versions of objects that the
-// fake has not: who writes over another version than the present one has a conflict.
+// api is client-go's fake API server, plus the resource versions that the fake lacks: a write based
+// on any version but the current one gets a conflict.
 type api struct {
 	*fake.Clientset
 	mutex   sync.Mutex
 	version int
-	// fail, if not nil, is what every call but those of informers ends with.
+	// fail, if not nil, is the error of every call except the informers'.
 	fail error
 	// writes counts the writes of each resource.
 	writes map[string]int
@@ -154,8 +154,8 @@ type replica struct {
 	end func()
 }
 
-// startReplica starts a keeper in the bubble of a synctest, and waits until it has
-// done what is to be done. It ends with the test.
+// startReplica starts a keeper in the bubble of a synctest, and waits until it has done its work.
+// It ends with the test.
 func startReplica(t *testing.T, a *api) *replica {
 	t.Helper()
 	r := startUnwaited(t, a)

@@ -80,9 +80,9 @@ func readSubject(resource string, data []byte) (subject, error) {
 // then the newer one is no worse than what is stored already.
 func (s subject) sameParameters(old subject) bool { return reflect.DeepEqual(s.config, old.config) }
 
-// validate checks all parameters of a subject that are for a driver. There is an error
-// for each thing that is wrong, with its path in the object. Parameters that are right
-// one by one are right together, since those of another kind of device are passed over.
+// validate checks all parameters of a subject that are for a driver. There is an error for each
+// thing that is wrong, with its path in the object. Parameters that are valid individually are
+// valid together, since those for another kind of device are skipped.
 func (s subject) validate(driver string) field.ErrorList {
 	var errs field.ErrorList
 	for i, entry := range s.config {

@@ -38,7 +38,7 @@ type Config struct {
 	// as tls.crt and tls.key. If it is empty the webhook makes its own, for which it
 	// needs the four names that follow.
 	CertificateDir string
-	// Namespace is that of the Service and the Secret.
+	// Namespace is the namespace of the Service and the Secret.
 	Namespace string
 	// ServiceName is the Service by which the API server calls the webhook.
 	ServiceName string
@@ -58,7 +58,7 @@ type Config struct {
 	CertificateLifetime time.Duration
 }
 
-// Validate returns all that is wrong with the configuration, by the flags' names.
+// Validate returns every problem with the configuration, using the flags' names.
 func (c Config) Validate() error {
 	var errs []error
 	type flag struct{ flag, value string }
@@ -97,7 +97,7 @@ type Server struct {
 	// until ctx ends.
 	certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	keep        func(ctx context.Context)
-	// listen is net.Listen; tests see by it which ports were chosen.
+	// listen is net.Listen; tests use it to see which ports were chosen.
 	listen func(network, address string) (net.Listener, error)
 }
 
@@ -114,8 +114,8 @@ func New(c Config, client kubernetes.Interface, m *Metrics) *Server {
 	return s
 }
 
-// Run serves until ctx ends, and still answers unfinished reviews then. It returns an error
-// if it cannot serve.
+// Run serves until ctx ends, and then finishes the reviews in flight. It returns an error if it
+// cannot serve.
 func (s *Server) Run(ctx context.Context) error {
 	if err := s.config.Validate(); err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// startServer runs a server on ports that are free, and returns where reviews and
-// where metrics are served. stop returns what Run did.
+// startServer runs a server on ports that are free, and returns where reviews and where metrics are
+// served. stop returns what Run returned.
 func startServer(t *testing.T, a *api) (reviews, status string, stop func() error) {
 	t.Helper()
 	s := New(hookConfig, a, NewMetrics())

@@ -30,13 +30,13 @@ const (
 
 // Converter collects settings. Set its fields, call Read for each file, then YAML.
 type Converter struct {
-	// DriverName is that of the DRA driver and of its DeviceClass for GPUs.
+	// DriverName is the name of the DRA driver and of its DeviceClass for GPUs.
 	DriverName string
 	// MIGProfiles get a DeviceClass each. Read adds those that it finds.
 	MIGProfiles []string
 
 	spec fleet.GPUFleetSpec
-	// configs are the device plugin's, by name; defaultConfig is that of nodes without a label.
+	// configs are the device plugin's, by name; defaultConfig applies to nodes without a label.
 	configs       map[string]fleet.NodeConfig
 	defaultConfig string
 	notes         []string
@@ -172,7 +172,7 @@ var (
 	notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 )
 
-// profiles has one for each config. That of nodes without a label comes last, and matches all.
+// profiles returns one profile per config. The one for unlabeled nodes comes last and matches all.
 func (c *Converter) profiles() []fleet.Profile {
 	var labelled, rest []fleet.Profile
 	taken := map[string]bool{"none": true}

@@ -135,7 +135,7 @@ func placed(template *appsv1.DaemonSet, spec fleet.GPUFleetSpec) *appsv1.DaemonS
 	return set
 }
 
-// setDriverRoot does what the chart does for its value nvidiaDriverRoot: the folder around the root
+// setDriverRoot does what the chart does for its value nvidiaDriverRoot: the root's parent folder
 // is mounted.
 func setDriverRoot(pod *corev1.PodSpec, root string) {
 	for _, volume := range pod.Volumes {

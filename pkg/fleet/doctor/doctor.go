@@ -29,7 +29,7 @@ func WithoutPlugin(node inventory.Node, onBus int, why error, now time.Time) fle
 	})
 }
 
-// migrationAdvice is by phase.
+// migrationAdvice is the advice for each phase.
 var migrationAdvice = map[string]string{
 	fleet.MigrationUnknown:   "claims get no GPU; the node's Event FenceUnknown says what the plugin cannot read",
 	fleet.MigrationFenced:    "claims get no GPU; take the device plugin off the node, or set the GPUFleet's migration.mode to Replace",

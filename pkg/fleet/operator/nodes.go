@@ -26,8 +26,8 @@ import (
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 
-// advanceNodes writes the GPUNodes and Nodes, and returns those of the fleet. Nodes keep their
-// profiles while the spec is not valid, as the DaemonSets of new ones would be missing.
+// advanceNodes writes the GPUNodes and Nodes, and returns the fleet's nodes. Nodes keep their
+// profiles while the spec is not valid, as the DaemonSets of new profiles would be missing.
 func (r *reconciler) advanceNodes(ctx context.Context, spec fleet.GPUFleetSpec, valid bool, s *snapshot, f *failures) ([]*rollout.Node, rollout.Progress) {
 	templates := r.options.Templates.For(spec)
 	plugins, exporters := programOf(templates.Plugin, s.pods.Items), programOf(templates.Exporter, s.pods.Items)
@@ -98,7 +98,7 @@ func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.Na
 			ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
 			DeleteOptions: metav1.NewPreconditionDeleteOptions(string(pod.UID)),
 		}).
-		MaxRetries(0). // A refusal may ask to retry after 10 seconds, for which all nodes would wait.
+		MaxRetries(0). // A refusal may ask for a retry after 10 seconds, which would hold up all nodes.
 		Do(ctx).Error()
 	if apierrors.IsTooManyRequests(err) {
 		klog.FromContext(ctx).V(2).Info("A disruption budget keeps a pod from being evicted", "pod", name)
@@ -144,7 +144,7 @@ func (r *reconciler) writeGPUNode(ctx context.Context, node *corev1.Node, before
 	return object.Status
 }
 
-// program is the pods of a DaemonSet and of those that are made from it.
+// program is the pods of a DaemonSet and of the DaemonSets derived from it.
 type program struct {
 	spec     *corev1.PodSpec
 	affinity nodeaffinity.RequiredNodeAffinity
@@ -174,7 +174,7 @@ func (p *program) belongsOn(ctx context.Context, node *corev1.Node) bool {
 	// An affinity that cannot be parsed matches no node, and applying the DaemonSet says why.
 	matches, _ := p.affinity.Match(node)
 	_, repelled := scheduling.FindMatchingUntoleratedTaint(klog.FromContext(ctx), node.Spec.Taints, p.spec.Tolerations, func(t *corev1.Taint) bool {
-		// Kubernetes' own taints are passing states of a node.
+		// Kubernetes' own taints mark transient states of a node.
 		return t.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(t.Key, "node.kubernetes.io/")
 	}, true)
 	return matches && !repelled

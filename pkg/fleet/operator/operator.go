@@ -39,14 +39,14 @@ import (
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 
-// name is the operator's as a field manager and in Events.
+// name is the operator's name as a field manager and in Events.
 const name = "apportion-operator"
 
 var fleetKey = types.NamespacedName{Name: fleet.FleetName}
 
 // Options say what an operator works with.
 type Options struct {
-	// DriverName is that of the DRA driver, as claims have it.
+	// DriverName is the DRA driver's name, as it appears in claims.
 	DriverName string
 	Templates  daemonsets.Templates
 	// CRDs has a CustomResourceDefinition in each file. They are applied at the start.
@@ -150,7 +150,7 @@ func prune(object any) (any, error) {
 	return object, nil
 }
 
-// matters is false for an update of nothing but what was pruned, such as a kubelet's heartbeat.
+// matters is false for an update that changes only pruned fields, such as a kubelet's heartbeat.
 func matters(e event.UpdateEvent) bool {
 	before := e.ObjectOld.DeepCopyObject().(client.Object)
 	before.SetResourceVersion(e.ObjectNew.GetResourceVersion())

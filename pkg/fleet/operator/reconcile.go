@@ -39,7 +39,7 @@ type reconciler struct {
 	evictions rest.Interface
 	cache     client.Reader
 	events    events.EventRecorder
-	// applied has what each DaemonSet was last made to be, by name.
+	// applied holds what was last applied for each DaemonSet, by name.
 	applied map[string]appliedSet
 	// replaced has the resource versions that the last round wrote over. While the cache has one of
 	// them, writes would be repeated, and more nodes would seem free to start than are.
@@ -63,7 +63,8 @@ type snapshot struct {
 // failures collects the errors of a round, which goes on after each.
 type failures struct {
 	errs []error
-	// raced is true if a write lost against somebody else's. That is no fault, but needs another round.
+	// raced is true if a write lost a race with another writer. That is not an error, but needs
+	// another round.
 	raced bool
 }
 
@@ -184,7 +185,7 @@ func (r *reconciler) applySets(ctx context.Context, owner *fleet.GPUFleet, wante
 	return updating
 }
 
-// delete deletes an object, but not another one of its name.
+// delete deletes an object, but not a different one with the same name.
 func (r *reconciler) delete(ctx context.Context, object client.Object) error {
 	return client.IgnoreNotFound(r.api.Delete(ctx, object.DeepCopyObject().(client.Object), client.Preconditions{UID: new(object.GetUID())}))
 }
@@ -203,7 +204,7 @@ func (r *reconciler) applySet(ctx context.Context, set *appsv1.DaemonSet) error 
 	return nil
 }
 
-// writeStatus applies a status if the fleet has another. Conditions that it leaves out stay.
+// writeStatus applies a status if it differs from the fleet's. Conditions that it leaves out stay.
 func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, status fleet.GPUFleetStatus) error {
 	conditions := slices.Clone(object.Status.Conditions)
 	for _, condition := range status.Conditions {

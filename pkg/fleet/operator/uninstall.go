@@ -23,8 +23,8 @@ const (
 	// finalizer keeps the GPUFleet, and with it the DaemonSets, while claims have devices: without
 	// the driver their pods could not end.
 	finalizer = "fleet.apportion.dev/claims"
-	// claimsAgain is the time between looks at them. Watching all claims for this one occasion would
-	// cost memory all the time.
+	// claimsAgain is the time between checks of the claims. Watching all claims for this one
+	// occasion would cost memory all the time.
 	claimsAgain = 5 * time.Second
 )
 

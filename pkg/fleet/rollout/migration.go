@@ -43,7 +43,7 @@ func (r *round) startMigration(n *Node) {
 	r.migrate(n)
 }
 
-// migrate goes on with a node that is under way.
+// migrate continues a node's migration that is in progress.
 func (r *round) migrate(n *Node) {
 	at := n.note(fleet.AnnotationMigration)
 	switch at.Step {

@@ -23,7 +23,7 @@ import (
 	"apportion.dev/apportion/internal/display"
 )
 
-// Node is one node of the fleet. [Step] changes Object into what is to be written, and sets the
+// Node is one node of the fleet. [Step] changes Object into what should be written, and sets the
 // fields after Status.
 type Node struct {
 	Object *corev1.Node
@@ -41,9 +41,9 @@ type Event struct {
 	Message string
 }
 
-// Progress is what goes on in the fleet. Nodes are in the order in which they were given.
+// Progress is what is happening in the fleet. Nodes are in the order in which they were given.
 type Progress struct {
-	// Moving and Upgrading say of each node that is under way what it waits for.
+	// Moving and Upgrading say what each node in progress is waiting for.
 	Moving, Upgrading []string
 	// Waiting are the nodes that have yet to be migrated or upgraded.
 	WaitingToMove, WaitingToUpgrade []string
@@ -79,7 +79,7 @@ type round struct {
 	switching int32
 }
 
-// note is the value of an annotation of the operator's.
+// note is the value of one of the operator's annotations.
 type note struct {
 	Step  string      `json:"step"`
 	Since metav1.Time `json:"since"`
@@ -107,8 +107,8 @@ func (r *round) enter(n *Node, annotation string, at note, step string) {
 	metav1.SetMetaDataAnnotation(&n.Object.ObjectMeta, annotation, string(text))
 }
 
-// overdue says whether a step has taken longer than a limit, and has the fleet looked at again
-// when it will have.
+// overdue says whether a step has exceeded a limit, and schedules another look at the fleet for
+// when it will.
 func (r *round) overdue(at note, limit time.Duration) bool {
 	left := at.Since.Add(limit).Sub(r.now)
 	if left > 0 {
@@ -127,7 +127,7 @@ func (r *round) unknownStep(n *Node, annotation string) {
 	r.stuck(n, fleet.NodeNotReady, "has an annotation "+annotation+" that this operator cannot read; remove it")
 }
 
-// evict has the node's blockers evicted, as far as they are pods.
+// evict requests eviction of those of the node's blockers that are pods.
 func (r *round) evict(n *Node) {
 	if !n.reports() {
 		return
@@ -147,7 +147,7 @@ func (n *Node) event(reason fleet.Reason, format string, args ...any) {
 	n.Events = append(n.Events, Event{reason, fmt.Sprintf(format, args...)})
 }
 
-// reports says whether the status is that of a plugin that runs.
+// reports says whether the status comes from a running plugin.
 func (n *Node) reports() bool { return n.Status.Stage != fleet.StageUnknown }
 
 // works says whether claims could use the node, even if some of its GPUs are broken.

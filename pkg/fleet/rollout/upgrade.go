@@ -36,7 +36,7 @@ func (r *round) startUpgrade(n *Node) {
 	r.Upgrading = append(r.Upgrading, n.says(n.waitsForBlockers()))
 }
 
-// upgrade goes on with a node that is under way.
+// upgrade continues a node's upgrade that is in progress.
 func (r *round) upgrade(n *Node) {
 	at, wanted := n.note(fleet.AnnotationUpgrade), r.spec.Driver.Version
 	installed := n.reports() && n.Status.InstalledDriverVersion == wanted

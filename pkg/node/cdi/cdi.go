@@ -1,10 +1,10 @@
 // Package cdi writes one Container Device Interface spec per claim: the devices
 // of that claim and of no other.
 //
-// nvidia-container-toolkit's nvcdi says what a GPU needs inside a container, with the
-// driver that is installed at that moment; a MIG device needs the node of its GPU and
-// those of its capabilities. The package knows claims only by their UID. It does not know
-// Kubernetes objects, and does not decide who gets what.
+// nvidia-container-toolkit's nvcdi says what a GPU needs inside a container, with the driver that
+// is installed at that moment; a MIG device needs the device nodes of its GPU and of its
+// capabilities. The package knows claims only by their UID. It does not know Kubernetes objects,
+// and does not decide who gets what.
 package cdi
 
 import (
@@ -51,8 +51,8 @@ type Device struct {
 	Name string
 	// GPU is the UUID of the GPU (or MIG device) that a container gets; empty for none.
 	GPU string
-	// Edits are what the claim adds for this device: environment, mounts, hooks.
-	// Paths of the host are those that the container runtime sees.
+	// Edits are what the claim adds for this device: environment, mounts, hooks. Host paths are as
+	// the container runtime sees them.
 	Edits specs.ContainerEdits
 }
 
@@ -136,7 +136,7 @@ func (w *Writer) read(claim types.UID) ([]byte, error) {
 // noteName is the annotation that has a spec's note.
 func (w *Writer) noteName() string { return w.options.Vendor + "/" + class }
 
-// Remove deletes the claim's spec. It is no error if there is none.
+// Remove deletes the claim's spec. It is not an error if there is none.
 func (w *Writer) Remove(claim types.UID) error {
 	if err := os.Remove(w.path(claim)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("CDI spec: %w", err)
@@ -144,9 +144,8 @@ func (w *Writer) Remove(claim types.UID) error {
 	return nil
 }
 
-// Sweep removes the specs of claims that are not to be kept, with those of their device
-// metadata, and unfinished files. It returns the names of the removed files. No specs
-// may be written at the same time.
+// Sweep removes the specs of claims that keep rejects, their device metadata specs, and unfinished
+// files. It returns the names of the removed files. No specs may be written at the same time.
 func (w *Writer) Sweep(keep func(claim types.UID) bool) (removed []string, err error) {
 	entries, err := os.ReadDir(w.options.Dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,9 +33,8 @@ func newPart(edits specs.ContainerEdits) (*part, error) {
 	return &part{edits: edits, json: data}, nil
 }
 
-// baseEdits are the edits that containers need with the driver that is installed now:
-// those of all containers of a claim, and those of each GPU or MIG device, in the order
-// of the devices.
+// baseEdits are the edits that containers need with the driver that is installed now: those common
+// to all containers of a claim, and those for each GPU or MIG device, in the order of the devices.
 func (w *Writer) baseEdits(ctx context.Context, devices []Device) (common *part, own []*part, err error) {
 	if ret := w.options.Library.Init(); ret != nvml.SUCCESS {
 		return nil, nil, inventory.InitError(w.options.Library, ret)

@@ -13,7 +13,7 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 )
 
-// clockTick is more than the kernel's clock for files lags behind the time.
+// clockTick is an upper bound on how far the kernel's clock for files lags behind the real time.
 const clockTick = 20 * time.Millisecond
 
 // folders tells one state of folders from another. The kernel notes the time of a
@@ -39,8 +39,8 @@ func stampOf(path string) (folderStamp, error) {
 	return folderStamp{device: uint64(stat.Dev), inode: stat.Ino, changed: stat.Ctim}, nil
 }
 
-// foldersOf are the folders, as this process sees them, to which edits refer that were
-// found since asked. Those in known are left out.
+// foldersOf returns the folders, as this process sees them, that the edits refer to; asked is when
+// the search for the edits began. Folders in known are left out.
 func foldersOf(edits *specs.ContainerEdits, asked time.Time, known folders) (folders, error) {
 	var paths []string
 	for _, m := range edits.Mounts {
@@ -68,7 +68,7 @@ func foldersOf(edits *specs.ContainerEdits, asked time.Time, known folders) (fol
 	return found, nil
 }
 
-// add has a folder watched, which need not exist, for changes since it was asked about.
+// add watches a folder, which need not exist, for changes since it was asked about.
 func (f folders) add(folder string, asked time.Time) error {
 	stamp, err := stampOf(folder)
 	if err != nil {

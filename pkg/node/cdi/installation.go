@@ -26,7 +26,7 @@ type installation struct {
 	options Options
 	devRoot string
 	version string
-	// common are the edits for all containers. Their files lie in folders.
+	// common are the edits for all containers. Their files are in folders.
 	common  *part
 	folders folders
 
@@ -44,7 +44,7 @@ type gpuEdits struct {
 	part *part
 	// minor is the number of the GPU's device node, node its place in the edits.
 	minor, node int
-	// folders are those in which only files of this GPU's edits lie.
+	// folders are the folders that hold files of this GPU's edits only.
 	folders folders
 }
 
@@ -84,10 +84,9 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 	return i, nil
 }
 
-// checkControlNodes fails if a device node is missing without which CUDA works in no
-// container. nvcdi leaves out what it does not find, and the driver makes the nodes when
-// they are first needed, which may be later. The folder of the nodes is watched for the
-// others.
+// checkControlNodes fails if a device node that CUDA needs in every container is missing. nvcdi
+// leaves out what it does not find, and the driver creates the nodes when they are first needed,
+// which may be later. The nodes' folder is watched for the other nodes.
 func (i *installation) checkControlNodes(found []*specs.DeviceNode) error {
 	for _, path := range []string{"/dev/nvidiactl", "/dev/nvidia-uvm"} {
 		if !slices.ContainsFunc(found, func(n *specs.DeviceNode) bool { return n.Path == path }) {
@@ -116,10 +115,9 @@ func (i *installation) nvcdi(ctx context.Context) (nvcdi.Interface, error) {
 	return lib, nil
 }
 
-// findable is the library as NVIDIA's packages need it. They look devices up by UUID,
-// which NVML refuses while any GPU is lost. And nvcdi asks each handle whether it is that of
-// a MIG device: a driver older than MIG (450) lacks the function, and a call of it would end
-// the process.
+// findable is the library as NVIDIA's packages need it. They look devices up by UUID, which NVML
+// refuses while any GPU is lost. And nvcdi asks each handle whether it is a MIG device: a driver
+// older than MIG (450) lacks the function, and calling it would end the process.
 type findable struct{ nvml.Interface }
 
 func (l findable) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) {
@@ -130,13 +128,13 @@ func (l findable) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) 
 	return wholeGPU{handle}, ret
 }
 
-// wholeGPU is a handle of a driver whose handles are all of whole GPUs.
+// wholeGPU is a handle from a driver that only has handles for whole GPUs.
 type wholeGPU struct{ nvml.Device }
 
 func (wholeGPU) IsMigDeviceHandle() (bool, nvml.Return) { return false, nvml.SUCCESS }
 
-// withoutHostMPS leaves out the pipes of an MPS daemon of the host's own: a container
-// with a share that uses MPS gets the daemon of its GPU instead.
+// withoutHostMPS leaves out the pipes of the host's own MPS daemon: a container with a share that
+// uses MPS gets the daemon of its GPU instead.
 func withoutHostMPS(edits *specs.ContainerEdits) {
 	edits.Mounts = slices.DeleteFunc(edits.Mounts, func(m *specs.Mount) bool { return m.ContainerPath == "/tmp/nvidia-mps" })
 }
@@ -219,8 +217,8 @@ func devRoot(driverRoot string) string {
 	return "/"
 }
 
-// translated rewrites the paths, as this process sees them, to those that the
-// container runtime sees, and makes a part of the edits.
+// translated rewrites paths from this process's view to the container runtime's, and turns the
+// edits into a part.
 func (i *installation) translated(edits *specs.ContainerEdits) (*part, error) {
 	from, to := i.options.DriverRoot, i.options.HostDriverRoot
 	spec := &specs.Spec{ContainerEdits: *edits}

@@ -16,8 +16,8 @@ type oddLibrary struct {
 	mu sync.Mutex
 	// aliases are the UUIDs of the devices that are found for other UUIDs.
 	aliases map[string]string
-	// hang is the UUID of which the first calls finds are answered, and the next
-	// ones when released is closed. They say so on reached.
+	// hang is a UUID whose first lookups, as many as finds, are answered at once. Later ones signal
+	// on reached and wait until released is closed.
 	hang     string
 	finds    int
 	reached  chan struct{}
@@ -127,8 +127,8 @@ func TestAGPUThatCameBackAsAnotherNumberHasItsNewNode(t *testing.T) {
 	}
 }
 
-// nvcdi asks of each handle whether it is that of a MIG device, by a function that the
-// drivers before MIG lack: a call of it would end the process.
+// nvcdi asks each handle whether it is a MIG device, using a function that drivers before MIG lack:
+// calling it would end the process.
 func TestAClaimIsPreparedOnADriverOlderThanMIG(t *testing.T) {
 	f := newFixture(t, "t4")
 	if err := f.machine.HideSymbols("nvmlDeviceIsMigDeviceHandle"); err != nil {

@@ -59,7 +59,7 @@ func (i *installation) partition(ctx context.Context, uuid string) (*part, error
 
 // migPlace is where a MIG device lies.
 type migPlace struct {
-	// gpu is the UUID of its GPU, minor the number of that one's device node.
+	// gpu is the UUID of its GPU, minor the number of that GPU's device node.
 	gpu   string
 	minor int
 	// gi and ci are the ids of its GPU instance and its compute instance.
@@ -144,7 +144,7 @@ func (i *installation) capabilityNode(proc string, minor int) (*specs.DeviceNode
 	found, err := devices.DeviceFromPath(path, "rwm")
 	switch {
 	case errors.Is(err, devices.ErrNotADevice):
-		// A link to one: the runtime sees for itself.
+		// A link to a device node: the runtime resolves it.
 		return node, nil
 	case errors.Is(err, fs.ErrNotExist):
 		major, err := deviceMajor(filepath.Join(proc, "devices"), "nvidia-caps")
@@ -166,11 +166,10 @@ func (i *installation) capabilityNode(proc string, minor int) (*specs.DeviceNode
 
 const migMinors = "driver/nvidia-caps/mig-minors"
 
-// capabilityMinors are the numbers that the driver gave to MIG capabilities, by names
-// such as "gpu0/gi7/ci0/access", and the proc folder in which they are. They stay the same
-// for as long as the driver is loaded, also those of instances that do not exist, and are
-// read when they are first needed. The proc below the driver root comes before this
-// process's own, as its dev does.
+// capabilityMinors are the numbers that the driver gave to MIG capabilities, by names such as
+// "gpu0/gi7/ci0/access", and the proc folder in which they are. They stay the same for as long as
+// the driver is loaded, even for instances that do not exist, and are read when they are first
+// needed. The proc below the driver root comes before this process's own, as its dev does.
 func (i *installation) capabilityMinors() (proc string, minors map[string]int, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -12,11 +12,11 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 )
 
-// Render works out the spec for the devices of a claim, from the driver that is
-// installed now, and checks it by the CDI library's rules. The note goes with it as an
-// annotation, which no container sees, for [Writer.Note]. Render writes nothing, and gives
-// the same bytes for as long as nothing has changed. It may be called concurrently, also
-// for the same claim: a GPU that does not answer holds up no call for other GPUs.
+// Render works out the spec for the devices of a claim, from the driver that is installed now, and
+// checks it by the CDI library's rules. The note goes with it as an annotation, which no container
+// sees, for [Writer.Note]. Render writes nothing, and gives the same bytes for as long as nothing
+// has changed. It may be called concurrently, even for the same claim: a GPU that does not answer
+// does not block calls for other GPUs.
 func (w *Writer) Render(ctx context.Context, devices []Device, note string) ([]byte, error) {
 	if err := checkNames(devices); err != nil {
 		return nil, fmt.Errorf("CDI spec is not valid: %w", err)
@@ -65,8 +65,8 @@ func (p *part) with(claim specs.ContainerEdits) (*part, error) {
 	return newPart(*merged.ContainerEdits)
 }
 
-// encode makes a spec's JSON, the same as json.Marshal does, from that of its parts,
-// which are most of it and seldom change.
+// encode builds the same JSON for a spec as json.Marshal, from the JSON of its parts, which make up
+// most of it and seldom change.
 func encode(kind string, annotations map[string]string, common *part, devices []Device, parts []*part) ([]byte, error) {
 	spec := &specs.Spec{Kind: kind, Annotations: annotations, ContainerEdits: common.edits, Devices: make([]specs.Device, len(devices))}
 	notes, err := json.Marshal(annotations)
@@ -82,7 +82,7 @@ func encode(kind string, annotations map[string]string, common *part, devices []
 	if err != nil {
 		return nil, err
 	}
-	// Kinds and names consist of letters, digits and a few signs that need no escape.
+	// Kinds and names consist of letters, digits and a few symbols that need no escaping.
 	data := fmt.Appendf(make([]byte, 0, size), `{"cdiVersion":%q,"kind":%q,"annotations":%s,"devices":[`, version, kind, notes)
 	for i, d := range devices {
 		if i > 0 {

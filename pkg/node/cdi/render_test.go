@@ -24,7 +24,7 @@ func TestEachDeviceHasItsOwnEdits(t *testing.T) {
 		{Name: "whole", GPU: f.gpus[1]},
 		{Name: "share-c", GPU: f.gpus[0]},
 	}
-	for range 2 { // What is known by then has no edits of a claim.
+	for range 2 { // The cached edits must not include a claim's.
 		spec, _ := f.writeDevices(t, devices)
 		for i, want := range []specs.ContainerEdits{
 			{Env: []string{"A=1"}, Hooks: []*specs.Hook{limit("1")}},

@@ -16,15 +16,15 @@ import (
 	"apportion.dev/apportion/pkg/gpu/health"
 )
 
-// SocketName is the socket's in the driver's folder. It is as short as that for the kubelet,
-// so that the path of neither is too long if that of the other is not.
+// SocketName is the socket's name in the driver's folder. It is as short as the name of the socket
+// for the kubelet, so that if one path is short enough, so is the other.
 const SocketName = "ctl.sock"
 
 // Driver is what answers.
 type Driver interface {
 	// GPUHealth are the records of all GPUs, by PCI address.
 	GPUHealth() []health.Record
-	// Status is what the node's GPUNode is to say, without times.
+	// Status is what the node's GPUNode should say, without times.
 	Status() fleet.GPUNodeStatus
 	// ClearGPU puts a GPU back into use, named by UUID, PCI address or device.
 	ClearGPU(ctx context.Context, gpu string) error
@@ -58,7 +58,7 @@ func (c Client) Health(ctx context.Context) ([]health.Record, error) {
 	return get[[]health.Record](ctx, c, "/health")
 }
 
-// Status is what the node's GPUNode is to say, without times.
+// Status is what the node's GPUNode should say, without times.
 func (c Client) Status(ctx context.Context) (fleet.GPUNodeStatus, error) {
 	return get[fleet.GPUNodeStatus](ctx, c, "/status")
 }

@@ -21,7 +21,7 @@ import (
 
 var _ kubeletplugin.DRAPlugin = &Driver{}
 
-// PrepareResourceClaims prepares each claim by itself, all at once.
+// PrepareResourceClaims prepares the claims independently and in parallel.
 func (d *Driver) PrepareResourceClaims(ctx context.Context, claims []*resourceapi.ResourceClaim) (map[types.UID]kubeletplugin.PrepareResult, error) {
 	return inParallel(claims, func(claim *resourceapi.ResourceClaim) (types.UID, kubeletplugin.PrepareResult) {
 		return claim.UID, d.prepareClaim(ctx, claim)
@@ -64,8 +64,8 @@ func (d *Driver) prepareClaim(ctx context.Context, claim *resourceapi.ResourceCl
 	return result
 }
 
-// knowsGPUs fails if no GPU could be read since the driver started: then its claims are not to
-// be told that their devices are gone.
+// knowsGPUs fails if no GPU could be read since the driver started: in that case claims must not be
+// told that their devices are gone.
 func (d *Driver) knowsGPUs() error {
 	node := d.seen.Load().Node
 	if reason := cmp.Or(node.Problem, node.Changing); len(node.GPUs) == 0 && reason != "" {

@@ -19,15 +19,14 @@ import (
 
 // Config says who this driver is and where things are. Paths are absolute.
 type Config struct {
-	// DriverName is the name in slices and claims, NodeName that of the node and
-	// of its pool.
+	// DriverName is the name in slices and claims, NodeName the name of the node and of its pool.
 	DriverName, NodeName string
-	// PodUID is that of the driver's pod. With it, the driver serves the kubelet while the one that
-	// it replaces still runs.
+	// PodUID is the UID of the driver's pod. With it, the driver serves the kubelet while the one
+	// that it replaces still runs.
 	PodUID string
-	// Version is the program's.
+	// Version is the program's version.
 	Version string
-	// Probe tries from time to time whether claims could be prepared, for [Driver.Status].
+	// Probe checks periodically whether claims could be prepared, for [Driver.Status].
 	Probe bool
 	// CDIRoot is the folder for CDI specs.
 	CDIRoot string
@@ -45,8 +44,8 @@ type Config struct {
 	BootID string
 	// Policy says which devices are offered, and how.
 	Policy devicemodel.Policy
-	// PublishUnavailablePartitions keeps partitions published also while they cannot be made,
-	// as claims hold their place on the GPU.
+	// PublishUnavailablePartitions keeps partitions published even while they cannot be made
+	// because claims occupy their place on the GPU.
 	PublishUnavailablePartitions bool
 	// ExtendedResource is what the DeviceClass of the driver's name serves for pods without a
 	// claim, for example "nvidia.com/gpu"; empty for nothing.
@@ -90,7 +89,7 @@ func (c Config) OwnershipSocket() string {
 	return filepath.Join(c.Dir(), "ownership", "ownership.sock")
 }
 
-// Release is the folder by which an administrator has the NVIDIA driver back.
+// Release is the folder through which an administrator asks for the NVIDIA driver back.
 func (c Config) Release() release.Folder { return release.In(c.Dir()) }
 
 // MPSDir is the folder of the program that runs MPS daemons.
@@ -118,8 +117,8 @@ func (c Config) registrationSocket() string {
 }
 
 const (
-	// maxSocketPath is the longest path that a Unix socket can be bound to
-	// (sun_path without its end).
+	// maxSocketPath is the longest path that a Unix socket can be bound to (sun_path without its
+	// terminator).
 	maxSocketPath = 107
 	// maxDriverName is the API's limit (ResourceSlice.spec.driver).
 	maxDriverName = 63

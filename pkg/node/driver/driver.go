@@ -48,8 +48,8 @@ type Providers struct {
 	Library nvml.Interface
 	Client  kubernetes.Interface
 	Metrics *Metrics
-	// Processes lists those on GPUs, as [inventory.NVML.Processes] does, and HostProc is the
-	// host's /proc. Without HostProc the fence does not look at processes.
+	// Processes lists the processes on GPUs, as [inventory.NVML.Processes] does, and HostProc is
+	// the host's /proc. Without HostProc the fence does not look at processes.
 	Processes func(gpus []string) map[string][]int
 	HostProc  fs.FS
 	// WriteGPUNode gives the node's GPUNode a status; nil for a node without one.
@@ -73,8 +73,8 @@ type Driver struct {
 	// value when the writer of labels has yet to see it.
 	node        atomic.Pointer[corev1.Node]
 	nodeChanged chan struct{}
-	// calls is held for reading by each call of the kubelet, and for writing once the
-	// driver takes no more.
+	// calls is held for reading by each call from the kubelet, and for writing once the driver
+	// takes no more.
 	calls sync.RWMutex
 	// active is closed when this driver prepares claims itself, and preparing counts those under way.
 	active    chan struct{}
@@ -82,8 +82,8 @@ type Driver struct {
 	// probed is the last result of the probe, and probeDue has a value when the next is due.
 	probed   atomic.Pointer[probed]
 	probeDue chan struct{}
-	// handedOver is what the helper was last given, and unpublished why the API server may not have
-	// it; nil if there is no reason to think so.
+	// handedOver is what the helper was last given. unpublished says why the API server may not
+	// have it; nil if there is no reason to think so.
 	handedOver  atomic.Pointer[[]devicemodel.Slice]
 	unpublished atomic.Pointer[string]
 
@@ -95,11 +95,11 @@ type Driver struct {
 	found    chan inventory.Node
 	happened chan follow.Event
 	claimed  chan struct{}
-	// due fires when the health of a GPU changes although nothing happens, by the clock now.
+	// due fires when time alone changes the health of a GPU, as measured by the clock now.
 	due  *time.Timer
 	now  func() time.Time
 	fail context.CancelCauseFunc
-	// publishing is the call of the helper that is under way.
+	// publishing tracks the call to the helper that is in progress.
 	publishing sync.WaitGroup
 }
 
@@ -135,17 +135,17 @@ func (d *Driver) Run(ctx context.Context) error {
 	err := d.run(ctx)
 	switch {
 	case errors.Is(err, context.Canceled):
-		// To be told to end is not an error, even at start.
+		// Being told to stop is not an error, even at startup.
 		return nil
 	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
-		// Nor are these, which a new process mends.
+		// Nor are these, which a new process fixes.
 		klog.FromContext(ctx).Info("The driver ends to be started again", "reason", err)
 		return nil
 	}
 	return err
 }
 
-// run takes the node over from the driver before, and serves until ctx ends.
+// run takes the node over from the previous driver, and serves until ctx ends.
 func (d *Driver) run(ctx context.Context) error {
 	// Calls in progress must be able to finish after ctx ends.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))

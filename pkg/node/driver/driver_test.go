@@ -260,7 +260,7 @@ func TestHealthSaysInWordsWhatIsWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, d := range report.Devices {
-			// Its error is told at once, the loss when the GPU is read.
+			// Its error is reported at once, the loss when the GPU is read.
 			if d.Health == drahealthpb.HealthStatus_UNHEALTHY && (d.Device.DeviceName != gpus[1].Name || strings.Contains(d.Message, "lost")) {
 				if d.Device.DeviceName != gpus[1].Name {
 					t.Errorf("unhealthy is %v", d)

@@ -69,7 +69,7 @@ func (d *Driver) recordRepaired(ctx context.Context) func(prepare.ClaimRef, stri
 		klog.FromContext(ctx).Info("A claim was repaired", "claim", klog.KRef(ref.Namespace, ref.Name), "uid", ref.UID, "reason", reason)
 		d.Metrics.repairs.WithLabelValues(kindRepaired).Inc()
 		d.events.claim(ref, corev1.EventTypeNormal, "ClaimRepaired", "Put right on node %s: %s", d.config.NodeName, reason)
-		// One that had to wait for its GPU comes after the statuses were written at start.
+		// A repair that had to wait for its GPU finishes after the statuses were written at startup.
 		d.statuses.AddAfter(ref.UID, statusDelay)
 	}
 }

@@ -55,8 +55,8 @@ var faults = []fault{
 		strike: (*scene).restartKubelet, want: [5]string{works, works, works, works, works}},
 }
 
-// kill leaves what a process leaves that is killed in the middle of the operation, and starts
-// the next one.
+// kill leaves behind what a process killed in the middle of the operation would, and starts the
+// next process.
 func (s *scene) kill() {
 	switch s.during {
 	case preparing:
@@ -152,7 +152,7 @@ func (s *scene) lose() {
 	}
 }
 
-// cure resets the GPU and says that it is in order: it would be given up after the third reset.
+// cure resets the GPU and says that it is healthy: it would be given up after the third reset.
 func (s *scene) cure() {
 	s.must(s.machine.ResetGPU("0"))
 	s.wantProblem(false)
@@ -218,7 +218,7 @@ func (s *scene) restartKubelet() {
 	}
 }
 
-// setClockBack sets the clock back when the driver has just said that the GPU is in order again.
+// setClockBack sets the clock back when the driver has just said that the GPU is healthy again.
 func (s *scene) setClockBack() {
 	if s.during == starting {
 		s.start()
@@ -236,8 +236,8 @@ func (s *scene) setClockBack() {
 	s.clock.Add(-int64(time.Hour))
 }
 
-// passProbation lets the minute pass that a probation takes, and the reading by which the driver
-// finds out that the clock was set.
+// passProbation lets the minute of probation pass, along with the reading in which the driver finds
+// out that the clock was set.
 func (s *scene) passProbation() {
 	for range 6 {
 		s.clock.Add(int64(12 * time.Second))

@@ -52,8 +52,8 @@ func (d *Driver) clusterForFence() fence.Cluster {
 	return cluster
 }
 
-// unclaimedProcesses are those on GPUs that had no claim before or after they were read. On
-// other GPUs they are taken for the claims' own, or their MPS server.
+// unclaimedProcesses are the processes on GPUs that had no claim before or after the read.
+// Processes on other GPUs are assumed to belong to the claims or their MPS server.
 func (d *Driver) unclaimedProcesses() map[string][]int {
 	used := d.used()
 	var free []string

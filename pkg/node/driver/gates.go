@@ -16,8 +16,8 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
-// learnGates finds out what the cluster keeps of a device. It tries until the API
-// server answers or ctx ends.
+// learnGates finds out which device fields the cluster keeps. It tries until the API server answers
+// or ctx ends.
 func (d *Driver) learnGates(ctx context.Context) {
 	logger := klog.FromContext(ctx)
 	err := untilAnswered(ctx, func(ctx context.Context) (bool, error) {

@@ -30,8 +30,8 @@ func (c Config) healthFile(uuid string) string {
 	return filepath.Join(c.healthDir(), url.PathEscape(uuid)+".json")
 }
 
-// readHealth reads what the last process knew of the GPUs' health. The health of a GPU
-// whose file cannot be read begins anew.
+// readHealth reads what the last process knew of the GPUs' health. The health of a GPU whose file
+// cannot be read starts from scratch.
 func (d *Driver) readHealth(ctx context.Context) map[string]health.Record {
 	records := map[string]health.Record{}
 	dir := d.config.healthDir()
@@ -74,8 +74,8 @@ func (d *Driver) saveHealth(changed follow.SaveHealth) error {
 	return errors.Join(errs...)
 }
 
-// reportHealth writes an Event about the node for each GPU that is no longer in order, and
-// about the pods that hold a device of it.
+// reportHealth writes an Event about the node for each GPU that is no longer healthy, and about the
+// pods that hold one of its devices.
 func (d *Driver) reportHealth(ctx context.Context, before, now follow.View) {
 	logger := klog.FromContext(ctx)
 	for _, uuid := range slices.Sorted(maps.Keys(now.Health)) {
@@ -118,7 +118,7 @@ func (e *eventRecorder) pod(pod ownership.Consumer, reason, format string, args 
 	}, corev1.EventTypeWarning, reason, format, args...)
 }
 
-// setHealth says how well each GPU is.
+// setHealth reports the health of each GPU.
 func (m *Metrics) setHealth(records map[string]health.Record) {
 	m.health.Reset()
 	for uuid, record := range records {

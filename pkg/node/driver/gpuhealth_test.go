@@ -72,7 +72,7 @@ func TestAFaultIsToldToEverybodyConcernedAndEndsWithAReset(t *testing.T) {
 		t.Errorf("another claim gave %q", e)
 	}
 
-	// The new process knows what the last one did.
+	// The new process knows what the last one knew.
 	o.stop()
 	o.start()
 	admin := control.Client{Socket: o.config.controlSocket()}
@@ -112,7 +112,7 @@ func TestTheNodesConditionSaysThatAGPUNeedsRepair(t *testing.T) {
 	if !strings.Contains(before.Message, "asks for a reset") {
 		t.Errorf("it says %q", before.Message)
 	}
-	// What replaces nodes counts from the last transition.
+	// Tools that replace nodes count from the last transition.
 	r.asks(source, "node-reboot")
 	if after := condition(corev1.ConditionFalse, "RebootRequired"); !after.LastTransitionTime.Equal(&before.LastTransitionTime) {
 		t.Errorf("false since %v, was since %v", after.LastTransitionTime, before.LastTransitionTime)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// reportInterval is how often the status is worked out, and so how often it is written at
-	// most. That NVML hangs is no event that could be waited for.
+	// reportInterval is how often the status is worked out, and so how often it is written at most.
+	// A hang in NVML produces no event to wait for.
 	reportInterval = time.Second
 	// reportAgain is how often an unchanged GPUNode is read, in case somebody has deleted it.
 	reportAgain = 10 * time.Minute
@@ -64,7 +64,7 @@ func (d *Driver) claimants() []string {
 	return names
 }
 
-// writeGPUNode keeps the node's GPUNode true until ctx ends.
+// writeGPUNode keeps the node's GPUNode up to date until ctx ends.
 func (d *Driver) writeGPUNode(ctx context.Context) {
 	tick := time.NewTicker(reportInterval)
 	defer tick.Stop()

@@ -27,7 +27,7 @@ func (r *rig) wantLine(want string) {
 	})
 }
 
-// overdue is a source whose readings are late when the test says so, and not after 20 seconds.
+// overdue is a source whose readings are late when the test says so, rather than after 20 seconds.
 type overdue struct {
 	inventory.Source
 	late *atomic.Bool
@@ -35,8 +35,8 @@ type overdue struct {
 
 func (o overdue) Current() bool { return !o.late.Load() && o.Source.Current() }
 
-// Faults that the node gets over by itself leave it ready. That a plugin is dead is for the
-// operator to say.
+// Faults that the node recovers from by itself leave it ready. Reporting a dead plugin is the
+// operator's job.
 func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
 	const ready = "Ready 2 "
 	lines := map[string]string{

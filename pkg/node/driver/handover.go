@@ -25,7 +25,7 @@ import (
 // the holder of a file lock does anything on the node: which partitions are the driver's own is
 // known for certain only within one process. The other passes the kubelet's calls on to it.
 
-// lockFile has the path of its holder's socket in it.
+// lockFile contains the path of its holder's socket.
 func (c Config) lockFile() string { return filepath.Join(c.Dir(), "active.lock") }
 
 // takeOver returns when this driver is the node's active one, which it is until the file is closed.
@@ -34,7 +34,7 @@ func (d *Driver) takeOver(ctx context.Context, listen func() error) (*os.File, e
 	lock, err := atomicfile.Lock(ctx, d.config.lockFile(), func() error {
 		klog.FromContext(ctx).Info("Another driver is active on this node; this one takes over when it ends")
 		if d.config.PodUID == "" {
-			return nil // Its sockets may have the other's names.
+			return nil // Its sockets may have the same names as the other driver's.
 		}
 		return listen()
 	})
@@ -49,7 +49,7 @@ func (d *Driver) takeOver(ctx context.Context, listen func() error) (*os.File, e
 	return lock, nil
 }
 
-// removeDeadSockets removes those of drivers that were killed, which the kubelet would try for ever.
+// removeDeadSockets removes the sockets of killed drivers, which the kubelet would retry forever.
 func (d *Driver) removeDeadSockets() error {
 	sockets, err := filepath.Glob(filepath.Join(d.config.Dir(), "dra*.sock"))
 	errs := []error{err}
@@ -66,7 +66,7 @@ func (d *Driver) removeDeadSockets() error {
 	return errors.Join(errs...)
 }
 
-// whileServing lets a call of the kubelet, with all that the helper library does for it, finish
+// whileServing lets a call from the kubelet, with all that the helper library does for it, finish
 // before the driver ends, and refuses new ones from then on. A call that comes before this driver
 // is active goes to the one that is; if that is ending, the call waits for the handover.
 func (d *Driver) whileServing(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {

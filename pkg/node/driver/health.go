@@ -10,8 +10,8 @@ import (
 	gpuhealth "apportion.dev/apportion/pkg/gpu/health"
 )
 
-// healthInterval is how often unchanged health is sent again: well within the 30 s after
-// which the kubelet takes it for unknown.
+// healthInterval is how often unchanged health is sent again: well within the 30 s after which the
+// kubelet treats it as unknown.
 const healthInterval = 10 * time.Second
 
 // WatchHealthStatus sends the health of every published device at once, after each

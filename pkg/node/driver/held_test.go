@@ -164,8 +164,8 @@ func TestALostGPUKeepsItsOwners(t *testing.T) {
 	}
 }
 
-// The node and the cluster must not have two opinions of how much of a GPU is held, also
-// where the node offers no partitions and publishes no counters.
+// The node and the cluster must agree on how much of a GPU is held, even where the node offers no
+// partitions and publishes no counters.
 func TestTheNodeAndTheClusterAgreeOnFractions(t *testing.T) {
 	for name, policy := range map[string]devicemodel.Policy{"partitions": {}, "no partitions": {NoPartitions: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -49,9 +49,9 @@ func installHook(from, to string) error {
 	return atomicfile.Write(to, wanted, 0o755)
 }
 
-// limitHook is the hook that sets a share's memory limit. It runs when the container has
-// its cgroup and before the container's program starts. If it fails, the container does
-// not start. The runtime ends a hook that does not end by itself, which says why.
+// limitHook is the hook that sets a share's memory limit. It runs when the container has its cgroup
+// and before the container's program starts. If it fails, the container does not start. The runtime
+// kills the hook only if it fails to time out by itself, which would report the reason.
 func (c Config) limitHook(gpu string, limit prepare.MemoryLimit) *specs.Hook {
 	seconds := int((memlimit.Timeout + 10*time.Second).Seconds())
 	return &specs.Hook{HookName: "createRuntime", Path: c.LimitHookOnHost(), Timeout: &seconds, Args: []string{

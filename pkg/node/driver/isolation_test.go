@@ -44,7 +44,7 @@ func TestANodeServesThoughAnotherProcessHoldsOneOfItsGPUs(t *testing.T) {
 	}
 }
 
-// A hook that hung kept a pod from starting for ever.
+// A hook that hung kept a pod from starting forever.
 func TestTheRuntimeEndsAHookThatHangs(t *testing.T) {
 	hook := Config{PluginsDir: "/plugins", DriverName: "gpu.apportion.dev"}.limitHook("GPU-x", prepare.MemoryLimit{Soft: 1, Hard: 2})
 	if hook.Timeout == nil || *hook.Timeout != 30 {

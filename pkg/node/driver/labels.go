@@ -21,7 +21,7 @@ import (
 // labelManager is the field manager of the labels that the driver puts on its Node.
 const labelManager = "apportion-labels"
 
-// writeLabels keeps the Node's labels true to its GPUs until ctx ends.
+// writeLabels keeps the Node's labels in sync with its GPUs until ctx ends.
 func (d *Driver) writeLabels(ctx context.Context) {
 	var reported []string
 	for {
@@ -67,8 +67,8 @@ func (d *Driver) applyLabels(ctx context.Context, node *corev1.Node, v follow.Vi
 		delete(want, key)
 	}
 	if !maps.Equal(want, own) {
-		// With the UID, a Node that is gone is not made again. Without force, nothing is taken
-		// from somebody who was quicker.
+		// With the UID, a deleted Node is not recreated. Without force, no label is taken from a
+		// manager that got there first.
 		_, err = d.Client.CoreV1().Nodes().Apply(ctx, applycorev1.Node(node.Name).WithUID(node.UID).WithLabels(want), metav1.ApplyOptions{FieldManager: labelManager})
 	}
 	return conflicts, err

@@ -31,7 +31,7 @@ func send[T any](ctx context.Context, to chan<- T, what T) {
 	}
 }
 
-// claimsChanged has the loop look at the claims again. It does not wait, as a pod does.
+// claimsChanged has the loop look at the claims again. It does not block, because a pod is waiting.
 func (d *Driver) claimsChanged() { signal(d.claimed) }
 
 // signal wakes the reader of a channel with room for one value, without waiting for it.
@@ -42,14 +42,14 @@ func signal(to chan<- struct{}) {
 	}
 }
 
-// The loop looks at claims when none was prepared or unprepared for settling, so that publishing
-// does not slow down a burst of pods; but no later than maxSettling after the first.
+// The loop looks at claims once none has been prepared or unprepared for the settling time, so that
+// publishing does not slow down a burst of pods, but no later than maxSettling after the first.
 const (
 	settling    = 100 * time.Millisecond
 	maxSettling = time.Second
 )
 
-// loop takes events and does the effects that package follow decides on, until the driver
+// loop takes events and carries out the effects that package follow decides on, until the driver
 // ends. It returns the reason, which is the cause of ctx if that ended.
 func (d *Driver) loop(ctx context.Context) error {
 	var settled <-chan time.Time
@@ -82,7 +82,7 @@ func (d *Driver) loop(ctx context.Context) error {
 	}
 }
 
-// handle takes one step and does its effects. It returns the one that ends the driver.
+// handle takes one step and carries out its effects. It returns the effect that ends the driver.
 func (d *Driver) handle(ctx context.Context, event follow.Event) *follow.End {
 	var effects []follow.Effect
 	d.state, effects = follow.Step(d.state, event, d.now())
@@ -108,8 +108,8 @@ func (d *Driver) handle(ctx context.Context, event follow.Event) *follow.End {
 			d.publishing.Go(func() { d.publish(ctx, effect.Slices) })
 		case follow.Reconcile:
 			if err := d.preparer.Reconcile(ctx); err != nil {
-				// Trouble with one claim must not keep the node from serving the
-				// others. The kubelet's next call for that claim meets it again.
+				// Trouble with one claim must not keep the node from serving the others. The
+				// kubelet's next call for that claim runs into it again.
 				klog.FromContext(ctx).Error(err, "Some claims could not be repaired; they are tried again when the kubelet asks")
 			}
 		case follow.Repair:
@@ -156,8 +156,8 @@ func (d *Driver) used() map[string]bool {
 	return d.setOf(func(device prepare.Device) string { return device.GPU })
 }
 
-// leavingNoRoom are the devices that claims hold, nil if partitions are to be published also
-// where these leave no room for them.
+// leavingNoRoom are the devices that claims hold; nil if partitions should be published even where
+// those devices leave no room for them.
 func (d *Driver) leavingNoRoom() map[string]bool {
 	if d.config.PublishUnavailablePartitions {
 		return nil
@@ -170,8 +170,8 @@ func (d *Driver) leavingNoRoom() map[string]bool {
 	})
 }
 
-// setOf has the names that prepared devices are given, but for empty ones; nil if the devices
-// are not known.
+// setOf returns the non-empty names that name gives the prepared devices; nil if the devices are
+// not known.
 func (d *Driver) setOf(name func(prepare.Device) string) map[string]bool {
 	prepared, err := d.preparer.Prepared()
 	if err != nil {
@@ -212,8 +212,8 @@ func (d *Driver) publish(ctx context.Context, published []devicemodel.Slice) {
 	send[follow.Event](ctx, d.happened, follow.Published{Err: err})
 }
 
-// renewStatus has the status of all prepared claims written. One that is the same as
-// before costs the API server no write.
+// renewStatus queues a status write for all prepared claims. An unchanged status costs the API
+// server no write.
 func (d *Driver) renewStatus(ctx context.Context) {
 	prepared, err := d.preparer.Prepared()
 	if err != nil {

@@ -37,7 +37,7 @@ func (c Config) removeMetadataSpecs(claim types.UID) error {
 
 // restoreMetadataSpecs writes the specs of prepared claims that are missing or damaged. The helper
 // library writes them only when a claim is prepared, and the CDI folder may be emptied while the
-// pod runs. It is for the start, when the helper writes none.
+// pod runs. It is meant for startup, when the helper writes none.
 func (c Config) restoreMetadataSpecs(prepared []*prepare.Record) error {
 	var errs []error
 	for _, record := range prepared {

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The claim's own spec was made again, and that of its metadata was not: the runtime could
-// not resolve it.
+// The claim's own spec was made again, but its metadata spec was not: the runtime could not resolve
+// it.
 func TestContainersStartAgainAfterTheCDIFolderWasEmptied(t *testing.T) {
 	r := newRig(t, "t4")
 	devices := r.published(1)

@@ -19,7 +19,7 @@ import (
 // owner once, and the garbage collector would delete every slice that it writes from now on.
 var errNewNode = errors.New("the Node was deleted and made again")
 
-// followNode keeps the metadata of the node's object and does what it asks for, until ctx ends.
+// followNode keeps the metadata of the node's object and acts on its requests, until ctx ends.
 func (d *Driver) followNode(ctx context.Context) {
 	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, d.config.NodeName).String()
 	nodes := kube.NewSet(kube.SetOptions[*corev1.Node]{

@@ -15,15 +15,14 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
-// hardwareReady is the condition of a Node by which Karpenter and the node repair of clouds
-// decide to replace a node.
+// hardwareReady is the Node condition that Karpenter and cloud providers' node repair use to decide
+// to replace a node.
 const hardwareReady corev1.NodeConditionType = "AcceleratedHardwareReady"
 
-// nodeWriteAgain is the time until a write of the Node that failed is tried again.
+// nodeWriteAgain is the delay before a failed write of the Node is retried.
 const nodeWriteAgain = 10 * time.Second
 
-// writeNodeCondition keeps the Node's condition true to the health of its GPUs until ctx
-// ends.
+// writeNodeCondition keeps the Node's condition in sync with the health of its GPUs until ctx ends.
 func (d *Driver) writeNodeCondition(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
@@ -67,8 +66,8 @@ func conditionOf(v follow.View) corev1.NodeCondition {
 	return condition
 }
 
-// setNodeCondition writes the condition if the Node has another one. The time of the last
-// transition outlasts a restart of the driver, since others count from it.
+// setNodeCondition writes the condition if the Node has a different one. The time of the last
+// transition survives a restart of the driver, since others count from it.
 func (d *Driver) setNodeCondition(ctx context.Context, want corev1.NodeCondition) error {
 	node, err := d.Client.CoreV1().Nodes().Get(ctx, d.config.NodeName, metav1.GetOptions{})
 	if err != nil {

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// orphanInterval is the time between two looks for claims that nobody unprepares.
+	// orphanInterval is the time between two checks for claims that nobody unprepares.
 	orphanInterval = time.Minute
 	// orphanTime is how long the API server may take to confirm one, during which a pod
 	// that uses the claim must wait.
 	orphanTime = 5 * time.Second
 )
 
-// followOrphans unprepares claims that the kubelet has forgotten, until ctx ends. It forgets
-// those whose pods and claims were deleted while the machine was down, for example.
+// followOrphans unprepares claims that the kubelet has forgotten, until ctx ends. The kubelet
+// forgets a claim if it and its pods were deleted while the machine was down, for example.
 func (d *Driver) followOrphans(ctx context.Context) {
 	again := time.NewTicker(orphanInterval)
 	defer again.Stop()
@@ -38,10 +38,9 @@ func (d *Driver) followOrphans(ctx context.Context) {
 	}
 }
 
-// releaseOrphans unprepares the claims that no pod uses now, nor did at the last look, and
-// that the API server has for no pod here. It returns those that no pod uses now. A pod that
-// was deleted by force may still run for a moment after the API server forgot it: hence two
-// looks.
+// releaseOrphans unprepares the claims that no pod uses now or used at the last check, and that the
+// API server has for no pod on this node. It returns the claims that no pod uses now. A
+// force-deleted pod may still run for a moment after the API server forgot it, hence two checks.
 func (d *Driver) releaseOrphans(ctx context.Context, before []ownership.ClaimRef) []ownership.ClaimRef {
 	unused, known := d.owners.Unused()
 	if !known {

@@ -30,8 +30,8 @@ func (o *ownershipRig) look(before []ownership.ClaimRef, unused int) (now []owne
 	return o.driver.releaseOrphans(o.t.Context(), before)
 }
 
-// The pod and its claim were deleted while the machine was down. The kubelet did not know
-// them any more, and every other claim on the GPU waited for the end of that one.
+// The pod and its claim were deleted while the machine was down. The kubelet did not know them any
+// more, and every other claim on the GPU waited for that claim to end.
 func TestAClaimThatWasDeletedWhileTheNodeWasDownGivesItsGPUBack(t *testing.T) {
 	o := newOwnershipRig(t, nil, "t4")
 	devices := o.published(1)
@@ -98,7 +98,7 @@ func TestAClaimThatSomebodyMayWantIsNotTakenBack(t *testing.T) {
 	o.setAway(false)
 }
 
-// The kubelet gave up a call that waited for the API server, and unprepared the claim.
+// The kubelet gave up on a call that waited for the API server, and unprepared the claim.
 func TestAPrepareThatWaitedForTheAPIServerDoesNotOutliveAnUnprepare(t *testing.T) {
 	r := newRig(t, "t4")
 	devices := r.published(1)

@@ -57,9 +57,9 @@ func newDeviceFacts(c Config) deviceFacts {
 	return deviceFacts{node: c.NodeName, devices: ownership.NewPublished(c.DriverName, nil), instances: map[string]int{}}
 }
 
-// learn adds the facts that the view has about the devices of records, and drops those
-// about MIG devices that are neither in it nor in a record: each partition that is made has
-// a UUID of its own.
+// learn adds the facts that the view has about the devices of records, and drops facts about MIG
+// devices that are neither in the view nor in a record: each partition that is made has a UUID of
+// its own.
 func (f deviceFacts) learn(v follow.View, records []*prepare.Record) {
 	used := map[string]bool{}
 	for _, record := range records {
@@ -115,13 +115,13 @@ func (f deviceFacts) device(d *prepare.Device) ownership.Device {
 	}
 	out.Type, out.UUID, out.ParentUUID, out.Profile = devicemodel.TypeMIG, "", d.GPU, d.Placement.Profile
 	if d.MIG == nil {
-		return out // It does not exist, and is looked at with admin access.
+		return out // The partition does not exist; the claim has admin access to it.
 	}
 	out.UUID = d.MIG.UUID
 	if id, ok := f.instances[d.MIG.UUID]; ok {
 		out.GPUInstanceID = &id
 	} else if !d.Placement.Given {
-		// The record of a partition that an administrator made does not have it.
+		// The record of a partition that an administrator made lacks the ID.
 		out.GPUInstanceID = ptr.To(d.MIG.GPUInstance)
 	}
 	return out

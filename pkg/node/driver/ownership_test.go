@@ -111,7 +111,7 @@ func (o *ownershipRig) owners(want ...string) ownership.Snapshot {
 	return o.until("owners", want, func(s ownership.Snapshot) bool { return slices.Equal(describeOwners(s), want) })
 }
 
-// problem waits until it has the part, or there is none if that is empty.
+// problem waits until the problem contains part, or until there is none if part is empty.
 func (o *ownershipRig) problem(part string) ownership.Snapshot {
 	o.t.Helper()
 	return o.until("problem", part, func(s ownership.Snapshot) bool {
@@ -268,7 +268,7 @@ func TestOwnersStayKnownWhileTheAPIServerIsAway(t *testing.T) {
 	if s.Verified.After(time.Now()) || s.Verified.Before(before.Verified) {
 		t.Errorf("verified is %s, and was %s before", s.Verified, before.Verified)
 	}
-	// A driver that starts now knows as much.
+	// A driver that starts now knows the same.
 	o.stop()
 	o.start()
 	o.eventually("the new process is heard", func() bool {

@@ -21,8 +21,8 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
-// An H100 has 25 partitions (7 1g.10gb, 7 1g.10gb+me, 4 1g.20gb, 3 2g.20gb,
-// 2 3g.40gb, 1 4g.40gb, 1 7g.80gb) beside the whole.
+// An H100 has 25 partitions (7 1g.10gb, 7 1g.10gb+me, 4 1g.20gb, 3 2g.20gb, 2 3g.40gb, 1 4g.40gb, 1
+// 7g.80gb) besides the whole GPU.
 const devicesOfH100 = 26
 
 func device(t *testing.T, devices []resourceapi.Device, suffix string) resourceapi.Device {
@@ -131,7 +131,7 @@ func TestPartitionsOfAGPUAreHiddenWhileClaimsHaveSharesOfIt(t *testing.T) {
 
 func TestAnAdministratorsPartitionIsOfferedAndTheRestOfTheGPUBesideIt(t *testing.T) {
 	r := newRig(t, "h100-sxm5-80gb")
-	// The last device of a GPU is the whole.
+	// The last device of a GPU is the whole GPU.
 	whole := r.published(devicesOfH100)[devicesOfH100-1]
 	uuid, err := r.machine.CreateMIG(*whole.Attributes["uuid"].StringValue, "4g.40gb", 0)
 	if err != nil {
@@ -248,8 +248,8 @@ func (s *directedSource) read(t *testing.T) inventory.Node {
 	return node
 }
 
-// surprise has the driver read the hardware again: the source finds a partition that
-// no claim made. What it found is read before meanwhile is done.
+// surprise has the driver read the hardware again: the source finds a partition that no claim made.
+// The source takes its reading before meanwhile runs.
 func (r *rig) surprise(source *directedSource, gpu string, meanwhile func()) {
 	r.t.Helper()
 	if _, err := r.machine.CreateMIG(gpu, "1g.10gb", 0); err != nil {
@@ -286,7 +286,7 @@ func TestAGPUThatIsLostWhileTheDriverLooksAgainStaysTainted(t *testing.T) {
 	source := r.direct()
 	source.found <- source.read(t)
 	r.surprise(source, uuid, func() { source.reading, source.slow = make(chan struct{}), make(chan struct{}) })
-	<-source.reading // The GPU was in order.
+	<-source.reading // The GPU was healthy.
 	if err := r.machine.LoseGPU(uuid); err != nil {
 		t.Fatal(err)
 	}
@@ -295,7 +295,7 @@ func TestAGPUThatIsLostWhileTheDriverLooksAgainStaysTainted(t *testing.T) {
 	r.eventually("the GPU is lost", func() bool {
 		return strings.Contains(r.driver.seen.Load().Node.GPUs[0].Problem, "lost")
 	})
-	r.driver.happened <- follow.ClaimsChanged{} // The loop is done with all before.
+	r.driver.happened <- follow.ClaimsChanged{} // The loop has handled all earlier events.
 	if now := r.driver.seen.Load(); !strings.Contains(now.Node.GPUs[0].Problem, "lost") {
 		t.Errorf("the lost GPU has the problem %q", now.Node.GPUs[0].Problem)
 	}

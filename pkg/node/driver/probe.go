@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// probeInterval is the time between probes of a node that is in order, and probeAgain of one
-	// that is not. A failed Prepare and a change of the NVIDIA driver start one at once.
+	// probeInterval is the time between probes of a healthy node, and probeAgain of an unhealthy
+	// one. A failed Prepare or a change of the NVIDIA driver starts a probe at once.
 	probeInterval = time.Minute
 	probeAgain    = 5 * time.Second
 )
@@ -95,7 +95,7 @@ func (d *Driver) probe(ctx context.Context, specs *cdi.Writer, node inventory.No
 var notYetPublished = new("the API server has not yet said which features it has, or which pods are on the node")
 
 // checkPublished says whether the devices are published. The helper reports its failures but not
-// that it has got over them, so after one the API server is asked.
+// its recovery, so after a failure the API server is asked.
 func (d *Driver) checkPublished(ctx context.Context) bool {
 	why, wanted := d.unpublished.Load(), d.handedOver.Load()
 	if why == nil || wanted == nil {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// operatorLabel is how the GPU operator has the users of the driver leave a node (since
-	// 26.7): where it is "true" it becomes "paused-for-driver-upgrade" or
-	// "paused-for-mig-change" meanwhile.
+	// operatorLabel is how the GPU operator makes the driver's users leave a node (since 26.7):
+	// where it is "true" it becomes "paused-for-driver-upgrade" or "paused-for-mig-change"
+	// meanwhile.
 	operatorLabel  = "nvidia.com/gpu.deploy.client"
 	operatorPauses = "paused-for-"
 )
@@ -34,8 +34,8 @@ func requestOf(node *corev1.Node) *release.Request {
 	return nil
 }
 
-// heed makes a node's request, once: one whose time is over is not made again. It ends with
-// what made it on the Node. A request of the command line is left alone.
+// heed files the Node's request, once: an expired request is not filed again. The request ends when
+// its cause is removed from the Node. A request from the command line is left alone.
 func heed(folder release.Folder, wanted *release.Request) error {
 	last, err := folder.Last()
 	if err != nil {

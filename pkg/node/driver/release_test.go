@@ -18,8 +18,8 @@ import (
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 
-// installed is the NVML of a process on a fake machine. As the real one it keeps the driver
-// from being unloaded, and works only with the version that the process loaded.
+// installed is the NVML of a process on a fake machine. Like the real one, it keeps the driver from
+// being unloaded, and works only with the version that the process loaded.
 type installed struct {
 	nvml.Interface
 	machine *fakegpu.Machine
@@ -214,8 +214,8 @@ func TestAPodIsNotToldThatItsGPUIsGoneWhileTheDriverIsAway(t *testing.T) {
 	r.eventually("the claim is prepared", func() bool { return r.prepare(claim)["c1"].Error == "" })
 }
 
-// An annotation that was forgotten must not keep the GPUs for ever, nor what the Node says undo
-// what somebody asked for at the command line.
+// A forgotten annotation must not hold the GPUs forever, and the Node must not undo a request made
+// at the command line.
 func TestWhatTheNodeAsksForIsDoneOnce(t *testing.T) {
 	const gpu = "GPU-4f3a1b2c-8d0e-4c55-9d3b-0f6a7c1e2d34"
 	folder := release.Folder(t.TempDir())

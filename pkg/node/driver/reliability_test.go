@@ -109,14 +109,14 @@ type scene struct {
 	// device is what the first claim gets, with all its memory.
 	device, memory string
 	first          *drapb.Claim
-	// hang is what calls wait for that hang.
+	// hang is what hanging calls wait for.
 	hang atomic.Pointer[hang]
 	// users are the users of MPS.
 	users sync.Map
 }
 
-// play has one operation happen during the fault, and looks that nothing is leaked or given
-// twice and that the neighbour is not harmed.
+// play has one operation happen during the fault, and checks that nothing is leaked or given twice
+// and that the neighbour is not harmed.
 func (s *scene) play(op, want string) {
 	s.during = op
 	first := s.claimOf(op+"-first", s.device, s.memory, s.fault.compute...)
@@ -212,7 +212,7 @@ func (s *scene) plugIn(want string) (ended func()) {
 	return func() { published(); s.must(s.machine.RemoveGPU(uuid)) }
 }
 
-// ask has the kubelet prepare a claim, and returns what it is told if that fails.
+// ask has the kubelet prepare a claim, and returns the error it gets if that fails.
 func (s *scene) ask(claim *drapb.Claim) error {
 	request := &drapb.NodePrepareResourcesRequest{Claims: []*drapb.Claim{claim}}
 	response, err := drapb.NewDRAPluginClient(s.conn).NodePrepareResources(s.t.Context(), request, grpc.WaitForReady(true))
@@ -222,7 +222,7 @@ func (s *scene) ask(claim *drapb.Claim) error {
 	return err
 }
 
-// register has the kubelet find the driver, and returns when that serves.
+// register has the kubelet find the driver, and returns when the driver serves.
 func (s *scene) register() {
 	client := registerapi.NewRegistrationClient(s.connect(s.config.registrationSocket()))
 	info, err := client.GetInfo(s.t.Context(), &registerapi.InfoRequest{}, grpc.WaitForReady(true))

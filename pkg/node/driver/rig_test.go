@@ -51,7 +51,7 @@ type rig struct {
 	beforeClaim atomic.Pointer[func()]
 	// podWatches are the watches of pods that have begun.
 	podWatches podWatches
-	// clock is by how much the machine's clock was set, in nanoseconds.
+	// clock is how far the machine's clock was moved, in nanoseconds.
 	clock atomic.Int64
 	// library is the driver's NVML at the next start, the machine's if nil.
 	library func() nvml.Interface
@@ -74,7 +74,7 @@ func newRigWith(t *testing.T, gatesOff []string, gpus ...string) *rig {
 	return newRigConfigured(t, gatesOff, func(*Config) {}, gpus...)
 }
 
-// newRigConfigured is a rig whose driver is configured otherwise.
+// newRigConfigured is a rig whose driver is configured differently.
 func newRigConfigured(t *testing.T, gatesOff []string, change func(*Config), gpus ...string) *rig {
 	t.Helper()
 	r := newStoppedRig(t, gatesOff, gpus...)
@@ -86,7 +86,7 @@ func newRigConfigured(t *testing.T, gatesOff []string, change func(*Config), gpu
 // newStoppedRig is a rig whose driver is yet to be started.
 func newStoppedRig(t *testing.T, gatesOff []string, gpus ...string) *rig {
 	t.Helper()
-	// A socket's path is short.
+	// A socket's path must be short.
 	dir, err := os.MkdirTemp("", "drv")
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func newStoppedRig(t *testing.T, gatesOff []string, gpus ...string) *rig {
 	return r
 }
 
-// setAway has the API server go, with the watches of pods, or come back.
+// setAway takes the API server away, along with the pod watches, or brings it back.
 func (r *rig) setAway(away bool) {
 	r.away.Store(away)
 	if away {

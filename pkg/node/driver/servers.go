@@ -49,7 +49,7 @@ func (d *Driver) podServers() []server {
 	return servers
 }
 
-// nodeServers are those of the active driver.
+// nodeServers run only in the active driver.
 func (d *Driver) nodeServers() []server {
 	return []server{
 		httpServer("control socket", d.config.controlSocket(), "--kubelet-plugins-directory-path", control.Handler(d)),
@@ -74,7 +74,7 @@ func startServers(ctx context.Context, servers []server) (stop func(), err error
 		network := "tcp"
 		if filepath.IsAbs(s.address) {
 			network = "unix"
-			_ = os.Remove(s.address) // A process that was killed left it; Listen says if it is still there.
+			_ = os.Remove(s.address) // Left by a killed process; Listen fails if it is still there.
 		}
 		listener, err := net.Listen(network, s.address)
 		if err != nil {

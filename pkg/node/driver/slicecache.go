@@ -13,8 +13,8 @@ import (
 	"k8s.io/client-go/util/watchlist"
 )
 
-// deduplicate returns an equal slice that uses the model's memory for the devices that are as
-// they were published. The helper's informer would otherwise keep a copy of its own, which takes
+// deduplicate returns an equal slice that uses the model's memory for the devices that are unchanged
+// since they were published. The helper's informer would otherwise keep a copy of its own, which takes
 // 1.8 MB on a node of 8 H100. Like all objects of an informer, the result must not be modified.
 func (d *Driver) deduplicate(slice resourceapi.ResourceSlice) resourceapi.ResourceSlice {
 	model := d.seen.Load().Model

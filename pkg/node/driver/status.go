@@ -42,8 +42,8 @@ func (d *Driver) writeStatuses(ctx context.Context) {
 	}
 }
 
-// writeStatus writes the status of a claim if it is prepared. It returns false if that
-// is worth another try.
+// writeStatus writes the status of a claim if it is prepared. It returns false if the write should
+// be retried.
 func (d *Driver) writeStatus(ctx context.Context, uid types.UID) bool {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "uid", uid)
 	record, err := d.preparer.Record(uid)

@@ -47,7 +47,7 @@ func TestStockExporterFindsItsDevicesUnderNVIDIAsName(t *testing.T) {
 	}
 }
 
-// stockDevices are the devices that have a UUID, by that.
+// stockDevices are the devices that have a UUID, by UUID.
 func (r *rig) stockDevices() map[string]stockDevice {
 	r.t.Helper()
 	list, err := r.client.ResourceV1().ResourceSlices().List(r.t.Context(), metav1.ListOptions{})

@@ -1,11 +1,10 @@
 // Package driverroot runs the programs of an NVIDIA driver installation from a
 // container that sees the installation below a folder, its driver root.
 //
-// A driver root is either a whole system (the host's files, or those of a driver
-// container), with the C library for which its programs were linked, or only the driver's
-// own files. A program of a whole system runs with that system as its root folder, because
-// libraries of two systems do not mix. Another one runs among the files of this container,
-// with the driver's libraries.
+// A driver root is either a whole system (the host's files, or those of a driver container), with
+// the C library for which its programs were linked, or only the driver's own files. A program of a
+// whole system runs with that system as its root folder, because libraries of two systems do not
+// mix. Any other program runs among the files of this container, with the driver's libraries.
 //
 // The package knows where distributions put programs. It does not know what they do.
 package driverroot
@@ -57,7 +56,7 @@ type Program struct {
 	// Root is the folder that is the program's root folder, "/" if it runs among
 	// this container's files.
 	Root string
-	// Env is the least environment that it needs.
+	// Env is the minimal environment that it needs.
 	Env []string
 }
 
@@ -146,8 +145,8 @@ func (p Program) Command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Group is a command in a process group of its own that is killed when ctx ends,
-// with all that is in it.
+// Group is a command in a process group of its own that is killed when ctx ends, along with all its
+// processes.
 func Group(ctx context.Context, path string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -162,8 +161,7 @@ func Group(ctx context.Context, path string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Brief is a program's output as part of an error: in one line, and its end if it
-// is long.
+// Brief shortens a program's output for use in an error: one line, and only the end if it is long.
 func Brief(output []byte) string {
 	const most = 500
 	text := strings.Join(strings.Fields(string(output)), " ")

@@ -110,7 +110,7 @@ func Step(s State, seen Observation, now time.Time) State {
 	return next
 }
 
-// closed is also true in a phase that a newer version of the driver has saved.
+// closed is also true for a phase that a newer version of the driver has saved.
 func (s State) closed() bool { return s.Phase != Draining && s.Phase != Migrated }
 
 func (s State) equal(o State) bool {

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// checkpointFile is the device manager's, in the folder of device plugins. The kubelet
-	// writes it when a plugin reports devices and before it starts a pod with some, but not
-	// when a pod ends (k8s.io/kubernetes/pkg/kubelet/cm/devicemanager).
+	// checkpointFile is the device manager's checkpoint, in the folder of device plugins. The
+	// kubelet writes it when a plugin reports devices and before it starts a pod with devices, but
+	// not when a pod ends (k8s.io/kubernetes/pkg/kubelet/cm/devicemanager).
 	checkpointFile = "kubelet_internal_checkpoint"
 	// kubeletTimeout limits the calls of one observation.
 	kubeletTimeout = 3 * time.Second

@@ -18,8 +18,8 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-// paused begins the value of [fleet.LabelDevicePlugin] while NVIDIA's GPU operator changes the driver
-// or the MIG layout.
+// paused is the prefix of the value of [fleet.LabelDevicePlugin] while NVIDIA's GPU operator
+// changes the driver or the MIG layout.
 const paused = "paused-for-"
 
 // Cluster is what the API server says about the node.

@@ -48,7 +48,7 @@ type Watcher struct {
 
 	// mu is held during an observation.
 	mu sync.Mutex
-	// checkpoint is the kubelet's as it was last read, and running are the pods with processes
+	// checkpoint is the kubelet's checkpoint as last read, and running are the pods with processes
 	// on GPUs, by UID.
 	checkpoint []byte
 	running    Holders
@@ -130,8 +130,8 @@ func (w *Watcher) Refresh(ctx context.Context) {
 	}
 }
 
-// update takes one step. The phase Unknown usually ends within milliseconds, so it is announced
-// only if it is late: else every new node would publish its devices twice. The caller holds w.mu.
+// update takes one step. The phase Unknown usually ends within milliseconds, so it is announced only if
+// it is late: otherwise every new node would publish its devices twice. The caller holds w.mu.
 func (w *Watcher) update(ctx context.Context, late bool) {
 	before := w.State()
 	now := Step(before, w.observe(ctx), time.Now())

@@ -57,7 +57,7 @@ type machine struct {
 	cluster             Cluster
 	checkpoint, saved   string
 	listens, leftSocket string
-	// cgroup is that of a process on gpuB.
+	// cgroup is the cgroup of a process on gpuB.
 	cgroup string
 }
 
@@ -80,7 +80,7 @@ func listen(t *testing.T, path string) *net.UnixListener {
 // observe returns a Watcher that has looked at the machine once.
 func (m machine) observe(t *testing.T) *Watcher {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "fence") // A socket's path is short.
+	dir, err := os.MkdirTemp("", "fence") // A socket's path must be short.
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
 	for name, content := range map[string]string{checkpointFile: m.checkpoint, "fence.json": m.saved} {

@@ -11,11 +11,11 @@ import (
 	"apportion.dev/apportion/pkg/node/fence"
 )
 
-// Event is something that happened: one of the types below with a method event.
+// Event is something that happened: one of the types below with an event method.
 type Event interface{ event() }
 
-// Started is the first event: the hardware was read for the first time, and then the
-// records that the last process left. Health has those of the GPUs, by UUID. Prepared is as in
+// Started is the first event: the hardware was read for the first time, and then the records that
+// the last process left. Health has the GPUs' health records, by UUID. Prepared is as in
 // [ClaimsChanged].
 type Started struct {
 	Node     inventory.Node
@@ -43,10 +43,10 @@ type Reread struct {
 	Used          map[string]bool
 }
 
-// ClaimsChanged says that claims were prepared or unprepared: a partition that was lost
-// may exist again, or no claim may hold it any more; or the claim whose program caused an error
-// may have ended. Prepared are the names of devices that claims hold, nil if partitions are to be
-// published also where these leave no room for them.
+// ClaimsChanged says that claims were prepared or unprepared: a partition that was lost may exist
+// again, or no claim may hold it any more; or the claim whose program caused an error may have
+// ended. Prepared are the names of devices that claims hold, nil if partitions should be published
+// even where those devices leave no room for them.
 type ClaimsChanged struct{ Prepared map[string]bool }
 
 // FenceChanged says which GPUs are left to a device plugin and its pods.
@@ -61,7 +61,7 @@ type Cleared struct{ GPU string }
 // HealthNotSaved says that [SaveHealth] failed. Everything is saved with the next reading.
 type HealthNotSaved struct{}
 
-// GatesLearned is what the API server said of the fields that it keeps.
+// GatesLearned says which fields the API server keeps.
 type GatesLearned struct{ Gates Gates }
 
 // FieldsDropped says that the API server dropped fields of published devices after
@@ -88,7 +88,7 @@ func (FieldsDropped) event()  {}
 func (Published) event()      {}
 func (Stop) event()           {}
 
-// Effect is something to do: one of the types below with a method effect.
+// Effect is something to do: one of the types below with an effect method.
 type Effect interface{ effect() }
 
 // Show makes the view the one that everything else sees, and reports its new problems.
@@ -105,15 +105,15 @@ type SaveHealth struct {
 	Forgotten []string
 }
 
-// LookAgain answers with [Due] at a time, as then the health of a GPU changes although
-// nothing happens. It takes the place of the one before; a zero time means never.
+// LookAgain answers with [Due] at the given time, when time alone changes the health of a GPU. It
+// replaces the previous LookAgain; a zero time means never.
 type LookAgain struct{ At time.Time }
 
 // Reconcile brings what the last process left on the node in line with the view.
 type Reconcile struct{}
 
-// Repair brings prepared claims in line with another version of the NVIDIA driver, or, if
-// both are the same, with GPUs that have other device nodes.
+// Repair brings prepared claims in line with another version of the NVIDIA driver or, if From
+// equals To, with GPUs whose device nodes changed.
 type Repair struct{ From, To string }
 
 // RenewStatus writes the status of all prepared claims.

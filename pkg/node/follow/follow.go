@@ -2,11 +2,11 @@
 // cluster said which fields it keeps, devices could not be published, the driver has to
 // stop.
 //
-// It is one pure function. [Step] takes the [State], an [Event] and the time, and returns
-// the next State and the [Effect]s to be done, in order. Nothing here does I/O, reads a
-// clock, locks or waits. The driver has one goroutine that owns the State, feeds Step one
-// event after the other, and does the effects of one before it takes the next. So a table
-// of events and effects covers the order in which things happen: see the tests.
+// It is one pure function. [Step] takes the [State], an [Event] and the time, and returns the next
+// State and the [Effect]s to carry out, in order. Nothing here does I/O, reads a clock, locks or
+// waits. The driver has one goroutine that owns the State, feeds Step one event after the other,
+// and carries out the effects of one before it takes the next. So a table of events and effects
+// covers the order in which things happen: see the tests.
 //
 // These always hold:
 //
@@ -41,12 +41,12 @@ import (
 type State struct {
 	policy devicemodel.Policy
 	judge  health.Setting
-	// gates is nil until the cluster has said what it keeps of a device.
+	// gates is nil until the cluster has said which device fields it keeps.
 	gates *Gates
 	// fence is nil where there is none, and while awaitFence is true.
 	fence      *fence.State
 	awaitFence bool
-	// view is the last one shown, and owned says whose its partitions are.
+	// view is the last one shown, and owned says who owns its partitions.
 	view  View
 	owned partitions
 	// saved has the GPUs' health as it is on disk, and due is the time of the last
@@ -55,8 +55,8 @@ type State struct {
 	due   time.Time
 	// prepared are the devices that leave others no room; see [ClaimsChanged].
 	prepared map[string]bool
-	// published are the devices that the helper has or, while publishing is true, is
-	// being given; nil if that failed. They are of the model publishedOf.
+	// published are the devices that the helper has or, while publishing is true, is being given;
+	// nil if that failed. They come from the model publishedOf.
 	published   []devicemodel.Slice
 	publishedOf *devicemodel.Model
 	publishing  bool
@@ -75,8 +75,7 @@ func New(policy devicemodel.Policy, bootID string) State {
 // View is what everything else sees of the state. It must not be modified.
 func (s State) View() View { return s.view }
 
-// View is the hardware as it was last read, how well each GPU is, by UUID, and the devices
-// that it has.
+// View is the hardware as it was last read, the health of each GPU by UUID, and the devices.
 type View struct {
 	Node   inventory.Node
 	Health map[string]health.Record
@@ -86,7 +85,7 @@ type View struct {
 // ErrReplaced ends a driver that is to be started again.
 var ErrReplaced = errors.New("the NVIDIA driver was replaced, and only a new process can load its library")
 
-// Step returns the state after an event, and the effects to be done.
+// Step returns the state after an event, and the effects to carry out.
 func Step(s State, e Event, now time.Time) (State, []Effect) {
 	if s.ended {
 		return s, nil
@@ -132,7 +131,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		s.view.Health = maps.Clone(s.view.Health)
 		s.view.Health[e.GPU] = s.view.Health[e.GPU].Clear()
 		if !slices.ContainsFunc(s.view.Node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == e.GPU }) {
-			delete(s.view.Health, e.GPU) // It was taken out for good.
+			delete(s.view.Health, e.GPU) // The GPU was removed for good.
 		}
 		return s, []Effect{ReadAgain{}}
 	case HealthNotSaved:
@@ -158,8 +157,8 @@ func (s State) end(err error) (State, []Effect) {
 	return s, []Effect{End{Err: err}}
 }
 
-// takeOver shows a reading, publishes it, and has the claims repaired if it has another
-// NVIDIA driver, or one again, or GPUs with other device nodes.
+// takeOver shows a reading and publishes it. It has the claims repaired if the NVIDIA driver
+// changed or came back, or if GPUs have different device nodes.
 func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, room roomTiming) (State, []Effect) {
 	if node.RestartNeeded {
 		return s.end(ErrReplaced)
@@ -176,8 +175,8 @@ func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, ro
 	return s, effects
 }
 
-// examine says how well the GPUs of a reading are. While the driver is being changed a
-// reading is what was read before, and says nothing new.
+// examine assesses the health of the GPUs in a reading. While the driver is being changed, a
+// reading repeats the previous one and says nothing new.
 func (s State) examine(known map[string]health.Record, node inventory.Node, now time.Time) map[string]health.Record {
 	if node.Changing != "" {
 		return known
@@ -185,8 +184,8 @@ func (s State) examine(known map[string]health.Record, node inventory.Node, now 
 	return health.StepAll(known, node, s.judge, now)
 }
 
-// movedTo says whether a GPU has a device node that it did not have before. One that was taken
-// from the driver and given back may have what was another's.
+// movedTo says whether a GPU has a device node that it did not have before. One that was taken from
+// the driver and given back may have another GPU's former node.
 func (v View) movedTo(gpu inventory.GPU) bool {
 	return gpu.Minor != nil && !slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
 		return before.UUID == gpu.UUID && ptr.Equal(before.Minor, gpu.Minor)
@@ -220,9 +219,9 @@ const (
 	roomLater roomTiming = false
 )
 
-// publish adds to effects that the devices are published, if they can be and are not yet. A
-// driver that was started while an administrator has the GPUs does not know them: what the
-// last one published stays.
+// publish adds an effect to publish the devices, if they can be published and have not been yet. A
+// driver that was started while an administrator has the GPUs does not know them: what the previous
+// driver published stays.
 //
 // If claims took or gave back GPUs and nothing else changed, one slice is published at a
 // time. With more, the helper would start a new generation of the pool, which kube-scheduler

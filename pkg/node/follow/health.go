@@ -8,8 +8,8 @@ import (
 	"apportion.dev/apportion/pkg/gpu/health"
 )
 
-// keepHealth adds to effects that the GPUs' health is saved where that is worth it, and
-// looked at again when time changes it.
+// keepHealth adds effects to save the GPUs' health where that is worthwhile, and to look at it
+// again when time changes it.
 func (s State) keepHealth(effects []Effect) (State, []Effect) {
 	save := SaveHealth{Records: map[string]health.Record{}}
 	saved := map[string]health.Record{}

@@ -45,8 +45,8 @@ func (o partitions) foreignOnly(node inventory.Node) inventory.Node {
 	return node
 }
 
-// partitionOf names the partition that an instance of the GPU is. It has no profile if
-// that of the instance is not known.
+// partitionOf names the partition that an instance of the GPU is. It has no profile if the
+// instance's profile is not known.
 func partitionOf(gpu inventory.GPU, instance inventory.MIGInstance) inventory.Partition {
 	p := inventory.Partition{GPU: gpu.UUID, Start: instance.Placement.Start}
 	i := slices.IndexFunc(gpu.MIG.Profiles, func(profile inventory.MIGProfile) bool { return profile.ID == instance.ProfileID })
@@ -72,10 +72,10 @@ func absent(node inventory.Node, p inventory.Partition) bool {
 	return readable && !exists(node, p)
 }
 
-// compare works out whose partitions the node has, which was read between two looks at
-// the records. A partition that either look or released names is ours. One is lost only
-// if both looks name it as ready and it was not released in between, because otherwise
-// it may just have been made or removed.
+// compare works out who owns the partitions of a node that was read between two looks at the
+// records. A partition that either look or released names is ours. One is lost only if both looks
+// name it as ready and it was not released in between, because otherwise it may just have been made
+// or removed.
 func compare(node inventory.Node, before, after Held, released []inventory.Partition) partitions {
 	o := partitions{ours: Held{}}
 	maps.Copy(o.ours, before)

@@ -41,8 +41,8 @@ func NewClient(config *rest.Config) (Client, error) {
 		func() *fleet.GPUNode { return &fleet.GPUNode{} }, func() *fleet.GPUNodeList { return &fleet.GPUNodeList{} })}, nil
 }
 
-// Write gives the GPUNode of a node a status, unless it has it already. The operator's conditions
-// stay, as do the times of conditions that have not changed.
+// Write gives the GPUNode of a node a status, unless it already has that status. The operator's
+// conditions stay, as do the times of conditions that have not changed.
 func (c Client) Write(ctx context.Context, node *corev1.Node, status fleet.GPUNodeStatus) error {
 	raced := func(err error) bool { return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) }
 	return retry.OnError(retry.DefaultRetry, raced, func() error {

@@ -19,7 +19,7 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
-// Problem is why a stage is not in order. The zero value is none.
+// Problem is why a stage is not OK. The zero value means no problem.
 type Problem struct {
 	Reason  fleet.Reason
 	Message string
@@ -35,7 +35,7 @@ type Facts struct {
 	// Plugin, Slices and Probe are the problems of those stages.
 	Plugin, Slices, Probe Problem
 	Version               string
-	// Object is the node's, nil if it is not known. Fence is nil where there is none.
+	// Object is the Node, nil if it is not known. Fence is nil where there is none.
 	Object *corev1.Node
 	Fence  *fence.State
 	// Claimants returns who holds GPUs by a claim. It is called only while the node is being emptied.
@@ -139,7 +139,7 @@ func (f Facts) migration(s *fleet.GPUNodeStatus) {
 		}
 	}
 	upgrading := object.Annotations[fleet.AnnotationUpgrade] != ""
-	// The device plugin's pods block nothing on a node that is the device plugin's.
+	// The device plugin's pods block nothing on a node that belongs to the device plugin.
 	if f.Fence != nil && (upgrading || s.Migration == fleet.MigrationSwitching || s.Migration == fleet.MigrationDraining) {
 		s.Blockers = slices.Collect(maps.Keys(f.Fence.Holders))
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/moby/sys/mountinfo"
 )
 
-// OfContainer returns the full path of the folder of a container's cgroup, as NVML
-// wants it. The process is the container's. The cgroup is never one that is
-// shared with others, who would get its limit too: the root of the hierarchy, or that
-// of this program, which the runtime started. root is the root folder, os.DirFS("/").
+// OfContainer returns the full path of the folder of a container's cgroup, as NVML wants it. The
+// process is the container's. The cgroup is never one that is shared with others, who would get its
+// limit too: the root of the hierarchy, or the cgroup of this program, which the runtime started.
+// root is the root folder, os.DirFS("/").
 func OfContainer(root fs.FS, pid int) (string, error) {
 	process := strconv.Itoa(pid)
 	theirs, err := membershipOf(root, process)
@@ -41,21 +41,21 @@ func Of(root fs.FS, process string) (string, error) {
 	return m.folder(root, process)
 }
 
-// wantsV2 is the way out where NVML takes no cgroup of a node.
+// wantsV2 is the advice for a node on which NVML accepts no cgroup.
 const wantsV2 = "NVML limits the memory of cgroups of version 2, boot the node with systemd.unified_cgroup_hierarchy=1"
 
 // membership is the place of a process in a hierarchy of cgroups.
 type membership struct {
-	// v1 says that the hierarchy is that of version 1's memory controller.
+	// v1 says that the hierarchy belongs to the cgroup v1 memory controller.
 	v1 bool
 	// path is below the root of the hierarchy, or of the cgroup namespace.
 	path string
 }
 
-// membershipOf reads /proc/PID/cgroup (cgroups(7)). On a node whose memory controller is of
-// version 1, processes may also be in cgroups of version 2. There version 1's always
-// counts: runtimes then do not show a container its cgroup of version 2, and the hook and
-// the container have to find the same one. NVML decides whether it takes it.
+// membershipOf reads /proc/PID/cgroup (cgroups(7)). On a node with a v1 memory controller,
+// processes may also be in v2 cgroups. There the v1 cgroup always counts: runtimes then do not show
+// a container its v2 cgroup, and the hook and the container have to find the same one. NVML decides
+// whether to accept it.
 func membershipOf(root fs.FS, process string) (membership, error) {
 	data, err := fs.ReadFile(root, path.Join("proc", process, "cgroup"))
 	if err != nil {
@@ -75,8 +75,8 @@ func membershipOf(root fs.FS, process string) (membership, error) {
 	return m, nil
 }
 
-// parseCgroups returns the path in the hierarchy of version 2 and that of version 1's
-// memory controller, empty where there is none.
+// parseCgroups returns the paths in the v2 hierarchy and in the v1 memory controller's hierarchy,
+// empty where there is none.
 func parseCgroups(text string) (v2, memory string) {
 	for line := range strings.Lines(text) {
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3)
@@ -91,8 +91,8 @@ func parseCgroups(text string) (v2, memory string) {
 	return v2, memory
 }
 
-// folder finds the mount that shows a cgroup. One that shows another part of the tree,
-// or that something else is mounted over, does not.
+// folder finds the mount that shows a cgroup. It skips mounts that show another part of the tree or
+// are hidden by another mount.
 func (m membership) folder(root fs.FS, process string) (string, error) {
 	file, err := root.Open("proc/self/mountinfo")
 	if err != nil {

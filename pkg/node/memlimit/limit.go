@@ -61,11 +61,10 @@ func (l Limit) plus(other Limit) (Limit, error) {
 // Apply limits the GPU memory of a cgroup, given by the full path of its folder, and
 // makes sure that the limit holds.
 //
-// A container that has several shares of one GPU gets their sum: each share's hook adds to
-// the limit that the hooks before it set. A present limit is always theirs, because a
-// container's cgroup is new, and NVML forgets the limits of a cgroup that is removed. If
-// memory is already in use nothing is added. The folder is locked while the limit is read
-// and set.
+// A container that has several shares of one GPU gets their sum: each share's hook adds to the
+// limit that the hooks before it set. An existing limit always comes from those hooks, because a
+// container's cgroup is new, and NVML forgets the limits of a cgroup that is removed. If memory is
+// already in use nothing is added. The folder is locked while the limit is read and set.
 func Apply(lib nvml.Interface, uuid, cgroup string, limit Limit) (err error) {
 	if err := limit.Validate(); err != nil {
 		return err
@@ -103,7 +102,7 @@ func Apply(lib nvml.Interface, uuid, cgroup string, limit Limit) (err error) {
 	return nil
 }
 
-// add sets the limit, together with the one that is set, and reads it back.
+// add adds the limit to the one already set, and reads the result back.
 func add(device nvml.Device, cgroup string, limit Limit) error {
 	before, used, err := read(device, cgroup)
 	switch {

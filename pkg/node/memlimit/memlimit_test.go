@@ -77,7 +77,7 @@ func TestCgroupOfAProcess(t *testing.T) {
 	}
 }
 
-// A limit of a cgroup that others are in would be theirs.
+// A limit on a shared cgroup would apply to the others in it too.
 func TestCgroupOfAContainerIsItsOwn(t *testing.T) {
 	for _, test := range []struct{ name, container, runtime, mounts, want, wantErr string }{
 		{"below the runtime's", "0::/kubepods/p/c\n", "0::/kubepods\n", v2Mounts, "/sys/fs/cgroup/kubepods/p/c", ""},

@@ -29,15 +29,15 @@ func crashes(t *testing.T, f func()) (crashed bool) {
 	return false
 }
 
-// situation is how a GPU is before a call. Other is an instance of somebody else
-// that must be the same afterwards, as it reads in a layout.
+// situation is the state of a GPU before a call. other is somebody else's instance, as it appears
+// in a layout, which must be unchanged afterwards.
 type situation struct {
 	name    string
 	product string
 	// prepare is called once, and again before each call.
 	prepare, again func(t *testing.T, m *fakegpu.Machine, p inventory.Partition)
 	other          string
-	// empty is the layout without the partition, before what it is at first.
+	// empty is the layout without the partition; before is the initial layout.
 	empty, before string
 }
 
@@ -99,8 +99,8 @@ func (s situation) calls(t *testing.T, m *fakegpu.Machine, p inventory.Partition
 	return list
 }
 
-// changes says whether a call changes the machine; a crash before or after another
-// one leaves the same.
+// changes says whether a call changes the machine; a crash before or after any other call leaves
+// the same state.
 func changes(call string) bool {
 	switch call {
 	case "SetMigMode", "CreateGpuInstance", "CreateComputeInstance", "Destroy GPU instance", "Destroy compute instance":
@@ -154,7 +154,7 @@ func few(list []string, k int) bool {
 	return before < 2 || changes(list[k])
 }
 
-// A call fails once. Ensure leaves nothing behind, and a repetition works.
+// A call fails once. Ensure leaves nothing behind, and a retry works.
 func TestACallThatFailsLeavesNothingBehind(t *testing.T) {
 	for _, s := range situations {
 		m, p := s.machine(t)

@@ -13,11 +13,11 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// modeSymbol is the function without which no GPU has partitions.
+// modeSymbol is the function a library must have for any GPU to have partitions.
 const modeSymbol = "nvmlDeviceGetMigMode"
 
-// symbols are the other functions that this package calls and that not every library has.
-// To call a missing one would end the process.
+// symbols are the other functions that this package calls and that not every library has. Calling a
+// missing one would end the process.
 var symbols = []string{
 	"nvmlDeviceSetMigMode", "nvmlDeviceGetGpuInstanceProfileInfo",
 	"nvmlDeviceGetGpuInstancePossiblePlacements_v2", "nvmlDeviceGetGpuInstances", "nvmlGpuInstanceGetInfo",
@@ -98,7 +98,7 @@ func (g *gpu) setMode(mode int) error {
 	activation, ret := g.device.SetMigMode(mode)
 	if ret == nvml.SUCCESS && activation == nvml.SUCCESS {
 		g.logger.V(2).Info("Changed MIG mode", "gpu", g.uuid, "enabled", mode == nvml.DEVICE_MIG_ENABLE)
-		// The change may have reset the GPU, and its handle is another.
+		// The change may have reset the GPU, which changes its handle.
 		return g.open()
 	}
 	var also error
@@ -164,7 +164,7 @@ func (g *gpu) profiles() ([]inventory.NamedMIGProfile, error) {
 
 var errNoProfile = errors.New("the GPU has no such MIG profile")
 
-// profile returns the profile of a name. It reads only as many profiles as it must.
+// profile returns the profile with that name. It reads only as many profiles as it must.
 func (g *gpu) profile(name string) (inventory.NamedMIGProfile, error) {
 	var failed error
 	var known []string

@@ -12,11 +12,11 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// undo has what takes back each thing that a call did, in the order in which it did them.
+// undo holds a function to revert each thing that a call did, in the order it did them.
 type undo []func() error
 
-// run takes everything back, the last first. It stops at a thing that cannot be taken
-// back, because the earlier ones are then still in use.
+// run reverts everything, last step first. It stops at a step that cannot be reverted, because what
+// the earlier steps made is then still in use.
 func (u *undo) run() error {
 	for _, f := range slices.Backward(*u) {
 		if err := f(); err != nil {
@@ -241,8 +241,7 @@ func (gi *gpuInstance) compute(profile nvml.ComputeInstanceProfileInfo) (id int,
 	return int(info.Id), true, nil
 }
 
-// createCompute makes the compute instance that fills the GPU instance, which is on the GPU of
-// that UUID.
+// createCompute makes the compute instance that fills the GPU instance, on the GPU with that UUID.
 func (gi *gpuInstance) createCompute(gpu string, profile nvml.ComputeInstanceProfileInfo, done *undo) (id int, err error) {
 	instance, ret := gi.CreateComputeInstance(&profile)
 	switch ret {

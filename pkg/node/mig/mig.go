@@ -23,7 +23,7 @@ type Instance struct {
 	// GPUInstance and ComputeInstance are NVML's ids on the GPU.
 	GPUInstance     int `json:"gpuInstance"`
 	ComputeInstance int `json:"computeInstance"`
-	// UUID is that of the MIG device ("MIG-...").
+	// UUID is the MIG device's UUID ("MIG-...").
 	UUID string `json:"uuid"`
 }
 
@@ -34,9 +34,8 @@ type Manager struct{ lib nvml.Interface }
 // New returns a Manager over NVML, which it initializes for each call.
 func New(lib nvml.Interface) *Manager { return &Manager{lib: lib} }
 
-// Ensure makes the partition unless it exists, with one compute instance that fills it,
-// and turns the GPU's MIG mode on if it is off and that takes no reset. If it fails it
-// removes again what it made.
+// Ensure makes the partition unless it exists, with one compute instance that fills it, and turns
+// the GPU's MIG mode on if it is off and that takes no reset. If it fails it removes what it made.
 func (m *Manager) Ensure(ctx context.Context, p inventory.Partition) (instance Instance, err error) {
 	err = m.withGPU(ctx, p.GPU, func(g *gpu) error {
 		var done undo
@@ -81,9 +80,9 @@ func (m *Manager) Find(ctx context.Context, p inventory.Partition) (instance Ins
 	return instance, err == nil && instance.UUID != "", nil
 }
 
-// Remove destroys the partition, and turns the GPU's MIG mode off after its last instance
-// if that takes no reset and the GPU is not in use. It is no error if the partition or its
-// GPU does not exist. It fails while processes run in the partition.
+// Remove destroys the partition, and turns the GPU's MIG mode off after its last instance if that
+// takes no reset and the GPU is not in use. It is not an error if the partition or its GPU does not
+// exist. It fails while processes run in the partition.
 func (m *Manager) Remove(ctx context.Context, p inventory.Partition) error {
 	err := m.withGPU(ctx, p.GPU, func(g *gpu) error {
 		if enabled, err := g.mode(); err != nil || !enabled {

@@ -76,7 +76,7 @@ func TestAClaimEndsThoughNVMLDoesNotSayWhetherTheGPUIsEmpty(t *testing.T) {
 	p := inventory.Partition{GPU: uuid, Profile: "1g.10gb", Start: 0}
 	_, err := New(m.NVML()).Ensure(t.Context(), p)
 	must(t, err)
-	// Of all profiles only that of the partition can be read.
+	// Only the partition's own profile can be read.
 	lib := &mostlyBlind{Interface: m.NVML(), profile: nvml.GPU_INSTANCE_PROFILE_1_SLICE}
 	must(t, New(lib).Remove(t.Context(), p))
 	wantLayout(t, m, uuid, "without the partition", "on")
@@ -107,7 +107,7 @@ func (d mostlyBlindDevice) GetGpuInstanceProfileInfo(index int) (nvml.GpuInstanc
 	return d.Device.GetGpuInstanceProfileInfo(index)
 }
 
-// pendingDevice is a GPU whose mode changes only at a reset.
+// pendingLibrary has GPUs whose mode changes only at a reset.
 type pendingLibrary struct {
 	nvml.Interface
 	asked []int

@@ -7,8 +7,8 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// What is published can be had, and what is refused is not published: also where
-// NVML does not say of which architecture a GPU is.
+// What is published can be had, and what is refused is not published: even where NVML does not
+// report a GPU's architecture.
 func TestAPartitionIsNotPublishedThatPrepareRefuses(t *testing.T) {
 	for _, tc := range []struct {
 		name, product, profile string

@@ -58,9 +58,9 @@ func (c *Client) Acquire(ctx context.Context, gpu string, claim types.UID) error
 	return c.ofClaim(ctx, http.MethodPut, gpu, claim)
 }
 
-// Release ends the claim's use of the GPU's daemon. It returns when the daemon has
-// ended, if this was its last user. It is no error if the claim is not a user. If the
-// supervisor is not running, the claim is taken out of the file that the next one reads.
+// Release ends the claim's use of the GPU's daemon. It returns when the daemon has ended, if this
+// was its last user. It is not an error if the claim is not a user. If the supervisor is not
+// running, the claim is taken out of the file that the next supervisor reads.
 func (c *Client) Release(ctx context.Context, gpu string, claim types.UID) error {
 	err := c.ofClaim(ctx, http.MethodDelete, gpu, claim)
 	if errors.Is(err, ErrUnavailable) {
@@ -69,8 +69,8 @@ func (c *Client) Release(ctx context.Context, gpu string, claim types.UID) error
 	return err
 }
 
-// Users returns the claims that use each GPU's daemon. If the supervisor is not running,
-// they are those that the next one will start with.
+// Users returns the claims that use each GPU's daemon. If the supervisor is not running, they are
+// the users that the next supervisor will start with.
 func (c *Client) Users(ctx context.Context) (map[string][]types.UID, error) {
 	gpus, err := c.List(ctx)
 	if errors.Is(err, ErrUnavailable) {
@@ -112,7 +112,7 @@ func (c *Client) forget(ctx context.Context, away error, gpu string, claim types
 		return err
 	}
 	left[gpu] = slices.DeleteFunc(left[gpu], func(u types.UID) bool { return u == claim })
-	// The lock keeps a supervisor from starting, or from still ending.
+	// The lock keeps a supervisor from starting, and shows that none is still shutting down.
 	dir := filepath.Dir(c.socket)
 	lock, err := atomicfile.Lock(ctx, filepath.Join(dir, lockName), func() error {
 		return errors.New("apportion-mps is starting or ending, and answers in a while")

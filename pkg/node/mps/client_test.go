@@ -37,14 +37,14 @@ func TestASupervisorThatIsStartingAgainIsNotUnavailable(t *testing.T) {
 	socket := filepath.Join(shortDir(t), SocketName)
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket, Net: "unix"})
 	must(t, err)
-	l.SetUnlinkOnClose(false) // As of a process that is killed.
+	l.SetUnlinkOnClose(false) // As if the process had been killed.
 	must(t, l.Close())
 	if err := New(socket).Acquire(t.Context(), anyGPU, "claim-a"); err == nil || errors.Is(err, ErrUnavailable) {
 		t.Error(err)
 	}
 }
 
-// A claim's preparation never returned, and a start of the driver stood for 40 seconds.
+// A claim's preparation never returned, and a start of the driver stalled for 40 seconds.
 func TestASupervisorThatHangsDoesNotHoldItsCallersForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New("/run/mps.sock")

@@ -29,10 +29,10 @@ const (
 	StateGivenBack State = "GivenBack"
 )
 
-// errGivenBack is why a daemon ended that is started again later.
+// errGivenBack is why a daemon was stopped that will be started again later.
 var errGivenBack = errors.New("an administrator asked for the NVIDIA driver")
 
-// daemon is the daemon of one GPU, from its first user to the end after its last, however
+// daemon is the daemon of one GPU, from its first user until it ends after its last user, however
 // often its process is started. The supervisor's lock guards its fields.
 type daemon struct {
 	gpu string
@@ -41,7 +41,7 @@ type daemon struct {
 	waiting int
 
 	state State
-	// failures is how often it ended by itself, err is why it did the last time.
+	// failures is how often it ended by itself, err is the reason the last time.
 	failures int
 	err      error
 	pid      int
@@ -55,7 +55,7 @@ type daemon struct {
 	done chan struct{}
 }
 
-// begin begins the daemon of a GPU that has none. The caller holds the lock.
+// begin starts the daemon of a GPU that has none. The caller holds the lock.
 func (s *Supervisor) begin(gpu string) *daemon {
 	ctx, stop := context.WithCancel(s.base)
 	d := &daemon{
@@ -67,7 +67,7 @@ func (s *Supervisor) begin(gpu string) *daemon {
 	return d
 }
 
-// wake has all daemons look at what an administrator asks for.
+// wake makes all daemons check for an administrator's request.
 func (s *Supervisor) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +167,8 @@ func (s *Supervisor) keep(ctx context.Context, d *daemon) {
 	}
 }
 
-// runOnce runs a daemon until it ends by itself, and returns why, or until ctx ends;
-// then the error is nil if it ended in order.
+// runOnce runs a daemon until it ends by itself, and returns why, or until ctx ends; then the error
+// is nil if it ended cleanly.
 func (s *Supervisor) runOnce(ctx context.Context, d *daemon) error {
 	l := s.launcher(d.gpu)
 	if err := l.folder().prepare(); err != nil {
@@ -233,8 +233,8 @@ func (s *Supervisor) runOnce(ctx context.Context, d *daemon) error {
 	}
 }
 
-// over forgets a daemon that has ended for good. The folder of one with users is kept:
-// their containers have it mounted and may start again before the next daemon does.
+// over forgets a daemon that has ended for good. If it has users its folder is kept: their
+// containers have it mounted and may start again before the next daemon does.
 func (s *Supervisor) over(ctx context.Context, d *daemon) {
 	d.stop()
 	s.mu.Lock()

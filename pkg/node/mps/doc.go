@@ -1,6 +1,6 @@
-// Package mps gives shares of a GPU a part of its compute, through NVIDIA's
-// Multi-Process Service (MPS): one control daemon a GPU, started for the first claim
-// that wants it and stopped after the last.
+// Package mps gives shares of a GPU a part of its compute, through NVIDIA's Multi-Process Service
+// (MPS): one control daemon per GPU, started for the first claim that wants it and stopped after
+// the last.
 //
 // A [Supervisor] runs the daemons, in a container of its own: GPU work of MPS
 // clients dies with its daemon, so a restart of the plugin must not touch it. The
@@ -37,12 +37,12 @@
 //     user, can read and change what another one puts there.
 //   - A process that reaches the control socket can send the daemon commands, such as
 //     "quit". The supervisor starts such a daemon again; its clients are lost.
-//   - With [Options.MultiUser], the daemon's server works for all users as root. Without
-//     it, a client of one user starts when the last client of another user has ended.
+//   - With [Options.MultiUser], the daemon's server runs as root and serves all users. Without it,
+//     a client of one user starts when the last client of another user has ended.
 //
-// The package does protect this: a container sees only the sockets and the memory of its
-// own GPU's daemon, not the host's shared memory or processes. It cannot replace the
-// daemon's sockets or plant links for a daemon that runs as root, because it has that
-// folder read-only, in which Linux lets it connect to sockets nevertheless. The
-// supervisor's own folder and socket are closed to all but root.
+// The package does protect this: a container sees only the sockets and the memory of its own GPU's
+// daemon, not the host's shared memory or processes. It cannot replace the daemon's sockets or
+// plant links for a daemon that runs as root, because it has that folder read-only, which still
+// lets it connect to sockets on Linux. The supervisor's own folder and socket are closed to all but
+// root.
 package mps

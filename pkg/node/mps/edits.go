@@ -32,11 +32,11 @@ const SocketName = "mps.sock"
 // pinned the bytes of device memory that it may use (0 for no limit), which MPS takes as
 // whole MiB: they are rounded down, but not to 0.
 //
-// A process can be the client of one daemon only, and sees only the GPU of that one. So a
-// container can use MPS on one GPU only, and then no other GPU.
+// A process can be the client of one daemon only, and sees only that daemon's GPU. So a container
+// can use MPS on one GPU only, and then no other GPU.
 //
-// The container's /dev/shm becomes that of the daemon's clients, also where the pod
-// has a volume there.
+// The container's /dev/shm becomes the one that the daemon's clients share, even if the pod has a
+// volume there.
 func Edits(dir, gpu string, percent int, pinned int64) specs.ContainerEdits {
 	env := []string{"CUDA_MPS_PIPE_DIRECTORY=" + pipeInside}
 	if percent > 0 {

@@ -54,8 +54,7 @@ func Enter(description string) error {
 
 // furnish mounts the GPU's folders.
 func (r room) furnish() error {
-	// Unmounts on the host are to reach this process, and its mounts are not to reach
-	// the host.
+	// Unmounts on the host must reach this process, but its mounts must not reach the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("keep mounts from the host: %w", err)
 	}

@@ -85,7 +85,7 @@ func TestAnIsolatedDaemonHasItsFoldersWhereClientsHaveThem(t *testing.T) {
 		t.Errorf("2 MiB of shared memory: %v", err)
 	}
 
-	// What containers have mounted stays over a restart.
+	// What containers have mounted survives a restart.
 	r.stop()
 	r = start(t, o)
 	r.await(gpus[0], ready)

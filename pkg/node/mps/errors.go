@@ -10,10 +10,10 @@ import (
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 )
 
-// ErrUnavailable says that a GPU cannot have an MPS daemon here: the supervisor is
-// not deployed, the NVIDIA driver has no MPS, or the daemon ends as soon as it is
-// started. Waiting does not help, so a caller that can do without MPS may go on
-// without it. A slow daemon, or a supervisor that does not answer now, is another error.
+// ErrUnavailable says that a GPU cannot have an MPS daemon here: the supervisor is not deployed,
+// the NVIDIA driver has no MPS, or the daemon ends as soon as it is started. Waiting does not help,
+// so a caller that can do without MPS may go on without it. A slow daemon, or a supervisor that
+// does not answer now, gives a different error.
 var ErrUnavailable = errors.New("MPS is not available")
 
 func unavailable(format string, args ...any) error {
@@ -24,7 +24,7 @@ func unavailable(format string, args ...any) error {
 // meaning in a path.
 var claimName = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z-]{0,62}$`)
 
-// errName says that a name does not have the form of a GPU's or a claim's.
+// errName says that a name is not a well-formed GPU or claim name.
 var errName = errors.New("bad name")
 
 // checkNames keeps anything but UUIDs and UIDs out of paths.

@@ -28,8 +28,8 @@ func (f folder) prepare() error {
 		path string
 		mode fs.FileMode
 	}{
-		// The folder around all is closed to everybody but root. A server that runs as a
-		// client's user writes into these.
+		// The enclosing folder is closed to everybody but root. A server that runs as a client's
+		// user writes into these.
 		{f.path, 0o711}, {f.sub(pipeFolder), 0o777}, {f.sub(logFolder), 0o777}, {f.sub(shmFolder), 0o777 | fs.ModeSticky},
 	} {
 		if err := os.MkdirAll(d.path, 0o711); err != nil {
@@ -61,7 +61,7 @@ func (f folder) mountShm() error {
 	if err := unix.Mount("tmpfs", shm, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, fmt.Sprintf("mode=1777,size=%d", f.shm)); err != nil {
 		return fmt.Errorf("mount shared memory for MPS at %s: %w", shm, err)
 	}
-	// The host must see it, for containers get it from there.
+	// The host must see it, because containers get it from there.
 	infos, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(shm))
 	if err == nil && (len(infos) != 1 || !strings.Contains(infos[0].Optional, "shared:")) {
 		err = errors.New("the host does not see it: mount the folder of MPS into this container with mountPropagation Bidirectional")
@@ -72,7 +72,7 @@ func (f folder) mountShm() error {
 	return nil
 }
 
-// remove removes the folder. No daemon may run, and no container use it.
+// remove removes the folder. No daemon may be running, and no container may be using it.
 func (f folder) remove() error {
 	shm := f.sub(shmFolder)
 	for {
@@ -93,7 +93,7 @@ func (f folder) remove() error {
 	return nil
 }
 
-// empty removes all in a folder.
+// empty removes everything in a folder.
 func empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

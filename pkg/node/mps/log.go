@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A daemon and its server write to their logs for as long as they run, and never start a new
-// one. maxLog is how many bytes a log may take on the disk, and keptLog how many are left
-// of one that takes more.
+// A daemon and its server write to their logs for as long as they run, and never start a new one.
+// maxLog is how many bytes a log may take on the disk, and keptLog how many are kept when it
+// exceeds that.
 const (
 	maxLog  = 16 << 20
 	keptLog = 4 << 20
 )
 
-// trimLog frees the disk of the beginning of a log that takes too much. The file keeps its
-// length, because the program goes on writing at its end.
+// trimLog frees the disk space at the beginning of an oversized log. The file keeps its length,
+// because the program goes on writing at its end.
 func trimLog(path string) error {
 	// A server that runs as another user may write into the folder.
 	file, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
@@ -30,7 +30,7 @@ func trimLog(path string) error {
 		return fmt.Errorf("log of MPS: %w", err)
 	}
 	defer file.Close()
-	const blockSize = 512 // Of st_blocks, whatever the file system's is.
+	const blockSize = 512 // The unit of st_blocks, whatever the file system's block size.
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(file.Fd()), &stat); err != nil {
 		return fmt.Errorf("log of MPS %s: %w", path, err)
@@ -44,7 +44,7 @@ func trimLog(path string) error {
 	return nil
 }
 
-// endOfLog reads the end of a log, of which the beginning may be gone.
+// endOfLog reads the end of a log, whose beginning may be gone.
 func endOfLog(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

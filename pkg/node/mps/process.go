@@ -133,7 +133,7 @@ func (l launcher) start() (*process, error) {
 	return p, nil
 }
 
-// why says how a daemon ended that should have gone on.
+// why says how a daemon ended when it should have kept running.
 func (p *process) why() error {
 	said := p.output
 	if log, err := endOfLog(filepath.Join(p.folder().sub(logFolder), "control.log")); err == nil {
@@ -146,12 +146,12 @@ func (p *process) why() error {
 	return fmt.Errorf("the MPS daemon ended (%s), %s", how, driverroot.Brief(said))
 }
 
-// answers returns when the daemon answers, or with why it will not. watch watches
-// its pipe folder since before it was started.
+// answers returns when the daemon answers, or with the reason why it will not. watch has been
+// watching its pipe folder since before it was started.
 func (p *process) answers(ctx context.Context, watch *fsnotify.Watcher) error {
 	wait := firstAsk
 	for {
-		// The socket exists a moment before the daemon listens at it, and that makes no
+		// The socket exists a moment before the daemon listens on it, and listening causes no
 		// event.
 		var again <-chan time.Time
 		if _, err := os.Stat(filepath.Join(p.folder().sub(pipeFolder), "control")); err == nil {

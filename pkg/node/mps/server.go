@@ -27,8 +27,8 @@ type GPU struct {
 	Error string `json:"error,omitempty"`
 }
 
-// The protocol: PUT and DELETE of a claim of a GPU acquire and release, GET of all
-// GPUs lists. An error has a status that is not a success and a failure as its body.
+// The protocol: PUT and DELETE on a GPU's claim acquire and release it; GET on all GPUs lists them.
+// An error has a non-success status and a failure as its body.
 const (
 	gpusPath  = "/v1/gpus"
 	claimPath = gpusPath + "/{gpu}/claims/{claim}"
@@ -44,8 +44,8 @@ type failure struct {
 // maxSocketPath is the longest path that a Unix socket can be bound to.
 const maxSocketPath = 107
 
-// listen listens at a socket that only root reaches. One that a process that was
-// killed left is replaced; the caller knows that no other process listens there.
+// listen listens on a socket that only root can reach. A socket left by a killed process is
+// replaced; the caller knows that no other process listens there.
 func listen(path string) (*net.UnixListener, error) {
 	if len(path) > maxSocketPath {
 		return nil, fmt.Errorf("the socket %s has a path of %d bytes, at most %d are possible: choose a shorter folder", path, len(path), maxSocketPath)

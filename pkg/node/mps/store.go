@@ -23,7 +23,7 @@ const usersFormat = 1
 // users are the claims that use each GPU's daemon, by GPU.
 type users map[string][]types.UID
 
-// usersFile is the file that keeps users over a restart.
+// usersFile is the file that keeps users across a restart.
 type usersFile struct {
 	Format int   `json:"format"`
 	GPUs   users `json:"gpus"`

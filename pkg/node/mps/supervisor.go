@@ -35,7 +35,7 @@ type Options struct {
 	// the host. Without it daemons use Dir as it is, for tests without root.
 	Isolate           bool
 	SharedMemoryBytes int64
-	// MultiUser has one server work for all users, as root; see the package's
+	// MultiUser makes one server, running as root, serve all users; see the package's
 	// documentation.
 	MultiUser bool
 	// Self is the command that calls [Enter] with one more argument; needed to
@@ -122,7 +122,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	s.running.Go(func() { s.Requests.Follow(base, s.wake) })
 	close(s.listening)
 	err = s.serve(ctx, listener)
-	// No more calls of Acquire can come.
+	// No more calls to Acquire can come.
 	stop()
 	s.running.Wait()
 	return err
@@ -131,8 +131,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // lockName is the file whose lock keeps a second supervisor out of the folder.
 const lockName = "lock"
 
-// removeUnused removes the folders of GPUs without users, which a process that was
-// killed left.
+// removeUnused removes the folders of GPUs without users, left behind by a killed process.
 func (s *Supervisor) removeUnused(kept users) error {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
@@ -164,9 +163,9 @@ func (s *Supervisor) resume(base context.Context, kept users) {
 
 func (s *Supervisor) launcher(gpu string) launcher { return launcher{s.Options, gpu} }
 
-// Acquire makes the claim a user of the GPU's daemon and returns when the daemon
-// answers. Then the claim is a user until Release, also over a restart. It may be
-// called again. If it fails, the claim is not a user unless it was one before.
+// Acquire makes the claim a user of the GPU's daemon and returns when the daemon answers. Then the
+// claim is a user until Release, even across a restart. It may be called again. If it fails, the
+// claim is not a user unless it was one before.
 func (s *Supervisor) Acquire(ctx context.Context, gpu string, claim types.UID) error {
 	if err := checkNames(gpu, claim); err != nil {
 		return err
@@ -186,8 +185,8 @@ func (s *Supervisor) Acquire(ctx context.Context, gpu string, claim types.UID) e
 	return s.settle(d, claim, s.awaitReady(ctx, d, failures))
 }
 
-// join makes the caller one that waits for the GPU's daemon, which is begun if there
-// is none. It waits until one that is being stopped has ended.
+// join registers the caller as waiting for the GPU's daemon, which is started if there is none. If
+// the daemon is being stopped, join waits until it has ended.
 func (s *Supervisor) join(ctx context.Context, gpu string) (d *daemon, failures int, err error) {
 	for {
 		s.mu.Lock()
@@ -214,7 +213,7 @@ func (s *Supervisor) join(ctx context.Context, gpu string) (d *daemon, failures 
 	}
 }
 
-// awaitReady returns when the daemon answers, or why it does not. failures are how
+// awaitReady returns when the daemon answers, or with the reason why it does not. failures is how
 // often it had failed before.
 func (s *Supervisor) awaitReady(ctx context.Context, d *daemon, failures int) error {
 	for {
@@ -237,7 +236,7 @@ func (s *Supervisor) awaitReady(ctx context.Context, d *daemon, failures int) er
 	}
 }
 
-// settle ends the wait of a claim: it becomes a user unless err is why it cannot.
+// settle ends the wait of a claim: it becomes a user unless err says why it cannot.
 func (s *Supervisor) settle(d *daemon, claim types.UID, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,9 +254,9 @@ func (s *Supervisor) settle(d *daemon, claim types.UID, err error) error {
 	return err
 }
 
-// Release ends the claim's use of the GPU's daemon and stops the daemon after its last
-// user: it returns when the daemon has ended, or with an error when ctx ends. The claim is
-// no longer a user in either case. It is no error if it was none.
+// Release ends the claim's use of the GPU's daemon and stops the daemon after its last user: it
+// returns when the daemon has ended, or with an error when ctx ends. The claim is no longer a user
+// in either case. It is not an error if the claim was not a user.
 func (s *Supervisor) Release(ctx context.Context, gpu string, claim types.UID) error {
 	if err := checkNames(gpu, claim); err != nil {
 		return err

@@ -222,7 +222,7 @@ func TestADaemonThatDiesIsStartedAgain(t *testing.T) {
 	r.wantUsers(gpus[0] + " claim-a")
 }
 
-// without makes the control program one of an interpreter that is not there.
+// without gives the control program an interpreter that does not exist.
 func without(t *testing.T, root string) string {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(root, "usr/bin", controlProgram), []byte("#!/none/sh\n"), 0o755))
@@ -326,7 +326,7 @@ func TestAcquireEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// The kubelet gives up a call and calls again while the first is still waiting.
+// The kubelet gives up on a call and calls again while the first is still waiting.
 func TestACallThatIsGivenUpDoesNotTakeTheNextOnesDaemon(t *testing.T) {
 	root, gpus := newMachine(t, t.TempDir(), 1)
 	dir := shortDir(t)

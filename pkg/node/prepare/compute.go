@@ -6,7 +6,7 @@ import (
 	"apportion.dev/apportion/pkg/node/cdi"
 )
 
-// plus is what a container may use that has both parts. A part without a limit has 0.
+// plus is what a container with both parts may use. A part without a limit has 0.
 func (m MPS) plus(other MPS) MPS {
 	sum := MPS{}
 	if m.Percent > 0 && other.Percent > 0 {
@@ -18,8 +18,8 @@ func (m MPS) plus(other MPS) MPS {
 	return sum
 }
 
-// mpsOf is what a container may use that has a request, or all requests if it is empty. It
-// is nil for one without MPS.
+// mpsOf is what a container with the given request may use, or with all requests if request is
+// empty. It is nil for a container without MPS.
 func (r *Record) mpsOf(request string) *MPS {
 	var sum *MPS
 	for _, d := range r.Devices {
@@ -35,16 +35,16 @@ func (r *Record) mpsOf(request string) *MPS {
 	return sum
 }
 
-// The CDI devices that have only the settings for MPS of the first request with MPS, of the
-// last one, and of all together.
+// The CDI devices that carry only MPS settings: for the first request with MPS, for the last one,
+// and for all requests together.
 const (
 	mpsFirst = "mps-first"
 	mpsLast  = "mps-last"
 	mpsAll   = "mps-all"
 )
 
-// mpsDevices are the indices of the first and the last device with MPS. It is false unless
-// they are of different requests.
+// mpsDevices are the indices of the first and the last device with MPS. several is false unless
+// they belong to different requests.
 func (r *Record) mpsDevices() (first, last int, several bool) {
 	hasMPS := func(d Device) bool { return d.MPS != nil }
 	first = slices.IndexFunc(r.Devices, hasMPS)
@@ -56,16 +56,15 @@ func (r *Record) mpsDevices() (first, last int, several bool) {
 	return first, last, first >= 0 && r.Devices[first].Request != r.Devices[last].Request
 }
 
-// CDIDevices are what containers get that have the request of the record's device with that
-// index, in this order.
+// CDIDevices returns, in order, the CDI devices for containers that use the request of the record's
+// device at index.
 //
-// The settings for MPS are variables of the container's environment, where the last device
-// wins. A container that names no request gets the devices of all, and is to get the sum of
-// their parts. The kubelet only strings the lists together, but containerd passes over a
-// device that it had before. So the first request has its own settings after those of the
-// last one, and the last one has its own after those of all: these then come last for a
-// container that has both, and a request's own for one that has only that. CRI-O passes over
-// nothing, and such a container has the part of the last request there.
+// The MPS settings are environment variables, so the last device wins. A container that names no
+// request gets the devices of all requests, and should get the sum of their parts. The kubelet only
+// concatenates the lists, but containerd skips a device that it has already seen. So the first
+// request lists mpsLast, then mpsFirst, and the last request lists mpsAll, then mpsLast: mpsAll then
+// comes last for a container with both requests, and a request's own settings for a container with
+// only that request. CRI-O skips nothing, so there a container with both gets the last request's part.
 func (p *Preparer) CDIDevices(r *Record, index int) []string {
 	devices := []string{r.Devices[index].CDIDevice}
 	name := func(device string) string { return p.Specs.QualifiedName(cdi.DeviceName(r.Claim.UID, device, nil)) }

@@ -94,8 +94,8 @@ func add(sum map[string]resource.Quantity, consumed map[string]string) error {
 	return nil
 }
 
-// incompatible fails if two claims, or two requests of this one, ask a GPU for different
-// time slices: a GPU has one.
+// incompatible fails if two claims, or two requests of this one, ask a GPU for different time
+// slices: a GPU has only one.
 func incompatible(others []*Record, devices []Device) error {
 	for i, d := range devices {
 		differs := func(o Device) bool {

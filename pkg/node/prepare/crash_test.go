@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// preparingRecord is what a process that was killed in the middle of Prepare
-// leaves, written by hand.
+// preparingRecord is a handwritten copy of what a process leaves when it is killed in the middle of
+// Prepare.
 const preparingRecord = `{"version":1,"claim":{"namespace":"team","name":"claim-1","uid":"1"},
 "since":"2026-01-02T03:04:05Z","bootID":"boot-1","driverVersion":"580.95.05",
 "devices":[{"request":"gpu","pool":"node-a","device":"gpu-a","gpu":"GPU-a","cdiDevice":"gpu.apportion.dev/claim=1-gpu-a"}]}`
@@ -120,7 +120,7 @@ func TestUnreadableRecordCostsOnlyItsOwnClaim(t *testing.T) {
 	}
 }
 
-// A file whose reading fails as that of a broken disk does.
+// A file whose reads fail like those of a broken disk.
 const unreadableFile = "/proc/self/mem"
 
 func TestRecordThatTheDiskLostCostsOnlyItsOwnClaim(t *testing.T) {
@@ -144,7 +144,7 @@ func TestADamagedRecordThatWasReplacedIsNotSetAside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The claim's own call found the damage too, and has prepared it anew.
+	// The claim's own call found the damage too, and has prepared it again.
 	n.mustPrepare(t, claim("1", result("gpu-a")))
 	if err := n.store.setAside("1", Prepared, damaged, errors.New("damaged")); err != nil {
 		t.Fatal(err)
@@ -351,7 +351,7 @@ func TestClaimsOnOtherGPUsDoNotWait(t *testing.T) {
 func TestGPULockIsHeldAcrossProcesses(t *testing.T) {
 	dir := t.TempDir()
 	n := newNode(t, dir)
-	// Another open file of the lock is to the kernel what another process is.
+	// To the kernel, a second open file of the lock is the same as another process.
 	other, err := os.OpenFile(filepath.Join(dir, "locks", "GPU-a.lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// callTimeout is how long a call may wait for locks, GPUs and other processes, and
-	// lateTimeout how long it may then take to say why. The kubelet gives a call up after 45
-	// seconds; before that, the reason reaches the pod's Event.
+	// callTimeout is how long a call may wait for locks, GPUs and other processes, and lateTimeout
+	// how long it may then take to say why. The kubelet gives up on a call after 45 seconds; a
+	// reason returned before then reaches the pod's Event.
 	callTimeout = 35 * time.Second
 	lateTimeout = 5 * time.Second
 	// patience is how long a start waits for claims whose GPUs are held or do not answer.
@@ -23,9 +23,8 @@ const (
 	closeTimeout = time.Second
 )
 
-// inTime calls f with a deadline, and returns even if f does not, as a call of NVML cannot
-// be broken off. f then goes on and keeps its locks: other claims of its GPUs wait, and no
-// others.
+// inTime calls f with a deadline, and returns even if f does not, as an NVML call cannot be
+// interrupted. f then goes on and keeps its locks: only other claims on its GPUs wait.
 func (p *Preparer) inTime(ctx context.Context, gpus []string, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	ended := make(chan error, 1)
@@ -78,7 +77,7 @@ func (p *Preparer) atOnce(ctx context.Context, jobs []func(context.Context) erro
 	return errors.Join(errs...)
 }
 
-// untilDone runs a job again for as long as it runs out of time.
+// untilDone retries a job for as long as it times out.
 func untilDone(ctx context.Context, job func(context.Context) error) error {
 	for {
 		limited, cancel := context.WithTimeout(ctx, callTimeout)

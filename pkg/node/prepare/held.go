@@ -37,10 +37,9 @@ type releases struct {
 	noted  []inventory.Partition
 }
 
-// NoteReleased begins to note the partitions of claims that are unprepared; the
-// function that it returns stops that and returns them. A partition that is made and
-// removed between two calls of Held is in the result of neither, although it belonged
-// to a claim. One caller at a time.
+// NoteReleased begins to note the partitions of claims that are unprepared; the function that it
+// returns stops that and returns them. A partition that is made and removed between two calls to
+// Held is in neither result, although it belonged to a claim. One caller at a time.
 func (p *Preparer) NoteReleased() (released func() []inventory.Partition) {
 	r := &p.releases
 	r.mu.Lock()

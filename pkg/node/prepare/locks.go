@@ -15,9 +15,9 @@ import (
 	"apportion.dev/apportion/internal/atomicfile"
 )
 
-// gpuLocks are exclusive locks, one per physical GPU, held across processes (flock) and
-// waited for without polling. A claim of several GPUs holds none while it waits for one: so
-// two claims cannot wait for each other, and a GPU that stays held delays no other.
+// gpuLocks are exclusive locks, one per physical GPU, held across processes (flock) and waited for
+// without polling. A claim with several GPUs holds none while it waits for one: so two claims
+// cannot wait for each other, and a GPU that stays held delays no other.
 type gpuLocks struct {
 	dir        string
 	here       locks
@@ -37,8 +37,8 @@ func (l *gpuLocks) lock(ctx context.Context, gpus []string) (unlock func(), err 
 	}
 }
 
-// lockAll waits for the first GPU and takes the others if they are free. If one is busy, it
-// returns its index, which is else negative, and holds none.
+// lockAll waits for the first GPU and takes the others if they are free. If one is busy, it holds
+// none and returns that GPU's index; otherwise the index is negative.
 func (l *gpuLocks) lockAll(ctx context.Context, gpus []string) (unlock func(), busy int, err error) {
 	var held []func()
 	unlock = func() {

@@ -16,8 +16,8 @@ import (
 	"apportion.dev/apportion/pkg/node/mig"
 )
 
-// The driver is upgraded while pods run. Their claims' records are those of the
-// version before, and must go on meaning the same.
+// The driver is upgraded while pods run. Their claims' records come from the previous version, and
+// must keep their meaning.
 func TestAClaimOutlivesAnUpgradeOfTheDriver(t *testing.T) {
 	dir := t.TempDir()
 	n := newMIGNode(t, dir)
@@ -54,8 +54,8 @@ func TestAClaimOutlivesAnUpgradeOfTheDriver(t *testing.T) {
 	if diff := cmp.Diff(want, records[0], cmpopts.IgnoreUnexported(Record{}, Device{})); diff != "" {
 		t.Errorf("record (-want +got):\n%s", diff)
 	}
-	// The same goes back to the disk, so that the version before reads it too. Without a
-	// digest it makes the spec again.
+	// The same goes back to the disk, so that the previous version reads it too. Without a digest
+	// it makes the spec again.
 	onDisk := strings.Replace(string(old), ",\n \"specDigest\": \"sha256:00\"", "", 1)
 	var again []byte
 	err = n.store.put(records[0], func(_ string, data []byte, _ os.FileMode) error { again = data; return nil })

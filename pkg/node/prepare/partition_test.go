@@ -15,8 +15,7 @@ import (
 	"apportion.dev/apportion/pkg/node/mig"
 )
 
-// newMIGNode is a node whose GPU-a has two halves of 20Gi and a quarter beside
-// the whole.
+// newMIGNode is a node whose GPU-a has two halves of 20Gi and a quarter besides the whole GPU.
 func newMIGNode(t *testing.T, dir string) *node {
 	t.Helper()
 	n := newNode(t, dir)

@@ -102,8 +102,8 @@ func usable(devices []Device) error {
 	return nil
 }
 
-// driverUsable fails if a container could not use its device, although the claim is prepared,
-// because the NVIDIA driver is being changed. It would also be in the way of that.
+// driverUsable fails if a container could not use its device, although the claim is prepared, because
+// the NVIDIA driver is being changed. The container would also get in the way of the change.
 func driverUsable(devices []Device) error {
 	for _, d := range devices {
 		if d.planned.target.Changing && !d.planned.tolerant {
@@ -123,9 +123,9 @@ func sameDevices(before, now []Device) bool {
 	})
 }
 
-// stillGiven fails if a partition that an administrator made is gone. One of that name
-// could be made on demand now, but according to the claim's record its partition is not
-// the driver's to destroy.
+// stillGiven fails if a partition that an administrator made is gone. A partition with that name
+// could be made on demand now, but according to the claim's record its partition is not the
+// driver's to destroy.
 func stillGiven(before, now []Device) error {
 	for i, d := range before {
 		if d.given() && !now[i].given() {

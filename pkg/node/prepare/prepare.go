@@ -32,7 +32,7 @@ import (
 	"apportion.dev/apportion/pkg/node/mig"
 )
 
-// Specs keeps claims' CDI specs; *cdi.Writer does.
+// Specs keeps claims' CDI specs; *cdi.Writer implements it.
 type Specs interface {
 	Render(ctx context.Context, devices []cdi.Device, note string) ([]byte, error)
 	Write(claim types.UID, spec []byte) error
@@ -43,7 +43,7 @@ type Specs interface {
 	QualifiedName(device string) string
 }
 
-// Partitions makes and removes MIG partitions; *mig.Manager does.
+// Partitions makes and removes MIG partitions; *mig.Manager implements it.
 type Partitions interface {
 	Ensure(ctx context.Context, p inventory.Partition) (mig.Instance, error)
 	Find(ctx context.Context, p inventory.Partition) (mig.Instance, bool, error)
@@ -95,10 +95,10 @@ type Options struct {
 	// Damaged is called for a record that could not be read and was moved to path, and
 	// says whether it was restored from the claim's CDI spec.
 	Damaged func(claim types.UID, path string, reason error, restored bool)
-	// Repaired is called for a claim whose record or spec was put right, and why.
+	// Repaired is called for a claim whose record or spec was repaired, with the reason.
 	Repaired func(claim ClaimRef, reason string)
-	// Changed is called when a claim was prepared, repaired or unprepared, so that
-	// Prepared has another result. It must not block, and must not call the Preparer.
+	// Changed is called when a claim was prepared, repaired or unprepared, which changes the result
+	// of Prepared. It must not block, and must not call the Preparer.
 	Changed func()
 	// Observe is called with the time that a phase of an operation took, and how it
 	// ended. Operations are prepare, unprepare and repair. Phases are lock (waiting for
@@ -126,7 +126,7 @@ type Preparer struct {
 	undoing    sync.Map
 	releases   releases
 	unprepares unprepares
-	// background has what goes on after its caller stopped waiting for it.
+	// background tracks work that continues after its caller stopped waiting for it.
 	background sync.WaitGroup
 }
 
@@ -143,10 +143,10 @@ func New(o Options) (*Preparer, error) {
 	return p, nil
 }
 
-// Prepare makes the claim's devices usable and returns its record, which is shared:
-// callers must not change it. It may be called again for a prepared claim, and then
-// repairs what is no longer there. An error names the device, where there is one, and
-// what to do. It returns within 40 seconds, also if a GPU does not answer.
+// Prepare makes the claim's devices usable and returns its record, which is shared: callers must
+// not change it. It may be called again for a prepared claim, and then repairs what is no longer
+// there. An error names the device, where there is one, and what to do. It returns within 40
+// seconds, even if a GPU does not answer.
 func (p *Preparer) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (*Record, error) {
 	ctx = Arrived(ctx)
 	ref := ClaimRef{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
@@ -189,19 +189,18 @@ func (p *Preparer) prepareClaim(ctx context.Context, ref ClaimRef, devices []Dev
 		had = before.Devices
 	}
 	record, err := p.acquireAndPrepare(ctx, ref, had, devices)
-	// Also when it succeeded: the record may be an older one, without MPS, or it may
-	// take the place of one with a daemon on another GPU.
+	// Even on success: the record may be an older one without MPS, or it may replace one with a
+	// daemon on another GPU.
 	if err = errors.Join(err, p.releaseUnused(ctx, ref.UID, slices.Concat(devices, had))); err != nil {
 		return nil, err
 	}
 	return record, nil
 }
 
-// acquireAndPrepare does Prepare's work while the claim is held, which had other devices
-// or the same, if any.
+// acquireAndPrepare does Prepare's work while the claim is held. had are the claim's earlier
+// devices, if any, which may be the same or different.
 func (p *Preparer) acquireAndPrepare(ctx context.Context, ref ClaimRef, had, devices []Device) (*Record, error) {
-	// A daemon takes its time to start, and holds up no other claim: the GPUs are not
-	// held yet.
+	// A daemon is slow to start, but blocks no other claim: the GPUs are not held yet.
 	if err := p.acquireCompute(ctx, ref.UID, devices); err != nil {
 		return nil, err
 	}
@@ -340,9 +339,8 @@ func (p *Preparer) undo(ctx context.Context, operation string, record *Record) (
 	return nil
 }
 
-// Unprepare takes back what Prepare did. It succeeds for a claim that is unknown, whose
-// record is damaged or whose GPU is gone. It returns within 40 seconds, also if a GPU does
-// not answer.
+// Unprepare takes back what Prepare did. It succeeds for a claim that is unknown, whose record is
+// damaged or whose GPU is gone. It returns within 40 seconds, even if a GPU does not answer.
 func (p *Preparer) Unprepare(ctx context.Context, uid types.UID) error {
 	if err := checkUID(uid); err != nil {
 		return err
@@ -367,7 +365,7 @@ func (p *Preparer) unprepareClaim(ctx context.Context, uid types.UID) error {
 	return p.takeBack(ctx, uid, started)
 }
 
-// takeBack does the work of an Unprepare that started then, while the claim is held.
+// takeBack does the work of an Unprepare that began at started, while the claim is held.
 func (p *Preparer) takeBack(ctx context.Context, uid types.UID, started time.Time) error {
 	record, err := p.store.get(uid)
 	if err != nil {
@@ -393,10 +391,10 @@ func (p *Preparer) takeBack(ctx context.Context, uid types.UID, started time.Tim
 	return err
 }
 
-// undoLater ends a claim of which something may be left on a GPU that only the NVIDIA driver
-// can take back. Its pods must not wait for the driver, because whoever changes that may wait
-// for them. The record keeps the devices from other claims until there is a driver again, and
-// [Preparer.Repair] undoes the rest.
+// undoLater ends a claim that may have left something on a GPU that only the NVIDIA driver can
+// undo. Its pods must not wait for the driver, because whoever is changing the driver may be
+// waiting for them. The record keeps the devices from other claims until there is a driver again,
+// and [Preparer.Repair] undoes the rest.
 func (p *Preparer) undoLater(ctx context.Context, record *Record, reason error) error {
 	if err := p.store.unfinished(record); err != nil {
 		return errors.Join(reason, err)

@@ -42,13 +42,13 @@ type Record struct {
 	Since time.Time `json:"since"`
 	// Devices are the claim's results for this driver, in allocation order.
 	Devices []Device `json:"devices"`
-	// BootID is the boot in which the claim was prepared
-	// (/proc/sys/kernel/random/boot_id), DriverVersion the NVIDIA driver's
-	// version at that time. A claim whose record names others is prepared again.
+	// BootID is the boot in which the claim was prepared (/proc/sys/kernel/random/boot_id),
+	// DriverVersion the NVIDIA driver's version at that time. A claim whose record names a
+	// different boot or version is prepared again.
 	BootID        string `json:"bootID,omitempty"`
 	DriverVersion string `json:"driverVersion,omitempty"`
 
-	// spec is the CDI spec from when it is known until it is written.
+	// spec holds the CDI spec from when it is known until it is written.
 	spec []byte
 }
 
@@ -80,8 +80,8 @@ type Device struct {
 
 	// Placement is where a partition lies on its GPU; nil for a whole GPU.
 	Placement *Placement `json:"placement,omitempty"`
-	// MIG is the MIG device that containers get of a partition, nil until one that is
-	// made on demand has been made.
+	// MIG is the MIG device that containers get for a partition, nil until an on-demand partition
+	// has been made.
 	MIG *mig.Instance `json:"mig,omitempty"`
 	// MemoryLimit is what each container may use of a share's GPU; nil if nothing
 	// limits it. NotLimited says why that is so where a limit was wanted.
@@ -164,7 +164,7 @@ func (d Device) visible() string {
 	return d.GPU
 }
 
-// decodeRecord parses a record and checks that it is one of claim uid.
+// decodeRecord parses a record and checks that it is for claim uid.
 func decodeRecord(uid types.UID, state State, data []byte) (*Record, error) {
 	if len(data) == 0 {
 		return nil, errors.New("file is empty")
@@ -187,8 +187,8 @@ func decodeRecord(uid types.UID, state State, data []byte) (*Record, error) {
 	return &r, nil
 }
 
-// decodeCopy parses the copy of a record, whatever its version. It returns nil if that is
-// not one of claim uid.
+// decodeCopy parses the copy of a record, whatever its version. It returns nil if the record is not
+// for claim uid.
 func decodeCopy(uid types.UID, state State, data string) *Record {
 	var r Record
 	if err := json.Unmarshal([]byte(data), &r); err != nil || r.Claim.UID != uid || len(r.Devices) == 0 {

@@ -60,8 +60,8 @@ func (p *Preparer) Repair(ctx context.Context) error {
 	return p.atOnce(ctx, p.repairs(records))
 }
 
-// repairs has a job for each claim. Claims that are being prepared are among them: they may
-// get the old driver.
+// repairs has a job for each claim. Claims that are being prepared are among them: they may be
+// prepared for the old driver.
 func (p *Preparer) repairs(records []*Record) []func(context.Context) error {
 	var jobs []func(context.Context) error
 	for _, r := range records {

@@ -18,7 +18,7 @@ import (
 	"apportion.dev/apportion/pkg/node/mps"
 )
 
-// settings are those of the opaque configs for a result, of its class and of the claim. A
+// settings returns a result's settings from the opaque configs of its class and of the claim. A
 // config for the other type of device is skipped: a prioritized list carries both.
 func (p *Preparer) settings(configs []resourceapi.DeviceAllocationConfiguration, result resourceapi.DeviceRequestAllocationResult, partition bool) (v1alpha1.Settings, error) {
 	applicable := map[resourceapi.AllocationConfigSource][]v1alpha1.Config{}
@@ -71,8 +71,8 @@ func (p *Preparer) applyConfig(d *Device, claim *resourceapi.ResourceClaim, resu
 	return wantMPS(d, settings.MPS, result)
 }
 
-// limitMemory sets the memory limit of a share. A claim that has all of a device needs none.
-// But one that asked for that much memory is to leave alone what is held back from shares.
+// limitMemory sets the memory limit of a share. A claim that has all of a device needs none. But
+// one that explicitly asked for that much memory must not use the memory held back from shares.
 func limitMemory(d *Device, settings v1alpha1.MemorySettings, claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) error {
 	memory, consumed := result.ConsumedCapacity[devicemodel.CapacityMemory]
 	total, known := d.planned.target.API.Capacity[devicemodel.CapacityMemory]
@@ -127,8 +127,8 @@ func asksForMemory(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRe
 	})
 }
 
-// wantMPS sets what the device is to get of MPS, which a reserved percentage of compute
-// asks for too. Whether there is an MPS daemon is seen when it is acquired.
+// wantMPS sets the MPS settings that the device should get; reserving a percentage of compute also
+// asks for MPS. Whether there is an MPS daemon only shows when it is acquired.
 func wantMPS(d *Device, settings *v1alpha1.MPSSettings, result resourceapi.DeviceRequestAllocationResult) error {
 	percent := 0
 	if reserved, ok := result.ConsumedCapacity[devicemodel.CapacityComputePercent]; ok {
@@ -155,8 +155,8 @@ func wantMPS(d *Device, settings *v1alpha1.MPSSettings, result resourceapi.Devic
 	return nil
 }
 
-// oneMPS gives MPS to no device of a claim with several GPUs: a CUDA process uses one
-// daemon, and sees only the GPU of that one.
+// oneMPS denies MPS to all devices of a claim with several GPUs: a CUDA process uses one daemon,
+// and sees only that daemon's GPU.
 func oneMPS(devices []Device) error {
 	if len(gpus(devices)) < 2 {
 		return nil
@@ -181,7 +181,7 @@ func (d *Device) withoutMPS(reason error) error {
 	return nil
 }
 
-// acquireCompute has the MPS daemons that the devices want started.
+// acquireCompute starts the MPS daemons that the devices want.
 func (p *Preparer) acquireCompute(ctx context.Context, uid types.UID, devices []Device) error {
 	for i := range devices {
 		d := &devices[i]
@@ -261,8 +261,8 @@ func (p *Preparer) settleCompute(ctx context.Context) error {
 	return utilerrors.AggregateGoroutines(settle...)
 }
 
-// settleUse makes a claim a user of the GPU's MPS daemon if its record says so, and else
-// none. uses is whether it is one now.
+// settleUse makes a claim a user of the GPU's MPS daemon if its record says so, and otherwise not.
+// uses is whether it is a user now.
 func (p *Preparer) settleUse(ctx context.Context, gpu string, uid types.UID, uses bool) error {
 	unlock, err := p.claims.lock(ctx, string(uid))
 	if err != nil {

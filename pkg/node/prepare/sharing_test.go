@@ -336,7 +336,7 @@ func TestARestartAcquiresMPSAgainForClaimsThatTheSupervisorForgot(t *testing.T) 
 	if got := n.mps.list(); !slices.Equal(got, []string{"GPU-a 1", "GPU-a 2"}) {
 		t.Errorf("users of MPS are %q", got)
 	}
-	// One that cannot be had is told of.
+	// A daemon that cannot be acquired is reported.
 	clear(n.mps.users)
 	n.mps.failure = fmt.Errorf("no daemon: %w", mps.ErrUnavailable)
 	n.start(t, dir, "boot-1")

@@ -21,9 +21,9 @@ import (
 	"apportion.dev/apportion/pkg/node/cdi"
 )
 
-// step is one thing done on the node for a claim, whose record is on disk before the first
-// is taken. Both functions are idempotent, and a step that was not taken, or only half,
-// can be undone too. Undo is nil if there is nothing to take back.
+// step is one thing done on the node for a claim, whose record is on disk before the first is
+// taken. Both functions are idempotent, and a step that was not taken, or only half taken, can be
+// undone too. Undo is nil if there is nothing to take back.
 type step struct {
 	Name     string
 	Do, Undo func(ctx context.Context) error
@@ -108,8 +108,8 @@ func (p *Preparer) formSteps(d *Device, unlessUsed func(func(Device) bool, func(
 	return nil
 }
 
-// renderEarly works out the CDI spec of a claim before anything is done for it, so that a
-// claim that cannot have one fails early. That of a partition must wait until it is made.
+// renderEarly works out the CDI spec of a claim before anything is done for it, so that a claim
+// that cannot have one fails early. A partition's spec must wait until the partition is made.
 func (p *Preparer) renderEarly(ctx context.Context, r *Record) (err error) {
 	if slices.ContainsFunc(r.Devices, Device.found) {
 		return nil
@@ -118,7 +118,7 @@ func (p *Preparer) renderEarly(ctx context.Context, r *Record) (err error) {
 	return err
 }
 
-// render works out the CDI spec of a claim, which has a copy of its record.
+// render works out the CDI spec of a claim; the spec includes a copy of the claim's record.
 func (p *Preparer) render(ctx context.Context, r *Record) ([]byte, error) {
 	record, err := json.Marshal(r)
 	if err != nil {
@@ -153,9 +153,9 @@ func isThere(path string) bool {
 	return err == nil
 }
 
-// resetTimeSlice gives a GPU its default interval back. A GPU that cannot be used, or keeps
-// the wrong one, must not keep a claim from ending: it is noted, and the next claim that gets
-// the GPU tries again. So does the next call if the caller gave up.
+// resetTimeSlice gives a GPU its default interval back. A GPU that cannot be used, or keeps the
+// wrong interval, must not keep a claim from ending: it is noted, and the next claim that gets the
+// GPU tries again. So does the next call if the caller gave up.
 func (p *Preparer) resetTimeSlice(ctx context.Context, d Device) error {
 	target, ok := p.Resolve(d.Device)
 	if !ok || target.Problem != "" {

@@ -56,11 +56,11 @@ func (s *store) path(uid types.UID, state State) string {
 	return filepath.Join(s.dir, string(uid)+preparedSuffix)
 }
 
-// get returns the record of a claim, or nil if there is none. A record that cannot be
-// read is set aside and reported as damaged, and its copy takes its place; without one it
-// is none from then on. The record is shared: callers must not change it.
+// get returns the record of a claim, or nil if there is none. A record that cannot be read is set
+// aside and reported as damaged, and its copy takes its place; without a copy the claim has no
+// record from then on. The record is shared: callers must not change it.
 func (s *store) get(uid types.UID) (*Record, error) {
-	// One that is renamed meanwhile has its new name at the second look.
+	// A record that is renamed meanwhile is found under its new name on the second look.
 	for _, state := range []State{Prepared, Preparing, Prepared} {
 		r, err := s.read(uid, state)
 		if err != nil {
@@ -94,7 +94,7 @@ func (s *store) read(uid types.UID, state State) (*Record, error) {
 		return nil, nil
 	}
 	if err != nil && !errors.Is(err, unix.EIO) {
-		return nil, err // It passes, and says nothing about the record.
+		return nil, err // The error is transient and says nothing about the record.
 	}
 	var record *Record
 	if err == nil {
@@ -111,8 +111,8 @@ func (s *store) read(uid types.UID, state State) (*Record, error) {
 	return record, nil
 }
 
-// sameFile is true if the file is still the one that was read. A write always makes a
-// new file, with another identity, size or time.
+// sameFile is true if the file is still the one that was read. A write always makes a new file,
+// with a different identity, size or time.
 func sameFile(a, b fs.FileInfo) bool {
 	return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
 }
@@ -168,9 +168,9 @@ func (s *store) setAsideClaims() (map[types.UID]bool, error) {
 	return claims, nil
 }
 
-// writeFile is atomicfile.Write, after which a record is durable, or atomicfile.Replace,
-// after which there may be the former one if the power fails. That is right where the
-// former one has the same devices: nothing that was prepared outlives a power failure.
+// writeFile is atomicfile.Write, after which a record is durable, or atomicfile.Replace, after
+// which a power failure may bring back the previous record. That is fine if the previous record has
+// the same devices: nothing that was prepared outlives a power failure.
 type writeFile func(name string, data []byte, perm os.FileMode) error
 
 // put makes r the claim's record.
@@ -197,8 +197,8 @@ func (s *store) prepared(r *Record) (*Record, error) {
 	return &done, nil
 }
 
-// unfinished notes that not all steps of a record are done, or undone. It does not wait for
-// the disk, as prepared does not.
+// unfinished notes that not all steps of a record are done, or undone. Like prepared, it does not
+// wait for the disk.
 func (s *store) unfinished(r *Record) error {
 	from := s.path(r.Claim.UID, Prepared)
 	s.cache.Delete(from)
@@ -248,11 +248,11 @@ func (s *store) list() ([]*Record, error) {
 		}
 	}
 	slices.SortFunc(out, func(a, b *Record) int { return strings.Compare(string(a.Claim.UID), string(b.Claim.UID)) })
-	// The folder may have had one under both of its names.
+	// The folder may have listed a record under both of its names.
 	return slices.CompactFunc(out, func(a, b *Record) bool { return a.Claim.UID == b.Claim.UID }), nil
 }
 
-// recordName returns the claim whose record a file is, and the record's state.
+// recordName returns the claim that a record file belongs to, and the record's state.
 func recordName(file string) (types.UID, State, bool) {
 	if atomicfile.IsTemp(file) {
 		return "", "", false

@@ -10,9 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Arrived notes in the context of a call that it has arrived. A [Preparer.Prepare] with that
-// context fails if its claim is unprepared before it has come to it: the kubelet has given up
-// the call, which may have waited for the API server.
+// Arrived notes a call's arrival in its context. A [Preparer.Prepare] with that context fails if
+// its claim is unprepared before Prepare gets to it: the kubelet has given up on the call, which
+// may have been waiting for the API server.
 func Arrived(ctx context.Context) context.Context {
 	if _, ok := ctx.Value(arrival{}).(time.Time); ok {
 		return ctx
@@ -24,7 +24,7 @@ type arrival struct{}
 
 var errUnprepared = errors.New("the claim was unprepared while this call waited; it is not prepared")
 
-// longestCall is more than any call takes: the kubelet gives one up after 45 seconds.
+// longestCall is longer than any call takes: the kubelet gives up on one after 45 seconds.
 const longestCall = 10 * time.Minute
 
 // unprepares are the times of the last calls to unprepare a claim.
@@ -57,9 +57,9 @@ func (u *unprepares) overtook(ctx context.Context, uid types.UID) bool {
 	return u.last[uid].After(arrived)
 }
 
-// Release unprepares a claim that nobody seems to want, if unwanted confirms it. No call for
-// the claim is under way meanwhile, and one that comes waits for the end. It returns whether
-// the claim was unprepared. The kubelet may still unprepare it later.
+// Release unprepares a claim that nobody seems to want, if unwanted confirms it. No call for the
+// claim is under way meanwhile, and one that arrives waits until Release is done. It returns
+// whether the claim was unprepared. The kubelet may still unprepare it later.
 func (p *Preparer) Release(ctx context.Context, uid types.UID, unwanted func(context.Context) (bool, error)) (bool, error) {
 	started := time.Now()
 	unlock, err := p.claims.lock(ctx, string(uid))

@@ -39,10 +39,10 @@ type Setter struct {
 // process sees it.
 func New(driverRoot string) *Setter { return &Setter{driverRoot: driverRoot, timeout: timeout} }
 
-// Set gives a GPU the time slice of that name: Default, Short, Medium or Long. The GPU is named
-// by its PCI address, or by its UUID, by which NVML finds none while another GPU is lost. Set
-// returns when the GPU has the time slice, and after 10 seconds at the latest, with an error that
-// has what nvidia-smi said.
+// Set gives a GPU the time slice of that name: Default, Short, Medium or Long. The GPU is named by
+// its PCI address, or by its UUID, which NVML cannot look up while another GPU is lost. Set returns
+// when the GPU has the time slice, or after 10 seconds at the latest; an error includes what
+// nvidia-smi said.
 func (s *Setter) Set(ctx context.Context, gpu, interval string) error {
 	number, ok := intervals[interval]
 	if !ok {
