@@ -35,7 +35,7 @@ func bestFit(ctx context.Context, o options, out, progress io.Writer) ([]string,
 	return missed, t.write(out, "Nodes of 8 H100 for pods with whole GPUs, partitions and shares; target: best fit never takes more than predict.")
 }
 
-// nodes is how many a trace needs.
+// nodes is how many nodes a trace needs.
 type nodes struct{ pods, bound, predict, best, leftByPredict, leftByBest int }
 
 func nodesFor(ctx context.Context, seed uint64) (nodes, error) {

@@ -1,8 +1,8 @@
-// Command allocator measures Apportion's allocator beside kube-scheduler's and
-// Karpenter's, all in one run and in turns, so that a loud neighbour on the machine
-// disturbs all alike. It prints what a call takes with ratios, what the first call of a
-// loop takes, and how many nodes a plan needs with each policy. It exits with 1 if a
-// target is missed, and names it.
+// Command allocator measures Apportion's allocator against kube-scheduler's and Karpenter's,
+// taking turns in one run so that a noisy neighbour on the machine disturbs all of them
+// equally. It prints what a call takes with ratios, what the first call of a loop takes, and
+// how many nodes a plan needs with each policy. If a target is missed, it names the target and
+// exits with 1.
 package main
 
 import (
@@ -46,7 +46,7 @@ func (o options) traces() int {
 }
 
 func main() {
-	// Karpenter logs by way of controller-runtime, which complains if nobody says where.
+	// Karpenter logs through controller-runtime, which complains if no logger is set.
 	ctrllog.SetLogger(logr.Discard())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
@@ -106,7 +106,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	return err
 }
 
-// warm measures calls of a loop that has seen the like before.
+// warm measures calls in a loop that has seen similar calls before.
 func warm(ctx context.Context, o options, out, progress io.Writer) ([]string, error) {
 	t := newTable("warm", "Apportion", "allocs", "memory", "kube-scheduler", "allocs", "memory", "ratio", "Karpenter", "allocs", "memory", "ratio", "target")
 	var missed []string
@@ -153,15 +153,15 @@ func (r row) measure(ctx context.Context, plan measure.Plan) ([]measure.Result, 
 		}
 		funcs = append(funcs, checked(c.Name, call, s.Fit))
 	}
-	// Ours keeps more from the first call on, so that may take longer than the deadline. The
-	// table of cold calls has it.
+	// Our allocator caches more on its first call, so that call may exceed the deadline. The
+	// table of cold calls reports it.
 	if err := funcs[0](ctx); err != nil {
 		return nil, err
 	}
 	return measure.Compare(ctx, plan, funcs...)
 }
 
-// checked complains about a wrong answer: who errs needs no time.
+// checked fails on a wrong answer: being fast is easy if the answer is wrong.
 func checked(name string, call contender.Call, want int) measure.Func {
 	return func(ctx context.Context) error {
 		fit, err := call(ctx)

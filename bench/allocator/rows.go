@@ -9,17 +9,15 @@ import (
 	"apportion.dev/apportion/bench/allocator/internal/setting"
 )
 
-// row is one question with what the answer may cost.
+// row is one question, with limits on what the answer may cost.
 type row struct {
 	name    string
 	setting func() (setting.Setting, error)
 	// under is the most that a call may take.
 	under time.Duration
-	// kubeScheduler is how many times as long as kube-scheduler a call may take at most, 0
-	// if that does not matter.
+	// kubeScheduler is the maximum ratio of our time to kube-scheduler's, 0 for no limit.
 	kubeScheduler float64
-	// karpenter is how many times as long Karpenter must take at least, 0 if that does not
-	// matter.
+	// karpenter is the minimum ratio of Karpenter's time to ours, 0 for no limit.
 	karpenter float64
 	// cold rows are also measured with empty caches.
 	cold bool
@@ -62,7 +60,7 @@ func rows() []row {
 	}
 }
 
-// target is what the row must not cost, in words.
+// target describes the row's limits in words.
 func (r row) target() string {
 	var parts []string
 	if r.under > 0 {
@@ -100,8 +98,8 @@ func (r row) missed(results []measure.Result) []string {
 	return missed
 }
 
-// shapesMissed compares as many types of one shape with as many of different shapes. If
-// the cost grew with types the two would be alike.
+// shapesMissed compares types of one shape with the same number of types of different shapes.
+// If the cost grew with the number of types, the two would be alike.
 func shapesMissed(took map[string]time.Duration) []string {
 	one, all := took[oneShape], took[allShapes]
 	if one == 0 || all == 0 || one <= all*3/4 {

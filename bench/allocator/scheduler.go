@@ -71,7 +71,7 @@ func scheduler(ctx context.Context, o options, out, progress io.Writer) ([]strin
 	return nil, nil
 }
 
-// perNode has the cells of one row.
+// perNode returns the cells of one row.
 func perNode(ctx context.Context, plan measure.Plan, c contender.Contender, cluster setting.Cluster, wish setting.Wish) ([]string, error) {
 	plan.Clock, plan.Deadline = measure.ProcessorTime, time.Minute
 	var funcs []measure.Func

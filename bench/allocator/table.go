@@ -13,12 +13,12 @@ import (
 	"apportion.dev/apportion/bench/allocator/internal/measure"
 )
 
-// table is printed as Markdown, in columns for the eye.
+// table is printed as Markdown, with aligned columns.
 type table struct{ lines [][]string }
 
 func newTable(header ...string) *table { return &table{lines: [][]string{header}} }
 
-// add adds a line, the last cells of which may be missing.
+// add adds a line, whose last cells may be missing.
 func (t *table) add(cells ...string) {
 	t.lines = append(t.lines, append(cells, make([]string, len(t.lines[0])-len(cells))...))
 }
@@ -65,8 +65,7 @@ func cellsOf(r measure.Result) []string {
 	return []string{duration(r.Median), fmt.Sprint(r.Allocs), memory(r.Bytes)}
 }
 
-// rowOf starts a row: its name, what ours takes, and of each peer what it takes and the
-// ratio to ours.
+// rowOf starts a row: its name, our cost, and for each peer its time and the ratio to ours.
 func rowOf(name string, results []measure.Result) []string {
 	cells := append([]string{name}, cellsOf(results[0])...)
 	for _, peer := range results[1:] {
@@ -108,7 +107,7 @@ func memory(bytes uint64) string {
 	return fmt.Sprintf("%d B", bytes)
 }
 
-// digits prints a number with three digits, or more if they stand before the point.
+// digits prints a number with three digits, or more if they come before the decimal point.
 func digits(f float64) string {
 	switch {
 	case f < 10:

@@ -24,7 +24,7 @@ import (
 var poolLabels = []string{"karpenter.sh/nodepool", "eks.amazonaws.com/nodegroup", "cloud.google.com/gke-nodepool", "kubernetes.azure.com/agentpool"}
 
 // NodeOf maps one node. in has its Node, slices, claims and pods, and all taint rules; status is
-// that of its GPUNode, if any. It is nil for a node that has no GPUs and should have none.
+// from its GPUNode, if any. The result is nil for a node that has no GPUs and should have none.
 func NodeOf(driver, name string, in *simulate.Input, status fleet.GPUNodeStatus) *Node {
 	n := &Node{Name: name, Closed: "gone", DriverVersion: status.DriverVersion, Stage: status.Stage, Migration: status.Migration, GPUs: []GPU{}}
 	if problem := status.Problem(); problem != nil && problem.Reason != string(fleet.NoGPUs) {
@@ -63,7 +63,7 @@ func (n *Node) describe(node *corev1.Node) {
 	}
 }
 
-// board is what is published and held of one GPU.
+// board is what one GPU publishes and what claims hold on it.
 type board struct {
 	name      string
 	published *ownership.Published
@@ -108,7 +108,7 @@ func boardsOf(driver string, in *simulate.Input) []*board {
 	})
 }
 
-// attribute is one that all devices of a GPU have in common.
+// attribute returns an attribute that all devices of a GPU have in common.
 func (b *board) attribute(name resourceapi.QualifiedName) string {
 	if len(b.devices) == 0 {
 		return ""
@@ -180,7 +180,7 @@ func (b *board) hold(o ownership.Owner) Hold {
 	return h
 }
 
-// fragments are the memory slices that neither a held device covers, nor one for which there is room.
+// fragments returns the memory slices covered neither by a held device nor by one that still fits.
 func (b *board) fragments() []Span {
 	var held []*resourceapi.Device
 	for _, d := range b.devices {

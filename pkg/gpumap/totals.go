@@ -49,7 +49,7 @@ func (all sums) of(name string) *Sum {
 	return all[name]
 }
 
-// list has those that use most first.
+// list returns the sums, highest use first.
 func (all sums) list() []Sum {
 	list := []Sum{}
 	for _, s := range all {

@@ -1,9 +1,9 @@
 // Package gpumap is the map of a cluster's GPUs, which the page, its API and "apportion top" all
-// show. It is pure, and has no opinion of its own: holders and fractions are those of package
-// ownership, reasons and plans those of package simulate.
+// show. It is pure, and has no opinion of its own: holders and fractions come from package
+// ownership, reasons and plans from package simulate.
 //
-// Positions and amounts are parts of a GPU's memory, from 0 to 1. Values are shared between maps
-// and must not be changed.
+// Positions and amounts are fractions of a GPU's memory, from 0 to 1. Values are shared between
+// maps and must not be changed.
 package gpumap
 
 import (
@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Map is a cluster at one time.
+// Map is a snapshot of a cluster.
 type Map struct {
-	// StaleSince is since when the cluster cannot be watched.
+	// StaleSince is when watching the cluster started to fail.
 	StaleSince time.Time `json:"staleSince,omitzero"`
 	Warnings   []string  `json:"warnings"`
 	// Nodes are those with GPUs or with a problem, by name.
@@ -22,7 +22,7 @@ type Map struct {
 	// Pending are the pods that wait for devices, the oldest first.
 	Pending []Pending `json:"pending,omitzero"`
 	Totals  Totals    `json:"totals"`
-	// Usage is by the UUID of each GPU that has metrics.
+	// Usage has an entry for each GPU with metrics, keyed by UUID.
 	Usage map[string]Usage `json:"usage,omitzero"`
 	// History is the last hour, the oldest first.
 	History []Sample `json:"history,omitzero"`
@@ -35,7 +35,7 @@ type Node struct {
 	Zone          string `json:"zone,omitempty"`
 	InstanceType  string `json:"instanceType,omitempty"`
 	DriverVersion string `json:"driverVersion,omitempty"`
-	// Stage, Problem and Migration are those of its GPUNode.
+	// Stage, Problem and Migration come from its GPUNode.
 	Stage     string `json:"stage,omitempty"`
 	Problem   string `json:"problem,omitempty"`
 	Migration string `json:"migration,omitempty"`
@@ -45,7 +45,7 @@ type Node struct {
 	GPUs []GPU `json:"gpus"`
 }
 
-// State is that of a GPU in one word.
+// State describes a GPU in one word.
 type State string
 
 // The states.
@@ -53,12 +53,12 @@ const (
 	Free    State = "free"
 	Partial State = "partial"
 	Full    State = "full"
-	// Blocked GPUs are well, but new claims get none of them.
+	// Blocked GPUs are healthy, but new claims cannot get any part of them.
 	Blocked State = "blocked"
 	Broken  State = "broken"
 )
 
-// GPU is a physical one.
+// GPU is a physical GPU.
 type GPU struct {
 	Name        string `json:"name"`
 	UUID        string `json:"uuid,omitempty"`
@@ -67,11 +67,11 @@ type GPU struct {
 	State       State  `json:"state"`
 	Parts
 	Health *Health `json:"health,omitempty"`
-	// Taints are those of any of its devices, as "key=value:effect".
+	// Taints are the taints on any of its devices, as "key=value:effect".
 	Taints []string `json:"taints,omitempty"`
 	// Holds are in the order of their positions.
 	Holds []Hold `json:"holds,omitempty"`
-	// Fragments are where memory is free that no offered partition fits into.
+	// Fragments are spans of free memory that no offered partition fits into.
 	Fragments []Span `json:"fragments,omitempty"`
 }
 
@@ -98,16 +98,16 @@ type Span struct {
 	Size  float64 `json:"size"`
 }
 
-// Hold is what one claim has of a GPU. A partition lies at its placement; shares have no place, and
-// lie side by side from the start of their device, the oldest first.
+// Hold is the part of a GPU that one claim holds. A partition lies at its placement; shares have no
+// fixed position, and lie side by side from the start of their device, oldest first.
 type Hold struct {
 	Span
 	// Kind is "gpu", "partition", "share" of either, or "admin" for access that takes nothing.
 	Kind string `json:"kind"`
-	// Profile is a partition's, and UUID its MIG device's once it is made.
+	// Profile is set for a partition, and UUID is its MIG device's UUID once that is created.
 	Profile string `json:"profile,omitempty"`
 	UUID    string `json:"uuid,omitempty"`
-	// Memory is a share's, as a quantity.
+	// Memory is the memory of a share, as a quantity.
 	Memory string `json:"memory,omitempty"`
 	// Holder is empty if the viewer may not know it.
 	Holder
@@ -137,7 +137,7 @@ type Pending struct {
 	Name      string    `json:"name"`
 	UID       types.UID `json:"uid"`
 	Since     time.Time `json:"since"`
-	// Why is nil while it is not worked out.
+	// Why is nil until it has been worked out.
 	Why *Why `json:"why,omitempty"`
 }
 
@@ -150,7 +150,7 @@ type Why struct {
 	InstanceTypes []string `json:"instanceTypes,omitempty"`
 }
 
-// Usage is what is measured of a GPU; nil where nothing is.
+// Usage is the measurements of a GPU; nil where there is no measurement.
 type Usage struct {
 	// Utilization is from 0 to 1.
 	Utilization *float64 `json:"utilization,omitempty"`
@@ -164,7 +164,7 @@ type Sum struct {
 	Name string `json:"name,omitempty"`
 	GPUs int    `json:"gpus,omitempty"`
 	Parts
-	// Idle is what of Used is on idle GPUs.
+	// Idle is the part of Used that is on idle GPUs.
 	Idle float64 `json:"idle,omitempty"`
 }
 
@@ -172,12 +172,12 @@ type Sum struct {
 type Totals struct {
 	Sum
 	Pending int `json:"pending"`
-	// Namespaces has one without a name for all that the viewer may not know.
+	// Namespaces has one unnamed entry for all namespaces that the viewer may not see.
 	Namespaces []Sum `json:"namespaces"`
 	Products   []Sum `json:"products"`
 }
 
-// Sample is the totals at a time.
+// Sample is the totals at one point in time.
 type Sample struct {
 	Time time.Time `json:"time"`
 	Parts

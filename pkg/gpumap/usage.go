@@ -20,13 +20,13 @@ const (
 
 const (
 	idleBelow = 0.05
-	// computeSlices is how many most GPUs with MIG have. On those with four, such as the A30, the
-	// utilization of partitions comes out too low.
+	// computeSlices is the number of compute slices on most GPUs with MIG. On those with four, such as
+	// the A30, the utilization of partitions comes out too low.
 	computeSlices = 7
 )
 
-// UsageOf reads samples by the UUIDs of their GPUs. For a GPU without series of its own it adds up
-// those of its partitions.
+// UsageOf groups samples by the UUIDs of their GPUs. For a GPU without series of its own, it adds
+// up the series of its partitions.
 func UsageOf(samples model.Vector) map[string]Usage {
 	type series struct{ name, uuid, instance model.LabelValue }
 	whole, summed, seen := map[series]*float64{}, map[series]*float64{}, map[series]bool{}

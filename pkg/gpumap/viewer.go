@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Viewer says whether somebody may know the names in a namespace; for "", those in all.
+// Viewer says whether somebody may see the names in a namespace; "" means all namespaces.
 type Viewer func(namespace string) bool
 
 // Everything is the viewer who may know all names.
 func Everything(string) bool { return true }
 
-// For is the map without the names that a viewer may not know.
+// For returns the map without the names that a viewer may not see.
 func (m Map) For(sees Viewer) Map {
 	if sees("") {
 		return m
@@ -51,7 +51,7 @@ func holdsFor(sees Viewer, holds []Hold) []Hold {
 // Pending, Usage and History where they are the same.
 type Change struct {
 	Map
-	// Removed are the names of nodes.
+	// Removed are the names of the nodes that were removed.
 	Removed []string `json:"removed,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/report"
 )
 
-// WhyOf puts an explanation in lines.
+// WhyOf formats an explanation as lines.
 func WhyOf(e *simulate.Explanation) *Why {
 	return &Why{Pod: e.Name, Summary: report.ExplanationSummary(e), Nodes: report.Reasons("", e.Nodes), InstanceTypes: report.Reasons("", e.InstanceTypes)}
 }
@@ -23,7 +23,7 @@ type WhatIf struct {
 	Plan     *simulate.Plan `json:"plan"`
 	Summary  string         `json:"summary"`
 	Warnings []string       `json:"warnings,omitempty"`
-	// Taken is what pods would get of GPUs that exist, by "node/gpu".
+	// Taken is what pods would get on existing GPUs, by "node/gpu".
 	Taken map[string][]Hold `json:"taken"`
 	// Reasons has lines for each pod without a place, by "namespace/name".
 	Reasons map[string][]string `json:"reasons"`
@@ -32,7 +32,7 @@ type WhatIf struct {
 // future is when planned claims are allocated: after all others.
 var future = time.Date(9000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// WhatIfOf shows the plan of an input to a viewer. It takes the plan over.
+// WhatIfOf shows the plan of an input to a viewer. It takes ownership of the plan.
 func WhatIfOf(driver string, in *simulate.Input, plan *simulate.Plan, sees Viewer) *WhatIf {
 	w := &WhatIf{Plan: plan, Summary: report.PlanSummary(plan), Taken: map[string][]Hold{}, Reasons: map[string][]string{}}
 	// The driver's pools have the names of their nodes.

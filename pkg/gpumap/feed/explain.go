@@ -19,11 +19,11 @@ const (
 	// podsAtOnce and nodesAtOnce bound the memory that explaining takes.
 	podsAtOnce  = 25
 	nodesAtOnce = 10
-	// restFactor is how many times as long as it worked the explainer rests.
+	// restFactor is the ratio of the time that the explainer rests to the time that it worked.
 	restFactor = 4
 )
 
-// waiting are the pending pods that want devices, the oldest first.
+// waiting returns the pending pods that want devices, oldest first.
 func waiting(in *simulate.Input) []*corev1.Pod {
 	wants := in.WantsDevices()
 	pods := slices.DeleteFunc(slices.Clone(in.Pods), func(pod *corev1.Pod) bool { return !simulate.Pending(pod) || !wants(pod) })
@@ -102,7 +102,7 @@ func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod) ([]*simulate.Exp
 		in := base.Input
 		in.Nodes, in.CSINodes = o.Nodes, o.CSINodes
 		in.Slices, in.Claims, in.Pods = slices.Concat(in.Slices, o.Slices), slices.Concat(in.Claims, o.Claims), slices.Concat(in.Pods, o.Pods)
-		if all != nil { // From now on they only stand in for nodes that are starting.
+		if all != nil { // From now on, instance types only stand in for nodes that are starting.
 			in.InstanceTypes = slices.DeleteFunc(slices.Clone(in.InstanceTypes), func(it *simulate.InstanceType) bool {
 				return !slices.ContainsFunc(in.Nodes, func(n *corev1.Node) bool { return n.Labels[corev1.LabelInstanceTypeStable] == it.Name })
 			})
@@ -118,7 +118,7 @@ func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod) ([]*simulate.Exp
 	return all, nil
 }
 
-// join adds what was found on more nodes. A reason that holds for all nodes takes their place.
+// join adds the results for more nodes. A reason that holds for all nodes replaces the per-node results.
 func join(all, more []*simulate.Explanation) []*simulate.Explanation {
 	for i, e := range all {
 		if e.Reason != "" {
@@ -130,8 +130,8 @@ func join(all, more []*simulate.Explanation) []*simulate.Explanation {
 	return more
 }
 
-// dependsOnAllNodes says whether the answer for one node may depend on others: by devices that they
-// share, by the places of other pods, or by a claim that is on a node already.
+// dependsOnAllNodes says whether the answer for one node may depend on others: through shared
+// devices, the placement of other pods, or a claim that is already allocated on a node.
 func (f *Feed) dependsOnAllNodes(base *simulate.Input) bool {
 	for _, pod := range base.Pods {
 		if simulate.DependsOnOtherPods(pod) {

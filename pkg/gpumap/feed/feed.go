@@ -1,5 +1,5 @@
-// Package feed keeps the map of a cluster up to date: it watches objects, maps again the nodes that
-// they touch, has pending pods explained and reads metrics. It writes nothing.
+// Package feed keeps the map of a cluster up to date: it watches objects, remaps the nodes that
+// they affect, explains pending pods and reads metrics. It writes nothing.
 package feed
 
 import (
@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// frameTime is the least time between two maps, and beatTime the most.
+	// frameTime is the minimum time between two maps, and beatTime the maximum.
 	frameTime = 50 * time.Millisecond
 	beatTime  = 2 * time.Second
 	// History has a sample every sampleTime.
@@ -43,8 +43,8 @@ type Options struct {
 	Driver   string
 	// InstanceTypes are for explanations and what-if. Without any, pending pods are only listed.
 	InstanceTypes []*simulate.InstanceType
-	// Prometheus is the URL to ask for metrics. If it is empty, exporters are asked: those in
-	// ExporterNamespace at their own addresses, or without one any, through the API server.
+	// Prometheus is the URL to query for metrics. If it is empty, exporters are scraped: directly if
+	// ExporterNamespace names their namespace, otherwise in any namespace through the API server.
 	Prometheus, ExporterNamespace string
 }
 
@@ -53,9 +53,9 @@ type Feed struct {
 	options  Options
 	cache    *live.Cache
 	gpuNodes cache.Store
-	// toMap and toExplain wake the goroutines that do so.
+	// toMap and toExplain wake the goroutines that map and explain.
 	toMap, toExplain chan struct{}
-	// unplaced has the taint rules, and the pods without a node that want devices. It is update's own.
+	// unplaced has the taint rules, and the pods without a node that want devices. It belongs to update.
 	unplaced *live.Objects
 
 	mutex     sync.Mutex
@@ -68,17 +68,17 @@ type Feed struct {
 	successor chan struct{}
 }
 
-// mapped is what is kept of any node.
+// mapped is what is kept for every node.
 type mapped struct {
-	// node is nil for one without GPUs.
+	// node is nil for a node without GPUs.
 	node     *gpumap.Node
 	exporter *exporter
-	// repels says that a pod on it keeps pods from other nodes.
+	// repels says that a pod on this node keeps pods off other nodes.
 	repels bool
 }
 
-// Run follows a cluster while use runs, which it calls once there is a map. Errors of reading the
-// cluster at the start are those of [live.Read].
+// Run watches a cluster for as long as use runs, and calls use once there is a map. Errors from the
+// initial read of the cluster are the same as for [live.Read].
 func Run(ctx context.Context, o Options, use func(context.Context, *Feed) error) (err error) {
 	f := &Feed{
 		options: o, toMap: make(chan struct{}, 1), toExplain: make(chan struct{}, 1), successor: make(chan struct{}), current: &gpumap.Map{},
@@ -132,8 +132,8 @@ func (f *Feed) watchGPUNodes(ctx context.Context, group *errgroup.Group) {
 	group.Go(func() error { informer.RunWithContext(ctx); return nil })
 }
 
-// Map is the newest, with a channel that is closed when there is a newer one: within seconds, even
-// if nothing changes.
+// Map returns the newest map, and a channel that is closed when there is a newer one. That happens
+// within seconds, even if nothing changes.
 func (f *Feed) Map() (*gpumap.Map, <-chan struct{}) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
@@ -147,7 +147,7 @@ func wake(c chan<- struct{}) {
 	}
 }
 
-// change does something under the lock, and has a new map made.
+// change calls do under the lock, and triggers a new map.
 func (f *Feed) change(do func()) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
@@ -157,7 +157,7 @@ func (f *Feed) change(do func()) {
 
 func (f *Feed) touch(part string) { f.change(func() { f.dirty[part] = true }) }
 
-// warn shows an error on the map, or takes back the last one about the same thing.
+// warn shows an error on the map, or clears the last one about the same thing.
 func (f *Feed) warn(about string, err error) {
 	f.change(func() {
 		if delete(f.warnings, about); err != nil {
@@ -166,7 +166,7 @@ func (f *Feed) warn(about string, err error) {
 	})
 }
 
-// pause is false if the context ends first.
+// pause returns false if the context ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -219,7 +219,7 @@ func (f *Feed) update() error {
 	return nil
 }
 
-// readUnplaced also marks the nodes on which such pods are, or were, shown as holders.
+// readUnplaced also marks as dirty the nodes on which unplaced pods are, or were, shown as holders.
 func (f *Feed) readUnplaced(dirty map[string]bool) error {
 	if !dirty[live.Unplaced] && !dirty[live.Rules] {
 		return nil
@@ -288,7 +288,7 @@ func (f *Feed) publish(nodes map[string]*mapped) {
 	f.nodes, f.current, f.successor = nodes, m, make(chan struct{})
 }
 
-// allNodes must not be changed.
+// allNodes returns a map that must not be modified.
 func (f *Feed) allNodes() map[string]*mapped {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()

@@ -23,17 +23,17 @@ import (
 
 const (
 	measureInterval = 10 * time.Second
-	// mostExporters is how many are asked one by one, and mostBytes how much is read of each.
+	// mostExporters limits how many exporters are scraped, and mostBytes how much is read from each.
 	mostExporters = 100
 	mostBytes     = 8 << 20
 )
 
-// exporter is a pod of the chart's.
+// exporter is one of the chart's exporter pods.
 type exporter struct{ namespace, name, address, port string }
 
 func (f *Feed) exporterAmong(pods []*corev1.Pod) *exporter {
 	for _, pod := range pods {
-		// The chart's name may be overridden, so a namespace that is given stands for it.
+		// The chart's name may be overridden, so if a namespace is given, match on that instead.
 		ours := pod.Namespace == f.options.ExporterNamespace || f.options.ExporterNamespace == "" && pod.Labels["app.kubernetes.io/name"] == "apportion"
 		if !ours || pod.Labels["app.kubernetes.io/component"] != "exporter" || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil {
 			continue
@@ -53,7 +53,7 @@ func (f *Feed) keepMeasuring(ctx context.Context) {
 	}
 }
 
-// Measured waits for a map for which metrics were asked for.
+// Measured waits for a map that was made after an attempt to read metrics.
 func (f *Feed) Measured(ctx context.Context) *gpumap.Map {
 	f.measure(ctx)
 	_, newer := f.Map()

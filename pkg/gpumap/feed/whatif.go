@@ -23,7 +23,7 @@ import (
 // ErrForbidden is for manifests that a viewer may not ask about.
 var ErrForbidden = errors.New("you may not list pods there")
 
-// Question is what somebody would do.
+// Question is a change that somebody is considering.
 type Question struct {
 	Manifests []byte
 	// Namespace is for objects without one.
@@ -46,7 +46,7 @@ func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	if err != nil {
 		return nil, err
 	}
-	// Objects of the manifests take the place of the cluster's, and so would tell of them.
+	// Objects in the manifests replace the cluster's, and so could leak information about them.
 	for _, namespace := range append(probedNamespaces(files.Pods), files.UsedNamespaces...) {
 		if !sees(namespace) {
 			return nil, fmt.Errorf("namespace %.63s: %w", cmp.Or(namespace, "(all, by a namespaceSelector)"), ErrForbidden)
@@ -63,7 +63,7 @@ func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	o.InstanceTypes = typefile.AddTemplates(f.options.InstanceTypes, templates, nil)
 	plan, err := simulate.Make(ctx, &o.Input, simulate.Options{Now: time.Now(), Drain: q.Drain})
 	if ctx.Err() != nil {
-		return nil, ctx.Err() // The plan's error names the pod that it was at, which may be anybody's.
+		return nil, ctx.Err() // The plan's error names the pod being placed, which may be anybody's.
 	}
 	if err != nil {
 		return nil, err
@@ -73,8 +73,8 @@ func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	return answer, nil
 }
 
-// probedNamespaces are those of whose pods a plan would tell, by the affinities of some others. The
-// empty name stands for all.
+// probedNamespaces returns the namespaces whose pods a plan could reveal through the affinities of
+// the given pods. The empty name stands for all namespaces.
 func probedNamespaces(pods []*corev1.Pod) (names []string) {
 	var terms []corev1.PodAffinityTerm
 	for _, pod := range pods {

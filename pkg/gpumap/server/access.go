@@ -49,7 +49,7 @@ func ByToken(token string) Access {
 
 // Proxy is an ingress that has authenticated the user.
 type Proxy struct {
-	// Addresses are those from which the headers are believed.
+	// Addresses are the source addresses whose headers are trusted.
 	Addresses []netip.Prefix
 	// GroupHeader may be repeated, or have several groups separated by commas.
 	UserHeader, GroupHeader string
@@ -58,8 +58,8 @@ type Proxy struct {
 // decisionTime is how long the answer of a SubjectAccessReview is used.
 const decisionTime = time.Minute
 
-// ByCluster shows users the names in the namespaces in which they may list pods. It knows them by
-// a proxy's headers, or by a TokenReview.
+// ByCluster shows users the names in the namespaces where they may list pods. It identifies users
+// by a proxy's headers, or by a TokenReview.
 func ByCluster(client kubernetes.Interface, proxy Proxy) Access {
 	decisions := cache.NewLRUExpireCache(10000)
 	users := &identifier{client, proxy, cache.NewLRUExpireCache(10000), rate.NewLimiter(10, 50)}
@@ -98,8 +98,8 @@ func ByCluster(client kubernetes.Interface, proxy Proxy) Access {
 type identifier struct {
 	client kubernetes.Interface
 	proxy  Proxy
-	// Tokens are reviewed each time. Those whose hashes are not among the accepted are limited in
-	// rate, so that made-up ones do not hold up viewers.
+	// Tokens are reviewed each time. Reviews of tokens whose hashes are not in accepted are
+	// rate-limited, so that made-up tokens do not hold up viewers.
 	accepted  *cache.LRUExpireCache
 	strangers *rate.Limiter
 }

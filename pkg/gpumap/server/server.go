@@ -34,14 +34,14 @@ const (
 	maxManifestBytes = 1 << 20
 	// requestTime is for reading a request, for a what-if, and for each write.
 	requestTime = 30 * time.Second
-	// streamTime ends a stream of events, so that its viewer's rights are looked at again.
+	// streamTime ends a stream of events, so that its viewer's rights are checked again.
 	streamTime = 5 * time.Minute
 	maxStreams = 200
 
 	contentPolicy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
 
-// Source is what [feed.Feed] gives.
+// Source is what [feed.Feed] provides.
 type Source interface {
 	Map() (*gpumap.Map, <-chan struct{})
 	WhatIf(context.Context, feed.Question, gpumap.Viewer) (*gpumap.WhatIf, error)
@@ -56,8 +56,8 @@ type server struct {
 	streams   atomic.Int32
 }
 
-// Handler answers requests for the loopback's names and for hosts. Others are refused, which stops
-// a foreign page that has its own name resolve to this address (DNS rebinding).
+// Handler answers requests for loopback names and for the given hosts. It refuses all others, which
+// stops a foreign page whose own name resolves to this address (DNS rebinding).
 func Handler(source Source, access Access, hosts []string) http.Handler {
 	s := &server{source: source, access: access, questions: rate.NewLimiter(1, 5)}
 	mux := http.NewServeMux()
@@ -92,7 +92,7 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler) err
 		return err
 	case <-ctx.Done():
 		defer func() { <-ended }()
-		return s.Close() // Nothing that it does is worth finishing.
+		return s.Close() // No request in flight is worth finishing.
 	}
 }
 
@@ -107,7 +107,7 @@ func only(method string, next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// api checks verb and viewer. The error of an answer is one of writing it.
+// api checks the verb and the viewer. An error from answer means that writing the response failed.
 func (s *server) api(method string, answer func(http.ResponseWriter, *http.Request, gpumap.Viewer) error) http.Handler {
 	return only(method, func(w http.ResponseWriter, r *http.Request) {
 		logger := klog.FromContext(r.Context())
@@ -159,7 +159,7 @@ func (s *server) getEvents(w http.ResponseWriter, r *http.Request, sees gpumap.V
 	}
 }
 
-// write encodes one node at a time, as all of a large cluster would take megabytes for each viewer.
+// write encodes one node at a time, as a whole large cluster would take megabytes for each viewer.
 func write(w io.Writer, before string, change gpumap.Change, after string) error {
 	out := bufio.NewWriterSize(w, 64<<10) // It keeps its first error for Flush.
 	out.WriteString(before + `{"nodes":[`)

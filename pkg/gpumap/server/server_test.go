@@ -55,7 +55,7 @@ func cluster() *fake.Clientset {
 	return fake.NewSimpleClientset(objects...)
 }
 
-// follow runs a test with a feed, where time passes only while all wait.
+// follow runs a test with a feed, where time passes only while all goroutines are blocked.
 func follow(t *testing.T, test func(*testing.T, *fake.Clientset, *feed.Feed), prepare ...func(*fake.Clientset)) {
 	synctest.Test(t, func(t *testing.T) {
 		client := cluster()

@@ -14,14 +14,14 @@ import (
 	"apportion.dev/apportion/pkg/gpumap"
 )
 
-// Orders are those in which lines can be: by node, or with the most of something first.
+// Orders are the sort orders for lines: by node, or with the most of something first.
 var Orders = []string{"node", "held", "util", "memory"}
 
-// View is a choice of lines.
+// View selects and sorts lines.
 type View struct {
 	// Order is one of [Orders].
 	Order string
-	// Filter has words that a line must all contain, in any case.
+	// Filter has words that must all appear in a line, ignoring case.
 	Filter string
 }
 
@@ -65,7 +65,7 @@ func (v View) rows(m *gpumap.Map) []row {
 
 func percent(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) }
 
-// layout draws a GPU's memory in eighths: holds by turns as # and =, fragments as x.
+// layout draws a GPU's memory in eighths: holds alternately as # and =, fragments as x.
 func layout(g gpumap.GPU) string {
 	bar := []byte("........")
 	draw := func(s gpumap.Span, with byte) {

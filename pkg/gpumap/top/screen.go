@@ -24,7 +24,7 @@ type screen struct {
 }
 
 // Run shows each new map on a screen that is not initialized yet, until the user quits or the
-// context ends. newest is as [feed.Feed.Map].
+// context ends. newest behaves like [feed.Feed.Map].
 func Run(ctx context.Context, terminal tcell.Screen, newest func() (*gpumap.Map, <-chan struct{}), v View) error {
 	if err := terminal.Init(); err != nil {
 		return fmt.Errorf("use the terminal: %w; give --once for plain text", err)

@@ -46,8 +46,8 @@ func add(state *schedulerapi.AllocatedState, result *resourceapi.DeviceRequestAl
 	}
 }
 
-// Departs says whether all that a claim is reserved for are departing pods. One that is
-// reserved for nothing, or for something that is not a pod, stays.
+// Departs says whether a claim is reserved only for departing pods. A claim that is reserved
+// for nothing, or for something that is not a pod, stays.
 func Departs(claim *resourceapi.ResourceClaim, departing map[types.UID]bool) bool {
 	for _, consumer := range claim.Status.ReservedFor {
 		if consumer.APIGroup != corev1.GroupName || consumer.Resource != string(corev1.ResourcePods) || !departing[consumer.UID] {

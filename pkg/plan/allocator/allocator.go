@@ -15,19 +15,19 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// Allocator places the claims of one scheduling loop. The package's documentation says
-// who may call what at the same time.
+// Allocator places the claims of one scheduling loop. The package documentation says which
+// methods may be called concurrently.
 type Allocator struct {
 	*loop
 
 	mutex sync.RWMutex
-	// generation counts what changed since New; a result of another one is stale.
+	// generation counts the changes since New; a result from another generation is stale.
 	generation uint64
 	targets    map[string]*target
 	// placed has the ID of the target of each claim that was placed in this loop.
 	placed map[types.NamespacedName]string
-	// takers are the targets that may take what others reach, in the order of their IDs,
-	// and usage is that and what the cluster's claims hold.
+	// takers are the targets that may take devices that other targets reach, sorted by ID. usage
+	// is what they may take plus what the cluster's claims hold.
 	takers []*target
 	usage  *solver.Usage
 }
@@ -40,10 +40,10 @@ type loop struct {
 	selectors *cells.Interner
 	// split are the selectors that say which devices a new node reaches.
 	split []*cells.Selector
-	// local are the pools that only one node can reach, with its name.
+	// local maps each pool to the name of the only node that reaches it, or to "".
 	local   map[poolKey]string
 	cluster *solver.Usage
-	// reaches, compiled and holdings are what several calls need.
+	// reaches, compiled and holdings are shared between calls.
 	reaches  table[reachKey, *reach]
 	compiled table[claimsKey, *compiledClaims]
 	holdings holdings
@@ -89,7 +89,7 @@ func New(options Options) (*Allocator, error) {
 	return a, nil
 }
 
-// localPools are the pools of which all slices are for one and the same node.
+// localPools maps each pool to the node that all its slices are for, or to "" if there is none.
 func localPools(resourceSlices []*resourceapi.ResourceSlice) map[poolKey]string {
 	local := make(map[poolKey]string)
 	for _, slice := range resourceSlices {
@@ -106,16 +106,16 @@ func localPools(resourceSlices []*resourceapi.ResourceSlice) map[poolKey]string 
 	return local
 }
 
-// Allocate answers on which of a target's instance types, or whether on its node, all the
-// claims of a pod can be met, and with which devices. It changes nothing; Commit does,
-// and until then the devices are not reserved. Claims may be allocated already, in the
-// cluster or earlier in this loop: they restrict where the pod can go and get nothing
-// new. Claims must not be changed while the Allocator is in use.
+// Allocate says on which of a target's instance types, or whether on its node, all the claims
+// of a pod can be met, and with which devices. It changes nothing: the devices are not reserved
+// until Commit. Claims may be allocated already, in the cluster or earlier in this loop: they
+// restrict where the pod can go and get nothing new. Claims must not be changed while the
+// Allocator is in use.
 //
-// Errors are those of the call: a target without node and instance types, a pool that is
-// both published and a template, a selector that cannot be parsed, the end of the context.
-// What is wrong with claims, classes, slices or
-// templates is told in the result (see [Dropped]).
+// An error concerns the call itself: a target with neither a node nor instance types, a pool
+// that is both published and a template, a selector that cannot be parsed, or a context that is
+// done. Problems with claims, classes, slices or templates are reported in the result (see
+// [Dropped]).
 func (a *Allocator) Allocate(ctx context.Context, on Target, claims []*resourceapi.ResourceClaim) (*Result, error) {
 	a.mutex.RLock()
 	defer a.mutex.RUnlock()
@@ -172,15 +172,15 @@ type reach struct {
 	err error
 }
 
-// reachKey tells apart nodes that reach different devices: by the node itself, or for
-// a new one by the region of labels, and by templates.
+// reachKey distinguishes nodes that reach different devices: by the node itself (for a new
+// node, by its label region) and by templates.
 type reachKey struct {
 	node      *corev1.Node
 	signature string
 	set       *templateSet
 }
 
-// reach finds what a node reaches, once for all that are alike.
+// reach finds what a node reaches, once for all nodes that are alike.
 func (a *Allocator) reach(key reachKey, node *corev1.Node) *reach {
 	return a.reaches.get(key, func() *reach {
 		r := &reach{}
@@ -206,14 +206,13 @@ func (a *Allocator) reach(key reachKey, node *corev1.Node) *reach {
 	})
 }
 
-// table remembers what was made. It may be used by several goroutines.
+// table caches computed values. It is safe for concurrent use.
 type table[K comparable, V any] struct {
 	mutex   sync.RWMutex
 	entries map[K]V
 }
 
-// get returns the entry of a key. Of several that are made at the same time the first
-// counts.
+// get returns the entry for a key. If several are made concurrently, the first one wins.
 func (t *table[K, V]) get(key K, make func() V) V {
 	t.mutex.RLock()
 	v, ok := t.entries[key]

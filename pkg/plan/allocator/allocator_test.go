@@ -446,7 +446,7 @@ func bigFirst() *allocator.InstanceType {
 }
 
 func TestTheBudgetOfOneInstanceTypeCostsNoOther(t *testing.T) {
-	// Four devices of one model are wanted. Of "hard" the first models have only three.
+	// Four devices of one model are wanted. On "hard", the first models have only three each.
 	var mixed []resourceapi.Device
 	for i := range 30 {
 		mixed = append(mixed, rigModel(fmt.Sprintf("d%d", i), fmt.Sprint(i/3)))

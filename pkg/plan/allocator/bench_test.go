@@ -10,7 +10,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// benchGPUs are like those of a real driver: alike but for index and address.
+// benchGPUs are like a real driver's: identical except for index and address.
 func benchGPUs(prefix string, n int) []resourceapi.Device {
 	devices := make([]resourceapi.Device, n)
 	for i := range devices {
@@ -100,7 +100,7 @@ func BenchmarkAllocate(b *testing.B) {
 	}
 }
 
-// BenchmarkLoop starts a loop anew each time, with a cache that knows the cluster.
+// BenchmarkLoop starts a new loop each time, with a cache that knows the cluster.
 func BenchmarkLoop(b *testing.B) {
 	for _, bench := range []struct {
 		name   string

@@ -103,8 +103,8 @@ func (r *bruteRandom) pod(earlier []bruteClaim) []bruteClaim {
 	return pod
 }
 
-// The race detector makes a game ten times as long. "make test-scheduler" gives many, and
-// runs without it.
+// The race detector makes a game ten times slower. "make test-scheduler" plays many games,
+// without the race detector.
 var bruteGames = flag.Uint64("games", 100, "how many games are played against the brute force with each policy")
 
 // TestSurvivorsAreExactlyThoseOfABruteForce plays sequences of Allocate, Commit and

@@ -17,7 +17,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// From here on the model becomes objects of the API, and results become the model's.
+// The code below converts the model to API objects, and results back to the model.
 
 func (d bruteDevice) object() resourceapi.Device {
 	o := rigModel(d.name, d.model)
@@ -100,7 +100,7 @@ func (w *bruteWorld) rig() *inputs {
 	return r.allocated(held...)
 }
 
-// read turns a result into places, of which each may be in one placement only.
+// read turns a result into places, each of which may be in only one placement.
 func (w *bruteWorld) read(t *testing.T, target string, zones []string, result *allocator.Result) map[brutePlace][]bruteTaken {
 	t.Helper()
 	answer := make(map[brutePlace][]bruteTaken)

@@ -27,7 +27,7 @@ type brutePool struct {
 
 type bruteType struct {
 	name  string
-	zones []string // nil if it does not tell
+	zones []string // nil if unspecified
 	pool  brutePool
 }
 
@@ -62,7 +62,7 @@ type bruteWorld struct {
 	types []bruteType
 	zone  string // of the node that exists
 	held  []bruteTaken
-	// targets have for each place that is left what was taken there.
+	// targets hold, for each remaining place, what was taken there.
 	targets map[string]map[brutePlace][]bruteTaken
 	placed  map[string]string // claim -> target
 	// asked are the zones that committed pods asked for: the caller knows them.
@@ -269,7 +269,7 @@ func (w *bruteWorld) reachable(target string, p brutePlace, claims []bruteClaim)
 	return true
 }
 
-// answer is what each place that will do has.
+// answer is what the claims get at each place that will do.
 func (w *bruteWorld) answer(target string, zones []string, claims []bruteClaim) map[brutePlace][]bruteTaken {
 	open := slices.DeleteFunc(slices.Clone(claims), func(c bruteClaim) bool { _, ok := w.placed[c.name]; return ok })
 	answer := make(map[brutePlace][]bruteTaken)

@@ -12,10 +12,10 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// Cache keeps what later loops can use again: compiled selectors and their results, and
-// what instance types look like. It is safe for concurrent use, also by several
-// Allocators. Templates are known by their content, so a caller may make its instance types
-// anew for each loop. Those that two Allocators in a row did not see are forgotten.
+// Cache keeps what later loops can reuse: compiled selectors and their results, and what
+// instance types look like. It is safe for concurrent use, even by several Allocators.
+// Templates are identified by their content, so a caller may rebuild its instance types for
+// each loop. Those that two Allocators in a row did not see are forgotten.
 type Cache struct {
 	fit    *fit.Cache
 	labels *cells.Interner
@@ -23,7 +23,7 @@ type Cache struct {
 	mutex sync.Mutex
 	types generations[*InstanceType, *instanceType]
 	sets  generations[digest, *templateSet]
-	// lists spares instance types that share one list of templates from hashing it again.
+	// lists avoids rehashing a list of templates that several instance types share.
 	lists generations[listKey, *templateSet]
 	// names numbers the names of instance types.
 	names map[string]int
@@ -36,7 +36,7 @@ type listKey struct {
 	length int
 }
 
-// NewCache returns an empty one.
+// NewCache returns an empty Cache.
 func NewCache() *Cache {
 	c := &Cache{fit: fit.NewCache(), labels: cells.NewInterner(), names: make(map[string]int)}
 	c.next()
@@ -72,8 +72,8 @@ type instanceType struct {
 	set    *templateSet
 }
 
-// templateSet is the templates of all instance types that have the same, with the same
-// names.
+// templateSet holds the templates shared by all instance types whose templates are equal, names
+// included.
 type templateSet struct {
 	templates []Template
 	compiled  []*solver.Template
@@ -90,7 +90,7 @@ func (c *Cache) next() {
 	c.lists.next()
 }
 
-// instanceTypes looks up all at once. If two have the same name, it is returned.
+// instanceTypes looks up all types at once. If two have the same name, that name is returned.
 func (c *Cache) instanceTypes(types []*InstanceType) (found []*instanceType, twice string) {
 	found = make([]*instanceType, len(types))
 	c.mutex.Lock()

@@ -13,13 +13,13 @@ import (
 
 // classified are the claims of one call.
 type classified struct {
-	// open are those that need devices.
+	// open are the claims that need devices.
 	open []*resourceapi.ResourceClaim
-	// narrow are selectors of devices that other claims have.
+	// narrow are the node selectors of devices that the remaining claims already have.
 	narrow []cells.Narrowing
-	// impossible says why no node but one certain other will do.
+	// impossible says why only one specific other node will do.
 	impossible string
-	// err says that kube-scheduler gives up, too.
+	// err is set if kube-scheduler would give up too.
 	err error
 }
 
@@ -32,7 +32,7 @@ func (a *Allocator) classify(id string, claims []*resourceapi.ResourceClaim) cla
 		if repeated(claims[:i], name) {
 			continue
 		}
-		// A departing claim that got new devices in this loop has them: this comes first.
+		// Checked first: a departing claim that got new devices in this loop keeps them.
 		if placed, ok := a.placed[name]; ok {
 			if placed != id {
 				c.elsewhere(a, a.targets[placed], name)
@@ -57,9 +57,9 @@ func (a *Allocator) classify(id string, claims []*resourceapi.ResourceClaim) cla
 	return c
 }
 
-// elsewhere adds what a claim that was placed on another target asks for: its devices
-// must be of the cluster, and all that it may have there must be in reach, as it is not
-// known which of them it will have.
+// elsewhere adds the requirements of a claim that was placed on another target. Its devices
+// must be the cluster's, and every device it may get there must be in reach, because it is not
+// yet known which ones it will get.
 func (c *classified) elsewhere(a *Allocator, placed *target, name types.NamespacedName) {
 	for _, alternative := range placed.alternatives {
 		for _, choice := range alternative.taken.choicesOf(name) {
@@ -120,7 +120,7 @@ type compiledClaims struct {
 	err    error
 }
 
-// compile compiles claims, the same ones only once: a pod is tried on many targets.
+// compile compiles claims and caches the result, because a pod is tried on many targets.
 func (a *Allocator) compile(claims []*resourceapi.ResourceClaim) (*solver.Claims, error) {
 	var key claimsKey
 	if len(claims) > len(key) {
@@ -136,7 +136,7 @@ func (a *Allocator) compile(claims []*resourceapi.ResourceClaim) (*solver.Claims
 	return c.claims, c.err
 }
 
-// matchAll says why a node that exists will not do, if so.
+// matchAll says why an existing node will not do, or returns "" if it will.
 func (c *classified) matchAll(node *corev1.Node) string {
 	for _, n := range c.narrow {
 		if !n.Selector.Matches(node) {

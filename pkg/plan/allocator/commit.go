@@ -43,15 +43,15 @@ func (s *search) newResult() *Result {
 	}}
 }
 
-// Commit places the claims: it reserves their devices on each of the survivors, and from
-// now on the target may become these only, with the labels of their placements and of the
-// target's selectors. Until the target is one instance type, other targets cannot have
-// what any of them took of devices that they reach, too.
+// Commit places the claims: it reserves their devices on each of the survivors. From then on
+// the target may only become one of those, with the labels of its placements and of the
+// target's selectors. Until the target is down to one instance type, other targets cannot have
+// anything that any survivor took of the devices they also reach.
 //
-// A result is good until the next Commit or other call that changes
-// anything: so any number of targets can be asked at the same time and one of the results
-// committed, after which the next pod is for asking anew. It is an error to commit a
-// result twice, one that is too old, one of another Allocator, and one without survivors.
+// A result is valid until the next Commit or any other call that changes something. So any
+// number of targets can be asked concurrently and one of the results committed; the next pod
+// then needs new Allocate calls. It is an error to commit a result twice, or to commit one that
+// is stale, comes from another Allocator or has no survivors.
 func (a *Allocator) Commit(result *Result) error {
 	if result == nil || result.commit == nil || result.commit.allocator != a {
 		return errors.New("committing: the result is not of this allocator")
@@ -191,7 +191,7 @@ func (a *Allocator) keep(t *target, good func(*alternative) bool) {
 	a.changed(t)
 }
 
-// changed works out anew what depends on a target's alternatives.
+// changed recomputes everything that depends on a target's alternatives.
 func (a *Allocator) changed(t *target) {
 	a.generation++
 	t.byType, t.boxes = make(map[string][]*alternative, len(t.alternatives)), nil
@@ -204,7 +204,7 @@ func (a *Allocator) changed(t *target) {
 	before := t.shared
 	t.shared = t.sharedUsage(a.local)
 	if before == nil && t.shared == nil {
-		return // as with all that take devices of their own nodes only
+		return // true of every target that only takes devices of its own node
 	}
 	takers := slices.DeleteFunc(slices.Clone(a.takers), func(other *target) bool { return other == t })
 	if t.shared == nil {
@@ -224,7 +224,7 @@ func (a *Allocator) setTakers(takers []*target) {
 	}
 }
 
-// sum is what claims of the cluster hold and what targets but one may take.
+// sum is what the cluster's claims hold plus what all takers except without may take.
 func (a *Allocator) sum(takers []*target, without *target) *solver.Usage {
 	usages := []*solver.Usage{a.cluster}
 	for _, taker := range takers {
@@ -238,14 +238,14 @@ func (a *Allocator) sum(takers []*target, without *target) *solver.Usage {
 	return solver.Sum(usages...)
 }
 
-// sharedUsage is the most that the target may take of what others reach.
+// sharedUsage is the most that the target may take of devices that other targets reach.
 func (t *target) sharedUsage(local map[poolKey]string) *solver.Usage {
 	var usages []*solver.Usage
 	seen := make(map[*group]bool)
 	for _, alternative := range t.alternatives {
 		at := alternative.taken.at()
 		if seen[at] {
-			continue // the same devices: those of the cluster do not depend on names
+			continue // the same devices: the cluster's devices do not depend on template names
 		}
 		seen[at] = true
 		if usage := alternative.taken.sharedUsage(local); usage != nil {

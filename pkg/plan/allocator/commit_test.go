@@ -42,7 +42,7 @@ func TestOnlySurvivorsOfACommitAreLeft(t *testing.T) {
 }
 
 func TestOtherTargetsCannotHaveWhatAnyAlternativeTook(t *testing.T) {
-	// Of the cluster there are d and e. "none" needs both, "one" just d.
+	// The cluster has d and e. "none" needs both, "one" just d.
 	none, one := rigType("none", nil), rigType("one", nil, rigModel("g", "x"))
 	pool := rigSlice("p", rigEverywhere, rigModel("d", "x"), rigModel("e", "x"))
 	a := newInputs().slices(pool).new(t)

@@ -8,15 +8,15 @@
 // that it may become: one for each instance type and each part of the label space in
 // which the same devices can be reached. Those that look alike are searched once.
 //
-// An [Allocator] serves one scheduling loop. For each pod, [Allocator.Allocate] is asked
-// for one target after the other, or for many at once by as many goroutines, and one of
-// the results is given to [Allocator.Commit]. What is committed is reserved on each
-// alternative that the target may still become. The alternatives exclude each other, so
-// within the target each has its own devices; other targets have to do without whatever
-// any of them took. [Allocator.Release], [Allocator.Narrow] and [Allocator.Forget] give
-// back what the target cannot become any more. [Allocator.Remove] takes a pod off it,
-// [Allocator.Launched] makes it a node, and [Allocator.Fork] is for trials. These and Commit
-// are for one goroutine at a time, while no Allocate runs.
+// An [Allocator] serves one scheduling loop. For each pod, call [Allocator.Allocate] for one
+// target after another, or for many at once from separate goroutines, and pass one of the
+// results to [Allocator.Commit]. What is committed is reserved on each alternative that the
+// target may still become. The alternatives exclude each other, so within the target each has
+// its own devices; other targets have to do without whatever any of them took.
+// [Allocator.Release], [Allocator.Narrow] and [Allocator.Forget] give back what the target can
+// no longer become. [Allocator.Remove] takes a pod off it, [Allocator.Launched] makes it a
+// node, and [Allocator.Fork] is for trials. These and Commit must be called from one goroutine
+// at a time, while no Allocate is running.
 //
 // The package does no I/O and reads no clock, environment variable or feature gate. It
 // knows the resource.k8s.io API and nothing of GPUs or of clouds.

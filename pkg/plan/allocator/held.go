@@ -16,19 +16,19 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// A node that is not initialized may have published devices already, and claims may hold
-// some of them. Its templates stand for all of its devices, but the names that it
-// published are not theirs. Which of a template's devices is held is told, in this order:
+// A node that is not initialized may have published devices already, and claims may hold some
+// of them. Its templates stand for all of its devices, but the published names are not the
+// templates' names. A held device is matched to a template's device in this order:
 //
 //  1. by the name, if the template has it;
 //  2. by the content, if the device's slice is among [Options.Uninitialized]: the first
 //     device that has the same capacities and consumes the same counters, and whose
-//     attributes the held one has, too;
-//  3. otherwise the device that consumes most of the node's counters, the first of
-//     equals. So an unknown partition counts as a whole GPU: the plan may ask for more
+//     attributes the held device also has;
+//  3. otherwise the device that consumes most of the node's counters, the first in
+//     a tie. So an unknown partition counts as a whole GPU: the plan may ask for more
 //     than needed, and never promises what is not there.
 //
-// Shares are looked for among devices that allow several allocations, if there are any.
+// Shares are matched to devices that allow multiple allocations, if there are any.
 
 // heldPool is what claims hold of one pool, by device.
 type heldPool struct {
@@ -61,7 +61,7 @@ func heldIndex(state schedulerapi.AllocatedState) map[poolKey]*heldPool {
 	return index
 }
 
-// publishedIndex has the devices of slices by pool and name.
+// publishedIndex indexes the devices of slices by pool and name.
 func publishedIndex(resourceSlices []*resourceapi.ResourceSlice) map[schedulerapi.DeviceID]*resourceapi.Device {
 	index := make(map[schedulerapi.DeviceID]*resourceapi.Device)
 	for _, slice := range resourceSlices {
@@ -73,15 +73,15 @@ func publishedIndex(resourceSlices []*resourceapi.ResourceSlice) map[schedulerap
 	return index
 }
 
-// holdings are made once, when the first node that is not initialized is asked for.
+// holdings are built once, on the first call for a node that is not initialized.
 type holdings struct {
 	once      sync.Once
 	held      map[poolKey]*heldPool
 	published map[schedulerapi.DeviceID]*resourceapi.Device
 }
 
-// held is the usage of what claims in the cluster hold of the devices of templates on a
-// node; nil if they hold none, as on a node that does not exist yet.
+// held is what claims in the cluster hold of a node's template devices; nil if they hold none,
+// as on a node that does not exist yet.
 func (a *Allocator) held(node *corev1.Node, set *templateSet) *solver.Usage {
 	if node == nil {
 		return nil
@@ -141,7 +141,7 @@ func (a *Allocator) holdTemplate(state *schedulerapi.AllocatedState, t *Template
 	}
 }
 
-// holdShare adds all shares of a device to the template's.
+// holdShare adds all shares of a device to the template's device.
 func (a *Allocator) holdShare(state *schedulerapi.AllocatedState, from, to schedulerapi.DeviceID) {
 	state.AllocatedSharedDeviceIDs.Insert(schedulerapi.MakeSharedDeviceID(to, nil))
 	if consumed, ok := a.options.Allocated.AggregatedCapacity[from]; ok {
@@ -156,7 +156,7 @@ type matching struct {
 	taken    sets.Set[string]
 }
 
-// assign takes the first free device that will do, if the held one has none yet.
+// assign matches held to the first suitable free device, unless it is matched already.
 func (m *matching) assign(held string, good func(*resourceapi.Device) bool) {
 	if m.assigned[held] != nil {
 		return
@@ -186,7 +186,7 @@ func (m *matching) assignLargest(held string, shared bool) {
 	}
 }
 
-// consumption is the sum of what a device takes of counters, of whatever kind.
+// consumption is the sum of all counter amounts that a device consumes, of whatever kind.
 func consumption(d *resourceapi.Device) float64 {
 	var sum float64
 	for _, counters := range d.ConsumesCounters {
@@ -209,8 +209,8 @@ func resembles(template, published *resourceapi.Device) bool {
 		slices.Equal(counterTexts(template), counterTexts(published))
 }
 
-// counterTexts lists what a device consumes without the names of counter sets, which may
-// be made of a serial number.
+// counterTexts lists what a device consumes without the names of counter sets, which may be
+// derived from a serial number.
 func counterTexts(d *resourceapi.Device) []string {
 	var words []string
 	for _, counters := range d.ConsumesCounters {

@@ -8,19 +8,17 @@ import (
 
 // Alternative is what a target to which claims were committed may still become.
 type Alternative struct {
-	// InstanceType is empty for a node without one.
+	// InstanceType is empty for a node without an instance type.
 	InstanceType string
-	// Requirements are the labels that it then has, beyond what the selectors of the
-	// target ask for.
+	// Requirements are the labels that the target then has, beyond what its selectors ask for.
 	Requirements []corev1.NodeSelectorRequirement
-	// Claims are all that were placed on the target, in the order of commits, with the
-	// devices that they have if the target becomes this.
+	// Claims are all claims placed on the target, in commit order, with the devices that they get
+	// if the target becomes this alternative.
 	Claims []ClaimAllocation
 }
 
-// Alternatives tells what a target may still become, in the order of its instance types;
-// nothing for a target to which nothing was committed. If instance types are named, it
-// leaves out all others.
+// Alternatives returns what a target may still become, in the order of its instance types, or
+// nothing if nothing was committed to it. If instance types are named, all others are left out.
 func (a *Allocator) Alternatives(target string, instanceTypes ...string) []Alternative {
 	a.mutex.RLock()
 	defer a.mutex.RUnlock()
@@ -37,7 +35,7 @@ func (a *Allocator) Alternatives(target string, instanceTypes ...string) []Alter
 	return alternatives
 }
 
-// allClaims are those of all commits.
+// allClaims returns the claims of all commits.
 func (t *taken) allClaims() []ClaimAllocation {
 	if t == nil {
 		return nil

@@ -52,8 +52,8 @@ func (a *Allocator) Remove(claims ...types.NamespacedName) {
 	}
 }
 
-// without is a copy that lacks one claim. groups has the copy of each group, so that alternatives
-// which were searched as one still are.
+// without returns a copy that lacks one claim. groups holds the copy of each group, so that
+// alternatives that were searched as one stay together.
 func (t *taken) without(claim types.NamespacedName, groups map[*group]*group) *taken {
 	if t == nil {
 		return nil
@@ -74,8 +74,8 @@ func allBut[T any](all []T, i int) []T { return slices.Concat(all[:i], all[i+1:]
 
 // Launched turns a node claim into a node of one of its instance types. Its claims keep their
 // devices, and what other alternatives reserved is given back. From now on its [Target] has the
-// same ID, the node and that instance type. If the node is none of its alternatives, that is an
-// error and nothing changes.
+// same ID, the node and that instance type. If the node matches none of its alternatives,
+// Launched returns an error and nothing changes.
 func (a *Allocator) Launched(target, instanceType string, node *corev1.Node) error {
 	a.mutex.Lock()
 	defer a.mutex.Unlock()

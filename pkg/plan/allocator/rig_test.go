@@ -24,7 +24,7 @@ const (
 	rigMemory = resourceapi.QualifiedName("memory")
 )
 
-// inputs are what an allocator is made of. Its methods change the one that they return.
+// inputs are what an allocator is made from. The methods modify and return their receiver.
 type inputs struct {
 	allocator.Options
 }

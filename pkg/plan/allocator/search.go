@@ -23,7 +23,7 @@ type search struct {
 	on        *Target
 	// state is what was committed for the target before, nil if nothing.
 	state *target
-	// selectors are those of the target, now and before.
+	// selectors are the target's, from this call and from earlier ones.
 	selectors []*cells.Selector
 	claims    classified
 	types     []*instanceType
@@ -34,8 +34,8 @@ type search struct {
 	groups map[groupKey]*group
 }
 
-// groupKey is what decides: how the devices in reach look, and what the target has taken
-// of them.
+// groupKey is what determines the answer: what the devices in reach look like, and what the
+// target has taken of them.
 type groupKey struct {
 	shape  solver.Shape
 	before *group
@@ -44,11 +44,11 @@ type groupKey struct {
 // group is the answer for all alternatives that look alike.
 type group struct {
 	claims []types.NamespacedName
-	// reach is the one that was searched.
+	// reach is the reach that was searched.
 	reach    *reach
 	solution solver.Solution
 	unlike   bool
-	// err is for input for which kube-scheduler, too, gives up.
+	// err is set for input on which kube-scheduler also gives up.
 	err error
 }
 
@@ -127,7 +127,7 @@ func (s *search) run() (*Result, error) {
 	return s.runNodeClaim()
 }
 
-// outcome searches what a node reaches, or finds what was found where it looks the same.
+// outcome searches what a node reaches, or reuses the answer for a reach that looks the same.
 func (s *search) outcome(r *reach, before *taken) (outcome, error) {
 	g, err := s.group(r, before)
 	if err != nil {
@@ -174,7 +174,7 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 	return g, nil
 }
 
-// solve searches. Its error is the context's; others are the group's.
+// solve runs the solver. It returns only the context's error; other errors go into the group.
 func (s *search) solve(r *reach, usage *solver.Usage) (*group, error) {
 	g := &group{claims: s.names, reach: r}
 	problem := solver.Problem{
@@ -197,7 +197,7 @@ func (s *search) solve(r *reach, usage *solver.Usage) (*group, error) {
 		return nil, ctxErr
 	}
 	if err != nil || !best.Found {
-		return g, nil // what first fit found, if anything: best fit must not cost it
+		return g, nil // keep what first fit found, if anything: best fit must not lose it
 	}
 	g.unlike = !g.solution.Found || !sameClaims(allocations(s.names, g.solution.Choices), allocations(s.names, best.Choices))
 	g.solution = best
@@ -214,7 +214,7 @@ func sameDevice(a, b DeviceAllocation) bool {
 		maps.EqualFunc(a.Consumed, b.Consumed, func(a, b resource.Quantity) bool { return a.Cmp(b) == 0 })
 }
 
-// allocations writes choices for the caller.
+// allocations converts choices for the caller.
 func allocations(names []types.NamespacedName, choices [][]solver.Choice) []ClaimAllocation {
 	claims := make([]ClaimAllocation, len(names))
 	for i, name := range names {

@@ -144,8 +144,8 @@ func (r rig) commit(result *allocator.Result) {
 
 func claims(list ...*resourceapi.ResourceClaim) []*resourceapi.ResourceClaim { return list }
 
-// summary is "type: device device+consumed | device" for each survivor, claims apart by
-// bars, and "type: no" for each type dropped, in words as short as that.
+// summary is "type: device device+consumed | device" for each survivor, with claims separated
+// by bars, and just "type: no" for each dropped type.
 func summary(result *allocator.Result) []string {
 	var lines []string
 	for _, survivor := range result.Survivors {
@@ -270,8 +270,8 @@ func TestDistinctAttribute(t *testing.T) {
 	expect(t, r.place(claims(request("c", 2, distinct)), together, apart, unknown), "apart: g0 g2", "together: no", "unknown: no")
 }
 
-// TestDevicesWithBindingConditionsComeLast: kube-scheduler prefers pools without. Of one
-// driver alone "fabric.example.com" would come before "gpu.example.com".
+// TestDevicesWithBindingConditionsComeLast: kube-scheduler prefers pools without them. By
+// driver name alone, "fabric.example.com" would come before "gpu.example.com".
 func TestDevicesWithBindingConditionsComeLast(t *testing.T) {
 	fabric := allocator.Template{Driver: "fabric.example.com", Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{
 		{Name: "f0", BindsToNode: ptr.To(true), BindingConditions: []string{"example.com/attached"}, BindingFailureConditions: []string{"example.com/failed"}},
@@ -284,7 +284,7 @@ func TestDevicesWithBindingConditionsComeLast(t *testing.T) {
 	expect(t, r.place(claims(request("a", 1), request("b", 1)), both, only), "both: g0 | f0", "only: no")
 }
 
-// slice is one of count slices of a pool, for one node or, without, for all.
+// slice is one of count slices of a pool, for one node or, if node is empty, for all.
 func slice(pool, node string, count int64, devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	s := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{Name: "slice-of-" + pool},
@@ -313,8 +313,8 @@ func TestAllDevicesBesideAnotherNodesIncompletePool(t *testing.T) {
 	expect(t, r.placeOn(allocator.Target{ID: "other", Node: other}, request("c", 0, all)), ": error")
 }
 
-// TestABudgetThatRunsOutKeepsTheTypesThatWereFound gives one of three types devices of
-// which it takes long to find the right ones.
+// TestABudgetThatRunsOutKeepsTheTypesThatWereFound gives one of three types devices among which
+// the right ones take long to find.
 func TestABudgetThatRunsOutKeepsTheTypesThatWereFound(t *testing.T) {
 	easy := func(name string) *allocator.InstanceType { return instanceType(name, gpu("g0")) }
 	hard := instanceType("hard", puzzle()...)
@@ -380,8 +380,8 @@ func TestSameAnswer100Times(t *testing.T) {
 	}
 }
 
-// TestPoolsAreTakenInTheOrderOfTheirNames: not in that of a list or a map, and the
-// cluster's before the templates'.
+// TestPoolsAreTakenInTheOrderOfTheirNames: not in list or map order, and the cluster's pools
+// before the templates'.
 func TestPoolsAreTakenInTheOrderOfTheirNames(t *testing.T) {
 	pools := []*resourceapi.ResourceSlice{slice("m", "", 1, gpu("m0")), slice("z", "", 1, gpu("z0")), slice("a", "", 1, gpu("a0"))}
 	for range len(pools) {

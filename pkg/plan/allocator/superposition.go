@@ -78,9 +78,9 @@ type failure struct {
 	where string
 }
 
-// verdict is what was found for an alternative: for each part of its label space in which
-// it will do a placement with what is then taken, and for the others why not. Those of
-// alternatives that look alike are one.
+// verdict is what was found for an alternative: for each part of its label space that will do,
+// a placement and what is then taken, and for the other parts why not. Alternatives that look
+// alike share one verdict.
 type verdict struct {
 	placements []Placement
 	taken      []*taken
@@ -103,10 +103,10 @@ type superposition struct {
 	space    *cells.Space
 	result   *Result
 	verdicts map[verdictKey]*verdict
-	groups   []int // used again for each verdict
+	groups   []int // reused for each verdict
 }
 
-// fresh is the one alternative of an instance type of which nothing is taken.
+// fresh is the only alternative of an instance type on which nothing is taken.
 var fresh = []*alternative{{}}
 
 // runNodeClaim searches for a node that does not exist yet: each instance type in each
@@ -243,8 +243,8 @@ func (p *superposition) verdict(t *instanceType, before *alternative) (*verdict,
 	return v, nil
 }
 
-// regionReach is what a new node in a region reaches; nothing has to be known of it if no
-// claim needs devices.
+// regionReach is what a new node in a region reaches; this need not be known if no claim needs
+// devices.
 func (p *superposition) regionReach(region *cells.Region, set *templateSet) *reach {
 	if len(p.search.names) == 0 {
 		return nil
@@ -258,7 +258,7 @@ func alike(a, b outcome) bool {
 	return a.taken == b.taken || sameClaims(a.taken.claims, b.taken.claims)
 }
 
-// failures describes where an alternative will not do, one for each reason.
+// failures describes where an alternative will not do, with one entry for each reason.
 func (p *superposition) failures(grid *cells.Grid, fixed cells.Fixed, groups []int, failed []*group) []failure {
 	var failures []failure
 	reasons := make([]int, len(groups))
@@ -289,10 +289,10 @@ func (p *superposition) failures(grid *cells.Grid, fixed cells.Fixed, groups []i
 	return failures
 }
 
-// maxReasons is how many different reasons are told for one instance type.
+// maxReasons is how many different reasons are reported for one instance type.
 const maxReasons = 3
 
-// merge makes one answer of all reasons for which an instance type will not do.
+// merge combines all reasons why an instance type will not do into one answer.
 func merge(failures []failure) Dropped {
 	var d Dropped
 	var words []string

@@ -19,18 +19,18 @@ type target struct {
 	// alternatives are what the target may still become, in the order of its instance
 	// types. They exclude each other.
 	alternatives []*alternative
-	// byType are the same by instance type, and boxes the labels that they have.
+	// byType are the alternatives by instance type, and boxes the labels that they have.
 	byType map[string][]*alternative
 	boxes  []*cells.Selector
-	// claims are those that were placed on it.
+	// claims are the claims placed on the target.
 	claims []types.NamespacedName
-	// selectors are all that were asked of its labels.
+	// selectors are all selectors that its labels were required to match.
 	selectors []*cells.Selector
 	// shared is what it may take of devices that other targets reach, whichever of the
 	// alternatives it becomes; nil if nothing.
 	shared *solver.Usage
-	// others is what the cluster's claims hold and other targets may take; nil for a target
-	// without shared, for which that is the allocator's usage.
+	// others is what the cluster's claims hold and other targets may take. It is nil if shared is
+	// nil; the allocator's usage applies then.
 	others func() *solver.Usage
 }
 
@@ -38,8 +38,8 @@ type target struct {
 type alternative struct {
 	instanceType string
 	labels       cells.Labels
-	// box are the labels, nil for any that the target may have; requirements are the
-	// same as the caller was told them.
+	// box describes the labels, nil for any that the target may have; requirements are the same
+	// labels as reported to the caller.
 	box          *cells.Selector
 	requirements []corev1.NodeSelectorRequirement
 	set          *templateSet
@@ -60,7 +60,7 @@ type taken struct {
 	all     *solver.Usage
 }
 
-// at is what identifies the state after the commit, by positions.
+// at identifies the state after the commit, by positions.
 func (t *taken) at() *group {
 	if t == nil {
 		return nil

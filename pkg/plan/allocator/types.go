@@ -17,8 +17,8 @@ const (
 	// Predict takes what kube-scheduler will: claims and requests in their order, and
 	// for each the first devices in publishing order with which the rest is possible.
 	Predict Policy = "predict"
-	// BestFit wastes least: the smallest sufficient partition, the fullest shared
-	// device. It orders what is tried and never gives up what Predict would find.
+	// BestFit wastes the least: the smallest sufficient partition, the fullest shared device. It
+	// only orders what is tried, and finds a solution wherever Predict would.
 	BestFit Policy = "best-fit"
 )
 
@@ -28,24 +28,24 @@ const DefaultBudget = 200_000
 // Options are what is known at the start of a scheduling loop. None of it may be
 // changed while the Allocator is in use.
 type Options struct {
-	// Slices are the cluster's, after DeviceTaintRules. Those of nodes that are not
-	// initialized are left out by the caller, whose targets carry templates instead.
+	// Slices are the cluster's, after DeviceTaintRules. The caller leaves out the slices of nodes
+	// that are not initialized; their targets carry templates instead.
 	Slices []*resourceapi.ResourceSlice
-	// Uninitialized are the slices that were left out. They are not searched; they only
-	// tell which devices of a template claims in the cluster hold already.
+	// Uninitialized are the slices that were left out. They are not searched; they only show
+	// which template devices are already held by claims in the cluster.
 	Uninitialized []*resourceapi.ResourceSlice
 	// Classes are all DeviceClasses.
 	Classes []*resourceapi.DeviceClass
 	// Allocated says which devices claims hold (see [Allocated]).
 	Allocated schedulerapi.AllocatedState
-	// Departing are pods that are being deleted or moved. A claim that is reserved for
-	// these alone counts as unallocated; Allocated must have been made with the same.
+	// Departing are pods that are being deleted or moved. A claim that is reserved only for these
+	// counts as unallocated; Allocated must have been computed with the same set.
 	Departing map[types.UID]bool
 	// Policy is Predict if empty.
 	Policy Policy
 	// Budget limits the search of each alternative in search nodes, DefaultBudget if 0.
 	Budget int
-	// Cache keeps what can be used again by later loops; nil for one of its own.
+	// Cache keeps what later loops can reuse; if nil, the Allocator uses its own.
 	Cache *Cache
 }
 
@@ -58,8 +58,8 @@ type Template struct {
 	Pool string
 	// Slices are the pool's, in publishing order.
 	Slices []TemplateSlice
-	// Bindings are attributes of which it is known that devices will share a value, but
-	// not which.
+	// Bindings are attributes for which devices are known to share a value, although the value is
+	// not known.
 	Bindings []Binding
 }
 
@@ -69,16 +69,16 @@ type TemplateSlice = solver.TemplateSlice
 // Binding says that devices will have the same value of an attribute.
 type Binding = solver.Binding
 
-// InstanceType is something that a node may become. It must not be changed once it was
+// InstanceType is something that a node may become. It must not be changed once it has been
 // part of a target.
 type InstanceType struct {
 	// Name is unique within a target ("p5.48xlarge").
 	Name string
-	// Labels are the labels that its nodes will have, with the values that are possible
-	// ("topology.kubernetes.io/zone": a, b); no values say that they will not have it. Of
-	// a label that is not named it is not known whether and how a node will have it: it
-	// may be anything that the selectors of the target allow. Only of
-	// kubernetes.io/hostname it is known that it will be none that others mention.
+	// Labels are the labels that its nodes will have, with their possible values
+	// ("topology.kubernetes.io/zone": a, b); a label with no values will be absent. For a label
+	// that is not listed, presence and value are unknown: it may be anything that the target's
+	// selectors allow. The one exception is kubernetes.io/hostname, which is known not to have
+	// any value that others mention.
 	Labels map[string][]string
 	// Templates are what its drivers will publish, in order of driver and pool.
 	Templates []Template
@@ -91,12 +91,12 @@ type Target struct {
 	// ID names the target in this loop, the name of a node or of a node claim. A node is
 	// one target, always with the same ID.
 	ID string
-	// Node is the node if there is one. Its labels count, and not those of instance
-	// types. It must not be changed while the Allocator is in use.
+	// Node is the node if there is one. Its labels are used, not those of the instance types. It
+	// must not be changed while the Allocator is in use.
 	Node *corev1.Node
-	// InstanceTypes are what a node claim may become. A node that is not initialized
-	// has one, the templates of which stand for what it did not publish yet. A node that
-	// is initialized has none.
+	// InstanceTypes are what a node claim may become. A node that is not initialized has one,
+	// whose templates stand in for what it has not published yet. A node that is initialized has
+	// none.
 	InstanceTypes []*InstanceType
 	// Selectors must all match the labels of the node: the requirements of the node
 	// claim, the pod's node affinity, the topology of its volumes. Once committed, they
@@ -105,7 +105,7 @@ type Target struct {
 }
 
 // Result is the answer for one target and the claims of one pod. It must not be changed:
-// instance types that look alike share parts of it, and Commit takes it as it came.
+// instance types that look alike share parts of it, and Commit expects it unmodified.
 type Result struct {
 	// Survivors are the alternatives on which all claims can be met, in the order of
 	// the target's instance types, or by price with BestFit.
@@ -121,11 +121,11 @@ type Result struct {
 type Survivor struct {
 	// InstanceType is empty for a node that is initialized.
 	InstanceType string
-	// Placements are not empty. There are several where it depends on the labels of the
-	// node which devices it reaches.
+	// Placements is never empty. There are several if the devices that the node reaches depend on
+	// its labels.
 	Placements []Placement
-	// Unlike says that kube-scheduler's first fit would take other devices than BestFit
-	// did. It is false with Predict.
+	// Unlike says that kube-scheduler's first fit would take different devices than BestFit did.
+	// It is false with Predict.
 	Unlike bool
 	// Unknown says that there may be more placements: for other labels the budget did not
 	// suffice to decide.
@@ -134,8 +134,8 @@ type Survivor struct {
 
 // Placement is what the claims get if the node has certain labels.
 type Placement struct {
-	// Requirements tell these labels, beyond what the target's selectors ask for; empty
-	// if any will do.
+	// Requirements describe these labels, beyond what the target's selectors ask for; empty if
+	// any labels will do.
 	Requirements []corev1.NodeSelectorRequirement
 	// Claims are the pod's claims that were not allocated before, in the pod's order.
 	Claims []ClaimAllocation
@@ -145,18 +145,18 @@ type Placement struct {
 type ClaimAllocation struct {
 	// Claim is the claim's namespace and name.
 	Claim types.NamespacedName
-	// Devices are in the order of the claim's requests and, in each, of publishing.
+	// Devices are in the order of the claim's requests and, within a request, in publishing order.
 	Devices []DeviceAllocation
 }
 
 // DeviceAllocation is one device, or a share of it, for one request.
 type DeviceAllocation struct {
-	// Request is the name of the request, for one alternative of a prioritized list
-	// "request/subrequest".
+	// Request is the name of the request, or "request/subrequest" for an alternative of a
+	// prioritized list.
 	Request string
 	// Device is the device. The pool of a template without a pool name is empty.
 	Device schedulerapi.DeviceID
-	// Template says that the device is one of an instance type's templates.
+	// Template says that the device comes from an instance type's templates.
 	Template bool
 	// AdminAccess says that the device is not taken.
 	AdminAccess bool
@@ -171,8 +171,8 @@ type Dropped struct {
 	Reason string
 	// Unknown says that the budget did not suffice to decide.
 	Unknown bool
-	// Err says that the input is wrong in a way for which kube-scheduler, too, gives up
-	// (a selector that fails, a missing class), and not only that it does not fit.
+	// Err says that the claims do not merely fail to fit: the input is wrong in a way that also
+	// makes kube-scheduler give up (a selector that fails, a missing class).
 	Err bool
 	// Expression is the CEL selector that failed on a device of a node, if that is the error.
 	Expression string

@@ -24,8 +24,8 @@ func NewAllocated() schedulerapi.AllocatedState {
 	}
 }
 
-// Allocate adds what claims have of nodes that are all used alike, as kube-scheduler
-// gathers it from the claims' status. There is a use for each of a node's GPUs.
+// Allocate adds the allocations on nodes that are all used alike, as kube-scheduler gathers them
+// from the claims' status. There is a use for each of a node's GPUs.
 func (w Way) Allocate(state schedulerapi.AllocatedState, nodeNames []string, node inventory.Node, uses []Use) {
 	model := devicemodel.Build(node, w.Policy)
 	for i, gpu := range node.GPUs {
@@ -50,7 +50,7 @@ func (w Way) Allocate(state schedulerapi.AllocatedState, nodeNames []string, nod
 	}
 }
 
-// of are the capacities that each claim has of a device that it holds.
+// of returns the capacities that each claim consumes on a device that it holds.
 func (u Use) of(device devicemodel.Device) []map[resourceapi.QualifiedName]resource.Quantity {
 	all := map[resourceapi.QualifiedName]resource.Quantity{}
 	for name, capacity := range device.API.Capacity {
@@ -68,7 +68,7 @@ func (u Use) of(device devicemodel.Device) []map[resourceapi.QualifiedName]resou
 	return shares
 }
 
-// Results are the same for one node as claims have it, without requests and share IDs.
+// Results returns one node's allocations as they appear in claims, without requests and share IDs.
 func (w Way) Results(nodeName string, node inventory.Node, uses []Use) (results []resourceapi.DeviceRequestAllocationResult) {
 	model := devicemodel.Build(node, w.Policy)
 	for i, gpu := range node.GPUs {

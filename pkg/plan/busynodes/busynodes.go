@@ -15,13 +15,13 @@ import (
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
-// InstanceType is that of all nodes, and GPUs is how many it has.
+// InstanceType is the type of all nodes, and GPUs is how many GPUs it has.
 const (
 	InstanceType = "p5.48xlarge"
 	GPUs         = 8
 )
 
-// Inventory are the facts about the GPUs of any of the nodes.
+// Inventory returns the facts about the GPUs, which are the same on every node.
 func Inventory() (inventory.Node, error) {
 	instanceType, err := catalog.Lookup(InstanceType)
 	if err != nil {
@@ -39,10 +39,10 @@ func Inventory() (inventory.Node, error) {
 	return node, nil
 }
 
-// Use is what claims have of one GPU: all of it, shares of it, or partitions.
+// Use is what claims hold on one GPU: all of it, shares of it, or partitions.
 type Use struct {
 	Whole bool
-	// Shares is the memory of each.
+	// Shares has the memory of each share.
 	Shares     []resource.Quantity
 	Partitions []Partition
 }
@@ -53,8 +53,8 @@ type Partition struct {
 	Start   int
 }
 
-// Uses are the same uses where nodes publish in this way: where no partitions are offered,
-// who had one has a share with as much memory.
+// Uses adapts uses to nodes that publish in this way: where no partitions are offered, each
+// partition becomes a share with the same amount of memory.
 func (w Way) Uses(uses []Use) []Use {
 	if !w.Policy.NoPartitions {
 		return uses

@@ -13,17 +13,17 @@ import (
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
-// Way is a choice of what is published of a node.
+// Way is a choice of what a node publishes.
 type Way struct {
 	// Name is a few words for a table.
 	Name string
-	// Policy is that of the node driver.
+	// Policy is the node driver's policy.
 	Policy devicemodel.Policy
-	// Unavailable publishes also partitions for which there is no room.
+	// Unavailable also publishes partitions for which there is no room.
 	Unavailable bool
-	// PoolOfGPU makes each GPU a pool of its own, which the driver does not.
+	// PoolOfGPU makes each GPU a pool of its own, which the driver does not do.
 	PoolOfGPU bool
-	// GPUsFirst publishes whole GPUs before partitions, which the driver does not.
+	// GPUsFirst publishes whole GPUs before partitions, which the driver does not do.
 	GPUsFirst bool
 }
 
@@ -71,7 +71,7 @@ func (w Way) Slices(node inventory.Node, uses []Use) []Slice {
 	return result
 }
 
-// byGPU makes two slices for each GPU: that of its counters and that of its devices.
+// byGPU makes two slices for each GPU: one for its counters and one for its devices.
 func byGPU(ofNode []Slice) []Slice {
 	var result []Slice
 	for _, slice := range ofNode {
@@ -86,8 +86,8 @@ func byGPU(ofNode []Slice) []Slice {
 	return result
 }
 
-// Objects are the ResourceSlices of a node. Those of different nodes have nothing in
-// common, as they have in a program that decodes them.
+// Objects returns the ResourceSlices of a node. Slices of different nodes share no memory, just as
+// in a program that decodes them.
 func (w Way) Objects(nodeName string, contents []Slice) []*resourceapi.ResourceSlice {
 	inPool := map[string]int64{}
 	for _, content := range contents {
@@ -96,8 +96,8 @@ func (w Way) Objects(nodeName string, contents []Slice) []*resourceapi.ResourceS
 	result := make([]*resourceapi.ResourceSlice, len(contents))
 	for i, content := range contents {
 		slice := resourceapi.ResourceSlice{
-			// The slice controller of k8s.io/dynamic-resource-allocation begins names with
-			// the slice's place in the pool.
+			// The slice controller of k8s.io/dynamic-resource-allocation begins names with the slice's index
+			// in the pool.
 			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, catalog.DefaultDriverName, nodeName)},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:   catalog.DefaultDriverName,

@@ -120,7 +120,7 @@ func TestMergeReplacesByName(t *testing.T) {
 	}
 }
 
-// ownFile is a file of own types, with a product of their own.
+// ownFile is a file of a user's own types, with a product of their own.
 const ownFile = `
 cloud: example
 products:
@@ -227,7 +227,7 @@ func TestLoadRefusesMistakesInOneLine(t *testing.T) {
 	}
 }
 
-// Beside what only the node knows, the facts of a type are those that a node reports.
+// Apart from what only the node knows, the facts of a type are those that a node reports.
 func TestNodeIsWhatTheInventorySays(t *testing.T) {
 	for _, product := range products.All() {
 		t.Run(product.Name, func(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 
-// file is the form of the files of instance types, also of a user's own.
+// file is the format of instance type files, including a user's own.
 type file struct {
-	// Cloud is a word for whose types these are.
+	// Cloud is a word that says whose types these are.
 	Cloud string `json:"cloud"`
 	// Sources are where the facts are from.
 	Sources []source `json:"sources,omitempty"`
@@ -83,10 +83,10 @@ func LoadFile(path string) (types []InstanceType, err error) {
 	return types, nil
 }
 
-// Load reads instance types and the products that these bring, as YAML or JSON of the
-// form that docs/catalog.md shows. A product in it takes the place of a known one of the
-// same name, for these types only. Fields that are not known are an error, as are all
-// others that would make a node that cannot be; the error is of one line.
+// Load reads instance types and the products that come with them, as YAML or JSON in the format
+// that docs/catalog.md shows. A product in the input replaces a known one of the same name, for
+// these types only. Unknown fields are an error, as are values that would describe an impossible
+// node. The error is a single line.
 func Load(r io.Reader) ([]InstanceType, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
@@ -128,7 +128,7 @@ func parse(data []byte) ([]InstanceType, error) {
 	return types, nil
 }
 
-// check checks the file but for its instance types.
+// check checks everything in the file except its instance types.
 func (f file) check() error {
 	if reasons := validation.IsDNS1123Label(f.Cloud); len(reasons) > 0 {
 		return fmt.Errorf("cloud %q: give a word of small letters, digits and dashes for whose instance types these are", f.Cloud)
@@ -187,7 +187,7 @@ func (t fileType) check() error {
 	return nil
 }
 
-// oneLine is an error in one line.
+// oneLine collapses an error into one line.
 func oneLine(err error) error {
 	return errors.New(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; "))
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// mostAlike is how many names an error offers.
+// mostAlike is how many names an error suggests.
 const mostAlike = 8
 
-// namesAlike are the names that a wrong one may have meant: those of the same family,
-// those that it is a part of, and those a few characters away, the nearest first.
+// namesAlike returns the names that a wrong one may have meant: names in the same family, names
+// that contain it, and names a few characters away, nearest first.
 func namesAlike(types []InstanceType, wrong string) []string {
 	type candidate struct {
 		name string
@@ -42,8 +42,8 @@ func namesAlike(types []InstanceType, wrong string) []string {
 	return names
 }
 
-// editDistance is how many bytes must be put in, taken out or replaced to make one
-// string of another (Levenshtein).
+// editDistance is how many bytes must be inserted, deleted or replaced to turn one string into
+// another (Levenshtein).
 func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

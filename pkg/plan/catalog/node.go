@@ -9,13 +9,13 @@ import (
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 
-// Node is what the inventory of a node of the type will say, so far as it follows from
-// the type: that its GPUs are in order, and have no partitions yet. What only the node
-// knows is absent, except what tells its GPUs apart: UUIDs and PCI addresses are
-// placeholders, which are the same every time, with the GPU's index in them.
+// Node is what the inventory of a node of the type will say, as far as that follows from the type:
+// its GPUs are healthy, and have no partitions yet. What only the node knows is absent, except what
+// tells its GPUs apart: UUIDs and PCI addresses are placeholders, which are the same every time and
+// contain the GPU's index.
 //
-// Versions of the driver, and what follows from these, are absent, as is whether a GPU
-// is in MIG mode: it is given as off.
+// Driver versions, and what follows from them, are absent. So is a GPU's MIG mode, which is
+// reported as off.
 func Node(t InstanceType) inventory.Node {
 	node := inventory.Node{GPUs: make([]inventory.GPU, 0, t.GPUs)}
 	for i := range t.GPUs {

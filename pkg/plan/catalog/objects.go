@@ -17,10 +17,10 @@ import (
 // template's bindings, as a JSON list of {"attribute": "...", "devices": ["..."]}.
 const BindingsAnnotation = "resource.apportion.dev/bindings"
 
-// Objects are a template of an instance type as ResourceSlices without node fields, for
-// files. The label node.kubernetes.io/instance-type names the type. The pool has no name
-// unless the template gives it one. These are not for an API server, which would take
-// them for devices that exist.
+// Objects converts a template of an instance type to ResourceSlices without node fields, for files.
+// The label node.kubernetes.io/instance-type names the type. The pool has no name unless the
+// template gives it one. These are not for an API server, which would mistake them for devices that
+// exist.
 func Objects(instanceType string, t allocator.Template) ([]*resourceapi.ResourceSlice, error) {
 	var objects []*resourceapi.ResourceSlice
 	for i, slice := range t.Slices {
@@ -48,14 +48,14 @@ func Objects(instanceType string, t allocator.Template) ([]*resourceapi.Resource
 	return objects, nil
 }
 
-// objectName is an instance type's name as part of an object's.
+// objectName makes an instance type's name usable as part of an object's name.
 func objectName(instanceType string) string {
 	return strings.ReplaceAll(strings.ToLower(instanceType), "_", "-")
 }
 
-// FromObjects gives the templates of each instance type back from their ResourceSlices:
-// those of [Objects], or of any driver if they have the same label. The slices of a pool
-// are taken in the order of the list.
+// FromObjects recovers the templates of each instance type from their ResourceSlices, which come
+// from [Objects], or from any driver if they have the same label. The slices of a pool are taken in
+// list order.
 func FromObjects(objects []*resourceapi.ResourceSlice) (map[string][]allocator.Template, error) {
 	templates := map[string][]allocator.Template{}
 	for _, object := range objects {

@@ -105,7 +105,7 @@ func TestFromObjectsKeepsDriversAndTypesApart(t *testing.T) {
 	}
 }
 
-// What is made up to tell GPUs apart is nowhere in a template but in names.
+// The placeholders that tell GPUs apart appear in a template only in names.
 func TestTemplatesMakeNothingUp(t *testing.T) {
 	for _, name := range []string{"p5.48xlarge", "p3.16xlarge", "Standard_NC96ads_A100_v4", "g4dn.metal"} {
 		for _, migMode := range []bool{false, true} {

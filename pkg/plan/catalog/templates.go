@@ -23,7 +23,7 @@ import (
 // DefaultDriverName is the name of the DRA driver if a [Policy] gives none.
 const DefaultDriverName = "gpu.apportion.dev"
 
-// Policy is what an administrator knows and decides of the nodes that will be made.
+// Policy is what an administrator knows and decides about the nodes that will be created.
 type Policy struct {
 	// DriverName is the DRA driver's name, DefaultDriverName if empty.
 	DriverName string
@@ -31,18 +31,18 @@ type Policy struct {
 	// nvidia-smi shows them ("580.95.05", "13.0"). Devices of templates lack the
 	// attribute where one is empty.
 	DriverVersion, CUDADriverVersion string
-	// MIGMode says that GPUs which change their MIG mode only by a reset (Ampere) are in
-	// MIG mode: they are offered in partitions, and otherwise only whole. Those of later
-	// architectures are offered either way.
+	// MIGMode says that GPUs which need a reset to change their MIG mode (Ampere) are in MIG mode.
+	// They are then offered in partitions, and otherwise only whole. GPUs of later architectures are
+	// offered both ways.
 	MIGMode bool
-	// Devices is the policy of the node driver. Its taint domain is the driver's name.
-	// Nodes have cgroups of version 2, and so limit the memory of shares where NVIDIA's
-	// driver can, unless MemoryEnforcement says otherwise.
+	// Devices is the policy of the node driver. Its taint domain is the driver's name. Nodes have
+	// cgroup v2, and so limit the memory of shares where NVIDIA's driver can, unless MemoryEnforcement
+	// says otherwise.
 	Devices devicemodel.Policy
 }
 
-// Templates are what the node driver will publish on a node of the type, in one template
-// for the driver's pool, which has the node's name. Errors are of the policy.
+// Templates returns what the node driver will publish on a node of the type, in one template for
+// the driver's pool, which has the node's name. An error means that the policy is invalid.
 func Templates(t InstanceType, policy Policy) ([]allocator.Template, error) {
 	driver := policy.DriverName
 	if driver == "" {
@@ -110,7 +110,7 @@ func version(what, raw string) (inventory.Version, error) {
 	return v, nil
 }
 
-// Attributes of which the value is not known before the node runs.
+// Attributes whose values are not known until the node runs.
 const (
 	pciBusID = deviceattribute.StandardDeviceAttributePCIBusID
 	pcieRoot = deviceattribute.StandardDeviceAttributePCIeRoot
@@ -131,21 +131,20 @@ func knownBefore(d resourceapi.Device, product products.Product) resourceapi.Dev
 	return d
 }
 
-// linkedDirectly says whether GPUs of the product are linked with each other and not
-// through NVSwitches. An NVLink domain is then named after the PCI address of one of
-// them; those of NVSwitches have the same name on every node.
+// linkedDirectly says whether GPUs of the product are linked to each other and not through
+// NVSwitches. An NVLink domain is then named after the PCI address of one of its GPUs; NVSwitch
+// domains have the same name on every node.
 func linkedDirectly(p products.Product) bool { return p.NVLink.Topology != products.TopologySwitch }
 
-// bindings are what is known of values that are not known: the devices of one GPU share
-// its PCI address and its PCIe root, shares of a GPU its UUID, and its partitions that of
-// their parent; GPUs share a PCIe root where the type says so; and those that are linked
-// by NVLink share a domain.
+// bindings returns what is known about unknown values: the devices of one GPU share its PCI address
+// and its PCIe root, shares of a GPU share its UUID, and its partitions share their parent's UUID;
+// GPUs share a PCIe root where the type says so; and GPUs linked by NVLink share a domain.
 //
 // There is none for NUMA nodes: virtual machines often report none.
 func bindings(t InstanceType, driver string, model *devicemodel.Model) []allocator.Binding {
 	var result []allocator.Binding
 	bind := func(attribute string, devices []string) {
-		// That of one device says that it will have the attribute.
+		// A binding of a single device says that the device will have the attribute.
 		if len(devices) > 0 {
 			result = append(result, allocator.Binding{Attribute: resourceapi.FullyQualifiedName(attribute), Devices: devices})
 		}
@@ -179,7 +178,7 @@ func bindings(t InstanceType, driver string, model *devicemodel.Model) []allocat
 	return result
 }
 
-// linked are the devices of each NVLink domain, in order of their first one.
+// linked returns the devices of each NVLink domain, ordered by each domain's first device.
 func linked(model *devicemodel.Model) [][]string {
 	var groups [][]string
 	index := map[string]int{}
@@ -251,9 +250,9 @@ func (b *Builder) templates(t InstanceType) ([]allocator.Template, error) {
 	return templates, err
 }
 
-// InstanceType is the type as the allocator takes it: with its templates, the zones in which
-// nodes of it can be had, and what one costs in any unit, 0 if that is not known. Without
-// zones nothing is said of them.
+// InstanceType returns the type in the allocator's form: with its templates, the zones in which its
+// nodes are available, and the price of a node in any unit, 0 if unknown. If zones is empty, the
+// result says nothing about zones.
 func (b *Builder) InstanceType(t InstanceType, zones []string, price float64) (*allocator.InstanceType, error) {
 	templates, err := b.templates(t)
 	if err != nil {

@@ -26,8 +26,8 @@ type fakeMachine struct {
 	policy Policy
 }
 
-// newFakeMachine makes a machine. In MIG mode are those GPUs of which the mode needs a
-// reset, if any.
+// newFakeMachine makes a machine. If the policy asks for MIG mode, it is enabled on the GPUs that
+// need a reset to change it.
 func newFakeMachine(t *testing.T, product products.Product, gpus int, policy Policy) fakeMachine {
 	t.Helper()
 	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{
@@ -57,7 +57,7 @@ func modeNeedsReset(product products.Product) bool {
 	return product.MIG != nil && product.Architecture == "Ampere"
 }
 
-// node is the node as the node driver reads it, which must have a number of GPUs.
+// node is the node as the node driver reads it, which must have the given number of GPUs.
 func (m fakeMachine) node(t *testing.T, gpus int) inventory.Node {
 	t.Helper()
 	node, err := m.source.Snapshot(t.Context())
@@ -88,8 +88,8 @@ func policies() map[string]devicemodel.Policy {
 	}
 }
 
-// The slices of a template are those that the node driver publishes on a node of the
-// kind, but for what only the node knows.
+// The slices of a template are those that the node driver publishes on a node of that kind, except
+// for what only the node knows.
 func TestTemplatesAreWhatTheNodePublishes(t *testing.T) {
 	for _, product := range products.All() {
 		t.Run(product.Name, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestTemplatesAreWhatTheNodePublishes(t *testing.T) {
 // The same on machines that were built with the number of GPUs, and with a driver that
 // can limit the memory of shares.
 func TestTemplatesOfEveryInstanceType(t *testing.T) {
-	// Types of one product and number differ in their PCIe roots at most.
+	// Types with the same product and number of GPUs differ at most in their PCIe roots.
 	checked := map[string]bool{}
 	for _, it := range Types() {
 		key := fmt.Sprint(it.Product.Name, it.GPUs, it.PCIeRoots)
@@ -134,8 +134,8 @@ func TestTemplatesOfEveryInstanceType(t *testing.T) {
 	}
 }
 
-// checkAll checks the templates of an instance type under all policies against what is
-// published of a node. Policies are of single GPUs: more than two have the default.
+// checkAll checks the templates of an instance type under all policies against what a node
+// publishes. Policies apply to single GPUs, so types with more than two get only the default.
 func checkAll(t *testing.T, node inventory.Node, it InstanceType, policy Policy) {
 	t.Helper()
 	for name := range policies() {
@@ -159,7 +159,7 @@ func check(t *testing.T, node inventory.Node, it InstanceType, policy Policy, na
 	devices := policy.Devices
 	devices.TaintDomain = driverName
 	if devices.MemoryEnforcement == "" {
-		// What the node driver finds out about a node with cgroups of version 2.
+		// What the node driver finds out about a node with cgroup v2.
 		devices.MemoryEnforcement = devicemodel.MemoryEnforcementNVML
 	}
 	model := devicemodel.Build(node, devices)
@@ -194,7 +194,7 @@ func checkSlices(t *testing.T, what string, model *devicemodel.Model, template a
 	for _, published := range model.Slices(nil) {
 		want = append(want, withoutTheNode(published, names))
 	}
-	// Diff takes long.
+	// Diff is slow.
 	if !bytes.Equal(encoded(t, want), encoded(t, template.Slices)) {
 		t.Fatalf("%s: slices (-node +template):\n%s", what, cmp.Diff(want, template.Slices))
 	}
@@ -235,9 +235,9 @@ func withoutTheNode(slice devicemodel.Slice, names *strings.Replacer) allocator.
 	return allocator.TemplateSlice{Devices: published.Devices, SharedCounters: published.SharedCounters}
 }
 
-// checkBindings checks that what bindings say is true of the node, and that they say of
-// all that a template lacks what can be said: all devices of a GPU, all partitions of
-// one, the GPU that shares are of, and all GPUs of an NVLink domain are bound.
+// checkBindings checks that the bindings are true of the node, and that they say all that can be
+// said about the attributes that a template lacks: all devices of a GPU, all partitions of a GPU,
+// the GPU that shares belong to, and all GPUs of an NVLink domain are bound.
 func checkBindings(t *testing.T, what string, model *devicemodel.Model, template allocator.Template) {
 	t.Helper()
 	names := placeholders(model)

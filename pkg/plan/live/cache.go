@@ -17,20 +17,20 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// Parts of a cluster beside its nodes, which no node can be named like.
+// Parts of a cluster other than its nodes. No node can have one of these names.
 const (
-	// Unplaced are the pods that have no node, and the DeviceClasses, which tell what they want.
+	// Unplaced are the pods that have no node, and the DeviceClasses, which tell what those pods want.
 	Unplaced = "(unplaced)"
 	// Rules are the DeviceTaintRules.
 	Rules = "(rules)"
-	// Common is all else that belongs to no one node.
+	// Common is everything else that does not belong to a single node.
 	Common = "(common)"
 )
 
 const partIndex = "part"
 
-// Cache follows a cluster. It keeps objects compressed, as decoded ResourceSlices of a thousand
-// nodes take a gigabyte, and sorted into parts: a node with its slices, pods and claims is one.
+// Cache watches a cluster. It keeps objects compressed, as the decoded ResourceSlices of a thousand
+// nodes take a gigabyte. They are grouped into parts, such as a node with its slices, pods and claims.
 type Cache struct {
 	watched  []*watched
 	warnings []string
@@ -40,12 +40,12 @@ type watched struct {
 	kind
 	informer cache.SharedIndexInformer
 	handler  cache.ResourceEventHandlerRegistration
-	// failing is since when the watch cannot be started, nil while it runs.
+	// failing is when attempts to start the watch began to fail, nil while it runs.
 	failing atomic.Pointer[time.Time]
 }
 
-// NewCache finds out what the user may list; its errors are those of [Read]. changed is called
-// with a part whenever something in it changes, from several goroutines.
+// NewCache finds out what the user may list; it returns the same errors as [Read]. changed is
+// called with a part whenever something in that part changes, from several goroutines.
 func NewCache(ctx context.Context, client kubernetes.Interface, changed func(part string)) (*Cache, error) {
 	c := &Cache{}
 	for _, k := range kinds(client) {
@@ -97,7 +97,7 @@ func notify(changed func(part string)) cache.ResourceEventHandler {
 	}}
 }
 
-// Run follows the cluster while use runs, which it calls once all is read.
+// Run watches the cluster for as long as use runs, and calls use once everything has been read.
 func (c *Cache) Run(ctx context.Context, use func(context.Context) error) error {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -114,7 +114,7 @@ func (c *Cache) Run(ctx context.Context, use func(context.Context) error) error 
 	return use(ctx)
 }
 
-// StaleSince is since when something cannot be watched, zero if all can.
+// StaleSince returns when a watch started to fail, zero if all watches work.
 func (c *Cache) StaleSince() (since time.Time) {
 	for _, w := range c.watched {
 		if t := w.failing.Load(); t != nil && (since.IsZero() || t.Before(since)) {
@@ -133,7 +133,7 @@ func (c *Cache) PartOfClaim(name types.NamespacedName) string {
 }
 
 // Objects decodes some parts, or the whole cluster if none is named. The objects are in the API
-// server's order and the caller's own, except that devices share maps.
+// server's order and belong to the caller, except that devices share maps.
 func (c *Cache) Objects(parts ...string) (*Objects, error) {
 	o, u := &Objects{Warnings: slices.Clone(c.warnings)}, newUnpacker()
 	for _, w := range c.watched {

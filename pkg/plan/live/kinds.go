@@ -23,7 +23,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// Objects are those of a cluster.
+// Objects are the objects of a cluster.
 type Objects struct {
 	simulate.Input
 	PriorityClasses []*schedulingv1.PriorityClass
@@ -41,7 +41,7 @@ type ListError struct {
 func (e *ListError) Error() string { return fmt.Sprintf("list %s%s: %v", e.Resource, e.Where, e.Err) }
 func (e *ListError) Unwrap() error { return e.Err }
 
-// object is a built-in one, which has an encoding in protobuf.
+// object is a built-in object, which has a protobuf encoding.
 type object interface {
 	runtime.Object
 	metav1.Object
@@ -103,7 +103,7 @@ func kinds(c kubernetes.Interface) []kind {
 	return list
 }
 
-// failure is what the error of a list means: nothing, a warning, or a [ListError].
+// failure interprets the error from a list call: as nothing, a warning, or a [ListError].
 func (k kind) failure(err error, warnings *[]string) error {
 	switch {
 	case err == nil || k.optional && apierrors.IsNotFound(err):

@@ -58,7 +58,7 @@ func (k *packer) pack(item any) (any, error) {
 	}
 	p := &packed{namespace: o.GetNamespace(), name: o.GetName(), version: o.GetResourceVersion(), part: partOf(o)}
 	prune(o)
-	// Without the version, an update of nothing but what was pruned gives the same bytes.
+	// Without the version, an update that touches only pruned fields gives the same bytes.
 	o.SetResourceVersion("")
 	data, err := o.Marshal()
 	o.SetResourceVersion(p.version)
@@ -93,8 +93,8 @@ func partOf(o object) string {
 	return Common
 }
 
-// prune drops what is large, secret or changes often, and matters neither to plans nor to who holds
-// what.
+// prune drops fields that are large, secret or change often, and that affect neither plans nor who
+// holds what.
 func prune(o object) {
 	o.SetManagedFields(nil)
 	maps.DeleteFunc(o.GetAnnotations(), func(key, _ string) bool {
@@ -132,10 +132,10 @@ func prunePod(spec *corev1.PodSpec) {
 	}
 }
 
-// unpacker lets devices share the maps that are equal, which are most of their memory.
+// unpacker lets devices share equal maps, which make up most of their memory.
 type unpacker struct {
 	buffer []byte
-	// recent are devices of earlier slices, by the end of their names.
+	// recent are devices of earlier slices, keyed by the suffix of their names.
 	recent map[string]*resourceapi.Device
 }
 
@@ -157,8 +157,8 @@ func (u *unpacker) unpack(p *packed, into object) (err error) {
 	return nil
 }
 
-// share compares each device with the two that are most likely equal in parts: its neighbour, which
-// may be the same profile at another placement, and the same partition of another GPU.
+// share compares each device with the two most likely to be partly equal to it: its neighbour,
+// which may be the same profile at another placement, and the same partition of another GPU.
 func (u *unpacker) share(devices []resourceapi.Device) {
 	for i := range devices {
 		d := &devices[i]

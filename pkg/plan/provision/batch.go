@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// A batch ends when no pod has come for batchIdle, or after batchMost.
+	// A batch ends when no pod has arrived for batchIdle, or after batchMost.
 	batchIdle = time.Second
 	batchMost = 10 * time.Second
-	// retryInterval is how often pods that still wait are planned for again, and
-	// consolidateInterval how often nodes are looked at at least.
+	// retryInterval is how often pods that are still waiting are planned for again, and
+	// consolidateInterval is the longest time between checks for nodes to consolidate.
 	retryInterval       = 10 * time.Second
 	consolidateInterval = time.Minute
 )
@@ -20,7 +20,7 @@ const (
 // batch gathers pods, as those that are planned together are packed better.
 type batch struct {
 	seen map[types.UID]bool
-	// first and last are when pods came since the last plan, zero if none did.
+	// first and last are when the first and last pod arrived since the last plan, zero if none did.
 	first, last time.Time
 	planned     time.Time
 	// again says that pods may have lost their NodeClaim.

@@ -18,17 +18,17 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// progress is how far a reserved NodeClaim was when it was last seen.
+// progress is how far a reserved NodeClaim had got when it was last seen.
 type progress struct {
 	claim  *karpenterv1.NodeClaim
 	failed bool
-	// turn is the pod that is to be bound next, and since when.
+	// turn is the pod that is to be bound next, and since is when its turn began.
 	turn  types.UID
 	since time.Time
 }
 
-// Follow takes each reserved NodeClaim a step further. Of the cluster it needs only those, the
-// pending pods, and their nodes with slices and pods.
+// Follow takes each reserved NodeClaim a step further. From the cluster it needs only those
+// NodeClaims, the pending pods, and the NodeClaims' nodes with their slices and pods.
 func (p *Provisioner) Follow(c *Cluster) []Step {
 	pending := c.pending()
 	steps := p.noteLosses(c, pending)
@@ -91,7 +91,7 @@ func (p *Provisioner) fail(now time.Time, known *progress, pods []*corev1.Pod, r
 	return Event{reason, fmt.Sprintf("NodeClaim %s (%s) %s; that offering is left out for %s", known.claim.Name, offering, what, b.length), aboutPods(pods...)}
 }
 
-// notUsed leaves out the pods and not the offering, which one tenant could else keep from all others.
+// notUsed leaves out the pods and not the offering, or one tenant could deny the offering to all others.
 func (p *Provisioner) notUsed(now time.Time, known *progress, pods []*corev1.Pod) Event {
 	known.failed = true
 	b := p.unbound[pods[0].UID].longer(now)
@@ -109,7 +109,7 @@ func (p *Provisioner) await(c *Cluster, known *progress, node *corev1.Node, pods
 		return []Step{{Delete: claim, Event: p.fail(c.Now, known, pods, reason, what)}}
 	}
 	if !claim.Is(karpenterv1.Launched) {
-		// Providers have reasons of their own beside LaunchFailed.
+		// Providers have reasons of their own besides LaunchFailed.
 		if l := meta.FindStatusCondition(claim.Status.Conditions, karpenterv1.Launched); l != nil && l.Reason != "AwaitingReconciliation" {
 			return giveUp(LaunchFailed, "was not launched: "+l.Reason+": "+l.Message)
 		}
@@ -129,7 +129,7 @@ func (p *Provisioner) await(c *Cluster, known *progress, node *corev1.Node, pods
 			lacks = waiting[0].String()
 		}
 	}
-	// The second condition gives Karpenter its turn after the provisioner itself was away.
+	// The second condition gives Karpenter time to act after the provisioner itself was down.
 	if age > simulate.StartupTime && c.Now.Sub(known.since) > bindTime {
 		return giveUp(NodeNotReady, fmt.Sprintf("is not ready after %s: %s", simulate.StartupTime, lacks))
 	}
@@ -144,7 +144,7 @@ func (p *Provisioner) admit(c *Cluster, known *progress, node *corev1.Node, pend
 		release.Untaint, release.Taint = node, ReservedTaint
 	}
 	if len(pods) == 0 {
-		// Its spare room would draw pods from the nodes that were made for them at the same time.
+		// This node's spare room would draw pods away from the nodes made for them at the same time.
 		if c.Now.Sub(known.since) < bindTime && slices.ContainsFunc(c.NodeClaims, func(other *karpenterv1.NodeClaim) bool {
 			return isReserved(other) && other.CreationTimestamp.Sub(claim.CreationTimestamp.Time).Abs() < batchMost && len(podsOf(other, pending)) > 0
 		}) {
@@ -183,8 +183,8 @@ func hasTaint(node *corev1.Node, key string) bool {
 	return slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == key })
 }
 
-// tolerating is a copy of a pod that tolerates the provisioner's own among some taints, nil if the
-// pod does so already.
+// tolerating returns a copy of a pod that tolerates the provisioner's own taints among those given,
+// nil if the pod already does.
 func tolerating(pod *corev1.Pod, taints []corev1.Taint) *corev1.Pod {
 	more := *pod
 	for _, t := range taints {

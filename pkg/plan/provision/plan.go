@@ -23,7 +23,7 @@ type round struct {
 	*Provisioner
 	cluster *Cluster
 	pending map[types.UID]*corev1.Pod
-	// pods are those that are planned for, as the cluster has them, by "namespace/name".
+	// pods are the pods being planned for, as the cluster has them, by "namespace/name".
 	pods      map[string]*corev1.Pod
 	nominated map[types.UID]bool
 	pools     map[string]*karpenterv1.NodePool
@@ -72,7 +72,7 @@ func leaving(claim *karpenterv1.NodeClaim) bool {
 	return claim.Labels[OwnLabel] == "true" && claim.DeletionTimestamp != nil
 }
 
-// complain tells of a problem with one object, unless the last round did.
+// complain reports a problem with one object, unless the last round did.
 func (r *round) complain(about []corev1.ObjectReference, reason Reason, message string) {
 	uid := about[0].UID
 	if r.toldBefore[uid] != message && r.told[uid] != message {
@@ -118,7 +118,7 @@ func (r *round) readNodes(in *simulate.Input) {
 			}
 		}
 		if node != nil {
-			// Also after the release, which the cache may not have seen yet.
+			// Remove the taint even after the release, which the cache may not have seen yet.
 			node.Spec.Taints = slices.DeleteFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == ReservedTaint })
 			r.claims[node.Name] = claim
 		}
@@ -173,7 +173,7 @@ func (r *round) readPods(in *simulate.Input) {
 	}
 }
 
-// newcomers are the pending pods among some of a plan that had no NodeClaim before.
+// newcomers returns those of the planned pods that are pending and had no NodeClaim before.
 func (r *round) newcomers(planned []simulate.Pod) (pods []*corev1.Pod) {
 	for _, p := range planned {
 		if pod := r.pods[p.Namespace+"/"+p.Name]; pod != nil && !r.nominated[pod.UID] {
@@ -212,8 +212,8 @@ func (r *round) makeNodes(plan *simulate.Plan) {
 	}
 }
 
-// nameOf is the same for the same node for the same pods, so the API server refuses a second one.
-// A listed NodeClaim of that name is done with these pods, or they would not have been planned for.
+// nameOf gives the same name to the same node for the same pods, so the API server refuses a duplicate. A
+// listed NodeClaim of that name is done with these pods, or they would not have been planned for.
 func (r *round) nameOf(planned *simulate.NodeClaim, pods []*corev1.Pod) string {
 	for try := 0; ; try++ {
 		hash := sha256.Sum256(fmt.Appendln(nil, try, planned.Pool, planned.InstanceType, planned.Labels[corev1.LabelTopologyZone], planned.Labels[simulate.CapacityTypeLabel], uids(pods)))
@@ -224,7 +224,7 @@ func (r *round) nameOf(planned *simulate.NodeClaim, pods []*corev1.Pod) string {
 	}
 }
 
-// allowPreemption lets pods for which there is no room take that of less important ones.
+// allowPreemption lets pods for which there is no room preempt less important ones.
 func (r *round) allowPreemption(plan *simulate.Plan) {
 	var taints []corev1.Taint
 	for _, node := range r.cluster.Nodes {
@@ -292,7 +292,7 @@ func (r *round) mayGo(node *corev1.Node) bool {
 	return disrupted < allowed
 }
 
-// podsOn counts those of a node beside the ones that every node has.
+// podsOn counts the pods on a node, except the ones that every node has.
 func (c *Cluster) podsOn(node *corev1.Node) (pods int) {
 	for _, pod := range c.Pods {
 		if pod.Spec.NodeName == node.Name && !simulate.EndsWithNode(pod) {

@@ -16,7 +16,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// typesOf are the instance types as a pool allows them. The error is for limits that cannot be read.
+// typesOf returns the instance types as a pool allows them, or an error if it cannot parse the limits.
 func (p *Provisioner) typesOf(c *Cluster, pool *karpenterv1.NodePool) ([]*simulate.InstanceType, error) {
 	limits, err := limitsOf(pool)
 	if err != nil {
@@ -138,7 +138,7 @@ func allows(pool *karpenterv1.NodePool, key, value string) bool {
 	return true
 }
 
-// nodeClaim writes down a planned node.
+// nodeClaim builds the NodeClaim for a planned node.
 func nodeClaim(name string, pool *karpenterv1.NodePool, planned *simulate.NodeClaim, pods []*corev1.Pod) *karpenterv1.NodeClaim {
 	zone, capacityType := planned.Labels[corev1.LabelTopologyZone], planned.Labels[simulate.CapacityTypeLabel]
 	template, version := pool.Spec.Template, karpenterv1.GroupVersion.String()

@@ -2,11 +2,11 @@
 // to the moment when its pods are bound. It takes objects and the time, and returns what to write;
 // it does no I/O.
 //
-// A plan holds only if kube-scheduler follows it, but that would put a small pod on whichever node
-// comes first, and leave no room for the large one. So each new node has a taint of its own, which
-// its pods get to tolerate one after the other, and which goes when the last is bound.
+// A plan holds only if kube-scheduler follows it, but kube-scheduler would put a small pod on whichever
+// node comes first, and leave no room for the large one. So each new node has a taint of its own. Its
+// pods get the toleration one after the other, and the taint is removed when the last is bound.
 //
-// What must outlast a restart is on the NodeClaims, each of which names its pods.
+// State that must survive a restart is kept on the NodeClaims, each of which names its pods.
 package provision
 
 import (
@@ -27,11 +27,11 @@ import (
 
 // What administrators write on NodePools.
 const (
-	// PoolLabel is "true" on those that the provisioner uses.
+	// PoolLabel is "true" on the NodePools that the provisioner uses.
 	PoolLabel = "apportion.dev/provision"
 	// LimitsAnnotation takes the place of spec.limits: "gpus=64,nodes=10".
 	LimitsAnnotation = "apportion.dev/limits"
-	// DRAOnlyTaint keeps pods without claims from a pool. Those with claims get a toleration.
+	// DRAOnlyTaint keeps pods without claims out of a pool. Pods with claims get a toleration.
 	DRAOnlyTaint = "apportion.dev/dra-only"
 )
 
@@ -51,8 +51,8 @@ const (
 const (
 	// launchTime is how long a NodeClaim may go without being launched. It holds up all of Karpenter.
 	launchTime = time.Minute
-	// leftOutTime is how long an offering or a pod is left out after a failure. Each further one that
-	// cost a machine makes that four times as long, up to leftOutMost.
+	// leftOutTime is how long an offering or a pod is left out after a failure. Each further failure
+	// that costs a machine quadruples that time, up to leftOutMost.
 	leftOutTime = 3 * time.Minute
 	leftOutMost = 3 * time.Hour
 	// turnTime is how long a pod has its node to itself, and bindTime how long all of them have.
@@ -89,7 +89,7 @@ func (o Options) Validate() error {
 	return nil
 }
 
-// Cluster is what there is at a time. The provisioner may change its objects.
+// Cluster is a snapshot of the cluster. The provisioner may change its objects.
 type Cluster struct {
 	Now time.Time
 	simulate.Input
@@ -98,7 +98,7 @@ type Cluster struct {
 	NodePools  []*karpenterv1.NodePool
 }
 
-// Step is writes that belong together. It has at most one of them, or Untaint and then Release.
+// Step is a set of writes that belong together: at most one write, or Untaint and then Release.
 type Step struct {
 	Create *karpenterv1.NodeClaim
 	// Nominate is a NodeClaim with a new PodsAnnotation.
@@ -108,12 +108,12 @@ type Step struct {
 	// Untaint is a node, and Taint the key that it loses.
 	Untaint *corev1.Node
 	Taint   string
-	// Release takes the marks of being reserved from a NodeClaim and its node.
+	// Release removes the reservation marks from a NodeClaim and its node.
 	Release *karpenterv1.NodeClaim
 	// Bound is how many pods the node has by then.
 	Bound  int
 	Delete *karpenterv1.NodeClaim
-	// Event is told once the writes are done.
+	// Event is recorded once the writes are done.
 	Event Event
 }
 
@@ -125,7 +125,7 @@ type Event struct {
 	About []corev1.ObjectReference
 }
 
-// Reason is that of a Kubernetes Event, and a label of the metrics.
+// Reason is the reason of a Kubernetes Event, and a label of the metrics.
 type Reason string
 
 // The reasons; docs/provisioner.md explains them.
@@ -148,7 +148,7 @@ var (
 	WarningReasons = []Reason{NoNodePlanned, LaunchFailed, NodeNotReady, NodeNotUsed, Misconfigured}
 )
 
-// Provisioner remembers what a restart may lose without harm. It is for one goroutine.
+// Provisioner holds state that a restart may lose without harm. It is not safe for concurrent use.
 type Provisioner struct {
 	options Options
 	cache   *allocator.Cache
@@ -174,12 +174,12 @@ func (b backoff) longer(now time.Time) backoff {
 	return backoff{now.Add(length), length}
 }
 
-// New returns one that has seen nothing.
+// New returns a Provisioner that has seen nothing yet.
 func New(options Options) *Provisioner {
 	return &Provisioner{options: options, cache: allocator.NewCache(), reserved: map[string]*progress{}, leftOut: map[offeringKey]backoff{}, unbound: map[types.UID]backoff{}}
 }
 
-// Done is told of each step whose writes succeeded.
+// Done is called for each step whose writes succeeded.
 func (p *Provisioner) Done(step Step) {
 	if step.Create != nil {
 		// Karpenter may delete it before it is ever listed.
@@ -197,7 +197,7 @@ func (p *Provisioner) Done(step Step) {
 // Reserved is how many NodeClaims wait for their pods.
 func (p *Provisioner) Reserved() int { return len(p.reserved) }
 
-// Waiting are the pods that it serves and that kube-scheduler has failed to place.
+// Waiting returns the pods that the provisioner serves and that kube-scheduler has failed to place.
 func (p *Provisioner) Waiting(in *simulate.Input) []*corev1.Pod {
 	wants := in.WantsDevices()
 	return slices.DeleteFunc(slices.Clone(in.Pods), func(pod *corev1.Pod) bool {
@@ -205,7 +205,7 @@ func (p *Provisioner) Waiting(in *simulate.Input) []*corev1.Pod {
 			return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason != corev1.PodReasonSchedulingGated
 		})
 		served := len(pod.Spec.ResourceClaims) > 0 || p.options.ExtendedResources && wants(pod)
-		// With a nominated node it is being bound, or others are making room for it.
+		// A pod with a nominated node is being bound, or other pods are making room for it.
 		return !simulate.Pending(pod) || !failed || !served || pod.Status.NominatedNodeName != ""
 	})
 }
@@ -233,7 +233,7 @@ func (c *Cluster) pending() map[types.UID]*corev1.Pod {
 	return pending
 }
 
-// nodeOf is nil while a NodeClaim has none.
+// nodeOf returns nil while a NodeClaim has no node.
 func (c *Cluster) nodeOf(claim *karpenterv1.NodeClaim) *corev1.Node {
 	for _, node := range c.Nodes {
 		if node.Spec.ProviderID != "" && node.Spec.ProviderID == claim.Status.ProviderID {
@@ -243,7 +243,7 @@ func (c *Cluster) nodeOf(claim *karpenterv1.NodeClaim) *corev1.Node {
 	return nil
 }
 
-// labelsOf are those of a NodeClaim's node, and the preferred ones where it is not launched yet.
+// labelsOf returns the labels of a NodeClaim's node, or the preferred ones if it is not launched yet.
 func labelsOf(claim *karpenterv1.NodeClaim) map[string]string {
 	labels := map[string]string{}
 	for _, r := range claim.Spec.Requirements {

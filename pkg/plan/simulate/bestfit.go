@@ -9,7 +9,7 @@ import (
 
 // slack is what a target has left.
 type slack struct {
-	// units are devices, resources the smallest part of any resource.
+	// units counts devices, and resources is the smallest fraction left of any resource.
 	units, resources float64
 }
 
@@ -27,7 +27,7 @@ func (p *planner) slack(a *attempt) slack {
 	} else {
 		s, allocatable, name = a.options[0].hardware.stock, a.options[0].room, a.options[0].Name
 	}
-	// Which labels the node will have is open yet; the placements differ little.
+	// The node's labels are not decided yet; the placements differ little.
 	all := slices.Concat(t.held, takenBy(placementsOn(a.result, name)[0].Claims))
 	if before := p.alloc.Alternatives(t.name, name); len(before) > 0 {
 		all = append(all, takenBy(before[0].Claims)...)

@@ -17,10 +17,10 @@ import (
 
 // lowerBound is how many new nodes the pods on the plan's node claims need in any plan.
 //
-// Pods that have an instance type in common, directly or through others, form a group:
-// no node can have pods of two groups, so the bounds of groups add up. In a group, what
-// each pod takes at least of a node of any of its instance types is summed up for each
-// dimension and rounded up to whole nodes. The scarcest dimension decides.
+// Pods that have an instance type in common, directly or through others, form a group: no node can
+// have pods of two groups, so the bounds of groups add up. Within a group, each pod's minimum
+// fraction of a node, over all its instance types, is summed for each dimension and rounded up to
+// whole nodes. The scarcest dimension decides.
 //
 // The bound on price is the same sum with each part at the lowest price that is known for it.
 func (p *planner) lowerBound() LowerBound {
@@ -44,14 +44,14 @@ func (p *planner) lowerBound() LowerBound {
 	return bound
 }
 
-// groups are of pods that may share nodes.
+// groups are sets of pods that may share nodes.
 type groups struct {
 	// of is the group of each instance type, and sums are the demands of groups.
 	of   map[*option]int
 	sums []demand
 }
 
-// add puts pods into the group of their instance types, which become one.
+// add puts pods into the group of their instance types, merging those types' groups into one.
 func (g *groups) add(types []*option, d demand) {
 	into := len(g.sums)
 	g.sums = append(g.sums, maps.Clone(d))
@@ -70,7 +70,7 @@ func (g *groups) add(types []*option, d demand) {
 	}
 }
 
-// rounding keeps errors of floating point from adding a node.
+// rounding keeps floating-point errors from adding a node.
 const rounding = 1e-6
 
 func (g *groups) bound() LowerBound {
@@ -95,22 +95,22 @@ func (g *groups) bound() LowerBound {
 	return bound
 }
 
-// demand says how much of a node something takes at least, by dimension: 1 is all that
-// one node has. What lies on one node adds up to at most 1 in every dimension.
+// demand is the minimum fraction of a node that something takes, by dimension: 1 is all that one
+// node has. The demands on one node add up to at most 1 in every dimension.
 //
-// A dimension is a resource ("cpu"), a kind of counter ("memory-slice of DRIVER", where
-// counters that differ only in their number count together), or the number of devices
-// ("devices of DRIVER"), where a partition is its part of the counters on average.
+// A dimension is a resource ("cpu"), a kind of counter ("memory-slice of DRIVER", where counters
+// that differ only in their number count together), or the number of devices ("devices of DRIVER"),
+// where a partition counts as its average fraction of the counters.
 type demand map[string]float64
 
-// add sums up.
+// add adds other to d, multiplied by times.
 func (d demand) add(other demand, times float64) {
 	for dimension, part := range other {
 		d[dimension] += part * times
 	}
 }
 
-// least keeps what both demands have in common; nil stands for no demand that is known.
+// least keeps the minimum of both demands in each dimension; nil means that no demand is known.
 func least(a, b demand) demand {
 	if a == nil {
 		return maps.Clone(b)
@@ -123,19 +123,19 @@ func least(a, b demand) demand {
 	return a
 }
 
-// weigher finds demands. What is taken of devices does not matter to it.
+// weigher computes demands. It ignores which devices are already taken.
 type weigher struct {
 	book    *claimBook
 	classes map[string]*resourceapi.DeviceClass
-	// offers are the devices of instance types, elsewhere those of the cluster that are
-	// not bound to one node.
+	// offers are the devices of instance types, and elsewhere are the cluster's devices that are not
+	// bound to one node.
 	offers    map[*hardware][]offer
 	elsewhere []offer
 	selectors *cel.Cache
 	matched   map[matchKey]bool
 }
 
-// offer is a device with the parts that it takes of all that its node has.
+// offer is a device with the fractions of its node's totals that it takes.
 type offer struct {
 	driver string
 	device *resourceapi.Device
@@ -174,7 +174,7 @@ func offersOf(s *stock) []offer {
 	return offers
 }
 
-// partsOf is what a device takes of its node's totals.
+// partsOf returns the fractions of its node's totals that a device takes.
 func (u *unit) partsOf(device *resourceapi.Device, totals demand) demand {
 	takes, parts := demand{}, demand{}
 	if len(u.counters) > 0 {
@@ -198,8 +198,8 @@ func ofCounters(driver string, counters map[string]resourceapi.Counter) demand {
 	return sums
 }
 
-// shareOf is the least part of a device that an allocation takes. Of a device that can be
-// shared it is the part of its memory that is asked for, else the policy's default.
+// shareOf is the minimum fraction of a device that an allocation takes. For a device that can be
+// shared, it is the fraction of its memory that is requested, or else the policy's default.
 func shareOf(o offer, asked *resourceapi.CapacityRequirements) float64 {
 	if o.device.AllowMultipleAllocations == nil || !*o.device.AllowMultipleAllocations {
 		return 1
@@ -220,8 +220,8 @@ func shareOf(o offer, asked *resourceapi.CapacityRequirements) float64 {
 	return min(1, ratio(amount, memory.Value))
 }
 
-// ofClaim is what a claim takes at least of a node of an instance type, nil if it cannot
-// be met there.
+// ofClaim is a claim's minimum demand on a node of an instance type, nil if the claim cannot be
+// satisfied there.
 func (w *weigher) ofClaim(ctx context.Context, claim *resourceapi.ResourceClaim, it *hardware) demand {
 	sum := demand{}
 	for _, request := range claim.Spec.Devices.Requests {
@@ -251,7 +251,7 @@ func (w *weigher) ofClaim(ctx context.Context, claim *resourceapi.ResourceClaim,
 
 func (w *weigher) ofRequest(ctx context.Context, r *resourceapi.DeviceSubRequest, it *hardware) demand {
 	if slices.ContainsFunc(w.elsewhere, func(o offer) bool { return w.matches(ctx, r, o) }) {
-		return demand{} // It may take nothing of the node.
+		return demand{} // It may take nothing from the node.
 	}
 	all, found := demand{}, demand(nil)
 	for _, o := range w.offers[it] {
@@ -273,8 +273,8 @@ func (w *weigher) ofRequest(ctx context.Context, r *resourceapi.DeviceSubRequest
 	return result
 }
 
-// matches says whether the selectors of a class and of a request select a device. What
-// cannot be told counts as selected, which can only lower a demand.
+// matches says whether the selectors of a class and of a request select a device. If that cannot be
+// determined, the device counts as selected, which can only lower a demand.
 func (w *weigher) matches(ctx context.Context, r *resourceapi.DeviceSubRequest, o offer) bool {
 	selectors := r.Selectors
 	if class := w.classes[r.DeviceClassName]; class != nil {
@@ -301,7 +301,7 @@ func (w *weigher) selects(ctx context.Context, expression string, o offer) bool 
 	return result
 }
 
-// ofClaims is what a pod's claims take at least of a node. Pods that share one split it evenly.
+// ofClaims is the minimum demand of a pod's claims on a node. Pods that share a claim split it evenly.
 func (w *weigher) ofClaims(ctx context.Context, claims []*resourceapi.ResourceClaim, h *hardware) demand {
 	if w.offers[h] == nil {
 		w.offers[h] = offersOf(h.stock)

@@ -32,7 +32,7 @@ func TestLowerBounds(t *testing.T) {
 			in := newInput(machine("m", 1, "", shareable("gpu-0", "80Gi"), shareable("gpu-1", "80Gi")))
 			return pods(in, 7, withMemory(request(1), "30Gi"))
 		}, simulate.LowerBound{Nodes: 2, Because: "devices of " + driver, Price: 1.31}},
-		// The one alternative takes a whole GPU, the other a quarter of one.
+		// One alternative takes a whole GPU, the other a quarter of one.
 		"alternatives": {func() *simulate.Input {
 			sub := func(name, kind string) resourceapi.DeviceSubRequest {
 				return resourceapi.DeviceSubRequest{
@@ -43,7 +43,7 @@ func TestLowerBounds(t *testing.T) {
 			r := resourceapi.DeviceRequest{Name: "gpu", FirstAvailable: []resourceapi.DeviceSubRequest{sub("w", "whole"), sub("q", "quarter")}}
 			return pods(newInput(partitionedMachine("m", 1, 1)), 5, r)
 		}, simulate.LowerBound{Nodes: 2, Because: "devices of " + driver, Price: 1.25}},
-		// All of what there is, which is 2 of 8 and on the other type 4 of 4.
+		// All matching devices, which is 2 of 8 on one type and 4 of 4 on the other.
 		"all": {func() *simulate.Input {
 			in := newInput(
 				machine("a", 1, "", append(gpus(6), gpu("x-0", "kind=x"), gpu("x-1", "kind=x"))...),
@@ -61,7 +61,7 @@ func TestLowerBounds(t *testing.T) {
 			}
 			return in
 		}, simulate.LowerBound{Nodes: 2, Because: "cpu", Price: 2}},
-		// It might be the other type, of which it is not known how many CPUs it has.
+		// It might be the other type, whose number of CPUs is unknown.
 		"CPU is not limited everywhere": {func() *simulate.Input {
 			in := pods(newInput(machine("m", 1, "10", gpus(8)...), machine("n", 2, "", gpus(8)...)), 5, request(1))
 			for _, pod := range in.Pods {

@@ -61,7 +61,7 @@ func (b *claimBook) isShared(claim *resourceapi.ResourceClaim) bool {
 	return b.users[nameOf(claim)] > 1
 }
 
-// ClaimNames are those of a pod's claims, but for the ones that are yet to be made.
+// ClaimNames returns the names of a pod's claims, except those that are yet to be created.
 func ClaimNames(pod *corev1.Pod) []types.NamespacedName {
 	var names []types.NamespacedName
 	for i := range pod.Spec.ResourceClaims {
@@ -76,8 +76,8 @@ func nameOf(object metav1.Object) types.NamespacedName {
 	return types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}
 }
 
-// podClaims gives the claims of a pod in its order, without that for extended resources.
-// The error says, for the user, why the pod cannot be scheduled.
+// podClaims returns a pod's claims in order, without the claim for extended resources. The error
+// tells the user why the pod cannot be scheduled.
 func (b *claimBook) podClaims(pod *corev1.Pod) ([]*resourceapi.ResourceClaim, error) {
 	var claims []*resourceapi.ResourceClaim
 	for i := range pod.Spec.ResourceClaims {

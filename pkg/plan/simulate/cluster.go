@@ -35,21 +35,21 @@ type shared struct {
 	settings Options
 	book     *claimBook
 	volumes  *volumes.Index
-	// nodes are as before any plan, by name. Each plan has copies.
+	// nodes are in their state before any plan, by name. Each plan has copies.
 	nodes []*target
 	// pending are the pods to be placed, in order.
 	pending []*podState
 	kinds   map[string]*kind
-	// slices are those that are searched, with the taints of rules; starting are those for which
-	// templates stand in.
+	// slices are the slices to search, with taint rules applied; starting are the slices that
+	// templates stand in for.
 	slices, starting []*resourceapi.ResourceSlice
-	// elsewhere are the devices that are no node's own.
+	// elsewhere are the devices that do not belong to a single node.
 	elsewhere *stock
 	options   []*option
 	hardware  map[hardwareKey]*hardware
-	// topologyKeys are the labels but the hostname by which pods spread, attract or repel.
+	// topologyKeys are the labels, other than the hostname, by which pods spread, attract or repel.
 	topologyKeys []string
-	// departing are pods of which what they hold counts as free.
+	// departing are the pods whose resources count as free.
 	departing map[types.UID]bool
 	weigher   *weigher
 	// empty is a plan that stays without pods.
@@ -186,7 +186,7 @@ func (s *shared) start(t *target, it *InstanceType, own []*resourceapi.ResourceS
 	return others
 }
 
-// daemonRequests is what DaemonSets will take of a node, beside their pods that are running there.
+// daemonRequests is what DaemonSets will take on a node, besides their pods already running there.
 func (s *shared) daemonRequests(node *corev1.Node, running []*topology.Pod) corev1.ResourceList {
 	var sum corev1.ResourceList
 	for _, set := range s.in.DaemonSets {

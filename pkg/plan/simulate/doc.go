@@ -6,7 +6,7 @@
 // file and no cloud: instance types come with the templates of what their drivers will
 // publish.
 //
-// Of kube-scheduler's other rules it knows those that can refuse a node: node selectors and
+// Of kube-scheduler's other rules, it implements those that can reject a node: node selectors and
 // affinity, taints, resource requests, host ports, topology spread, affinity between pods, and
-// volumes. It knows no preferences and no preemption.
+// volumes. It does not model preferences or preemption.
 package simulate

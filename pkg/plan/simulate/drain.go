@@ -20,13 +20,13 @@ import (
 // DoNotDisrupt is Karpenter's annotation for pods, nodes and NodeClaims that must stay.
 const DoNotDisrupt = "karpenter.sh/do-not-disrupt"
 
-// EndsWithNode says whether a pod ends with its node: that of a DaemonSet, or a static one.
+// EndsWithNode says whether a pod ends with its node: a DaemonSet pod or a static pod.
 func EndsWithNode(pod *corev1.Pod) bool {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	return owner != nil && (owner.Kind == "DaemonSet" || owner.Kind == "Node")
 }
 
-// evicted is the pod that takes the place of one that runs.
+// evicted returns the pod that replaces a running one.
 func evicted(pod *corev1.Pod) *corev1.Pod {
 	again := *pod
 	again.Spec.NodeName = ""
@@ -65,8 +65,8 @@ func (s *shared) drain() error {
 	return nil
 }
 
-// consolidate finds nodes with devices whose pods all fit on other nodes that exist. It tries
-// those with the fewest pods first, and keeps those to which the plan gives pods.
+// consolidate finds nodes with devices whose pods all fit on other existing nodes. It tries the
+// nodes with the fewest pods first, and keeps any node on which the plan places pods.
 func (p *planner) consolidate(ctx context.Context) error {
 	for _, t := range sorted(p.nodes, func(a, b *target) int { return cmp.Compare(len(a.running), len(b.running)) }) {
 		if len(t.pods) > 0 || len(t.stock.units) == 0 || t.starting != nil || t.node.DeletionTimestamp != nil || !p.shared.settings.Consolidate(t.node) {
@@ -84,7 +84,7 @@ func (p *planner) consolidate(ctx context.Context) error {
 	return nil
 }
 
-// movable are the pods that need another place if a node goes, or why it must stay.
+// movable returns the pods that need another place if a node goes, or why the node must stay.
 func (s *shared) movable(t *target) (pods []*podState, reason string) {
 	if t.node.Annotations[DoNotDisrupt] == "true" {
 		return nil, "it has the annotation " + DoNotDisrupt
@@ -176,7 +176,7 @@ func (p *planner) restore(t *target, old target) {
 	}
 }
 
-// newUser says whether placing a pod adds to those for which a claim is reserved.
+// newUser says whether placing a pod adds to the pods for which a claim is reserved.
 func newUser(pod *corev1.Pod, claim *resourceapi.ResourceClaim) bool {
 	return !slices.ContainsFunc(claim.Status.ReservedFor, func(user resourceapi.ResourceClaimConsumerReference) bool { return user.UID == pod.UID })
 }

@@ -11,7 +11,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 )
 
-// Explanation says where one pod fits, and where not and why.
+// Explanation says where one pod fits, where it does not, and why.
 type Explanation struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -30,8 +30,8 @@ func (e *Explanation) Fits() bool {
 	return slices.ContainsFunc(e.Nodes, fits) || slices.ContainsFunc(e.InstanceTypes, fits)
 }
 
-// Explain looks at every node and every instance type for pending pods of the input, for each as
-// if no other was pending.
+// Explain checks every node and every instance type for pending pods of the input, treating each
+// pod as if no other were pending.
 func Explain(ctx context.Context, in *Input, options Options, pods ...*corev1.Pod) ([]*Explanation, error) {
 	s, err := newShared(in, options)
 	if err != nil {
@@ -82,7 +82,7 @@ func nowhere(candidates []Candidate) string {
 	return "there is no node, and no instance type was given"
 }
 
-// candidates says what a pod would get on each target, or why nothing.
+// candidates says what a pod would get on each target, or why it does not fit.
 func (p *planner) candidates(ctx context.Context, q *question, targets ...*target) ([]Candidate, error) {
 	all := []Candidate{}
 	for _, t := range targets {
@@ -104,8 +104,8 @@ func (p *planner) candidates(ctx context.Context, q *question, targets ...*targe
 	return all, nil
 }
 
-// byInstanceType makes one candidate of all options of an instance type: the first that fits, or
-// their reasons.
+// byInstanceType merges all options of an instance type into one candidate: the first option that
+// fits, or the reasons why none does.
 func (p *planner) byInstanceType(t *target, found *attempt, why refusals) []Candidate {
 	var all []Candidate
 	index := map[string]int{}
@@ -133,7 +133,7 @@ func (p *planner) byInstanceType(t *target, found *attempt, why refusals) []Cand
 	return all
 }
 
-// whyNotPlaced explains the pods that are left, those of a kind once.
+// whyNotPlaced explains the pods that are left, once for each kind.
 func (p *planner) whyNotPlaced(ctx context.Context) (_ []NotPlaced, err error) {
 	all, first := []NotPlaced{}, map[*kind]NotPlaced{}
 	for _, pod := range sorted(p.notPlaced, func(a, b *podState) int { return comparePods(a.pod, b.pod) }) {

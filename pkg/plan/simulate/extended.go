@@ -13,8 +13,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/deviceclass/extendedresourcecache"
 )
 
-// extendedClaim is the claim that kube-scheduler makes for what a pod's containers
-// request of extended resources that a class serves (KEP-5004).
+// extendedClaim is the claim that kube-scheduler makes when a pod's containers request extended
+// resources that a class serves (KEP-5004).
 func (b *claimBook) extendedClaim(pod *corev1.Pod, resources []corev1.ResourceName) *resourceapi.ResourceClaim {
 	meta := metav1.ObjectMeta{Annotations: map[string]string{resourceapi.ExtendedResourceClaimAnnotation: "true"}}
 	return b.make(pod, "extended-resources", meta, resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: b.requestsFor(pod, resources)}})
@@ -45,8 +45,8 @@ func extendedRequests(pod *corev1.Pod, resource corev1.ResourceName, class strin
 		}
 	}
 	request := func(i int, count int64) resourceapi.DeviceRequest {
-		// The name that kube-scheduler gives it: places of the container and of the
-		// resource among those that it requests.
+		// The name that kube-scheduler gives the request: the container's index, and the resource's index
+		// among the container's requests.
 		names := slices.Sorted(maps.Keys(containers[i].Resources.Requests))
 		return resourceapi.DeviceRequest{
 			Name: fmt.Sprintf("container-%d-request-%d", i, slices.Index(names, resource)),

@@ -18,7 +18,7 @@ const extended = corev1.ResourceName("example.com/gpu")
 func container(kind string, gpus int64) corev1.Container {
 	c := corev1.Container{Name: kind}
 	if gpus > 0 {
-		// The CPU comes before the extended resource, and so does its number.
+		// The CPU sorts before the extended resource, and so gets the lower index.
 		c.Resources.Requests = corev1.ResourceList{
 			extended: *resource.NewQuantity(gpus, resource.DecimalSI), corev1.ResourceCPU: resource.MustParse("1"),
 		}
@@ -145,7 +145,7 @@ func TestClaimsThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-// What pods that leave hold is free for a plan, and held for an explanation.
+// What departing pods hold counts as free for a plan, and as held for an explanation.
 func TestPodsThatAreBeingDeleted(t *testing.T) {
 	in := newInput()
 	node := addNode(in, "node-a", "4", gpus(1)...)

@@ -101,7 +101,7 @@ func (p *planner) describe(t *target, s *stock, node *corev1.Node) ([]Pod, Unuse
 	return pods, unused
 }
 
-// describeClaims says what claims get of a node's own stock and of the cluster's.
+// describeClaims says what claims get from a node's own stock and from the cluster's.
 func describeClaims(claims []allocator.ClaimAllocation, own, cluster *stock) []Claim {
 	var result []Claim
 	for _, c := range claims {
@@ -152,7 +152,7 @@ func leftOver(allocatable, used corev1.ResourceList) corev1.ResourceList {
 	return left
 }
 
-// readHeld notes what claims have of the devices of nodes since before the plan.
+// readHeld records which devices of nodes were already held by claims before the plan.
 func (s *shared) readHeld() {
 	nodes := map[schedulerapi.DeviceID]*target{}
 	for _, t := range s.nodes {

@@ -16,7 +16,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// Input is what a plan depends on. Nothing of it is changed.
+// Input is what a plan depends on. It is never modified.
 type Input struct {
 	// Nodes are those that exist.
 	Nodes []*corev1.Node
@@ -24,7 +24,7 @@ type Input struct {
 	Slices     []*resourceapi.ResourceSlice
 	TaintRules []*resourceapi.DeviceTaintRule
 	Classes    []*resourceapi.DeviceClass
-	// Claims are all ResourceClaims, of which the status says what is allocated.
+	// Claims are all ResourceClaims; their status says what is allocated.
 	Claims         []*resourceapi.ResourceClaim
 	ClaimTemplates []*resourceapi.ResourceClaimTemplate
 	// Pods are all pods. Those that have no node and are not finished are planned for;
@@ -55,23 +55,23 @@ type Nomination struct {
 // InstanceType is what a new node may become.
 type InstanceType struct {
 	allocator.InstanceType
-	// Allocatable is what pods get of its nodes. Of cpu, memory, ephemeral-storage and
-	// pods, what is not named is not limited; of anything else there is none.
+	// Allocatable is what pods can use on its nodes. If cpu, memory, ephemeral-storage or pods is not
+	// listed, it is unlimited; any other resource that is not listed is zero.
 	Allocatable corev1.ResourceList
-	// Taints are those of its nodes.
+	// Taints are the taints of its nodes.
 	Taints []corev1.Taint
 	// VolumeLimits is how many volumes each CSI driver can attach to a node.
 	VolumeLimits map[string]int
-	// Offerings are the ways to get a node. Without any, all combinations of Labels can be had.
+	// Offerings are the ways to get a node. Without any, all combinations of Labels are available.
 	Offerings []Offering
-	// Pool is nil if there is none. Nodes of a pool have no other labels than those named here, so
-	// pods cannot make them up, and are made only for pods that need their devices.
+	// Pool is nil if there is none. Nodes of a pool have only the labels named here, so pods cannot
+	// make labels up. Such nodes are made only for pods that need their devices.
 	Pool *NodePool
 	// Capacity is what one node counts against the pool's limits.
 	Capacity corev1.ResourceList
 }
 
-// What the capacity of an instance type has beside its allocatable.
+// Resources that an instance type's capacity has in addition to its allocatable.
 const (
 	ResourceNodes = "nodes"
 	ResourceGPUs  = "gpus"
@@ -85,22 +85,22 @@ type Offering struct {
 	Zone string `json:"zone,omitempty"`
 	// CapacityType is on-demand, spot or reserved.
 	CapacityType string `json:"capacityType,omitempty"`
-	// Reservation names capacity that is set aside, and Count is how many nodes are left of it.
+	// Reservation names capacity that is set aside, and Count is how many of its nodes are left.
 	Reservation string `json:"reservation,omitempty"`
 	Count       *int   `json:"count,omitempty"`
-	// Price is that of the instance type if nil. 0 is for what is paid already.
+	// Price defaults to the instance type's price if nil. 0 is for capacity that is already paid for.
 	Price       *float64 `json:"price,omitempty"`
 	Unavailable bool     `json:"unavailable,omitempty"`
 }
 
-// Labels are those that it gives to a node.
+// Labels returns the labels that the offering gives to a node.
 func (o Offering) Labels() map[string]string {
 	labels := map[string]string{corev1.LabelTopologyZone: o.Zone, CapacityTypeLabel: o.CapacityType}
 	maps.DeleteFunc(labels, func(_, value string) bool { return value == "" })
 	return labels
 }
 
-// NodePool is instance types that are preferred and limited together.
+// NodePool is a set of instance types that are preferred and limited together.
 type NodePool struct {
 	Name string
 	// Weight comes before price: a pod gets a new node from the heaviest pool that has one for it.
@@ -109,14 +109,14 @@ type NodePool struct {
 	Limits corev1.ResourceList
 }
 
-// Options are choices.
+// Options control how a plan is made.
 type Options struct {
 	// Policy is allocator.Predict if empty.
 	Policy allocator.Policy
 	// Budget limits a search, in search nodes; allocator.DefaultBudget if 0.
 	Budget int
-	// KeepTerminating counts what pods that are being deleted hold as held. Otherwise it
-	// is free, as it soon will be.
+	// KeepTerminating counts the resources of pods that are being deleted as held. Otherwise they
+	// count as free, as they soon will be.
 	KeepTerminating bool
 	// Now tells which nodes are younger than [StartupTime]. All are if it is zero.
 	Now time.Time
@@ -130,7 +130,7 @@ type Options struct {
 	Cache *allocator.Cache
 }
 
-// Validate complains about what the caller could have known, as [Make] and [Explain] do.
+// Validate reports mistakes that the caller could have avoided, as [Make] and [Explain] do.
 func (in *Input) Validate() error {
 	type key struct {
 		pool *NodePool

@@ -10,18 +10,18 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
 
-// kind is pods that can take each other's place, but for what they ask of other pods' places.
+// kind is a set of pods that are interchangeable, except for their rules on where other pods are.
 type kind struct {
 	number int
 	// problem says why none of them can go anywhere.
 	problem string
-	// options are those on which one fits alone, and parts how much of each it takes at least, in
-	// the dimension of which it takes most.
+	// options are those on which one such pod fits alone. parts is the minimum fraction of each option
+	// that the pod takes, in the dimension where it takes most.
 	options []*option
 	parts   map[*option]float64
-	// least is what one takes at least of any node, and cost what that is worth at the lowest price.
+	// least is one pod's minimum demand on any node, and cost is what that is worth at the lowest price.
 	least, cost demand
-	// size is the least of parts. value is the least that it costs on what is not reserved.
+	// size is the smallest of parts. value is one pod's lowest cost on capacity that is not reserved.
 	size, value float64
 }
 
@@ -96,7 +96,7 @@ func (s *shared) weighKind(ctx context.Context, pod *podState) (err error) {
 	return nil
 }
 
-// add notes what a pod takes of an option.
+// add records a pod's demand on an option.
 func (k *kind) add(o *option, d demand) {
 	part := 0.0
 	for _, of := range d {

@@ -20,12 +20,12 @@ type option struct {
 	allocator.InstanceType
 	of       *InstanceType
 	offering Offering
-	// index is its place among all, by preference.
+	// index is its position among all options, by preference.
 	index    int
 	hardware *hardware
 	// node has the taints, and the labels that can have only one value.
 	node *corev1.Node
-	// room is what the pods of DaemonSets leave of a node.
+	// room is what is left of a node after DaemonSet pods.
 	room    corev1.ResourceList
 	charges []charge
 }
@@ -37,7 +37,7 @@ type hardware struct {
 	memory    float64
 }
 
-// charge is what one node takes of something that is limited.
+// charge is how much of a limited quantity one node takes.
 type charge struct {
 	// quota names the limit, for people.
 	quota        string
@@ -66,7 +66,7 @@ type hardwareKey struct {
 	length int
 }
 
-// makeOptions lists all, with the preferred first.
+// makeOptions lists all options, preferred ones first.
 func (s *shared) makeOptions() {
 	selected := s.selectedKeys()
 	for _, it := range s.in.InstanceTypes {

@@ -13,7 +13,7 @@ type Plan struct {
 	Policy allocator.Policy `json:"policy"`
 	// NodeClaims are the nodes to be made, in the order in which they were opened.
 	NodeClaims []NodeClaim `json:"nodeClaims"`
-	// Nodes are those that exist and get pods, by name.
+	// Nodes are the existing nodes that get pods, by name.
 	Nodes []NodePods `json:"nodes"`
 	// NotPlaced are the pods that go nowhere, in the order of planning.
 	NotPlaced []NotPlaced `json:"notPlaced"`
@@ -30,8 +30,8 @@ type Plan struct {
 type NodeClaim struct {
 	// Name is unique among the names of nodes and node claims.
 	Name string `json:"name"`
-	// InstanceType is the cheapest of the survivors: of those with prices the one with
-	// the lowest, then the one with the least devices, CPU and memory.
+	// InstanceType is the cheapest of the survivors: the one with the lowest known price, then the one
+	// with the fewest devices and the least CPU and memory.
 	InstanceType string   `json:"instanceType"`
 	Price        *float64 `json:"price,omitempty"`
 	Pool         string   `json:"pool,omitempty"`
@@ -39,13 +39,13 @@ type NodeClaim struct {
 	// Fallbacks are survivors that may be launched instead: in the same pool, zone and capacity
 	// type, within [FallbackFactor] of the price, and no larger in anything that is limited.
 	Fallbacks []string `json:"fallbacks,omitempty"`
-	// Requests are the sums of its pods', without what classes serve.
+	// Requests are the sums of its pods' requests, without the resources that classes serve.
 	Requests corev1.ResourceList `json:"requests"`
 	// Labels are what the node needs for the plan to hold: those of its instance type,
 	// with one value each, and what selectors of its pods ask for.
 	Labels map[string]string `json:"labels"`
-	// RequiredLabels are the keys of those labels that must be as they are. Others may
-	// have other values of the instance type.
+	// RequiredLabels are the keys of the labels that must have exactly these values. The others may
+	// have any other value that the instance type allows.
 	RequiredLabels []string `json:"requiredLabels,omitempty"`
 	// Taints are those of the instance type.
 	Taints []corev1.Taint `json:"taints,omitempty"`
@@ -79,10 +79,10 @@ type Pod struct {
 	Name      string `json:"name"`
 	// Claims are those that were not allocated before, in the pod's order.
 	Claims []Claim `json:"claims,omitempty"`
-	// Allocated are claims that were, in the cluster or for a pod before this one.
+	// Allocated are claims that were already allocated, in the cluster or for an earlier pod.
 	Allocated []string `json:"allocatedClaims,omitempty"`
-	// Unlike says that kube-scheduler's first fit would take other devices of this node
-	// than the plan does. It is false with policy predict.
+	// Unlike says that kube-scheduler's first fit would take different devices on this node than the
+	// plan does. It is false with policy predict.
 	Unlike bool `json:"unlikeScheduler,omitempty"`
 }
 
@@ -99,7 +99,7 @@ type Device struct {
 	Driver  string `json:"driver"`
 	// Pool is empty for a pool that will have the node's name.
 	Pool string `json:"pool,omitempty"`
-	// Device is its name, on a node claim that of the template.
+	// Device is the device's name; on a node claim, its name in the template.
 	Device string `json:"device"`
 	// Kind says what it is in a word or two, such as a product's or a profile's name.
 	Kind string `json:"kind,omitempty"`
@@ -112,12 +112,12 @@ type Device struct {
 
 // Unused is what a node has left.
 type Unused struct {
-	// Devices are those of which nothing is taken, by kind: whole ones, and not the
-	// partitions that they could become.
+	// Devices are the completely unused devices, by kind: whole ones, and not the partitions that they
+	// could become.
 	Devices []UnusedDevices `json:"devices,omitempty"`
-	// Parts are what is left of devices of which something is taken.
+	// Parts are what is left of partly used devices.
 	Parts []UnusedPart `json:"parts,omitempty"`
-	// Resources are what is left of those that the node limits.
+	// Resources are what is left of the resources that the node limits.
 	Resources corev1.ResourceList `json:"resources,omitempty"`
 }
 
@@ -144,7 +144,7 @@ type NotPlaced struct {
 	Name      string `json:"name"`
 	// Reason is set where it does not depend on the candidate.
 	Reason string `json:"reason,omitempty"`
-	// Candidates say why not there: nodes, then node claims, then instance types.
+	// Candidates say why the pod does not fit on each: nodes, then node claims, then instance types.
 	Candidates []Candidate `json:"candidates,omitempty"`
 	// Like names an earlier pod of the namespace whose candidates are also this one's.
 	Like     string `json:"like,omitempty"`
@@ -179,10 +179,10 @@ const (
 type Candidate struct {
 	Kind CandidateKind `json:"kind"`
 	Name string        `json:"name"`
-	// InstanceType is the one of a node claim of which the reason speaks.
+	// InstanceType is, for a node claim, the instance type that the reason refers to.
 	InstanceType string `json:"instanceType,omitempty"`
 	Fits         bool   `json:"fits"`
-	// Reason is the first unmet thing.
+	// Reason is the first unmet requirement.
 	Reason string `json:"reason,omitempty"`
 	// Unknown says that the search was too long to decide.
 	Unknown bool `json:"unknown,omitempty"`
@@ -192,12 +192,12 @@ type Candidate struct {
 	Price *float64 `json:"price,omitempty"`
 }
 
-// LowerBound is a number of nodes below which no plan can be.
+// LowerBound is a minimum number of nodes that holds for every plan.
 type LowerBound struct {
 	Nodes int `json:"nodes"`
 	// Because names what is scarcest.
 	Because string `json:"because,omitempty"`
-	// Price is one below which no plan with known prices can be.
+	// Price is a lower bound on the price of any plan with known prices.
 	Price float64 `json:"price,omitempty"`
 }
 
@@ -209,8 +209,8 @@ type Totals struct {
 	OnNodeClaims int `json:"onNodeClaims"`
 	NotPlaced    int `json:"notPlaced"`
 	NodeClaims   int `json:"nodeClaims"`
-	// Price is the sum of the node claims', nil if that of any is unknown.
+	// Price is the sum of the node claims' prices, nil if any of them is unknown.
 	Price *float64 `json:"price,omitempty"`
-	// FirstFitPrice is the same for the plan that pays no heed to prices when it fills nodes.
+	// FirstFitPrice is the same for the plan that ignores prices when it fills nodes.
 	FirstFitPrice *float64 `json:"firstFitPrice,omitempty"`
 }

@@ -36,8 +36,8 @@ func checkPlans(t *testing.T, tests map[string]planTest) {
 
 func TestPlansForDevices(t *testing.T) {
 	checkPlans(t, map[string]planTest{
-		// The eight of a fill a node. b may go on any, c makes that a big one, e still
-		// fits, and f does not. 19 GPUs need three nodes of 8.
+		// The eight GPUs of a fill a node. b may go on any, c makes that a big one, e still fits, and f
+		// does not. 19 GPUs need three nodes of 8.
 		"mixed counts": {
 			func() *simulate.Input {
 				in := newInput(machine("big", 0, "", gpus(8)...), machine("small", 0, "", gpus(1)...))
@@ -138,7 +138,7 @@ func TestPlansBesideDevices(t *testing.T) {
 				addClaim(in, "shared", request(2))
 				requests(addPod(in, "a", "claim:shared"), "2")
 				requests(addPod(in, "b", "claim:shared"), "2")
-				requests(addPod(in, "c", "claim:shared"), "2") // The CPUs are taken, and nowhere else is the claim.
+				requests(addPod(in, "c", "claim:shared"), "2") // The CPUs are taken, and the claim is available nowhere else.
 				return in
 			},
 			[]string{"new-1 m: a(gpu-0 gpu-1) b", "not placed: c", "bound 1"},
@@ -169,7 +169,7 @@ func TestPlansBesideDevices(t *testing.T) {
 				addTemplate(in, "fpga", request(1, fpga))
 				addTemplate(in, "gpu", request(1, "!"+fpga))
 				addPod(in, "a", "template:fpga", "template:gpu")
-				addPod(in, "b", "template:fpga") // There is but one.
+				addPod(in, "b", "template:fpga") // There is only one.
 				return in
 			},
 			[]string{"new-1 m: a(fpga)(gpu-0)", "not placed: b", "bound 1"},
@@ -307,7 +307,7 @@ func TestWhyAPodIsNotPlaced(t *testing.T) {
 		}
 	}
 	for i, line := range got {
-		// What the allocator says is its own.
+		// The allocator's wording is not checked here.
 		if strings.Contains(line, "claim a-c0") {
 			got[i] = line[:strings.Index(line, ": ")] + ": claim a-c0"
 		}
@@ -403,8 +403,8 @@ func TestLabelsOfANodeClaim(t *testing.T) {
 	}
 }
 
-// The API server takes Gt of a word in a node affinity. kube-scheduler finds no node for
-// such a term, and goes on with the pod's other terms and with other pods.
+// The API server accepts Gt with a word in a node affinity. kube-scheduler finds no node for such a
+// term, and goes on with the pod's other terms and with other pods.
 func TestAPodWithAWrongAffinityCostsNoOtherPodItsPlace(t *testing.T) {
 	in := newInput(inZones(machine("m", 1, "", gpus(8)...), "a", "b"))
 	wrong := corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{{Key: "cores", Operator: corev1.NodeSelectorOpGt, Values: []string{"many"}}}}
@@ -434,7 +434,7 @@ func TestAPodWithAWrongAffinityCostsNoOtherPodItsPlace(t *testing.T) {
 	}
 }
 
-// Each of 20 teams asks for a label of its own, of which no instance type says anything.
+// Each of 20 teams asks for a label of its own, which no instance type mentions.
 func TestManyPodsWithLabelsOfTheirOwnShareANode(t *testing.T) {
 	in := newInput(inZones(machine("m", 1, "", gpus(8)...), "a", "b"))
 	var keys []string

@@ -18,8 +18,8 @@ import (
 
 // Make plans where the pending pods go. Its first plan is first fit, in the order of priority, age,
 // namespace and name. Where prices differ, and with policy best-fit, it makes others and takes the
-// best, which leaves no more pods than first fit and, for the same pods, costs no more. An error
-// means that the input is wrong as a whole, or that the context has ended.
+// best, which leaves no more pods unplaced than first fit and, for the same pods, costs no more. An
+// error means that the input is wrong as a whole, or that the context has ended.
 func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 	s, err := newShared(in, options)
 	if err != nil {
@@ -48,7 +48,7 @@ func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Among equals that of best fit is taken, as its devices are used best.
+		// On a tie the best-fit plan wins, as it makes the best use of devices.
 		if order := comparePlans(other, best); order < 0 || order == 0 && way.policy == allocator.BestFit {
 			best = other
 		}
@@ -57,7 +57,7 @@ func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 	return best, nil
 }
 
-// policy is the one that was chosen.
+// policy returns the chosen policy.
 func (o Options) policy() (allocator.Policy, error) {
 	switch o.Policy {
 	case "":
@@ -72,7 +72,7 @@ func (o Options) policy() (allocator.Policy, error) {
 type strategy struct {
 	policy       allocator.Policy
 	largestFirst bool
-	// byPrice gives each node claim a budget, and new nodes to the costliest pods first.
+	// byPrice gives each node claim a budget, and gives new nodes to the costliest pods first.
 	byPrice bool
 }
 
@@ -87,7 +87,7 @@ type planner struct {
 	byName            map[string]*target
 	// hopeless has a bit for each target on which pods of a kind did not fit.
 	hopeless map[*kind]*big.Int
-	// spent is what node claims take of each quota, and users how many pods a claim gained.
+	// spent is how much of each quota node claims take, and users is how many pods each claim gained.
 	spent map[string]float64
 	users map[types.NamespacedName]int
 	// waiting are the pods still to come, if node claims get budgets.
@@ -181,7 +181,7 @@ func (p *planner) placeNominated(ctx context.Context) (others []*podState, err e
 	}
 	slices.SortFunc(pods, func(a, b *podState) int { return cmp.Compare(order[a.pod.UID], order[b.pod.UID]) })
 	p.notPlaced, err = p.placeAll(ctx, pods, func(ctx context.Context, q *question) (*attempt, error) {
-		q.filter = nil // It held in the plan that nominated them, which had another order across nodes.
+		q.filter = nil // The filter held in the plan that nominated them, whose order across nodes differed.
 		return p.try(ctx, q, p.byName[p.shared.in.Nominations[order[q.pod.UID]].Node], nil)
 	})
 	return others, err
@@ -252,16 +252,16 @@ func (p *planner) anywhere(ctx context.Context, q *question) (*attempt, error) {
 		if found, err := p.try(ctx, q, t, nil); found != nil || err != nil {
 			return found, err
 		}
-		// Those reach no more of the devices that nodes share.
+		// The options just tried reach no more of the devices that nodes share.
 		open = slices.DeleteFunc(open, func(o *option) bool { return o.price() <= t.budget && slices.Contains(t.options, o) })
 	}
 	return nil, nil
 }
 
-// find is the first target on which a pod fits, and with best fit that on which it leaves least.
+// find returns the first target on which a pod fits or, with best fit, the one with the least left over.
 //
-// A target only gets fuller, so it is not asked twice for pods of one kind, unless the places of
-// other pods had a say.
+// A target only gets fuller, so it is not asked twice for pods of one kind, unless the answer
+// depended on where other pods are.
 func (p *planner) find(ctx context.Context, q *question, targets []*target) (best *attempt, _ error) {
 	if p.hopeless[q.kind] == nil {
 		p.hopeless[q.kind] = new(big.Int)
@@ -291,7 +291,7 @@ func (p *planner) find(ctx context.Context, q *question, targets []*target) (bes
 	return best, nil
 }
 
-// admitted says whether the places of other pods allow some, or all, of what a target may be.
+// admitted says whether the placement of other pods allows some, or all, of what a target may become.
 func (q *question) admitted(t *target) (some, all bool) {
 	switch {
 	case len(q.filter) == 0:
@@ -306,7 +306,7 @@ func (q *question) admitted(t *target) (some, all bool) {
 	return true, !slices.ContainsFunc(t.options, func(o *option) bool { return q.filter.Refusal(o.node.Labels, t.name) != "" })
 }
 
-// newNodeClaim is one that is not part of the plan yet.
+// newNodeClaim returns a node claim that is not part of the plan yet.
 func (p *planner) newNodeClaim(options []*option) *target {
 	for i := len(p.nodeClaims) + 1; ; i++ {
 		if name := fmt.Sprintf("new-%d", i); p.byName[name] == nil {

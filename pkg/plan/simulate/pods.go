@@ -18,17 +18,17 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 )
 
-// podState is a pod with all that its place depends on.
+// podState is a pod with everything that its placement depends on.
 type podState struct {
 	pod  *corev1.Pod
 	name types.NamespacedName
 	load load
-	// extended are the resources that a class serves, in order, and with a claim for all of them.
+	// extended are the resources that a class serves, in order; extendedClaim requests all of them.
 	extended      []corev1.ResourceName
 	extendedClaim *resourceapi.ResourceClaim
 	// claims are the pod's own.
 	claims []*resourceapi.ResourceClaim
-	// selectors are its own, which affinity also has, and those of its volumes.
+	// selectors are the pod's own, which affinity also has; ofVolumes come from its volumes.
 	selectors, ofVolumes []*corev1.NodeSelector
 	topology             *topology.Pod
 	affinity             nodeaffinity.RequiredNodeAffinity
@@ -63,8 +63,8 @@ func (in *Input) pendingPods() []*corev1.Pod {
 	return sorted(pods, comparePods)
 }
 
-// comparePods orders by priority, the highest first, then by age, the oldest first, and
-// by namespace and name, in which numbers count by their value.
+// comparePods orders by priority, highest first, then by age, oldest first, and then by namespace
+// and name, comparing numbers in names by value.
 func comparePods(a, b *corev1.Pod) int {
 	return cmp.Or(
 		cmp.Compare(corehelpers.PodPriority(b), corehelpers.PodPriority(a)),
@@ -73,7 +73,7 @@ func comparePods(a, b *corev1.Pod) int {
 	)
 }
 
-// created puts pods of files, which are yet to be created, after those of a cluster.
+// created puts pods from files, which are yet to be created, after the pods of a cluster.
 func created(pod *corev1.Pod) int64 {
 	if pod.CreationTimestamp.IsZero() {
 		return math.MaxInt64
@@ -87,7 +87,7 @@ func (s *shared) newPod(pod *corev1.Pod) *podState {
 	return state
 }
 
-// readPod finds all but its kind. Claims that controllers would make for it are made.
+// readPod fills in everything except the pod's kind. It makes the claims that controllers would.
 func (s *shared) readPod(pod *corev1.Pod) *podState {
 	volumes := s.volumes.Of(pod)
 	p := &podState{
@@ -140,8 +140,8 @@ func selectorsOf(pod *corev1.Pod) []*corev1.NodeSelector {
 	return selectors
 }
 
-// keepValidTerms leaves out terms that cannot be parsed, which match no node. The API
-// server takes some, such as Gt of a word. The error is for a selector with no other term.
+// keepValidTerms leaves out terms that cannot be parsed, which match no node. The API server
+// accepts some, such as Gt with a word. It returns an error if a selector has no valid term.
 func (s *podState) keepValidTerms() error {
 	for i, selector := range s.selectors {
 		_, invalid := nodeaffinity.NewNodeSelector(selector)
@@ -162,9 +162,9 @@ func (s *podState) keepValidTerms() error {
 	return nil
 }
 
-// claimsOn are the pod's claims on a node with these allocatable resources. Those of
-// extended resources that a device plugin offers there are not needed, and requested
-// says what is taken of the node instead.
+// claimsOn returns the pod's claims on a node with these allocatable resources. Extended resources
+// that a device plugin offers there need no claim; they stay in requests, which says what the pod
+// takes from the node.
 func (s *podState) claimsOn(allocatable corev1.ResourceList, b *claimBook) (claims []*resourceapi.ResourceClaim, requests corev1.ResourceList) {
 	requests = s.load.requests
 	if len(s.extended) == 0 {
@@ -190,8 +190,7 @@ func (s *podState) claimsOn(allocatable corev1.ResourceList, b *claimBook) (clai
 	return claims, requests
 }
 
-// untolerated names a taint for which a pod must not go to a node, empty if there is
-// none.
+// untolerated names a taint that keeps the pod off a node, empty if there is none.
 func (s *podState) untolerated(taints []corev1.Taint) string {
 	if taint := topology.Untolerated(s.pod, taints); taint != nil {
 		return fmt.Sprintf("taint %s is not tolerated", taint.ToString())

@@ -9,16 +9,16 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// First fit adds pods to a node claim for as long as any instance type has room, so it ends with
+// First fit adds pods to a node claim for as long as any instance type has room, so it ends up with
 // the largest types, whatever they cost. A plan by price decides what a node claim may cost when it
-// opens it: it fills each instance type roughly with the pods to come, and takes the price of the
-// one that holds most for its money.
+// opens it: it roughly fills each instance type with the remaining pods, and takes the price of the
+// type that holds the most for the money.
 
-// unknownPrice is more than any that is known.
+// unknownPrice is higher than any known price.
 var unknownPrice = math.Inf(1)
 
-// FallbackFactor is how many times the price of a node an instance type may cost that is to stand
-// in for it.
+// FallbackFactor is the most that a fallback instance type may cost, as a multiple of the planned
+// node's price.
 const FallbackFactor = 1.5
 
 // lookahead is how many runs of pods are looked at to fill a node roughly.
@@ -30,7 +30,7 @@ func (s *shared) pricesDiffer() bool {
 	return slices.ContainsFunc(s.options, func(o *option) bool { return o.price() != s.options[0].price() })
 }
 
-// run is pods of one kind in a row.
+// run is a sequence of consecutive pods of one kind.
 type run struct {
 	kind *kind
 	pods int
@@ -67,7 +67,7 @@ func sortBy(pods []*podState, measure func(*kind) float64) {
 	})
 }
 
-// shortlist is what a new node claim may become, all of the highest weight, and what it may cost.
+// shortlist returns a new node claim's options, all of the highest weight, and what it may cost.
 func (p *planner) shortlist(open []*option) (options []*option, budget float64) {
 	options = slices.DeleteFunc(slices.Clone(open), func(o *option) bool { return o.pool().Weight != open[0].pool().Weight })
 	if len(p.waiting) == 0 {
@@ -78,7 +78,7 @@ func (p *planner) shortlist(open []*option) (options []*option, budget float64) 
 		if budget == 0 || o.price() == unknownPrice {
 			break
 		}
-		// Of equally good ones the largest makes the fewest nodes.
+		// Among equally good options, the largest needs the fewest nodes.
 		if worth := p.roughlyFilled(o) / o.price(); worth > 0 && worth >= most-rounding {
 			budget, most = o.price(), worth
 		}
@@ -103,8 +103,8 @@ func (p *planner) roughlyFilled(o *option) (value float64) {
 	return value
 }
 
-// comparePlans puts the better first: by the pods that it leaves, those of the highest priority
-// first, then by its nodes of unknown price, by price, and by nodes.
+// comparePlans puts the better plan first: by the pods that it leaves unplaced, highest priority
+// first, then by its nodes of unknown price, by price, and by number of nodes.
 func comparePlans(a, b *Plan) int {
 	priorities := func(p *Plan) (all []int32) {
 		for _, pod := range p.NotPlaced {
@@ -132,5 +132,5 @@ func priceOf(claims []NodeClaim) (sum float64, unknown int) {
 	return decimal(sum), unknown
 }
 
-// decimal rounds off what sums of binary fractions add to decimal prices.
+// decimal rounds off the error that binary floating point adds to sums of decimal prices.
 func decimal(price float64) float64 { return math.Round(price*1e6) / 1e6 }

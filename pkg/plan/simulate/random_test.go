@@ -91,7 +91,7 @@ func randomMachine(r *rand.Rand, name string) *simulate.InstanceType {
 	return it
 }
 
-// materialize are the slices of a node of an instance type.
+// materialize returns the slices of a node of an instance type.
 func materialize(it *simulate.InstanceType, node string) []*resourceapi.ResourceSlice {
 	var all []*resourceapi.ResourceSlice
 	for i, slice := range it.Templates[0].Slices {
@@ -151,7 +151,7 @@ func (w *world) add(name, instanceType string, labels map[string]string) {
 	w.slices = append(slices.Clip(w.slices), materialize(w.types[instanceType], name)...)
 }
 
-// selectors keeps those that kube-scheduler's allocator has compiled.
+// selectors caches the selectors that kube-scheduler's allocator has compiled.
 var selectors = cel.NewCache(100, cel.Features{EnableConsumableCapacity: true})
 
 // allocate asks kube-scheduler's allocator; nil if there is no allocation.
@@ -185,7 +185,7 @@ func hold1(state *structured.AllocatedState, result resourceapi.DeviceRequestAll
 	state.AggregatedCapacity.Insert(structured.NewDeviceConsumedCapacity(id, result.ConsumedCapacity))
 }
 
-// claimsOf are those of a pod, as its controller makes them.
+// claimsOf returns a pod's claims, as its controller makes them.
 func (w *world) claimsOf(pod *corev1.Pod) []*resourceapi.ResourceClaim {
 	var claims []*resourceapi.ResourceClaim
 	for _, podClaim := range pod.Spec.ResourceClaims {
@@ -205,7 +205,7 @@ func (w *world) pod(name string) *corev1.Pod {
 	return w.in.Pods[i]
 }
 
-// nodeOf are the places of pods, and what they get there.
+// nodesOf returns the nodes of pods, and what the pods get there.
 func nodesOf(plan *simulate.Plan) (nodes map[string]string, pods map[string]simulate.Pod) {
 	nodes, pods = map[string]string{}, map[string]simulate.Pod{}
 	for _, n := range plan.Nodes {
@@ -246,7 +246,7 @@ func TestRandomPlans(t *testing.T) {
 	t.Logf("best-fit needs fewer nodes, or leaves fewer pods, in %d of 100", better)
 }
 
-// cost is the pods that a plan leaves, its nodes of unknown price, its price and its nodes.
+// cost is the pods that a plan leaves unplaced, its nodes of unknown price, its price and its nodes.
 func cost(plan *simulate.Plan) []float64 {
 	all := []float64{float64(len(plan.NotPlaced)), 0, 0, float64(len(plan.NodeClaims))}
 	for _, n := range plan.NodeClaims {
@@ -361,7 +361,7 @@ type used struct {
 	exclusive          map[string]bool
 }
 
-// take adds a device, and says if there was not as much left.
+// take adds a device, and says so if there was not enough left.
 func (u *used) take(w *world, node string, d simulate.Device) string {
 	if u.exclusive[d.Device] {
 		return d.Device + " is taken twice"

@@ -13,7 +13,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
 
-// requestsOf is what a pod takes of a node: what its containers request, and one pod.
+// requestsOf is what a pod takes from a node: what its containers request, and one pod.
 func requestsOf(pod *corev1.Pod) corev1.ResourceList {
 	// For a pod that runs, the kubelet may know better than the spec (KEP-1287).
 	requests := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{UseStatusResources: pod.Spec.NodeName != ""})
@@ -21,7 +21,7 @@ func requestsOf(pod *corev1.Pod) corev1.ResourceList {
 	return requests
 }
 
-// DefaultRequests lets containers request what only their limits name, as the API server does.
+// DefaultRequests defaults containers' missing requests to their limits, as the API server does.
 func DefaultRequests(pod *corev1.Pod) {
 	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i := range containers {
@@ -39,7 +39,7 @@ func withoutExtended(requests corev1.ResourceList) corev1.ResourceList {
 	return requests
 }
 
-// load is what pods take of a node, apart from devices. It is not changed once it is made.
+// load is what pods take from a node, apart from devices. It is not changed once it is made.
 type load struct {
 	requests corev1.ResourceList
 	volumes  []volumes.Attachment
@@ -50,7 +50,7 @@ func (l load) with(more load) load {
 	return load{plus(l.requests, more.requests), slices.Concat(l.volumes, more.volumes), slices.Concat(l.ports, more.ports)}
 }
 
-// What is not limited if it is not named among allocatable resources: on an instance type, and on a
+// Resources that are unlimited if allocatable does not list them: on an instance type, and on a
 // node.
 var (
 	unlimited   = []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage, corev1.ResourcePods}
@@ -88,7 +88,7 @@ func (all needs) lacking(allocatable corev1.ResourceList, unlimited []corev1.Res
 	return nil
 }
 
-// shortage is lacking in words.
+// shortage describes the result of lacking in words.
 func (all needs) shortage(allocatable corev1.ResourceList, unlimited []corev1.ResourceName) string {
 	n := all.lacking(allocatable, unlimited)
 	if n == nil {
@@ -107,10 +107,10 @@ func (all needs) shortage(allocatable corev1.ResourceList, unlimited []corev1.Re
 	return fmt.Sprintf("%s: %s of %s left, %s wanted", n.name, left.String(), total.String(), n.request.String())
 }
 
-// anyAddress is the host IP of a port that is bound on all.
+// anyAddress is the host IP of a port that is bound on all addresses.
 const anyAddress = "0.0.0.0"
 
-// hostPorts are those of the containers that live as long as the pod.
+// hostPorts returns the host ports of the containers that live as long as the pod.
 func hostPorts(pod *corev1.Pod) []corev1.ContainerPort {
 	var ports []corev1.ContainerPort
 	for i, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {

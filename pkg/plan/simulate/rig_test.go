@@ -22,7 +22,7 @@ const (
 	zone   = corev1.LabelTopologyZone
 )
 
-// now is some time.
+// now is an arbitrary time.
 var now = metav1.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
 
 // newInput has one class for all devices.
@@ -43,7 +43,7 @@ func gpu(name string, attributes ...string) resourceapi.Device {
 	return d
 }
 
-// gpus are some that are alike.
+// gpus returns n GPUs that are alike.
 func gpus(n int, attributes ...string) []resourceapi.Device {
 	var all []resourceapi.Device
 	for i := range n {
@@ -52,7 +52,7 @@ func gpus(n int, attributes ...string) []resourceapi.Device {
 	return all
 }
 
-// shareable is a GPU of which claims take memory; without asking they take all.
+// shareable is a GPU whose memory claims share; a claim that asks for no amount takes all of it.
 func shareable(name, memory string) resourceapi.Device {
 	d := gpu(name)
 	d.AllowMultipleAllocations = new(true)
@@ -121,7 +121,7 @@ func inZones(it *simulate.InstanceType, zones ...string) *simulate.InstanceType 
 	return it
 }
 
-// request is one for devices of the class; selectors are CEL expressions.
+// request returns a request for devices of the class; selectors are CEL expressions.
 func request(count int64, selectors ...string) resourceapi.DeviceRequest {
 	exactly := &resourceapi.ExactDeviceRequest{DeviceClassName: "gpu", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: count}
 	for _, expression := range selectors {

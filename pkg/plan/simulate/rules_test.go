@@ -16,7 +16,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/report"
 )
 
-// set changes what a text in YAML names.
+// set changes the fields that a YAML snippet names.
 func set(t testing.TB, object any, text string) {
 	t.Helper()
 	if err := yaml.UnmarshalStrict([]byte(text), object); err != nil {
@@ -34,7 +34,8 @@ func withPods(n int, its ...*simulate.InstanceType) *simulate.Input {
 	return in
 }
 
-// wantPlaces compares nodes with their pods, new ones by their offerings, and why others have none.
+// wantPlaces compares nodes with their pods, new ones by their offerings, and why other pods have
+// no place.
 func wantPlaces(t *testing.T, in *simulate.Input, options simulate.Options, want ...string) *simulate.Plan {
 	t.Helper()
 	plan, err := simulate.Make(t.Context(), in, options)
@@ -267,7 +268,7 @@ VolumeClaims:
 	wantPlaces(t, in, usual, "m b: a b", "m a: c", "d - PersistentVolumeClaim lost is missing: create it in the pod's namespace")
 }
 
-// busy has the nodes n0, n1 and so on with four GPUs, and on each pods that hold so many of them.
+// busy has the nodes n0, n1 and so on with four GPUs each, and pods that hold the given numbers of GPUs.
 func busy(nodes ...[]int) *simulate.Input {
 	in := newInput(machine("m", 1, "", gpus(4)...))
 	for i, pods := range nodes {
@@ -299,7 +300,7 @@ func TestDrain(t *testing.T) {
 
 func TestConsolidate(t *testing.T) {
 	all := simulate.Options{Consolidate: func(*corev1.Node) bool { return true }}
-	// Trying n0 puts a on n1 and then fails. Only if that is undone has n1 room for both pods of n2.
+	// Trying n0 puts a on n1 and then fails. n1 has room for both pods of n2 only if that is undone.
 	in := busy([]int{1, 3}, []int{2}, []int{1, 1}, nil)
 	in.Pods[2].OwnerReferences = nil
 	wantPlaces(t, in, all, "n1: d e", "remove n3 []", "remove n1 [] pod default/c: no controller would make it again",

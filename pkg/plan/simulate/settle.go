@@ -14,9 +14,9 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// settle finds labels with which the first option of a node claim has room for all its pods: of
-// several possible values the first, and none if possible. required are the keys that could not as
-// well have another value, or be absent, if all others stay as they are.
+// settle finds labels with which the first option of a node claim has room for all its pods. It
+// leaves a label out if it can, and otherwise takes the first value that works. required are the
+// keys that cannot have another value, or be absent, if all others stay as they are.
 func (p *planner) settle(ctx context.Context, t *target) (node *corev1.Node, required []string, err error) {
 	keys, values := p.choices(t)
 	var chosen []corev1.NodeSelectorRequirement
@@ -56,7 +56,7 @@ func (p *planner) settle(ctx context.Context, t *target) (node *corev1.Node, req
 	return node, slices.Compact(required), nil
 }
 
-// decided are the labels of which the instance type has values that the node claim cannot have.
+// decided returns the labels for which the node claim rules out some of the instance type's values.
 func (p *planner) decided(t *target) (keys []string) {
 	it := t.options[0].of
 	for _, o := range p.shared.options {
@@ -123,8 +123,8 @@ func (p *planner) choices(t *target) (keys []string, values [][]*string) {
 	return keys, values
 }
 
-// valuesFor has one of each sort of values that requirements can tell apart: those that they name,
-// a word that they do not name, and integers beside their bounds.
+// valuesFor returns one value from each class that the requirements can tell apart: the values that
+// they name, a word that they do not name, and integers next to their bounds.
 func valuesFor(key string, requirements []corev1.NodeSelectorRequirement) []string {
 	var named, integers, padded []string
 	requirements = slices.DeleteFunc(slices.Clone(requirements), func(r corev1.NodeSelectorRequirement) bool { return r.Key != key })

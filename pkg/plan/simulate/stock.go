@@ -12,9 +12,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// stock is what a node has of devices, in units that do not overlap: a unit is all
-// devices that consume one counter set, such as a GPU with its partitions, or one device
-// that consumes none.
+// stock is a node's devices, in units that do not overlap: a unit is all devices that consume one
+// counter set, such as a GPU with its partitions, or one device that consumes none.
 type stock struct {
 	units []*unit
 	// byDevice finds the unit of a device. The pool of a template without a name is empty.
@@ -27,7 +26,7 @@ type unit struct {
 	counters map[string]resourceapi.Counter
 	devices  []*resourceapi.Device
 	ids      []schedulerapi.DeviceID
-	// largest is what whole has found.
+	// largest caches the result of whole.
 	largest *resourceapi.Device
 }
 
@@ -38,7 +37,7 @@ type taken struct {
 	consumed map[resourceapi.QualifiedName]resource.Quantity
 }
 
-// poolSlice is a slice, published or of a template.
+// poolSlice is a slice, either published or from a template.
 type poolSlice struct {
 	driver, pool string
 	devices      []resourceapi.Device
@@ -102,8 +101,8 @@ func newest(published []*resourceapi.ResourceSlice) []poolSlice {
 	return all
 }
 
-// whole is the device of a unit that is all of it: the one with the most memory, and of
-// these the one that consumes most.
+// whole returns the device that covers an entire unit: the one with the most memory and, among
+// those, the one that consumes most.
 func (u *unit) whole() *resourceapi.Device {
 	if u.largest == nil {
 		u.largest = slices.MaxFunc(u.devices, func(a, b *resourceapi.Device) int {
@@ -133,12 +132,12 @@ func memoryOf(driver string, device *resourceapi.Device) (resourceapi.QualifiedN
 	return "", resourceapi.DeviceCapacity{}
 }
 
-// size is how much of a unit a device is, up to 1: its part of the counters on average.
+// size is the fraction of a unit that a device takes, up to 1: its average fraction of the counters.
 func (u *unit) size(device *resourceapi.Device) float64 {
 	if len(u.counters) == 0 {
 		return 1
 	}
-	// Integers add up to the same in any order of the map.
+	// Integers give the same sum in any map iteration order.
 	const scale = 1 << 40
 	var sum int64
 	for name, counter := range device.ConsumesCounters[0].Counters {
@@ -187,7 +186,7 @@ func (s *stock) memory() float64 {
 	return sum
 }
 
-// left is how many units are left, where one that is used in part counts in part.
+// left is how many units are left, counting a partly used unit as a fraction.
 func (s *stock) left(h holdings) float64 {
 	sum := 0.0
 	for _, u := range s.units {
@@ -208,7 +207,7 @@ func (s *stock) left(h holdings) float64 {
 	return sum
 }
 
-// share is the part of a device that is consumed: that of its scarcest capacity.
+// share is the fraction of a device that is consumed, measured on its scarcest capacity.
 func share(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity) float64 {
 	most := 0.0
 	for name, amount := range consumed {
@@ -217,7 +216,7 @@ func share(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]re
 	return min(1, most)
 }
 
-// kindAttributes say what a device is, the first that a device has.
+// kindAttributes say what a device is; the first one that a device has is used.
 var kindAttributes = []string{"profile", "productName", "model", "type"}
 
 // kindOf says in a word or two what a device is.
@@ -232,7 +231,7 @@ func kindOf(driver string, device *resourceapi.Device) string {
 	return "device of " + driver
 }
 
-// find gives a device with its driver by its name, nil if it is not of this stock.
+// find looks up a device by its driver and name, nil if it is not in this stock.
 func (s *stock) find(id schedulerapi.DeviceID) *resourceapi.Device {
 	u := s.byDevice[id]
 	if u == nil {
@@ -260,8 +259,8 @@ func (s *stock) unused(h holdings) Unused {
 	return result
 }
 
-// parts are what is left of a unit of which something is taken: of each shared device
-// what further shares may take, and the largest of the devices beside those taken.
+// parts returns what is left of a partly used unit: what further shares may take from each shared
+// device, and the largest device that still fits beside the taken ones.
 func (u *unit) parts(h map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity) []UnusedPart {
 	var parts []UnusedPart
 	var held []*resourceapi.Device
@@ -288,8 +287,8 @@ func (u *unit) parts(h map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]r
 	return parts
 }
 
-// leftOf is what further shares may take of a device; nil for none, also if one capacity
-// of it is used up.
+// leftOf is what further shares may take from a device; nil if nothing, which includes the case
+// that one of its capacities is used up.
 func leftOf(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity) map[resourceapi.QualifiedName]resource.Quantity {
 	if consumed == nil {
 		return nil
@@ -311,7 +310,7 @@ func leftOf(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]r
 	return result
 }
 
-// WithRoom are the other devices of a counter set that the held ones leave enough of it for.
+// WithRoom returns the other devices of a counter set that still fit beside the held ones.
 func WithRoom(counters map[string]resourceapi.Counter, devices, held []*resourceapi.Device) []*resourceapi.Device {
 	left := map[string]resourceapi.Counter{}
 	maps.Copy(left, counters)
@@ -331,8 +330,8 @@ func subtract(left map[string]resourceapi.Counter, device *resourceapi.Device) {
 	}
 }
 
-// fits says whether a device can be had of the counters that are left. One without
-// counters is taken or it is not.
+// fits says whether a device fits in the counters that are left. A device without counters is
+// either taken or not.
 func fits(left map[string]resourceapi.Counter, device *resourceapi.Device) bool {
 	for _, consumption := range device.ConsumesCounters[:min(1, len(device.ConsumesCounters))] {
 		for name, counter := range consumption.Counters {

@@ -8,10 +8,10 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// WithTaintRules gives the slices with the taints that DeviceTaintRules add to their
-// devices, as the ResourceSlice tracker of kube-scheduler does: a rule without a selector
-// selects nothing, and one that does not name driver, pool or device selects any. Slices
-// that no rule selects are the same ones.
+// WithTaintRules returns the slices with the taints that DeviceTaintRules add to their devices, as
+// the ResourceSlice tracker of kube-scheduler does: a rule without a selector selects nothing, and
+// one that does not name a driver, pool or device selects any. Slices that no rule selects are
+// returned as they are, not copied.
 func WithTaintRules(slices []*resourceapi.ResourceSlice, rules []*resourceapi.DeviceTaintRule) []*resourceapi.ResourceSlice {
 	result := make([]*resourceapi.ResourceSlice, len(slices))
 	for i, slice := range slices {

@@ -25,7 +25,7 @@ type target struct {
 
 	// node is nil for a node claim, as are the fields that follow it.
 	node *corev1.Node
-	// starting has the instance type that stands for what the node has not published.
+	// starting has the instance type that stands in for what the node has not published.
 	starting     []*allocator.InstanceType
 	stock        *stock
 	volumeLimits map[string]int
@@ -33,8 +33,8 @@ type target struct {
 	running []*topology.Pod
 	held    []taken
 
-	// options are what a node claim may still become, the preferred first. That one must not
-	// cost more than the budget.
+	// options are what a node claim may still become, preferred first. The preferred option must not
+	// cost more than budget.
 	options []*option
 	budget  float64
 	charges []charge
@@ -53,18 +53,18 @@ type placed struct {
 	unlike []string
 }
 
-// attempt is a place for a pod that is not taken yet.
+// attempt is a place for a pod that has not been committed yet.
 type attempt struct {
 	*question
 	target *target
 	result *allocator.Result
-	// options survive of a node claim's, in their order.
+	// options are the node claim's surviving options, in their order.
 	options  []*option
 	requests corev1.ResourceList
 }
 
-// refusals says why a pod does not fit on each option, or on a node (nil). It is nil itself where
-// nobody asks.
+// refusals says why a pod does not fit on each option, or on a node (key nil). The map itself is
+// nil when the reasons are not needed.
 type refusals map[*option]allocator.Dropped
 
 func (r refusals) add(o *option, reason string) {
@@ -73,7 +73,7 @@ func (r refusals) add(o *option, reason string) {
 	}
 }
 
-// try looks whether a pod fits on a target, nil if it does not.
+// try checks whether a pod fits on a target, and returns nil if it does not.
 func (p *planner) try(ctx context.Context, q *question, t *target, why refusals) (*attempt, error) {
 	if t.node == nil {
 		open, affordable := p.open(q, t, why)
@@ -100,7 +100,7 @@ func (p *planner) try(ctx context.Context, q *question, t *target, why refusals)
 	return &attempt{question: q, target: t, result: result, requests: requests}, nil
 }
 
-// refusal says what keeps a pod from a node, apart from devices and the places of other pods;
+// refusal says what keeps a pod off a node, apart from devices and the placement of other pods;
 // empty if nothing does.
 func (t *target) refusal(pod *podState, requests corev1.ResourceList) string {
 	node := t.node
@@ -131,8 +131,8 @@ func (t *target) refusal(pod *podState, requests corev1.ResourceList) string {
 	)
 }
 
-// open are the options of a node claim that can be had, and that the places of other pods allow.
-// affordable says whether one of them is within its budget.
+// open returns the options of a node claim that are available and that the placement of other pods
+// allows. affordable says whether one of them is within its budget.
 func (p *planner) open(q *question, t *target, why refusals) (open []*option, affordable bool) {
 	for _, o := range t.options {
 		if _, fits := q.kind.parts[o]; !fits && why == nil {
@@ -242,7 +242,7 @@ func (p *planner) take(a *attempt) error {
 	return p.narrow(t, a.result)
 }
 
-// pin decides on the topology domains of a node claim, as other pods will go by them.
+// pin fixes the topology domains of a node claim, as other pods will depend on them.
 func (p *planner) pin(t *target) {
 	node := t.options[0].node.DeepCopy()
 	node.Name, node.Labels[corev1.LabelHostname] = t.name, t.name
@@ -252,8 +252,8 @@ func (p *planner) pin(t *target) {
 	})
 }
 
-// narrow decides which devices a node claim takes of those that others can reach. While that is
-// open, it would keep them from all that it might take.
+// narrow decides which devices a node claim takes among those that other nodes can reach. While
+// that is undecided, the node claim would block every device that it might take.
 func (p *planner) narrow(t *target, result *allocator.Result) error {
 	if len(p.shared.elsewhere.units) == 0 {
 		return nil

@@ -1,9 +1,9 @@
 // Package contender puts the same question to Apportion's allocator, kube-scheduler's and
 // Karpenter's.
 //
-// Each is given what it can use best: objects in its own types, made beforehand, and an
-// allocator that lives for as long as it does in its program. It must not know how long
-// anything takes.
+// Each gets the input that suits it best: objects in its own types, built beforehand, and an
+// allocator that lives as long as it does in its own program. The package must not know how
+// long anything takes.
 package contender
 
 import (
@@ -17,9 +17,8 @@ import (
 	"apportion.dev/apportion/bench/allocator/internal/setting"
 )
 
-// Call decides for the claims of one pod, another at each call, and says on how many
-// instance types or nodes they can be met. Its error is that of the context, or a
-// defect.
+// Call decides for the claims of one pod, a different pod each time, and returns on how many
+// instance types or nodes they can be met. An error is either the context's or a defect.
 type Call func(ctx context.Context) (fit int, err error)
 
 // Start begins a scheduling loop with empty caches.
@@ -40,8 +39,8 @@ func All() []Contender {
 	}
 }
 
-// pods is for how many pods claims are made. Nobody is asked about the same objects twice
-// in a row, as no scheduler is.
+// pods is the number of pods that claims are made for. As in a real scheduler, no contender is
+// asked about the same objects twice in a row.
 const pods = 64
 
 // inTurn gives the claims of one pod after the other.
@@ -54,7 +53,7 @@ func inTurn(s setting.Setting) func() []*resourceapi.ResourceClaim {
 	}
 }
 
-// inZone are the nodes that a scheduler asks its allocator about at all.
+// inZone returns the only nodes that a scheduler would ask its allocator about.
 func inZone(nodes []*corev1.Node, zone string) []*corev1.Node {
 	if zone == "" {
 		return nodes

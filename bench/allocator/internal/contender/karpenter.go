@@ -52,8 +52,8 @@ func karpenterLoop(s setting.Setting) (Start, error) {
 	}, nil
 }
 
-// noInstanceType is the error of a search that found nothing, for which Karpenter has no
-// other sign.
+// noInstanceType is the error of a search that found nothing; Karpenter signals this in no
+// other way.
 const noInstanceType = "no instance type can satisfy the allocation"
 
 func instanceTypes(s setting.Setting) ([]*cloudprovider.InstanceType, error) {

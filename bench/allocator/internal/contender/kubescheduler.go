@@ -25,12 +25,12 @@ var features = structured.Features{
 	FractionalCapacityRange: true,
 }
 
-// celCacheSize is that of kube-scheduler's plugin.
+// celCacheSize is the size that kube-scheduler's plugin uses.
 const celCacheSize = 10
 
-// kubeScheduler asks node by node, as it knows no other way: for an instance type about a
-// node that has published already. Its allocator is made once, although kube-scheduler
-// makes one for each pod.
+// kubeScheduler asks node by node, the only way it knows: an instance type is represented by a
+// node that has already published. Its allocator is made once, although kube-scheduler makes
+// one for each pod.
 func kubeScheduler(s setting.Setting) (Start, error) {
 	nodes, slices := s.NodesFor()
 	nodes = inZone(nodes, s.Zone)
@@ -46,8 +46,8 @@ func kubeScheduler(s setting.Setting) (Start, error) {
 	}, nil
 }
 
-// KubeSchedulerPods is kube-scheduler with an allocator for each pod, as it makes them. It
-// knows nothing of the nodes then but what its caches have.
+// KubeSchedulerPods is kube-scheduler with a new allocator for each pod, as in the real one.
+// All it then knows about the nodes is what its caches hold.
 func KubeSchedulerPods(s setting.Setting) (Start, error) {
 	lister := classLister(s.Classes)
 	claims := inTurn(s)

@@ -1,5 +1,4 @@
-// Package measure times functions against each other on a machine that does not keep
-// still.
+// Package measure times functions against each other on a noisy machine.
 //
 // Contenders take turns, a batch of calls each, for many rounds. What is compared is
 // what they took in the same round, and the median of that over the rounds. The package
@@ -18,27 +17,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Func is called many times. Its error stops the measurement, unless it is that of the
-// context.
+// Func is called many times. Any error other than the context's stops the measurement.
 type Func func(ctx context.Context) error
 
 // Plan says how long to measure.
 type Plan struct {
-	// Rounds is how often each takes its turn.
+	// Rounds is how many turns each function gets.
 	Rounds int
-	// Batch is how long a turn shall take at least.
+	// Batch is the minimum duration of a turn.
 	Batch time.Duration
-	// Deadline cuts calls short. Who needs longer is not measured further.
+	// Deadline cuts calls short. A function that needs longer is not measured further.
 	Deadline time.Duration
-	// Slow is the time of a call from which one is enough.
+	// Slow is the call duration from which a single call is enough.
 	Slow time.Duration
-	// Clock is what is measured: the time since any moment, such as [ProcessorTime]. It is
-	// the time of day if it is nil.
+	// Clock is what is measured: the time since an arbitrary moment, such as [ProcessorTime]. If
+	// nil, wall-clock time is used.
 	Clock func() (time.Duration, error)
 }
 
-// ProcessorTime is how long this process has kept processors busy, all its threads. Others
-// that run beside it disturb it less than the time of day.
+// ProcessorTime is the processor time used by all threads of this process. Other processes
+// disturb it less than they disturb wall-clock time.
 func ProcessorTime() (time.Duration, error) {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
@@ -65,10 +63,10 @@ type Result struct {
 	// Over says that a call was cut by the deadline; then Median is the deadline, and the
 	// rest is 0.
 	Over bool
-	// Median is that over the rounds, Times are those of the rounds.
+	// Median is the median over the rounds; Times has the time of each round.
 	Median time.Duration
 	Times  []time.Duration
-	// Allocs and Bytes are how many objects of how much memory were allocated.
+	// Allocs and Bytes are the number and total size of the objects allocated.
 	Allocs, Bytes uint64
 }
 
@@ -92,7 +90,7 @@ func Compare(ctx context.Context, plan Plan, funcs ...Func) ([]Result, error) {
 			case err == nil:
 				results[i].add(took)
 			case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-				// It was fast enough before: somebody else had the machine.
+				// It was fast enough before, so something else was using the machine.
 				results[i].Times = append(results[i].Times, plan.Deadline)
 			default:
 				return nil, err
@@ -140,11 +138,11 @@ func first(ctx context.Context, plan Plan, f Func) (Result, int, error) {
 	return Result{}, max(1, int(math.Ceil(float64(plan.Batch)/float64(max(took.time, time.Microsecond))))), nil
 }
 
-// warmup is how many calls find out how many are needed.
+// warmup is the number of calls used to determine the batch size.
 const warmup = 5
 
-// batch gives what each of the calls took. It starts without the garbage of others; what
-// the calls themselves leave behind is collected at their cost.
+// batch returns the cost per call. It collects earlier garbage first; collecting the calls' own
+// garbage counts toward their cost.
 func batch(ctx context.Context, plan Plan, f Func, calls int) (cost, error) {
 	ctx, cancel := context.WithTimeout(ctx, plan.Deadline*time.Duration(calls))
 	defer cancel()
@@ -172,8 +170,8 @@ func batch(ctx context.Context, plan Plan, f Func, calls int) (cost, error) {
 	}, nil
 }
 
-// Ratio is the median of how many times longer a took than b in the same round. If one
-// was measured once, it is that of the medians.
+// Ratio is the median of how many times longer a took than b in the same round. If either was
+// measured only once, it is the ratio of the medians.
 func Ratio(a, b Result) float64 {
 	if a.Over || b.Over || len(a.Times) != len(b.Times) {
 		return float64(a.Median) / float64(b.Median)
@@ -185,8 +183,8 @@ func Ratio(a, b Result) float64 {
 	return Median(ratios)
 }
 
-// Median is the middle of some values, the mean of both middle ones if their number is
-// even, and 0 of none.
+// Median is the middle value, the mean of the two middle values if their number is even, and 0
+// if there are none.
 func Median[T ~int64 | ~float64](values []T) T {
 	if len(values) == 0 {
 		return 0

@@ -44,7 +44,7 @@ func TestRatio(t *testing.T) {
 	}
 }
 
-// takes is a function that takes so long, or until it is stopped.
+// takes returns a function that runs for d, or until it is stopped.
 func takes(d time.Duration, calls *int) Func {
 	return func(ctx context.Context) error {
 		*calls++

@@ -13,13 +13,13 @@ import (
 // State is how the GPUs of nodes are in use.
 type State struct {
 	Name string
-	// Uses are those of the nodes that are looked at, Others those of the others.
+	// Uses applies to the nodes that are looked at, Others to the remaining nodes.
 	Uses, Others []busynodes.Use
 	// Room says whether there is room for one more claim of any kind.
 	Room bool
 }
 
-// States are those that are measured.
+// States returns the states that are measured.
 func States() []State {
 	whole := busynodes.Use{Whole: true}
 	shares := busynodes.Use{Shares: []resource.Quantity{resource.MustParse("30Gi"), resource.MustParse("40Gi")}}
@@ -50,7 +50,7 @@ type Wish struct {
 	Request resourceapi.DeviceRequest
 }
 
-// Wishes are those that are measured.
+// Wishes returns the wishes that are measured.
 func Wishes() []Wish {
 	share := Request("gpu", GPUs, 1)
 	share.Exactly.Capacity = &resourceapi.CapacityRequirements{Requests: map[resourceapi.QualifiedName]resource.Quantity{
@@ -69,14 +69,14 @@ func Wishes() []Wish {
 	}
 }
 
-// Cluster is a number of nodes with 8 H100 each. The allocator is asked about the first of them;
-// the others are there only as claims that hold their GPUs.
+// Cluster is a number of nodes with 8 H100 each. The allocator is asked about the first Asked
+// nodes; the others exist only as claims that hold their GPUs.
 type Cluster struct {
 	Nodes, Asked int
 	State        State
 }
 
-// Setting is the question for one pod's wish where nodes publish in a way.
+// Setting is the question for one pod's wish when nodes publish in the given way.
 func (c Cluster) Setting(way busynodes.Way, wish Wish) (Setting, error) {
 	inventory, err := busynodes.Inventory()
 	if err != nil {

@@ -26,7 +26,7 @@ func text(s string) resourceapi.DeviceAttribute {
 	return resourceapi.DeviceAttribute{StringValue: &s}
 }
 
-// gpu is a GPU of a product. Those of one product differ only in their names.
+// gpu is a GPU of the given product. GPUs of one product differ only in their names.
 func gpu(name, product string) resourceapi.Device {
 	return resourceapi.Device{
 		Name: name,
@@ -58,7 +58,7 @@ func gpus(prefix, product string, count int) []resourceapi.Device {
 	return devices
 }
 
-// node is one in a zone.
+// node is a node in the given zone.
 func node(name, zone string) *corev1.Node {
 	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{
 		corev1.LabelHostname: name, corev1.LabelTopologyZone: zone,
@@ -81,7 +81,7 @@ func nodeSlices(node string, contents ...allocator.TemplateSlice) []*resourceapi
 	return slices
 }
 
-// instanceType is one with templates of one slice each.
+// instanceType is an instance type whose templates have one slice each.
 func instanceType(name string, templates ...allocator.Template) *allocator.InstanceType {
 	return &allocator.InstanceType{
 		Name:      name,
@@ -94,8 +94,8 @@ func template(driver string, devices ...resourceapi.Device) allocator.Template {
 	return allocator.Template{Driver: driver, Slices: []allocator.TemplateSlice{{Devices: devices}}}
 }
 
-// partitioned are partitions of one GPU, of which each takes 1 Gi of a counter that has
-// less than enough for the given number: one unit, here a byte, is missing.
+// partitioned returns partitions of one GPU. Each takes 1 Gi of a counter that is one unit
+// (here a byte) short of enough for oneShortFor of them.
 func partitioned(count, oneShortFor int) []allocator.TemplateSlice {
 	enough := resource.MustParse(fmt.Sprintf("%dGi", oneShortFor))
 	enough.Sub(resource.MustParse("1"))

@@ -17,8 +17,8 @@ func OneNode(count int64) Setting {
 	return onNode(1, gpus("gpu", "H100", 8), Claim("train", Request("gpu", GPUs, count)))
 }
 
-// NoNIC has as many GPUs as one claim wants, in this many requests of the same number,
-// and no NIC for the other claim.
+// NoNIC has as many GPUs as one claim wants, split over the given number of equal requests, and
+// no NIC for the other claim.
 func NoNIC(gpuCount, requests int) Setting {
 	claim := Claim("train")
 	for i := range requests {
@@ -27,13 +27,13 @@ func NoNIC(gpuCount, requests int) Setting {
 	return onNode(0, gpus("gpu", "H100", gpuCount), claim, Claim("net", Request("nic", NICs, 1)))
 }
 
-// OneTooFew has one GPU less than the pod wants.
+// OneTooFew has one GPU fewer than the pod wants.
 func OneTooFew(wanted int) Setting {
 	return onNode(0, gpus("gpu", "H100", wanted-1), Claim("train", Request("gpu", GPUs, int64(wanted))))
 }
 
-// PartitionsOneShort has this many partitions and one unit too little of their counter
-// for half of them, which the pod wants.
+// PartitionsOneShort has count partitions. The pod wants half of them, and their counter is one
+// unit short of that.
 func PartitionsOneShort(count int) Setting {
 	slices := nodeSlices("node-0", partitioned(count, count/2)...)
 	return Setting{
@@ -52,8 +52,8 @@ func onNode(fit int, devices []resourceapi.Device, claims ...*resourceapi.Resour
 	}
 }
 
-// Types are instance types with 8 GPUs each, all of which the pod wants. There are so
-// many kinds of GPUs; the names of devices differ everywhere.
+// Types are instance types with 8 GPUs each, all of which the pod wants. shapes is the number
+// of kinds of GPU; device names differ between all types.
 func Types(count, shapes int) Setting {
 	s := Setting{Classes: Classes(), Claims: []*resourceapi.ResourceClaim{Claim("train", Request("gpu", GPUs, 8))}, Fit: count}
 	for i := range count {
@@ -63,8 +63,8 @@ func Types(count, shapes int) Setting {
 	return s
 }
 
-// LastHasNIC are instance types with 8 GPUs, of which only the last has the NIC that the
-// pod wants beside all GPUs.
+// LastHasNIC are instance types with 8 GPUs. Only the last has the NIC that the pod wants in
+// addition to all GPUs.
 func LastHasNIC(count int) Setting {
 	s := Types(count, 1)
 	s.Claims = append(s.Claims, Claim("net", Request("nic", NICs, 1)))
@@ -85,8 +85,8 @@ func NewNodeInZone(nodes int) Setting {
 	return s
 }
 
-// FullNodesInZone are nodes in five zones, with 8 GPUs each of which the first is taken.
-// The pod wants 8, in one zone.
+// FullNodesInZone are nodes in five zones, each with 8 GPUs, the first of which is taken. The
+// pod wants 8, in one zone.
 func FullNodesInZone(nodes int) Setting {
 	s := Setting{Classes: Classes(), Claims: []*resourceapi.ResourceClaim{Claim("train", Request("gpu", GPUs, 8))}, Zone: "c"}
 	s.Allocated.AllocatedDevices = sets.New[schedulerapi.DeviceID]()
@@ -127,7 +127,7 @@ func inZone(zone string) *corev1.NodeSelector {
 	}}}}
 }
 
-// Selectors are those that the pod's zone makes, if any.
+// Selectors returns the node selectors for the pod's zone, if any.
 func (s Setting) Selectors() []*corev1.NodeSelector {
 	if s.Zone == "" {
 		return nil

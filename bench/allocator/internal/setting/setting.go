@@ -16,13 +16,13 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// Setting is one question to an allocator: on how many of these can these claims be met?
-// Either Types or Nodes is set.
+// Setting is one question to an allocator: on how many of these types or nodes can these claims
+// be met? Either Types or Nodes is set.
 type Setting struct {
 	Classes []*resourceapi.DeviceClass
 	// Claims are those of one pod.
 	Claims []*resourceapi.ResourceClaim
-	// Slices are published, Allocated is what claims have of their devices.
+	// Slices are the published slices; Allocated is what claims hold of their devices.
 	Slices    []*resourceapi.ResourceSlice
 	Allocated schedulerapi.AllocatedState
 	// Types are what one node claim may become.
@@ -35,8 +35,7 @@ type Setting struct {
 	Fit int
 }
 
-// Pods gives the claims of n pods that are made from one template: the same but for
-// their names.
+// Pods returns the claims of n pods made from one template: identical except for their names.
 func (s Setting) Pods(n int) [][]*resourceapi.ResourceClaim {
 	pods := make([][]*resourceapi.ResourceClaim, n)
 	for i := range pods {

@@ -10,7 +10,7 @@ import (
 
 type object = map[string]any
 
-// price is made up: by the memory of the GPUs, give or take a third.
+// price is a made-up price based on the GPUs' memory, give or take a third.
 func price(random *rand.Rand, t catalog.InstanceType) float64 {
 	return float64(t.GPUs) * float64(t.Product.Memory.TotalMiB>>10) * float64(4+random.IntN(5)) / 100
 }
@@ -22,7 +22,7 @@ func Priced(seed uint64) (*simulate.Input, error) {
 		"g6.4xlarge", "g6.12xlarge", "g6.48xlarge", "g6e.4xlarge", "g6e.12xlarge", "g6e.48xlarge", "p5.4xlarge", machineType)
 }
 
-// PricedCatalog is a file of instance types with all of the catalog.
+// PricedCatalog is a file of instance types that covers the whole catalog.
 func PricedCatalog() any {
 	random := rand.New(rand.NewPCG(0, 1))
 	var types []object
@@ -32,7 +32,7 @@ func PricedCatalog() any {
 	return object{"instanceTypes": types}
 }
 
-// Objects are the manifests of so many pods and their claims.
+// Objects returns the manifests of that many pods and their claims.
 func Objects(pods int) (all []any) {
 	in := arrivals(0, pods)
 	for i, pod := range in.Pods {
@@ -43,7 +43,7 @@ func Objects(pods int) (all []any) {
 	return all
 }
 
-// Deployments are the manifests of one for each kind of pod, with so many pods in all.
+// Deployments returns a Deployment manifest for each kind of pod, with that many pods in total.
 func Deployments(pods int) (all []any) {
 	for i, k := range kinds() {
 		meta := object{"name": fmt.Sprint("kind-", i)}

@@ -24,10 +24,10 @@ import (
 // machineType has 8 GPUs that are used whole, in partitions or in shares.
 const machineType = "p5.48xlarge"
 
-// Pods is how many arrive.
+// Pods is the number of pods that arrive.
 const Pods = 80
 
-// kind is something that a pod wants, and how often in a hundred.
+// kind is something that a pod wants, and its frequency in percent.
 type kind struct {
 	often   int
 	request resourceapi.DeviceRequest

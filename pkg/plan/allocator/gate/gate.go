@@ -1,10 +1,9 @@
-// Package gate says when a new node counts as initialized: when what its instance type
-// promised is published, and so the templates need no longer stand for it.
+// Package gate says when a new node counts as initialized: when everything its instance type
+// promised is published, so that the templates no longer need to stand in for it.
 //
-// It is a pure function of objects that the caller has read. It knows node claims only
-// by the one annotation of Karpenter that names drivers, and must not know how nodes
-// are launched, which drivers there are, or the time: that a driver takes too long is
-// for the caller to find.
+// It is a pure function of objects that the caller has read. All it knows of node claims is the
+// Karpenter annotation that names drivers. It must not know how nodes are launched, which
+// drivers exist, or the time: detecting that a driver takes too long is up to the caller.
 package gate
 
 import (
@@ -20,11 +19,11 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// Waiting is one thing that a node is not initialized for.
+// Waiting is one reason why a node is not initialized yet.
 type Waiting struct {
 	Driver string
-	// Pool is the pool's name. Where several pools of the driver stand for one that
-	// should have the node's name it has all of theirs ("node-1-a, node-1-b").
+	// Pool is the pool's name. Where several of the driver's pools stand in for the one that
+	// should have the node's name, it lists all their names ("node-1-a, node-1-b").
 	Pool string
 	// Missing is what is not there yet: "nothing published", "1 of 2 slices of
 	// generation 3", "6 of 8 devices".
@@ -39,30 +38,30 @@ func (w Waiting) String() string {
 // Ready says whether a node counts as initialized, and if not what it waits for, in
 // order of driver and pool.
 //
-// templates are those of the instance type that was launched, and of no other. slices
-// are the cluster's: those of other nodes do no harm, but without them a pool that
-// spans nodes looks incomplete. annotations are the node claim's: with
-// [RequestedDriversAnnotation] only the drivers that it names are waited for, and none
-// if it is empty. Without it every promised driver is.
+// templates are those of the instance type that was launched, and of no other. slices are the
+// cluster's: other nodes' slices do no harm, and without them a pool that spans nodes looks
+// incomplete. annotations are the node claim's: with [RequestedDriversAnnotation], Ready waits
+// only for the drivers that it names (none if it is empty). Without it, Ready waits for every
+// promised driver.
 //
 // A driver is waited for if its templates promise a device on the node. Then
 //
-//   - each pool of which the driver publishes slices for this node must be whole: as
+//   - each pool in which the driver publishes slices for this node must be complete: as
 //     many slices at the newest generation as they say there are (ResourcePool in
 //     resource.k8s.io/v1; kube-scheduler uses no other pool), and
 //   - each promised pool must have no fewer devices on the node than were promised.
 //     Devices that consume the same counters count as one, such as a GPU and its
 //     partitions: a driver may leave out what nobody can get at the moment. The pool with
-//     the node's name, which a template without a pool name promises, may be several, with
-//     other names: any of the driver's that is not promised by name.
+//     the node's name, which a template without a pool name promises, may be several pools
+//     with other names: any of the driver's pools that are not promised by name.
 //
-// A slice is for the node if it has its nodeName, or no nodeName and the node as its
-// owner. It is not if its owner is an earlier Node object of the same name. With
-// perDeviceNodeSelection, a device is on the node if it has its nodeName.
+// A slice is for the node if it has the node's nodeName, or has no nodeName and is owned by the
+// node, but not if its owner is an earlier Node object of the same name. With
+// perDeviceNodeSelection, a device is on the node if it has the node's nodeName.
 //
-// Not the node's, and so not waited for, are a promised device that itself says that
-// other nodes reach it (allNodes, nodeSelector, another nodeName), and a promised pool
-// that is published for no node by name, as those of devices behind a network are.
+// Two things do not belong to the node and so are not waited for: a promised device that itself
+// says that other nodes reach it (allNodes, nodeSelector, another nodeName), and a promised
+// pool that is published for no node by name, as pools of network-attached devices are.
 func Ready(node *corev1.Node, templates []allocator.Template, slices []*resourceapi.ResourceSlice, annotations map[string]string) (bool, []Waiting) {
 	promises := promised(node.Name, templates)
 	if requested, ok := RequestedDrivers(annotations); ok {
@@ -76,8 +75,8 @@ func Ready(node *corev1.Node, templates []allocator.Template, slices []*resource
 	return len(waiting) == 0, waiting
 }
 
-// promised counts the devices that templates promise on the node, by driver and pool.
-// What promises none is left out: no pod can have been placed there because of it.
+// promised counts the devices that templates promise on the node, by driver and pool. Templates
+// that promise none are left out: no pod can have been placed there because of them.
 func promised(node string, templates []allocator.Template) map[string]map[string]int {
 	result := make(map[string]map[string]int)
 	for _, t := range templates {

@@ -56,7 +56,7 @@ func slice(driver, pool string, generation, of int64, devices int, changes ...fu
 	return s
 }
 
-// ofGPUs makes devices of GPUs, so many of each, which consume its counters.
+// ofGPUs makes the given number of devices for each GPU; they consume that GPU's counters.
 func ofGPUs(perGPU ...int) []resourceapi.Device {
 	var devices []resourceapi.Device
 	for gpu, count := range perGPU {
@@ -415,7 +415,7 @@ func TestReady(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			ready, waiting := Ready(node1, tc.templates, tc.slices, tc.annotations)
 			check(t, tc, ready, waiting)
-			// The order in which slices are listed says nothing.
+			// The order in which slices are listed does not matter.
 			backwards := slices.Clone(tc.slices)
 			slices.Reverse(backwards)
 			ready, waiting = Ready(node1, tc.templates, backwards, tc.annotations)

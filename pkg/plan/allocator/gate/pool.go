@@ -10,12 +10,12 @@ import (
 // pool is what is published of one pool at its newest generation.
 type pool struct {
 	generation int64
-	// slices are there, declared is how many there should be. Those of all nodes count:
-	// a pool is whole or not for all of them.
+	// slices is how many slices exist, declared how many there should be. Slices of all nodes
+	// count: a pool is complete either for all nodes or for none.
 	slices, declared int64
 	// devices are those on the node.
 	devices tally
-	// local says that a slice, of whatever generation, is for the node; shared that one
+	// local says that some slice, of any generation, is for the node; shared says that some slice
 	// is for no node by name.
 	local, shared bool
 }
@@ -29,7 +29,7 @@ func (p *pool) slicesMissing() string {
 	return fmt.Sprintf("%d of %d slices of generation %d", p.slices, p.declared, p.generation)
 }
 
-// tally counts devices, where those that consume the same counters are one.
+// tally counts devices; devices that consume the same counters count as one.
 type tally struct {
 	alone       int
 	counterSets map[string]bool
@@ -79,7 +79,7 @@ func (p *pool) add(node *corev1.Node, s *resourceapi.ResourceSlice) {
 		p.generation, p.slices, p.declared, p.devices = s.Spec.Pool.Generation, 0, 0, tally{}
 	}
 	p.slices++
-	// Slices of one generation agree. If a driver errs, waiting for the most is safe.
+	// Slices of one generation agree. If a driver gets it wrong, waiting for the most is safe.
 	p.declared = max(p.declared, s.Spec.Pool.ResourceSliceCount)
 	for _, d := range devices {
 		p.devices.add(d)

@@ -87,7 +87,7 @@ func TestAllocate(t *testing.T) {
 			},
 		},
 		{
-			// The package's documentation says so: if this fails, Karpenter was mended.
+			// The package's documentation says so: if this fails, Karpenter was fixed.
 			name:     "a second share does not fit beside the first where there are counters",
 			template: fourGPUs(),
 			steps: []step{

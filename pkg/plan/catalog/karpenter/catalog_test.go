@@ -11,7 +11,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
-// pairs is an instance type of which it is known which GPUs share a PCIe root.
+// pairs is an instance type that says which GPUs share a PCIe root.
 const pairs = `
 cloud: test
 instanceTypes:
@@ -105,7 +105,7 @@ func TestAllocateOnCatalogTypes(t *testing.T) {
 	}
 }
 
-// Nothing of what the catalog foretells is lost on the way to Karpenter.
+// Nothing that the catalog predicts is lost on the way to Karpenter.
 func TestAllCatalogTypes(t *testing.T) {
 	for _, found := range catalog.Types() {
 		t.Run(found.Name, func(t *testing.T) {

@@ -19,8 +19,8 @@ func (id poolID) String() string {
 	return fmt.Sprintf("driver %s: pool %s", id.driver, id.name)
 }
 
-// pool is what is in one pool, of whichever templates. Karpenter does not check the pools
-// of templates as it does those of a cluster. It would only never use what is wrong.
+// pool is the contents of one pool, across all templates. Karpenter does not validate the pools of
+// templates as it does a cluster's pools. It would just never use the invalid parts.
 type pool struct {
 	devices     map[string]bool
 	counterSets map[string]resourceapi.CounterSet

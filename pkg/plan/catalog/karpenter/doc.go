@@ -12,23 +12,22 @@
 //
 // # What is lost
 //
-// Some of what a template can say has no place in Karpenter. What would make Karpenter
-// start nodes on which kube-scheduler then places nothing is an error of
-// [DynamicResources]: taints with an effect, node resources that devices take, groups
-// of compatible devices, devices that other nodes reach, too. The rest is left out, and
-// costs at most a node that could have been used:
+// Karpenter cannot express everything that a template can. [DynamicResources] returns an error for
+// anything that would make Karpenter start nodes on which kube-scheduler then places nothing:
+// taints with an effect, node resources that devices take, groups of compatible devices, and
+// devices that other nodes can also reach. The rest is left out, and costs at most a node that
+// could have been used:
 //
 //   - binding conditions, bindsToNode: Karpenter does not wait for them, kube-scheduler does;
 //   - taints without an effect (None), which only inform;
 //   - list attributes are handed over, but matchAttribute never holds for them.
 //
-// Karpenter's allocator itself differs from kube-scheduler's in ways that no template
-// can mend. It refuses firstAvailable and distinctAttribute. A second share of a device
-// that consumes counters does not fit, so plan with one share per GPU or publish
-// shareable GPUs without partitions. A capacity request does not keep a claim from a
-// device that is not shareable, and admin access takes the device. pkg/plan/allocator has
-// none of this.
+// Karpenter's allocator itself differs from kube-scheduler's in ways that no template can fix. It
+// refuses firstAvailable and distinctAttribute. A second share of a device that consumes counters
+// does not fit, so plan with one share per GPU or publish shareable GPUs without partitions. A
+// capacity request does not keep a claim off a device that is not shareable, and admin access takes
+// the device. pkg/plan/allocator has none of these differences.
 //
-// It is a module of its own so that nobody else needs Karpenter's dependencies. It knows
+// This package is a separate module so that nobody else needs Karpenter's dependencies. It knows
 // the types of both sides and nothing of GPUs, clouds or clusters.
 package karpenter

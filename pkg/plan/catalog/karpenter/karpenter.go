@@ -11,24 +11,22 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// NodesPool stands for the name of a pool that will be called like its node, which is not
-// known before. No published pool can have this name, and Karpenter writes it nowhere.
+// NodesPool is a placeholder for a pool that will be named after its node, whose name is not known
+// in advance. No published pool can have this name, and Karpenter writes it nowhere.
 const NodesPool = "<node>"
 
-// DynamicResources gives templates in Karpenter's types, in the same order: Karpenter's
-// allocator, like kube-scheduler's, takes the first devices that will do. Counters and
-// devices of one slice become two slices, as Karpenter wants.
+// DynamicResources converts templates to Karpenter's types, in the same order: Karpenter's
+// allocator, like kube-scheduler's, takes the first devices that will do. Counters and devices of
+// one slice become two slices, as Karpenter requires.
 //
-// A binding is handed over as it is. Karpenter takes no notice of one with a single
-// device, and then refuses a claim for that device with matchAttribute, so that device
-// is named twice.
+// A binding is passed on as it is. Karpenter ignores a binding with a single device, and then
+// refuses a claim for that device with matchAttribute, so that device is named twice.
 //
 // The result shares maps with the templates; neither may be changed afterwards.
 //
-// An error names the driver, pool and device that Karpenter has no way to express (see
-// the package's documentation), or that are wrong in themselves: a device or counter set
-// that is there twice, counters that the pool does not have, a binding of a device that
-// the template does not have.
+// An error names the driver, pool and device that Karpenter has no way to express (see the
+// package's documentation), or that are invalid: a duplicate device or counter set, counters that
+// the pool does not have, or a binding of a device that the template does not have.
 func DynamicResources(templates []allocator.Template) (cloudprovider.DynamicResources, error) {
 	var result cloudprovider.DynamicResources
 	pools := make(map[poolID]*pool)

@@ -48,7 +48,7 @@ func gpu(index int) resourceapi.Device {
 	}
 }
 
-// partition is one of 20 GiB of a GPU.
+// partition is a 20 GiB partition of a GPU.
 func partition(index, number int) resourceapi.Device {
 	return resourceapi.Device{
 		Name:             fmt.Sprintf("gpu-%d-mig-%d", index, number),
@@ -216,7 +216,7 @@ func TestDynamicResourcesErrors(t *testing.T) {
 	}
 }
 
-// One pool of a driver in two templates is the same devices in the same pool.
+// Two templates that name the same pool of a driver count as one pool.
 func TestCountersAndDevicesInDifferentTemplates(t *testing.T) {
 	whole := fourGPUs()
 	_, err := karpenter.DynamicResources([]allocator.Template{

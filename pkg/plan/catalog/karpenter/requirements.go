@@ -12,8 +12,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// Requirements are what a NodeClaim must require, beside the selectors of its target, to become an
-// alternative.
+// Requirements returns what a NodeClaim must require, besides the selectors of its target, to
+// become the given alternative.
 func Requirements(a allocator.Alternative) scheduling.Requirements {
 	requirements := scheduling.NewNodeSelectorRequirements(a.Requirements...)
 	if a.InstanceType != "" {
@@ -32,7 +32,7 @@ func Selector(requirements scheduling.Requirements) *corev1.NodeSelector {
 	for _, key := range slices.Sorted(maps.Keys(requirements)) {
 		r := requirements[key]
 		add(key, r.Operator(), r.Values()...)
-		// Karpenter keeps bounds inclusive, which Kubernetes cannot say.
+		// Karpenter keeps bounds inclusive, which Kubernetes cannot express.
 		for _, bound := range scheduling.NewRequirements(r).NodeSelectorRequirements() {
 			if len(bound.Values) != 1 {
 				continue

@@ -90,7 +90,7 @@ func (l *loop) place(t *testing.T, claim *resourceapi.ResourceClaim) (map[string
 	t.Helper()
 	result, err := l.allocator.Allocate(t.Context(), l.claim, []*resourceapi.ResourceClaim{claim})
 	if err != nil {
-		// Karpenter has no error to tell this by.
+		// Karpenter has no distinct error for this.
 		if err.Error() == "no instance type can satisfy the allocation" {
 			return nil, errRefused
 		}

@@ -27,11 +27,11 @@ import (
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )
 
-// Name is the provisioner's in Events and that of its Lease.
+// Name is the provisioner's name in Events, and the name of its Lease.
 const Name = "apportion-provisioner"
 
 const (
-	// gatherTime lets changes that come together make one round.
+	// gatherTime lets changes that arrive together be handled in one round.
 	gatherTime = 100 * time.Millisecond
 	// followInterval is how often reserved NodeClaims are read while nothing else changes.
 	followInterval = time.Second
@@ -112,7 +112,7 @@ func (c *controller) lead(ctx context.Context) (err error) {
 	})
 }
 
-// round does what is due, and says when to come again if nothing changes.
+// round does what is due, and says when to run again if nothing changes.
 func (c *controller) round(ctx context.Context) (next time.Time, _ error) {
 	if since := c.cache.StaleSince(); !since.IsZero() {
 		return next, fmt.Errorf("the cluster cannot be watched since %s", since.Format(time.RFC3339))

@@ -52,7 +52,7 @@ func (c *controller) doAll(ctx context.Context, steps []provision.Step) error {
 
 func (c *controller) do(ctx context.Context, step provision.Step) error {
 	if node := step.Untaint; node != nil {
-		// The version makes sure that nobody's new taint is lost.
+		// The resource version ensures that a taint that someone else just added is not lost.
 		taints := slices.DeleteFunc(slices.Clone(node.Spec.Taints), func(t corev1.Taint) bool { return t.Key == step.Taint })
 		if err := c.patch(ctx, nodes, "", node.Name, fields{"metadata": fields{"resourceVersion": node.ResourceVersion}, "spec": fields{"taints": taints}}); err != nil {
 			return err
@@ -122,7 +122,7 @@ func (c *controller) tell(ctx context.Context, e provision.Event) {
 	var about []klog.ObjectRef
 	for _, object := range e.About {
 		about = append(about, klog.KRef(object.Namespace, object.Name))
-		// The recorder folds Events that differ only in their note into one, but goes by the action.
+		// The recorder merges Events that differ only in their note, but not if their actions differ.
 		action := fmt.Sprintf("Provision-%08x", crc32.ChecksumIEEE([]byte(e.Message)))
 		c.events.Eventf(&object, nil, kind, string(e.Reason), action, "%s", strings.ToValidUTF8(e.Message[:min(len(e.Message), maxNote)], ""))
 	}

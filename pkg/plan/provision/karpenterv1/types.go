@@ -52,7 +52,7 @@ func (c *NodeClaim) Is(condition string) bool {
 	return meta.IsStatusConditionTrue(c.Status.Conditions, condition)
 }
 
-// NodeClaimSpec is also the template of a NodePool, there without resources.
+// NodeClaimSpec is also the template of a NodePool, where it has no resources.
 type NodeClaimSpec struct {
 	NodeClassRef map[string]string `json:"nodeClassRef"`
 	// Requirements may also have the operators Gte and Lte.
@@ -85,13 +85,13 @@ type Budget struct {
 	// Nodes is a number or a percentage.
 	Nodes   string   `json:"nodes"`
 	Reasons []string `json:"reasons"`
-	// Schedule is when it starts to hold, as for cron and in UTC; empty if it always holds.
+	// Schedule is when it starts to apply, in cron syntax and UTC; empty if it always applies.
 	Schedule string          `json:"schedule"`
 	Duration metav1.Duration `json:"duration"`
 }
 
-// AllowedDisruptions is how many of so many nodes may be disrupted for a reason ("Empty",
-// "Underutilized") at a time. The error is for a budget that cannot be read.
+// AllowedDisruptions is how many of the given number of nodes may be disrupted at once for a reason
+// ("Empty", "Underutilized"). It returns an error for a budget that cannot be parsed.
 func (p *NodePool) AllowedDisruptions(now time.Time, nodes int, reason string) (int, error) {
 	allowed := math.MaxInt
 	for _, b := range p.Spec.Disruption.Budgets {

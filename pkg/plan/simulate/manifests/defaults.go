@@ -15,7 +15,7 @@ import (
 
 func lower(text string) string { return strings.ToLower(text) }
 
-// setDefaults fills in what the API server would of what scheduling depends on
+// setDefaults fills in the API server's defaults for the fields that scheduling depends on
 // (SetDefaults functions of resource.k8s.io and v1, admission plugin Priority).
 func (o *Objects) setDefaults(known []*schedulingv1.PriorityClass) error {
 	for _, claim := range o.Claims {
@@ -42,7 +42,7 @@ func (o *Objects) setDefaults(known []*schedulingv1.PriorityClass) error {
 	return nil
 }
 
-// setUID gives what is in no API server yet a UID that is always the same.
+// setUID gives a deterministic UID to an object that is not in an API server yet.
 func setUID(uid *types.UID, parts ...string) {
 	if *uid == "" {
 		*uid = types.UID(strings.Join(parts, "/"))
@@ -77,7 +77,7 @@ type priorities struct {
 	byDefault *schedulingv1.PriorityClass
 }
 
-// newPriorities reads PriorityClasses; of two with the same name the last counts.
+// newPriorities reads PriorityClasses; if two have the same name, the last one wins.
 func newPriorities(classes []*schedulingv1.PriorityClass) (priorities, error) {
 	p := priorities{byName: map[string]*schedulingv1.PriorityClass{
 		"system-cluster-critical": {Value: 2000000000}, "system-node-critical": {Value: 2000001000},
@@ -95,7 +95,7 @@ func newPriorities(classes []*schedulingv1.PriorityClass) (priorities, error) {
 	return p, nil
 }
 
-// set resolves a pod's priority class, and names it if it is not known.
+// set resolves a pod's priority class, and returns its name if it is unknown.
 func (p priorities) set(pod *corev1.Pod) (missing string) {
 	if pod.Spec.Priority != nil {
 		return ""

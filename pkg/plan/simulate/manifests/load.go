@@ -23,18 +23,18 @@ type Options struct {
 	// Stdin is what "-" stands for, and StdinName what errors call it, if not "standard input".
 	Stdin     io.Reader
 	StdinName string
-	// Recursive reads the folders in a folder, too.
+	// Recursive also reads subfolders.
 	Recursive bool
 	// Namespace is for objects without one.
 	Namespace string
-	// PriorityClasses are those that are known beside the files'.
+	// PriorityClasses are the classes that are known besides those in the files.
 	PriorityClasses []*schedulingv1.PriorityClass
-	// Untrusted refuses what would take much memory or time to decode.
+	// Untrusted refuses input that would take a lot of memory or time to decode.
 	Untrusted bool
 }
 
-// Load reads files, folders and, for "-", standard input. Of a folder it reads what ends
-// in .yaml, .yml or .json, as kubectl does. Errors name file, document and line.
+// Load reads files, folders and, for "-", standard input. In a folder it reads the files that end
+// in .yaml, .yml or .json, as kubectl does. Errors name the file, document and line.
 func Load(paths []string, options Options) (*Objects, error) {
 	o := &Objects{seen: map[string]string{}}
 	if options.Untrusted {
@@ -125,7 +125,7 @@ func (o *Objects) read(name string, from io.Reader, namespace string) error {
 		}
 		raw, err := yaml.YAMLToJSONStrict(d.text)
 		if err != nil {
-			// Once more, at its place in the file, for the numbers of the lines.
+			// Parse it again at its position in the file, to get the right line numbers.
 			_, err = yaml.YAMLToJSONStrict(append(bytes.Repeat([]byte("\n"), d.line-1), d.text...))
 			return fmt.Errorf("%s, document %d: %w", name, d.number, err)
 		}
@@ -136,10 +136,10 @@ func (o *Objects) read(name string, from io.Reader, namespace string) error {
 	return nil
 }
 
-// document is one of a YAML file.
+// document is one document of a YAML file.
 type document struct {
 	text []byte
-	// number counts from 1, and so does line, the first with something on it.
+	// number and line count from 1; line is the first line that is not blank or a comment.
 	number, line int
 }
 
@@ -174,7 +174,7 @@ func split(data []byte) []document {
 	return documents
 }
 
-// add takes an object, or those of a list. What it lacks of a kind comes from the list.
+// add adds an object, or the items of a list. An item without a kind gets it from the list.
 func (o *Objects) add(raw []byte, listed *metav1.TypeMeta, where, namespace string) error {
 	var head struct {
 		metav1.TypeMeta `json:",inline"`

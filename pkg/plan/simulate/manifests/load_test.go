@@ -271,7 +271,7 @@ func TestPriorityClassesOfTheCluster(t *testing.T) {
 	}
 }
 
-// It was said that no pods come of these.
+// The warning used to claim that these make no pods.
 func TestPodsOfACronJobAreNotDenied(t *testing.T) {
 	o := mustLoad(t, "apiVersion: batch/v1\nkind: CronJob\nmetadata: {name: nightly}\n---\napiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\n")
 	want := []string{"Ignored, with whatever pods they make, which can be given as Pods: CronJob nightly"}
@@ -340,7 +340,7 @@ func TestFilesReplaceWhatTheClusterHas(t *testing.T) {
 	}
 }
 
-// The classes that are there without a cluster are those of the chart.
+// The classes that are available without a cluster are the chart's.
 func TestDriverClassesAreThoseOfTheChart(t *testing.T) {
 	chart, err := os.ReadFile("../../../../deployments/helm/apportion/templates/deviceclasses.yaml")
 	if err != nil {

@@ -11,17 +11,17 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// isTemplate says whether a ResourceSlice is no node's, but that of an instance type, as
-// "apportion templates" prints them.
+// isTemplate says whether a ResourceSlice belongs to an instance type rather than a node, like the
+// slices that "apportion templates" prints.
 func isTemplate(slice *resourceapi.ResourceSlice) bool {
 	spec := slice.Spec
 	return spec.NodeName == nil && spec.NodeSelector == nil && spec.AllNodes == nil && spec.PerDeviceNodeSelection == nil &&
 		slice.Labels[corev1.LabelInstanceTypeStable] != ""
 }
 
-// MergeInto adds the objects to those of a cluster. Of two objects with one name that of
-// the files counts, as if it was applied: a claim keeps what it has, and a pod that runs
-// stays where it is.
+// MergeInto adds the objects to a cluster's. If two objects have the same name, the one from the
+// files wins, as if it were applied: a claim keeps its allocation, and a running pod stays where it
+// is.
 func (o *Objects) MergeInto(in *simulate.Input) {
 	in.Nodes = merge(in.Nodes, o.Nodes)
 	in.Slices = merge(in.Slices, o.Slices)
@@ -39,14 +39,14 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	in.Pods = mergeKeeping(in.Pods, o.Pods, keepPlace)
 }
 
-// keepAllocation gives a claim of the files the devices that it has in the cluster.
+// keepAllocation gives a claim from the files the devices that it has in the cluster.
 func keepAllocation(claim, cluster *resourceapi.ResourceClaim) {
 	if claim.Status.Allocation == nil {
 		claim.UID, claim.Status = cluster.UID, cluster.Status
 	}
 }
 
-// keepPlace leaves a pod of the files on the node on which it runs.
+// keepPlace leaves a pod from the files on the node where it runs.
 func keepPlace(pod, cluster *corev1.Pod) {
 	runs := cluster.Spec.NodeName != "" && cluster.DeletionTimestamp == nil &&
 		cluster.Status.Phase != corev1.PodSucceeded && cluster.Status.Phase != corev1.PodFailed
@@ -57,7 +57,7 @@ func keepPlace(pod, cluster *corev1.Pod) {
 
 func merge[T metav1.Object](old, more []T) []T { return mergeKeeping(old, more, func(_, _ T) {}) }
 
-// mergeKeeping is merge, with what is to be kept of the old object of the same name.
+// mergeKeeping is like merge, but calls keep to carry state over from the old object of the same name.
 func mergeKeeping[T metav1.Object](old, more []T, keep func(object, old T)) []T {
 	type name struct{ namespace, name string }
 	newer := map[name]T{}

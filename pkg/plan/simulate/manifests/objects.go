@@ -27,18 +27,18 @@ type Objects struct {
 	workloads []workload
 	// missingClasses are PriorityClasses that pods name.
 	missingClasses []string
-	// seen says where an object was read first.
+	// seen says where an object was first read.
 	seen   map[string]string
 	budget *budget
 }
 
-// Ignored is an object that does not matter here, or of a kind of which it is not known
-// which pods come of it.
+// Ignored is an object that does not matter here, or one of a kind whose resulting pods cannot be
+// predicted.
 type Ignored struct {
 	Kind, Name string
 }
 
-// Warnings say what else there is to know of the files, in one line each.
+// Warnings say what else there is to know about the files, in one line each.
 func (o *Objects) Warnings() []string {
 	var warnings []string
 	if ignored := o.ignored(); ignored != "" {
@@ -50,7 +50,7 @@ func (o *Objects) Warnings() []string {
 	return warnings
 }
 
-// ignored lists what was ignored, a kind with its names.
+// ignored lists the names of the ignored objects, by kind.
 func (o *Objects) ignored() string {
 	var kinds []string
 	names := map[string][]string{}

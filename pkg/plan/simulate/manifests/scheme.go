@@ -23,7 +23,7 @@ import (
 // the newest.
 var scheme = newScheme()
 
-// strict decodes and complains about fields that there are not.
+// strict is a decoder that rejects unknown fields.
 var strict = serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
 
 func newScheme() *runtime.Scheme {

@@ -8,13 +8,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Limits for [Options.Untrusted]. A small text can stand for much: by YAML's aliases, by replicas,
-// and by lists of empty objects.
+// Limits for [Options.Untrusted]. A small input can expand a lot: through YAML aliases, replicas,
+// and lists of empty objects.
 const (
 	maxObjects      = 1000
 	maxDecodedBytes = 16 << 20
 	maxPodBytes     = 128 << 20
-	// About what an entry of a list and any other value take once they are decoded.
+	// Approximate decoded sizes of a list entry and of any other value.
 	itemBytes, valueBytes = 512, 32
 )
 
@@ -24,7 +24,7 @@ var hugeQuantity = regexp.MustCompile(`"[^"\w]*[0-9.]*[eE][+-]?[0-9]{5,}[^"\w]*"
 // budget counts what untrusted manifests take. A nil one allows everything.
 type budget struct{ bytes, objects int }
 
-// document comes before anything expands its aliases.
+// document is called before anything expands the document's aliases.
 func (b *budget) document(text []byte) error {
 	if b == nil {
 		return nil
@@ -48,7 +48,7 @@ func (b *budget) document(text []byte) error {
 	return nil
 }
 
-// object comes before its JSON is decoded.
+// object is called before the object's JSON is decoded.
 func (b *budget) object(raw []byte) error {
 	if b == nil {
 		return nil
@@ -62,7 +62,7 @@ func (b *budget) object(raw []byte) error {
 	return nil
 }
 
-// replicas comes before the pods of workloads are made.
+// replicas is called before the pods of workloads are made.
 func (b *budget) replicas(workloads []workload) error {
 	if b == nil {
 		return nil

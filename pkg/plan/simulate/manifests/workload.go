@@ -62,9 +62,9 @@ func orOne(n *int32) int32 {
 	return max(0, *n)
 }
 
-// makePods makes the pods of all workloads, named by their numbers, but for those that
-// are among the files. Where two workloads would have pods of the same name, those of the
-// second have its kind in their names.
+// makePods makes the pods of all workloads, named by their numbers, except those that are in the
+// files. Where two workloads would have pods of the same name, the second workload's pods have its
+// kind in their names.
 func (o *Objects) makePods() {
 	o.leaveOutMade()
 	taken := map[types.NamespacedName]bool{}
@@ -85,17 +85,17 @@ func (o *Objects) makePods() {
 	o.workloads = nil
 }
 
-// leaveOutMade leaves out what other objects of the files stand for, as in what kubectl
-// prints of a cluster: a ReplicaSet of a Deployment, and as many pods as workloads have.
+// leaveOutMade avoids counting pods twice, as in a kubectl dump of a cluster: it skips a ReplicaSet
+// that belongs to a Deployment, and subtracts the pods that workloads already have.
 func (o *Objects) leaveOutMade() {
 	workloads := map[workloadKey]*workload{}
 	for i := range o.workloads {
 		w := &o.workloads[i]
 		workloads[workloadKey{w.kind, w.meta.GetNamespace(), w.meta.GetName()}] = w
 	}
-	// maker is the workload that makes an object, in the end: nil if it is not here.
+	// maker returns the top-level workload that makes an object, nil if it is not in the files.
 	maker := func(object metav1.Object) (last *workload) {
-		for range 2 { // A Deployment, its ReplicaSet and that one's pods are the longest.
+		for range 2 { // The longest chain is a Deployment, its ReplicaSet and the ReplicaSet's pods.
 			controller := metav1.GetControllerOf(object)
 			if controller == nil {
 				break

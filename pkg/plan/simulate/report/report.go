@@ -42,7 +42,7 @@ func Plan(out io.Writer, plan *simulate.Plan) error {
 	return err
 }
 
-// withoutEmpty leaves out columns in which nothing stands.
+// withoutEmpty leaves out empty columns.
 func withoutEmpty(rows [][]string) [][]string {
 	result := make([][]string, len(rows))
 	for column := range rows[0] {
@@ -99,7 +99,7 @@ func offeringText(n simulate.NodeClaim) string {
 	return strings.TrimSpace(n.Labels[corev1.LabelTopologyZone] + " " + n.Labels[simulate.CapacityTypeLabel] + " " + n.Reservation)
 }
 
-// someNames names the first of many.
+// someNames lists the first few of many names.
 func someNames(names []string, most int) string {
 	if len(names) <= most+1 {
 		return strings.Join(names, ", ")
@@ -197,8 +197,8 @@ func devicesText(devices []simulate.Device) string {
 	return strings.Join(append(kinds, texts...), ", ")
 }
 
-// amountsText writes what is not zero of capacities, but for the number of shares, which
-// each share counts for one.
+// amountsText formats the non-zero capacities, except the number of shares, of which each share
+// takes one.
 func amountsText(amounts map[resourceapi.QualifiedName]resource.Quantity, none string) string {
 	var texts []string
 	for _, name := range slices.Sorted(maps.Keys(amounts)) {
@@ -209,8 +209,8 @@ func amountsText(amounts map[resourceapi.QualifiedName]resource.Quantity, none s
 	return cmp.Or(strings.Join(texts, ", "), none)
 }
 
-// notPlacedTexts says why pods have no place. Those for which the same is to be said, but for their
-// names, stand together.
+// notPlacedTexts says why pods have no place. Pods whose texts differ only in their names are
+// grouped together.
 func notPlacedTexts(pods []simulate.NotPlaced) []string {
 	var keys, texts []string
 	names, keyOf := map[string][]string{}, map[string]string{}
@@ -231,8 +231,8 @@ func notPlacedTexts(pods []simulate.NotPlaced) []string {
 	return texts
 }
 
-// Reasons says why a pod has no place: its own reason, if any, and a line for each reason of
-// candidates with their names. Reasons that differ only in their numbers count as the same.
+// Reasons says why a pod has no place: its own reason, if any, and a line for each distinct reason
+// among the candidates, with their names. Reasons that differ only in their numbers count as the same.
 func Reasons(own string, candidates []simulate.Candidate) []string {
 	var lines []string
 	if own != "" {
@@ -266,7 +266,7 @@ func Reasons(own string, candidates []simulate.Candidate) []string {
 	return lines
 }
 
-// numbers are those that stand for themselves, and not those in names.
+// numbers matches standalone numbers, and not those in names.
 var numbers = regexp.MustCompile(`\b\d+\b`)
 
 func reasonText(c simulate.Candidate) string {
@@ -279,7 +279,7 @@ func reasonText(c simulate.Candidate) string {
 	return c.Reason
 }
 
-// PlanSummary is its totals in one line.
+// PlanSummary returns a plan's totals in one line.
 func PlanSummary(plan *simulate.Plan) string {
 	t := plan.Totals
 	text := fmt.Sprintf("%s: %d on nodes that exist, %d on %s", counted(t.Pods, "pod"), t.OnNodes, t.OnNodeClaims, counted(t.NodeClaims, "new node"))

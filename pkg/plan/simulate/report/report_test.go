@@ -17,7 +17,7 @@ func check(t *testing.T, got, want string) {
 	}
 }
 
-// What stands beside the tables: marks, reasons of many candidates, and sums.
+// The output besides the tables: marks, reasons of many candidates, and sums.
 func TestAPlanInWords(t *testing.T) {
 	refused := func(kind simulate.CandidateKind, name, reason string) simulate.Candidate {
 		return simulate.Candidate{Kind: kind, Name: name, InstanceType: map[bool]string{true: "big"}[kind == simulate.KindNodeClaim], Reason: reason}

@@ -1,6 +1,5 @@
-// Package typefile turns what a user names as instance types into those that a plan
-// needs: types of the catalog, and files with prices, zones, resources, and types of
-// their own.
+// Package typefile turns the instance types that a user names into those that a plan needs. They
+// come from the catalog, and from files with prices, zones, resources, and additional types.
 //
 // It knows the form of these files and the catalog, and nothing of pods.
 package typefile
@@ -29,15 +28,15 @@ import (
 
 // Options are what is common to all types.
 type Options struct {
-	// Zones are those of types for which no file says which.
+	// Zones apply to the types whose zones no file gives.
 	Zones []string
-	// Policy is that of their node drivers.
+	// Policy is the policy of their node drivers.
 	Policy catalog.Policy
 }
 
 // entry is an instance type of a file.
 type entry struct {
-	// Name is that of a type of the catalog, unless Product and GPUs describe another.
+	// Name names a type in the catalog, unless Product and GPUs describe another.
 	Name string `json:"name"`
 	// Price is in any unit, 0 if unknown.
 	Price float64  `json:"price,omitempty"`
@@ -45,20 +44,20 @@ type entry struct {
 	// Labels are more labels of its nodes, each with the values that are possible.
 	Labels map[string]values `json:"labels,omitempty"`
 	Taints []corev1.Taint    `json:"taints,omitempty"`
-	// Allocatable is what pods get of its nodes.
+	// Allocatable is what pods can use on its nodes.
 	Allocatable corev1.ResourceList `json:"allocatable,omitempty"`
 	// VolumeLimits and Offerings are as in [simulate.InstanceType].
 	VolumeLimits map[string]int      `json:"volumeLimits,omitempty"`
 	Offerings    []simulate.Offering `json:"offerings,omitempty"`
 }
 
-// ownFields are those of an entry that the catalog does not know.
+// ownFields are the fields of an entry that the catalog does not know.
 var ownFields = []string{"price", "zones", "labels", "taints", "allocatable", "volumeLimits", "offerings"}
 
-// values are one or several.
+// values holds one value or several.
 type values []string
 
-// UnmarshalJSON takes a text or a list of texts.
+// UnmarshalJSON accepts a string or a list of strings.
 func (v *values) UnmarshalJSON(data []byte) error {
 	if bytes.HasPrefix(data, []byte("[")) {
 		var list []string
@@ -72,9 +71,9 @@ func (v *values) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Load gives the instance types that arguments stand for, in the order of their names
-// within each cloud. An argument is the name of a type of the catalog, a pattern of such
-// names ("p5*"), or a file. For no argument it is all of the catalog.
+// Load returns the instance types that the arguments stand for, in the order of their names within
+// each cloud. An argument is the name of a type in the catalog, a pattern of such names ("p5*"), or
+// a file. Without arguments, it returns the whole catalog.
 func Load(arguments []string, options Options) ([]*simulate.InstanceType, error) {
 	if len(arguments) == 0 {
 		arguments = []string{"*"}
@@ -97,7 +96,7 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		if err != nil {
 			return nil, err
 		}
-		// What a file says of a type stands.
+		// What a file says about a type takes precedence.
 		found = slices.DeleteFunc(found, func(t catalog.InstanceType) bool {
 			_, known := entries[t.Name]
 			return known
@@ -124,7 +123,7 @@ func isFile(argument string) bool {
 	return strings.ContainsRune(argument, filepath.Separator)
 }
 
-// find gives the types of the catalog that a name or a pattern means.
+// find returns the types in the catalog that match a name or a pattern.
 func find(argument string) ([]catalog.InstanceType, error) {
 	if !strings.ContainsAny(argument, "*?[") {
 		t, err := catalog.Lookup(argument)
@@ -143,8 +142,8 @@ func find(argument string) ([]catalog.InstanceType, error) {
 	return found, nil
 }
 
-// readFile reads a file of instance types: those that it describes, or of which it says
-// more than the catalog, and what it says.
+// readFile reads a file of instance types. It returns the types that the file describes or adds
+// details to, and the file's entries.
 func readFile(name string) ([]catalog.InstanceType, []entry, error) {
 	data, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
@@ -191,8 +190,8 @@ func readFile(name string) ([]catalog.InstanceType, []entry, error) {
 	return catalog.Merge(types, own), entries, err
 }
 
-// readEntry takes the fields of a file's entry that the catalog does not know out of it,
-// and says whether others are left, which describe a type.
+// readEntry removes the fields that the catalog does not know from a file's entry, and says whether
+// other fields are left, which describe a type.
 func readEntry(fields map[string]any) (e entry, isOwn bool, err error) {
 	taken := map[string]any{"name": fields["name"]}
 	for _, name := range ownFields {
@@ -283,10 +282,9 @@ func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, opt
 	}, nil
 }
 
-// AddTemplates gives instance types the templates of further drivers, in place of those
-// that they have of the same driver and pool. A type that the catalog does not know is
-// made of its templates alone, with the zones that are given; one that it knows and that
-// is not there was not asked for.
+// AddTemplates gives instance types the templates of further drivers, replacing any for the same
+// driver and pool. A type that the catalog does not know is built from its templates alone, with
+// the given zones; one that the catalog knows but that is not in types was not asked for.
 func AddTemplates(types []*simulate.InstanceType, templates map[string][]allocator.Template, zones []string) []*simulate.InstanceType {
 	result := slices.Clone(types)
 	for _, name := range slices.Sorted(maps.Keys(templates)) {

@@ -16,7 +16,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
 )
 
-// write makes a file of a name in an empty folder, which becomes the current one.
+// write creates a file with the given name in an empty folder, which becomes the current one.
 func write(t *testing.T, name, text string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -76,7 +76,7 @@ instanceTypes:
 	}
 }
 
-// A type that is described has the place of one of the catalog.
+// A described type replaces the catalog's type of the same name.
 func TestADescribedTypeOfAKnownName(t *testing.T) {
 	write(t, "types.yaml", "cloud: lab\ninstanceTypes: [{name: p5.48xlarge, product: l4, gpus: 3}]\n")
 	for _, arguments := range [][]string{{"types.yaml", "p5.48xlarge"}, {"types.yaml"}} {

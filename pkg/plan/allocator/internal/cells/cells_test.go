@@ -93,7 +93,7 @@ func (q question) grid(t testing.TB) (*Grid, Fixed, error) {
 	return NewSpace(parse(q.split), parse(q.target), narrow, boxes).Grid(n.Labels(q.labels), box)
 }
 
-// each region is a group of its own.
+// identity makes each region a group of its own.
 func identity(n int) []int {
 	groups := make([]int, n)
 	for i := range groups {
@@ -370,9 +370,9 @@ func TestNoRegions(t *testing.T) {
 	}
 }
 
-// TestAgainstAllNodes tries all nodes with values that the selectors mention and some
-// that they do not: each that matches the target has to be in the region that its
-// selectors say, and in exactly one box of this region and no other.
+// TestAgainstAllNodes tries all nodes with values that the selectors mention and some that they
+// do not: each node that matches the target must be in the region that its selectors indicate,
+// in exactly one box of that region, and in no other box.
 func TestAgainstAllNodes(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 5))
@@ -509,7 +509,7 @@ func randomRequirement(r *rand.Rand) corev1.NodeSelectorRequirement {
 	return lt(key, "5")
 }
 
-// allNodes have labels as the instance type tells them, or any.
+// allNodes have the labels that the instance type specifies, or any labels.
 func allNodes(labels map[string][]string) []*corev1.Node {
 	nodes := []*corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "a-new-one"}}}
 	for _, key := range keys {
@@ -534,9 +534,9 @@ func allNodes(labels map[string][]string) []*corev1.Node {
 	return nodes
 }
 
-// undescribed says that a node has a label of which the instance type does not tell, and
-// its value is no integer, and requirements compare integers: no requirement can ask for
-// such values but by naming one ("other").
+// undescribed says that a node has a label that the instance type does not specify, whose value
+// is not an integer, while requirements compare integers: a requirement can ask for such values
+// only by naming one ("other").
 func undescribed(q question, node *corev1.Node) bool {
 	compared := make(map[string]bool)
 	for _, s := range slices.Concat(q.split, q.target, q.narrow, []*corev1.NodeSelector{q.box}) {

@@ -13,11 +13,11 @@ import (
 type pointKind int
 
 const (
-	// value is a label with one certain value.
+	// value is a label with one specific value.
 	value pointKind = iota
 	// absent is a node without the label.
 	absent
-	// other is any value that no selector mentions and that is no integer between the
+	// other is any value that no selector mentions and that is not an integer between the
 	// thresholds of Gt and Lt; text is an example.
 	other
 	// between is any integer between low and high, both exclusive, that no selector
@@ -41,10 +41,10 @@ type domain struct {
 	key  string
 	// points are what the target allows.
 	points []point
-	// classes are the points that the narrowing selectors allow as well, as indexes;
-	// those of one class are the same for all splitting selectors.
+	// classes are the indexes of the points that the narrowing selectors also allow; no splitting
+	// selector distinguishes between points of one class.
 	classes [][]int
-	// tells has for each class a byte for each splitting requirement, 1 if it holds.
+	// tells has, for each class, one byte per splitting requirement: 1 if it holds.
 	tells []string
 	// reason says why there are no classes.
 	reason string
@@ -91,8 +91,8 @@ func (s *Space) newDomain(a *axis, values *Values, box *Selector) *domain {
 	return d
 }
 
-// kept are the indexes of the points that all narrowing selectors allow; the first that
-// leaves none is the reason.
+// kept returns the indexes of the points that all narrowing selectors allow. The first selector
+// that leaves none becomes the reason.
 func (d *domain) kept(a *axis, box *Selector) []int {
 	kept := make([]int, len(d.points))
 	for i := range kept {
@@ -116,7 +116,7 @@ func (d *domain) kept(a *axis, box *Selector) []int {
 	return kept
 }
 
-// texts lists points for a person.
+// texts formats points for humans.
 func texts(points []point) string {
 	words := make([]string, 0, len(points))
 	for _, p := range points {
@@ -175,8 +175,8 @@ func (a *axis) openPoints() []point {
 	return a.open
 }
 
-// addBetween adds the integers between two others if there are any. The example is
-// written with leading zeros if a selector mentions it as it is.
+// addBetween adds the integers between low and high, if there are any. The example gets leading
+// zeros if a selector mentions its plain form.
 func (a *axis) addBetween(low, high int64) {
 	if high-low < 2 {
 		return

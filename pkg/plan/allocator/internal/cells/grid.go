@@ -8,17 +8,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Fixed are requirements that hold for all regions of an instance type, label by label:
-// of each, one of the conjunctions.
+// Fixed are requirements that hold for all regions of an instance type, label by label: for
+// each label, one of its conjunctions holds.
 type Fixed [][][]corev1.NodeSelectorRequirement
 
-// Region is a part of the label space in which all splitting selectors say the same.
+// Region is a part of the label space in which each splitting selector has a single result.
 type Region struct {
-	// Signature has a byte for each splitting selector that can match at all: 1 if it
-	// does. It is equal for regions of any grid of spaces with the same selectors.
+	// Signature has a byte for each splitting selector that can match at all: 1 if it does. It is
+	// the same across all grids of spaces with the same selectors.
 	Signature string
-	// Node has labels of the region, as far as they make a difference, and a name that
-	// no node can have.
+	// Node has the region's labels, as far as they make a difference, and a name that no real
+	// node can have.
 	Node *corev1.Node
 }
 
@@ -87,12 +87,12 @@ func (s *Space) newGrid(domains []*domain) *Grid {
 	return g
 }
 
-// ask is one requirement of a term: what the class at an axis must tell.
+// ask is one requirement of a term: which entry of a domain's tells must hold.
 type ask struct {
 	domain, tell int
 }
 
-// asks says for each term of selectors that split where the answers are.
+// asks says, for each term of the splitting selectors, where to look up the answers.
 func (s *Space) asks(domains []*domain) map[*Selector][][]ask {
 	where := make(map[*requirement]ask)
 	i := 0
@@ -122,8 +122,8 @@ func (s *Space) asks(domains []*domain) map[*Selector][][]ask {
 	return all
 }
 
-// cell finds the region of one combination, which it adds if it is new, and otherwise
-// why there is none.
+// cell returns the region of one combination, adding the region if it is new, or the reason why
+// there is none.
 func (s *Space) cell(g *Grid, asks map[*Selector][][]ask, signatures map[string]int, at []int) (int, string) {
 	holds := func(selector *Selector) bool {
 		return slices.ContainsFunc(asks[selector], func(t []ask) bool {
@@ -155,7 +155,7 @@ func (s *Space) cell(g *Grid, asks map[*Selector][][]ask, signatures map[string]
 	return region, ""
 }
 
-// node is one that has the first labels of each class.
+// node returns a node whose labels are the first point of each class.
 func (g *Grid) node(at []int) *corev1.Node {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: NewNodeName}}
 	for i, d := range g.domains {
@@ -230,8 +230,8 @@ type side struct {
 	classes, free []int
 }
 
-// cover finds boxes that cover all cells wanted and none to avoid. Classes of the first
-// label behind which the same has to be covered are taken together.
+// cover finds boxes that cover all wanted cells and none of those to avoid. Classes of the
+// first label are merged if they need the same cover in the remaining labels.
 func (g *Grid) cover(marks []mark, domains []*domain) [][]side {
 	if len(domains) == 0 {
 		if marks[0] == want {
@@ -310,7 +310,7 @@ func (g *Grid) describe(group int, sides []side) []Box {
 	return boxes
 }
 
-// product combines every conjunction with one of each label.
+// product combines every conjunction with one conjunction of each label.
 func product(conjunctions [][]corev1.NodeSelectorRequirement, labels Fixed) [][]corev1.NodeSelectorRequirement {
 	for _, pieces := range labels {
 		var next [][]corev1.NodeSelectorRequirement

@@ -22,8 +22,8 @@ const NewNodeName = "(new node)"
 type Selector struct {
 	spec    *corev1.NodeSelector
 	matcher *nodeaffinity.NodeSelector
-	// terms are what is left of the terms for a node whose name nobody knows: terms
-	// that want a certain name are gone, and so is what forbids certain names.
+	// terms are the terms as they apply to a node whose name is unknown: terms that require a
+	// specific name are dropped, and so are requirements that forbid specific names.
 	terms []term
 }
 
@@ -91,7 +91,7 @@ type Interner struct {
 	values       map[string]*Values
 }
 
-// NewInterner returns an empty one.
+// NewInterner returns an empty Interner.
 func NewInterner() *Interner {
 	return &Interner{
 		selectors:    make(map[string]*Selector),
@@ -137,7 +137,7 @@ func (n *Interner) Selector(spec *corev1.NodeSelector) (*Selector, error) {
 	return s, nil
 }
 
-// term is false if no new node can match it.
+// term parses a term. It returns false if no new node can match it.
 func (n *Interner) term(spec *corev1.NodeSelectorTerm) (term, bool, error) {
 	if len(spec.MatchExpressions) == 0 && len(spec.MatchFields) == 0 {
 		return nil, false, nil
@@ -185,7 +185,7 @@ func (n *Interner) requirement(spec corev1.NodeSelectorRequirement) (*requiremen
 // Labels are the labels that the nodes of an instance type will have, by key.
 type Labels map[string]*Values
 
-// Values are the possible values of one label, sorted. None says that there will be no
+// Values are the possible values of one label, sorted. No values means that there will be no
 // such label. Values of equal content from one Interner are the same pointer.
 type Values struct {
 	texts []string

@@ -23,11 +23,11 @@ type Narrowing struct {
 	Source string
 }
 
-// Space is what the nodes of one target may be. It is for one goroutine.
+// Space is what the nodes of one target may be. It is not safe for concurrent use.
 type Space struct {
-	// split are selectors that say what a node reaches, target those that the target
-	// must match anyway, narrow those that restrict it further. Of the latter two only
-	// those are left that are no simple conjunctions; the others are in the axes.
+	// split are the selectors that say what a node reaches, target those that the target must
+	// match in any case, and narrow those that restrict it further. target and narrow keep only
+	// selectors that are not simple conjunctions; the others are in the axes.
 	split  []*Selector
 	target []*Selector
 	narrow []Narrowing
@@ -71,7 +71,7 @@ func (c conjunction) allow(p point) bool {
 	return true
 }
 
-// format lists the requirements for a person.
+// format lists the requirements for humans.
 func (c conjunction) format(key string) string {
 	words := make([]string, len(c))
 	for i, r := range c {
@@ -85,9 +85,9 @@ type narrowing struct {
 	source      string
 }
 
-// NewSpace makes the space for a target: split are selectors of what a node may reach,
-// target what its labels must match, narrow what restricts them further, boxes all those
-// that Grid will be called with.
+// NewSpace makes the space for a target. split are the selectors of what a node may reach,
+// target those that its labels must match, and narrow those that restrict the labels further.
+// boxes are all the boxes that Grid will be called with.
 func NewSpace(split, target []*Selector, narrow []Narrowing, boxes []*Selector) *Space {
 	s := &Space{grids: make(map[string]*Grid)}
 	index := make(map[string]*axis)
@@ -142,7 +142,7 @@ func (s *Space) setImpossible(reason string) {
 	}
 }
 
-// addSplit makes the labels of a selector ones that make a difference.
+// addSplit marks the labels of a selector as making a difference.
 func (s *Space) addSplit(index map[string]*axis, selector *Selector, target bool) {
 	for _, t := range selector.terms {
 		for _, r := range t {
@@ -155,9 +155,9 @@ func (s *Space) addSplit(index map[string]*axis, selector *Selector, target bool
 	}
 }
 
-// axis is the one of a requirement's label, which notes what the requirement mentions.
-// Names of hosts are not given twice: a new node has none that is mentioned, unless the
-// target itself asks for it.
+// axis returns the axis of a requirement's label and notes on it what the requirement mentions.
+// Hostnames are not reused: a new node has none of the mentioned ones, unless the target itself
+// asks for it.
 func (s *Space) axis(index map[string]*axis, r *requirement, target bool) *axis {
 	a, ok := index[r.spec.Key]
 	if !ok {
@@ -179,7 +179,7 @@ func (s *Space) axis(index map[string]*axis, r *requirement, target bool) *axis 
 }
 
 // Grid is how nodes with the given labels fall into regions. A box restricts the labels
-// further; it may be nil. Without regions there is a reason why.
+// further; it may be nil. If there are no regions, the error says why.
 func (s *Space) Grid(labels Labels, box *Selector) (*Grid, Fixed, error) {
 	if s.impossible != "" {
 		return nil, nil, &Impossible{Reason: s.impossible}
@@ -256,7 +256,7 @@ type Impossible struct {
 	Reason string
 }
 
-// Error is the reason.
+// Error returns the reason.
 func (e *Impossible) Error() string {
 	return e.Reason
 }

@@ -9,13 +9,13 @@ import (
 )
 
 // Amount is a quantity as a whole number of nanos (10^-9), the finest unit that a
-// [resource.Quantity] of the API can have. Sums and comparisons are exact. Numbers
-// below 2^120 nanos, which is 10^27 units, are kept in two words; there is no practical
-// quantity that is not. Amounts are immutable.
+// [resource.Quantity] of the API can have. Sums and comparisons are exact. Numbers below 2^120
+// nanos (10^27 units), which covers every practical quantity, are kept in two words. Amounts
+// are immutable.
 type Amount struct {
 	hi int64
 	lo uint64
-	// huge is set for numbers beyond that, and then hi and lo are 0.
+	// huge is set for larger numbers, and then hi and lo are 0.
 	huge *big.Int
 }
 
@@ -102,8 +102,8 @@ func (a Amount) Less(b Amount) bool { return a.cmp(b) < 0 }
 // Positive says whether a is more than 0.
 func (a Amount) Positive() bool { return a.cmp(Amount{}) > 0 }
 
-// Times is how often step fits, at most limit. A step that is not positive fits without
-// end.
+// Times is how many times step fits into a, at most limit. A step that is not positive fits any
+// number of times.
 func (a Amount) Times(step Amount, limit int) int {
 	if !step.Positive() {
 		return limit
@@ -143,7 +143,7 @@ func (a Amount) bigInt() *big.Int {
 	return n.Add(n, new(big.Int).SetUint64(a.lo))
 }
 
-// normalize takes over n.
+// normalize takes ownership of n.
 func normalize(n *big.Int) Amount {
 	if n.BitLen() > 120 {
 		return Amount{huge: n}

@@ -15,16 +15,16 @@ const (
 	// one takes about a kilobyte.
 	cachedFilters  = 4096
 	cachedContents = 65536
-	// cachedResults is how many results all contents remember at most, of about a
-	// hundred bytes each.
+	// cachedResults is the most results that all contents together remember. Each takes about a
+	// hundred bytes.
 	cachedResults = 1 << 19
 )
 
 // Cache keeps what does not depend on the state of a cluster: device contents, compiled
-// selectors, and which contents they select. Devices that differ in nothing that a
-// selector or a capacity request can see have one content, and each selector looks at a
-// content once. A Cache may be used by many goroutines at once, loop after loop. Its
-// memory is bounded: a full table is emptied.
+// selectors, and which contents they select. Devices that selectors and capacity requests
+// cannot tell apart share one content, and each selector is evaluated once per content. A Cache
+// may be used by many goroutines at once, loop after loop. Its memory is bounded: a full table
+// is emptied.
 type Cache struct {
 	compile func(expression string, options dracel.Options) dracel.CompilationResult
 
@@ -36,7 +36,7 @@ type Cache struct {
 	serial      uint64
 
 	results atomic.Int64
-	// epoch is counted up when there are too many results: contents then forget theirs.
+	// epoch is incremented when there are too many results: contents then forget theirs.
 	epoch atomic.Int64
 }
 
@@ -66,13 +66,13 @@ func intern[T any](c *Cache, table *map[string]T, limit int, key []byte, create 
 	return entry
 }
 
-// Number numbers keys: equal ones have one number as long as the cache remembers it, and
-// others never have the same.
+// Number numbers keys: equal keys get the same number as long as the cache remembers it, and
+// different keys never do.
 func (c *Cache) Number(key []byte) uint64 {
 	return intern(c, &c.numbers, cachedContents, key, c.nextSerial)
 }
 
-// nextSerial numbers what is made. The caller holds the lock.
+// nextSerial returns the next serial number. The caller holds the lock.
 func (c *Cache) nextSerial() uint64 {
 	c.serial++
 	return c.serial

@@ -23,7 +23,7 @@ var (
 // Consumption is what a request takes of one capacity of a device.
 type Consumption struct {
 	Amount Amount
-	// Quantity is the same in the request's or the policy's format.
+	// Quantity is the same amount in the request's or the policy's format.
 	Quantity resource.Quantity
 }
 
@@ -62,7 +62,7 @@ func (f *Filter) consume(capacities []Capacity) (consumed []Consumption, fits bo
 	return consumed, true, nil
 }
 
-// roundedRequest is what is taken of a capacity if so much is asked for, or nothing.
+// roundedRequest is how much of a capacity is taken for the requested amount, which may be nil.
 func roundedRequest(requested *resource.Quantity, c resourceapi.DeviceCapacity) (resource.Quantity, error) {
 	policy := c.RequestPolicy
 	switch {
@@ -131,7 +131,7 @@ func stepUp(value, least, step int64) (int64, error) {
 	return least + step*steps, nil
 }
 
-// policyAllows says whether a policy allows so much to be taken.
+// policyAllows says whether a policy allows q to be taken.
 func policyAllows(q resource.Quantity, policy *resourceapi.CapacityRequestPolicy) (bool, error) {
 	// kube-scheduler compares with the default as structs, not as numbers. That matters
 	// only for a default that its own policy forbids, which the API server rejects.
@@ -189,7 +189,7 @@ func inMilli(r *resourceapi.CapacityRequestPolicyRange) bool {
 	return r.Step == nil || r.Step.MilliValue() >= 1
 }
 
-// exactMilli is a quantity in thousandths, and whether it is so exactly.
+// exactMilli returns a quantity in thousandths, and whether that is exact.
 func exactMilli(q resource.Quantity) (int64, bool) {
 	milli := q.MilliValue()
 	copied := q.DeepCopy()

@@ -16,10 +16,10 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Content is what selectors and capacity requests can see of a device. Devices with
-// equal contents have the same.
+// Content is what selectors and capacity requests can see of a device. Devices that look the
+// same to them share one Content.
 type Content struct {
-	// Serial is the content's own.
+	// Serial is unique to the content.
 	Serial uint64
 	// Capacities are ordered by name.
 	Capacities []Capacity
@@ -27,7 +27,7 @@ type Content struct {
 	cache      *Cache
 
 	mu sync.Mutex
-	// epoch is the cache's when the results were made.
+	// epoch is the cache's epoch when the results were computed.
 	epoch    int64
 	selected map[*expression]selected
 	verdicts map[*Filter]*Verdict
@@ -40,19 +40,19 @@ type Capacity struct {
 	spec  resourceapi.DeviceCapacity
 }
 
-// SelectorError is that of a CEL expression which fails on a device.
+// SelectorError is the error of a CEL expression that fails on a device.
 type SelectorError struct {
 	error
 	Expression string
 }
 
-// selected is what a CEL expression says of a content.
+// selected is the result of a CEL expression for a content.
 type selected struct {
 	matches bool
 	err     error
 }
 
-// Content interns what a device of a driver is.
+// Content interns the content of a driver's device.
 func (c *Cache) Content(driver string, d *resourceapi.Device) *Content {
 	key := make([]byte, 0, 1024)
 	key = appendContent(key, driver, d)
@@ -78,8 +78,8 @@ func capacitiesOf(d *resourceapi.Device) []Capacity {
 	return result
 }
 
-// Attribute finds an attribute by its full name, nil if there is none. One without a
-// domain has the driver's.
+// Attribute finds an attribute by its full name, nil if there is none. An attribute without a
+// domain is in the driver's domain.
 func (c *Content) Attribute(name resourceapi.FullyQualifiedName) *resourceapi.DeviceAttribute {
 	if a, ok := c.input.Attributes[resourceapi.QualifiedName(name)]; ok {
 		return &a
@@ -125,8 +125,8 @@ func (c *Content) grow() {
 	}
 }
 
-// appendContent encodes all that selectors and capacity requests can see, in an order
-// of its own. Lengths are encoded before texts, so different contents differ.
+// appendContent encodes all that selectors and capacity requests can see, in a fixed order.
+// Strings are prefixed with their lengths, so different contents have different encodings.
 func appendContent(key []byte, driver string, d *resourceapi.Device) []byte {
 	key = appendText(key, driver)
 	key = strconv.AppendBool(key, ptr.Deref(d.AllowMultipleAllocations, false))
@@ -178,8 +178,8 @@ func appendPolicy(key []byte, p *resourceapi.CapacityRequestPolicy) []byte {
 	return append(key, ';')
 }
 
-// appendQuantity encodes a quantity with its format, which results inherit. It does not
-// let the quantity cache its text, for others may be reading it.
+// appendQuantity encodes a quantity with its format, which results inherit. It does not let the
+// quantity cache its text, because others may be reading it.
 func appendQuantity(key []byte, q *resource.Quantity) []byte {
 	if q == nil {
 		return append(key, '-')

@@ -15,13 +15,13 @@ import (
 // have the same filter.
 type Filter struct {
 	selectors []*expression
-	// OfClass is how many of the selectors are the class's; they come first.
+	// OfClass is how many of the selectors belong to the class; they come first.
 	OfClass     int
 	capacity    map[resourceapi.QualifiedName]resource.Quantity
 	tolerations []resourceapi.DeviceToleration
 }
 
-// Verdict is what a filter says of a content.
+// Verdict is the result of a filter for a content.
 type Verdict struct {
 	// RejectedBy is the first selector that does not match or fails with SelectErr, -1
 	// if all match.
@@ -73,7 +73,7 @@ func (c *Cache) Filter(class, own []resourceapi.DeviceSelector, capacity *resour
 // Selector is the text of a selector.
 func (f *Filter) Selector(i int) string { return f.selectors[i].text }
 
-// Judge says what the filter says of a content, and remembers it.
+// Judge returns the filter's verdict on a content, and caches it.
 func (f *Filter) Judge(c *Content) *Verdict {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +104,7 @@ func (f *Filter) Tolerates(taints []resourceapi.DeviceTaint) (bool, *resourceapi
 		switch taints[i].Effect {
 		case resourceapi.DeviceTaintEffectNoExecute, resourceapi.DeviceTaintEffectNoSchedule:
 		default:
-			// None, and effects that are not known, keep nobody away.
+			// None and unknown effects keep no request away.
 			continue
 		}
 		if !slices.ContainsFunc(f.tolerations, func(t resourceapi.DeviceToleration) bool {

@@ -47,8 +47,8 @@ type Picked struct {
 	Consumed map[resourceapi.QualifiedName]resource.Quantity
 }
 
-// Difference says in words where two answers differ, empty if nowhere. Steps and the
-// texts of errors do not count.
+// Difference describes where two answers differ, empty if they do not. Steps and error texts
+// are ignored.
 func Difference(want, got Answer) string {
 	if want.Verdict != got.Verdict {
 		return fmt.Sprintf("verdict %q, want %q", got.Verdict, want.Verdict)

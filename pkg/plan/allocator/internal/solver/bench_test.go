@@ -57,7 +57,7 @@ func BenchmarkCluster(b *testing.B) {
 		claim := claimOf("train", exactly("gpu", 8, selecting(`device.attributes["gpu.example.com"].model == "h100"`)), matchAll("gpu.example.com/zone"))
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-17", Labels: map[string]string{"zone": "z2"}}}
 		b.Run(fmt.Sprintf("named=%v", named), func(b *testing.B) {
-			// CEL's own start takes long.
+			// CEL's own startup is slow.
 			if _, err := newRig(claimOf("c", exactly("a", 1, selecting("true")))).pool("p", devices(1, "d-%d")).solve(); err != nil {
 				b.Fatal(err)
 			}

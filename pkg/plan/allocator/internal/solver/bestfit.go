@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// BestFit tries the candidates of each request in another order than kube-scheduler:
+// BestFit tries the candidates of each request in a different order than kube-scheduler:
 //
-//  1. Devices that are shared already, the one first that has least left after this
+//  1. Devices that are already shared, starting with the one that has least left after this
 //     request: a device that is opened stays open, and others stay whole.
 //  2. Devices whose capacities are smaller: the mean of the device's capacities, each
 //     as a fraction of the largest of that name among the candidates. A request gets
@@ -16,10 +16,10 @@ import (
 //  4. Devices whose counters are used more: partitions gather on few GPUs.
 //  5. Publishing order.
 //
-// The order is made when the search comes to a request, so the state counts in which
-// the requests before it have their devices. It leaves nothing out.
+// The order is computed when the search reaches a request, so it reflects the devices that
+// earlier requests have taken. It leaves no candidate out.
 
-// fitness orders candidates: less is tried first.
+// fitness orders candidates: lower is tried first.
 type fitness struct {
 	candidate candidate
 	// open is 0 for a device that is shared already, and 1 for others.
@@ -93,7 +93,7 @@ func (s *search) fitnessOf(c *candidate, largest map[string]float64) fitness {
 	return f
 }
 
-// fraction is 0 if there is no whole.
+// fraction is part/whole, or 0 if there is no whole.
 func fraction(part, whole float64) float64 {
 	if whole <= 0 {
 		return 0

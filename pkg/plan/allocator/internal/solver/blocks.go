@@ -6,8 +6,8 @@ import "encoding/binary"
 type blockBuilder struct {
 	search   *search
 	symmetry *symmetry // what is found, part of the search's plan
-	// outcomes are, for each device and alternative by number, 1 + the candidate's
-	// outcome, 0 if the device is no candidate.
+	// outcomes are, for each device and alternative by number, 1 + the candidate's outcome, or 0
+	// if the device is not a candidate.
 	outcomes []byte
 	refs     []ref // by number of the device
 	groups   groups
@@ -57,8 +57,8 @@ func (b *blockBuilder) findOutcomes() {
 	}
 }
 
-// groups divides numbers into groups: each leads to a smaller one of its group, and the
-// first to itself.
+// groups divides numbers into groups: each number points to a smaller one in its group, and the
+// first points to itself.
 type groups []int32
 
 func newGroups(n int) groups {
@@ -191,9 +191,9 @@ func (b *blockBuilder) findBlocks() {
 	})
 }
 
-// classify finds the kind of a block and the classes of its devices. Counters and
-// values are numbered in the order in which the devices name them, so that blocks of
-// one kind number theirs alike.
+// classify finds the kind of a block and the classes of its devices. Counters and values are
+// numbered in the order in which the devices name them, so that blocks of one kind get the same
+// numbering.
 func (b *blockBuilder) classify(of *block) {
 	counters := make(map[counterRef]int)
 	values := make(map[valueRef]int)
@@ -254,7 +254,7 @@ func numbered[T comparable](numbers map[T]int, list *[]T, item T) int {
 	return n
 }
 
-// appendDevice encodes a device but for the counters it draws on and the values that tie
+// appendDevice encodes a device, except for the counters it draws on and the values that tie
 // it.
 func (b *blockBuilder) appendDevice(key []byte, n int32, d *Device) []byte {
 	alternatives := len(b.search.plan.prospects)

@@ -6,8 +6,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
-// bounds finds out early that a state has no solution. Each check ignores some of the
-// rules that a solution must keep, so all it can prove is that there is none.
+// bounds detects early that a state has no solution. Each check ignores some of the rules that
+// a solution must obey, so all it can prove is that there is none.
 //
 // A request is open if it still needs devices. One that can choose among at least as
 // many untied components as all open requests need devices always finds some, whatever
@@ -24,8 +24,8 @@ import (
 // that check no input that must stay fast visits many more search nodes.
 type bounds struct {
 	scarce []demand
-	// marks by number of component, of device and of counter: equal to the stamp if
-	// seen since the stamp was drawn.
+	// marks, indexed by component, device and counter number: a mark equals the stamp if the item
+	// was seen since the stamp was drawn.
 	components, devices, counters []int32
 	stamp                         int32
 	// firstCounter are numbers of the pools' first counters.
@@ -63,9 +63,9 @@ func (b *bounds) draw() int32 {
 	return b.stamp
 }
 
-// possible is false if an alternative that has some devices, and can take more from a
-// candidate on, cannot lead to a solution. It only looks at requests before the next
-// that may end in an error.
+// possible is false if an alternative that already has some devices, and can take more from
+// candidates[from:], cannot lead to a solution. It only looks at the requests before the next
+// one that may end in an error.
 func (s *search) possible(a *alternative, candidates []candidate, has, from int) bool {
 	if s.plan.prospects[a.number].mayFail {
 		return true
@@ -102,8 +102,8 @@ const (
 	impossible
 )
 
-// examineRequest notes the demand of a request if it is scarce. That of a request with
-// several alternatives is one only if just one of them is possible.
+// examineRequest notes the demand of a request if it is scarce. A request with several
+// alternatives counts as a demand only if just one of them is possible.
 func (s *search) examineRequest(r *request, total int, now *alternative) supply {
 	b := &s.plan.bounds
 	before := len(b.scarce)
@@ -122,8 +122,8 @@ func (s *search) examineRequest(r *request, total int, now *alternative) supply 
 	return best
 }
 
-// examine counts the devices that could be taken for an alternative, and notes it as
-// scarce if these are few. It uses the memory of former demands.
+// examine counts the devices that could be taken for an alternative, and notes it as scarce if
+// there are few. It reuses the memory of earlier demands.
 func (s *search) examine(a *alternative, candidates []candidate, need, total int, now *alternative) supply {
 	b := &s.plan.bounds
 	n := len(b.scarce)
@@ -175,7 +175,7 @@ func (s *search) supplyOf(d *demand, candidates []candidate, total int, now *alt
 	return scarce
 }
 
-// available says whether a candidate could be taken now. Constraints count for the
+// available says whether a candidate could be taken now. Constraints are checked only for the
 // claim that the search is at.
 func (s *search) available(a *alternative, c *candidate, now *alternative) bool {
 	var constraints []int
@@ -185,7 +185,7 @@ func (s *search) available(a *alternative, c *candidate, now *alternative) bool 
 	return c.outcome == accepted && s.refuses(a, c, constraints) == accepted
 }
 
-// minima finds, of several devices, the least that each takes of what all of them take.
+// minima finds, for each resource that all of several devices take, the least that any takes.
 type minima struct {
 	least []fit.Amount
 	seen  []int // in how many devices
@@ -193,7 +193,7 @@ type minima struct {
 
 func (m *minima) reset() { m.least, m.seen = m.least[:0], m.seen[:0] }
 
-// note says that the i-th device takes so much of something.
+// note records how much of a resource the i-th device takes.
 func (m *minima) note(i int, what int32, takes fit.Amount) {
 	for int(what) >= len(m.seen) {
 		m.least, m.seen = append(m.least, fit.Amount{}), append(m.seen, 0)

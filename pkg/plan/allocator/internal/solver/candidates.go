@@ -23,23 +23,23 @@ type prospect struct {
 	// fails says that the alternative fails at one of them, and mayFail that it may end
 	// in an error.
 	fails, mayFail bool
-	// hopeless says that a request for all devices does not get them even by itself.
+	// hopeless says that a request for all devices cannot get them even on its own.
 	hopeless bool
 }
 
-// plan is what is worked out before a search that may have to go back.
+// plan is what is worked out before a search that may have to backtrack.
 type plan struct {
 	prospects []prospect // by number of the alternative
-	// nextError is, for each position, the first request from there on with an
-	// alternative that may end in an error, the number of requests if there is none. The
-	// search must not leave out what may lead there.
+	// nextError is, for each position, the first request from there on with an alternative that
+	// may end in an error, or the number of requests if there is none. The search must not prune
+	// anything that may lead there.
 	nextError []int
 	// limited says that some choice of alternatives exceeds what a claim can hold.
 	limited bool
-	// exact says that both may happen. Then nothing is left out.
+	// exact says that both an error and an exceeded limit are possible. Then nothing is pruned.
 	exact bool
-	// pinned are the devices of requests for all devices that may end in an error: it
-	// depends on the order of these devices, so none is like another.
+	// pinned are the devices of requests for all devices that may end in an error. The error
+	// depends on the order of these devices, so no two of them count as alike.
 	pinned map[int32]bool
 	// last are the positions of the last requests that each constraint applies to.
 	last []int
@@ -117,8 +117,8 @@ func (s *state) candidate(m *matches, r ref) candidate {
 	return candidate{ref: r, number: s.number(r), outcome: m.outcomes[r.device], verdict: m.verdicts[r.device]}
 }
 
-// findErrors finds the alternatives that may end in an error, and what then must not be
-// taken for alike.
+// findErrors finds the alternatives that may end in an error, and the devices that therefore
+// must not be treated as alike.
 func (s *search) findErrors() {
 	p := &s.plan
 	requests := s.claims.requests
@@ -154,9 +154,9 @@ func (s *search) pin(wanted []candidate) {
 	}
 }
 
-// tryWanted finds out whether a request for all devices is hopeless: it does not get them
-// even if nothing else is taken and no constraint stops it. The search gets to check
-// constraints for the first looked devices only.
+// tryWanted finds out whether a request for all devices is hopeless: it does not get them even
+// if nothing else is taken and no constraint stops it. looked is how many of the devices, from
+// the first on, the search gets to check constraints for.
 func (s *search) tryWanted(a *alternative) (hopeless bool, looked int) {
 	wanted := s.wanted[a.number]
 	taken, refused := 0, accepted
@@ -176,17 +176,17 @@ func (s *search) tryWanted(a *alternative) (hopeless bool, looked int) {
 	return refused != accepted, taken
 }
 
-// neverConstrained says that no constraint can ever keep a request for all devices from
-// one of those it looks at.
+// neverConstrained says that no constraint can ever deny a request for all devices one of the
+// devices it looks at.
 func (s *search) neverConstrained(a *alternative, looked int) bool {
 	return looked == 0 || !slices.ContainsFunc(a.constraints, func(constraint int) bool {
 		return !s.neverViolated(a, constraint, s.wanted[a.number][:looked])
 	})
 }
 
-// neverViolated says that, whatever the other requests choose, a constraint allows all
-// of some devices: for matchAttribute if there is only one value, for distinctAttribute
-// if these have different ones and no other request has a say.
+// neverViolated says that a constraint allows all wanted devices, whatever the other requests
+// choose: for matchAttribute if there is only one value, for distinctAttribute if their values
+// differ and the constraint applies to no other request.
 func (s *search) neverViolated(a *alternative, index int, wanted []candidate) bool {
 	constraint := &s.claims.constraints[index]
 	seen := make(map[int32]bool, len(wanted))

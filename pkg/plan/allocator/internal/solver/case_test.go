@@ -10,11 +10,10 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The tests make up small inputs: a node, pools of devices, what is allocated, and
-// claims. They are nasty on purpose, but such as the API server admits, except that a
-// pool may be invalid: a duplicate device or a missing counter, which no validation of a
-// single slice can see. What makes them knows the resource.k8s.io API and must not know
-// how anything is allocated.
+// The tests make up small inputs: a node, pools of devices, what is allocated, and claims. They
+// are nasty on purpose, but the API server would admit them. A pool may still be invalid: a
+// duplicate device or a missing counter, which no validation of a single slice can see. The
+// generator knows the resource.k8s.io API and must not know how anything is allocated.
 
 // Case is one input.
 type Case struct {
@@ -52,8 +51,8 @@ func copyAll[T any](in []*T, deepCopy func(*T) *T) []*T {
 	return out
 }
 
-// YAML prints the case for a reader: of nodes their names and labels, of each other
-// object its name and content.
+// YAML prints the case for a reader: the names and labels of nodes, and the name and content of
+// every other object.
 func (c Case) YAML() string {
 	type nodeView struct {
 		Name   string            `json:"name"`

@@ -12,7 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
-// Claims are a pod's claims, prepared for any number of calls of [Solve], also at once.
+// Claims are a pod's claims, prepared for any number of calls of [Solve], even concurrent ones.
 type Claims struct {
 	claims []*claim
 	// requests are those of all claims, in order.
@@ -25,7 +25,7 @@ type Claims struct {
 	admin bool
 }
 
-// claim is one claim. Its requests and constraints are ranges of those of [Claims].
+// claim is one claim. Its requests and constraints are subranges of the lists in [Claims].
 type claim struct {
 	name             string // namespace/name
 	short            string
@@ -36,9 +36,9 @@ type claim struct {
 
 // request is one request, with one alternative, or several of a prioritized list.
 type request struct {
-	claim, index int // of the claim, and in the claim
+	claim, index int // the claim's position, and the request's position in the claim
 	name         string
-	first        bool // of its claim
+	first        bool // first in its claim
 	alternatives []*alternative
 	prioritized  bool
 	// twin is an earlier request that asks exactly the same, -1 if there is none.
@@ -49,8 +49,8 @@ type request struct {
 // subrequests.
 type alternative struct {
 	request *request
-	// position is that of the request in Claims.requests, subrequest -1 or that in the
-	// prioritized list, and number that among all alternatives.
+	// position is the request's index in Claims.requests, subrequest the index in the prioritized
+	// list or -1, and number the index among all alternatives.
 	position, subrequest, number int
 	name                         string // "request" or "request/subrequest"
 	class                        string
@@ -58,7 +58,7 @@ type alternative struct {
 	all                          bool
 	count                        int // unless all
 	admin                        bool
-	// constraints are positions in Claims.constraints of those that apply.
+	// constraints are the positions in Claims.constraints of the constraints that apply.
 	constraints []int
 }
 
@@ -69,10 +69,10 @@ type constraint struct {
 	distinct  bool
 }
 
-// Compile prepares claims. It fails for what kube-scheduler's allocator rejects before
-// it looks at any device: a class that does not exist, more devices than a claim can
-// hold, what 1.37 does not support. What it only notices at a device, like a selector
-// that does not compile, is found by [Solve].
+// Compile prepares claims. It fails on what kube-scheduler's allocator rejects before it looks
+// at any device: a class that does not exist, more devices than a claim can hold, anything that
+// 1.37 does not support. Problems that kube-scheduler only notices at a device, like a selector
+// that does not compile, are found by [Solve].
 func Compile(cache *fit.Cache, claims []*resourceapi.ResourceClaim, classes map[string]*resourceapi.DeviceClass) (*Claims, error) {
 	c := &compiler{cache: cache, classes: classes, claims: &Claims{}}
 	for _, spec := range claims {
@@ -117,7 +117,7 @@ func (c *compiler) add(spec *resourceapi.ResourceClaim) error {
 	return nil
 }
 
-// addCount adds what one more request needs at least to what a claim needs.
+// addCount adds the minimum that one more request needs to the claim's total.
 func addCount(sum, count int, c *claim, r *request) (int, error) {
 	if count > resourceapi.AllocationResultsMaxSize-sum {
 		return 0, fmt.Errorf("claim %s, request %s: %d devices and %d of the requests before it are more than the %d that a claim can hold",

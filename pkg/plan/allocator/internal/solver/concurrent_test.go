@@ -11,7 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 )
 
-// mixed is a rig in which a search has to go back.
+// mixed is a rig in which a search has to backtrack.
 func mixed(t *testing.T) *rig {
 	t.Helper()
 	var pool []resourceapi.Device

@@ -22,8 +22,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// The race detector makes a case ten times as long. "make test-scheduler" gives many, and
-// runs without it.
+// The race detector makes a case ten times slower. "make test-scheduler" runs many cases,
+// without the race detector.
 var (
 	differentialCases = flag.Int("cases", 400, "how many cases are compared with kube-scheduler")
 	differentialFirst = flag.Uint64("seed", 0, "the first seed of TestAgainstKubeScheduler")
@@ -91,8 +91,8 @@ func pickedOf(choices [][]solver.Choice) [][]Picked {
 	return claims
 }
 
-// difference says in words what the solver does otherwise than it should on a node,
-// empty if nothing. The answer is kube-scheduler's.
+// difference describes how the solver deviates from what it should do on a node, empty if it
+// does not. The returned answer is kube-scheduler's.
 func (p comparer) difference(c Case, node *corev1.Node) (text string, want Answer) {
 	want = p.scheduler.Allocate(c, node)
 	if want.Verdict == Cut {
@@ -124,7 +124,7 @@ func nodes(c Case) []*corev1.Node {
 	return append([]*corev1.Node{c.Node}, c.OtherNodes...)
 }
 
-// describe makes a difference as small as it gets and prints it.
+// describe shrinks a difference as far as possible and prints it.
 func (p comparer) describe(c Case, node *corev1.Node) string {
 	name := node.Name
 	find := func(c Case) string {
@@ -153,7 +153,7 @@ type tally struct {
 // take back a choice, have a fair share of the cases.
 func TestAgainstKubeScheduler(t *testing.T) {
 	const mostDifferences = 5
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all that it takes is short-lived
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all allocations are short-lived
 	var next atomic.Uint64
 	next.Store(*differentialFirst)
 	end := *differentialFirst + uint64(*differentialCases)
@@ -222,8 +222,8 @@ func report(t *testing.T, tallies []tally) {
 	}
 }
 
-// TestInputIsOnlyRead solves generated cases twice, from slices in two orders, and looks
-// whether anything of the input changed.
+// TestInputIsOnlyRead solves generated cases twice, from slices in two orders, and checks that
+// the input did not change.
 func TestInputIsOnlyRead(t *testing.T) {
 	cache := fit.NewCache()
 	for seed := range uint64(80) {

@@ -7,8 +7,8 @@ import (
 )
 
 // FuzzAgainstKubeScheduler compares the solver with kube-scheduler's allocator on cases
-// of which the fuzzer makes the choices. With -fuzzminimizetime 20x it does not spend its
-// time on making interesting inputs smaller.
+// generated from the fuzzer's choices. With -fuzzminimizetime 20x it does not spend its time
+// minimizing interesting inputs.
 func FuzzAgainstKubeScheduler(f *testing.F) {
 	f.Add([]byte(nil))
 	random := rand.New(rand.NewPCG(1, 0))

@@ -56,7 +56,7 @@ func TestACopyIsDeep(t *testing.T) {
 	}
 }
 
-// TestShrinkKeepsWhatMatters looks for a device with a taint, of which all else can go.
+// TestShrinkKeepsWhatMatters looks for a device with a taint; everything else can go.
 func TestShrinkKeepsWhatMatters(t *testing.T) {
 	tainted := func(c Case) bool {
 		return slices.ContainsFunc(c.Slices, func(slice *resourceapi.ResourceSlice) bool {

@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// parsed has the literals that were parsed before: parsing would take most of the time.
+// parsed caches parsed literals: parsing would otherwise take most of the time.
 var parsed sync.Map
 
 // quantity parses the literals of this package. Its result shares nothing.

@@ -18,7 +18,7 @@ type poolDraft struct {
 	slices       []*resourceapi.ResourceSlice
 }
 
-// reach is how a pool's slices say for which nodes they are.
+// reach is how a pool's slices say which nodes they are for.
 type reach int
 
 const (
@@ -80,7 +80,7 @@ func (g *generator) deviceCount(index int) int {
 	return n
 }
 
-// mostDevices is less if each request may take the same devices again.
+// mostDevices is lower if each request may take the same devices again.
 func (g *generator) mostDevices() int {
 	if g.shares && g.severalClaims {
 		return maxDevices - 3
@@ -107,8 +107,8 @@ func (g *generator) poolDevices(p *poolDraft, n int) []resourceapi.Device {
 	return devices
 }
 
-// slice adds an empty slice to the pool. Its name decides where it comes, and says
-// nothing of when it was made.
+// slice adds an empty slice to the pool. Its name determines its position and says nothing
+// about when it was made.
 func (g *generator) slice(p *poolDraft) *resourceapi.ResourceSlice {
 	slice := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{
@@ -203,7 +203,7 @@ func (g *generator) nodeSelector(matches bool) *corev1.NodeSelector {
 	return &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}
 }
 
-// disturb makes a pool one that its driver is changing.
+// disturb makes a pool look as if its driver were changing it.
 func (g *generator) disturb(p *poolDraft) {
 	switch g.Intn(7) {
 	case 0: // a slice of the generation before is left over
@@ -227,8 +227,7 @@ func (g *generator) disturb(p *poolDraft) {
 	}
 }
 
-// leftover adds a slice of another generation, which says that it is one of as many as
-// the pool has now.
+// leftover adds a slice of another generation that declares the pool's current slice count.
 func (g *generator) leftover(p *poolDraft, generations int64, r reach) {
 	count := int64(max(1, len(p.slices)-g.Intn(2)))
 	slice := g.slice(p)

@@ -26,7 +26,7 @@ func hardCases() []hardCase {
 	for i := range 16 {
 		root := fmt.Sprintf("root-%d", i)
 		pairs = append(pairs, device(fmt.Sprintf("gpu-%d", i), attribute("model", "h100"), attribute("root", root)))
-		// The NIC of the first root is at the second.
+		// The first root's NIC is on the second root.
 		pairs = append(pairs, device(fmt.Sprintf("nic-%d", i), attribute("model", "nic"), attribute("root", fmt.Sprintf("root-%d", max(i, 1)))))
 		pairParts = append(pairParts,
 			exactly(fmt.Sprintf("gpu-%d", i), 1, h100), exactly(fmt.Sprintf("nic-%d", i), 1, selecting(`device.attributes["gpu.example.com"].model == "nic"`)),

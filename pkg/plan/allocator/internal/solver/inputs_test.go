@@ -80,7 +80,7 @@ func published(node string, sets []resourceapi.CounterSet, groups ...[]resourcea
 	return out
 }
 
-// wants returns a request for count devices of a type, of any if that is empty.
+// wants returns a request for count devices of a type, or of any type if kind is empty.
 func wants(count int, kind string) resourceapi.DeviceRequest {
 	exactly := &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "any", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: int64(count),

@@ -24,8 +24,8 @@ func straight(c Case, answer Answer) int64 {
 
 const takenBack = "allocates after a choice was taken back"
 
-// kinds names the verdict, and with it what the case contains; of an allocation, what it
-// makes use of.
+// kinds names the verdict, alone and combined with what the case contains or, for an
+// allocation, with what it uses.
 func kinds(c Case, answer Answer) []string {
 	found := []string{string(answer.Verdict)}
 	if answer.Verdict == Allocates && answer.Steps > straight(c, answer) {

@@ -79,7 +79,7 @@ func picked(results []resourceapi.AllocationResult) [][]Picked {
 	return claims
 }
 
-// steps reads the statistics of which the type is internal. 0 if there are none.
+// steps reads the statistics, whose type is internal. It returns 0 if there are none.
 func steps(allocator structured.Allocator) int64 {
 	method := reflect.ValueOf(allocator).MethodByName("GetStats")
 	if !method.IsValid() {
@@ -109,8 +109,8 @@ func (c classes) Get(name string) (*resourceapi.DeviceClass, error) {
 
 var errCut = errors.New("the search takes too many steps")
 
-// countdown is a context that ends after it was asked often enough: the allocator asks
-// in each step. Unlike a deadline it is the same on every machine.
+// countdown is a context that ends after it has been checked often enough: the allocator checks
+// it at each step. Unlike a deadline, it behaves the same on every machine.
 type countdown struct {
 	context.Context
 	left int

@@ -14,9 +14,9 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// asTemplate takes one pool out of the slices of a case and gives it back as what a
-// template says of it. It must be one that is the node's alone, whole and valid, and the
-// last of its driver, which is where templates come. Nothing if there is none.
+// asTemplate removes one pool from the slices of a case and returns it as a template. The pool
+// must be the node's alone, complete and valid, and the last of its driver, which is where
+// templates are ordered. It returns nothing if there is no such pool.
 func asTemplate(c Case) (rest []*resourceapi.ResourceSlice, driver, pool string, template []solver.TemplateSlice) {
 	last := map[string]string{}
 	for _, slice := range c.Slices {
@@ -130,7 +130,7 @@ func TestBindingsAnswerLikeAttributes(t *testing.T) {
 	}
 }
 
-// bind removes the PCIe root from the devices and tells who share one.
+// bind removes the PCIe root from the devices and returns which devices share one.
 func bind(template []solver.TemplateSlice) []solver.Binding {
 	groups := map[string][]string{}
 	for i := range template {
@@ -152,7 +152,7 @@ func bind(template []solver.TemplateSlice) []solver.Binding {
 	return bindings
 }
 
-// needsValue says whether a case asks more of a PCIe root than that it is the same.
+// needsValue says whether a case needs more from a PCIe root than equality.
 func needsValue(c Case) bool {
 	distinct := slices.ContainsFunc(constraints(c), func(constraint resourceapi.DeviceConstraint) bool {
 		return constraint.DistinctAttribute != nil && *constraint.DistinctAttribute == pcieRoot

@@ -4,8 +4,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
-// outcome is what comes of a device for an alternative, in the order in which reasons
-// name it.
+// outcome is the result of checking a device for an alternative. The values are in the order in
+// which reasons list them.
 type outcome uint8
 
 const (
@@ -13,10 +13,10 @@ const (
 	unselected
 	unreached // by the node
 	unfit     // too small
-	// tainted devices are accepted but for a taint. A request for all devices waits
-	// for them.
+	// tainted devices would be accepted except for a taint. A request for all devices waits for
+	// them.
 	tainted
-	// The next depend on what is taken.
+	// The following outcomes depend on what is taken.
 	inUse
 	usedUp    // its capacity
 	overdrawn // its counters
@@ -29,13 +29,12 @@ const (
 
 func (o outcome) fails() bool { return o >= selectFails }
 
-// matches are what a filter says of all devices of a pool.
+// matches are the results of a filter for all devices of a pool.
 type matches struct {
 	outcomes []outcome
 	verdicts []*fit.Verdict
-	// exact are the devices, in order, at which a request for a count has to look:
-	// those accepted and those that fail. all are those that a request for all devices
-	// wants.
+	// exact are the devices, in order, that a request for a count has to look at: those accepted
+	// and those that fail. all are the devices that a request for all devices wants.
 	exact, all []int32
 	// fails is the first device that fails, -1 if there is none.
 	fails int32

@@ -2,10 +2,10 @@ package solver
 
 import "slices"
 
-// matching finds out whether scarce requests can all get their devices at once, if of
-// counters and capacities only the most devices that a component can give are counted.
-// It is a flow from the requests through the components, each of which gives a request,
-// and all together, only so many devices.
+// matching finds out whether scarce requests can all get their devices at once, with counters
+// and capacities reduced to the most devices that each component can give. It is a flow from
+// the requests through the components, each of which gives only a limited number of devices to
+// each request and in total.
 type matching struct {
 	// entries are the candidates of the scarce demands by component, and order the
 	// components that have any.
@@ -37,8 +37,8 @@ type bin struct {
 	visited        int
 }
 
-// kept is a slice of n elements, those of the old one as far as it has room for them, so
-// that slices in them can be used again.
+// kept returns a slice of n elements that keeps the old elements, up to the old capacity, so
+// that slices inside them can be reused.
 func kept[T any](old []T, n int) []T { return slices.Grow(old[:0], n)[:n] }
 
 // matchable is false if the scarce demands cannot be met together.
@@ -118,13 +118,13 @@ func (s *search) gives(entries []entry, limit int) int {
 		}
 	}
 	if !shared {
-		// With shares, which pay for counters once, counters are no bound for a number.
+		// Shares pay for counters only once, so counters do not bound their number.
 		total = s.countersGive(entries, total)
 	}
 	return min(total, limit)
 }
 
-// shareLimit is how many of the least shares among the entries fit into a device.
+// shareLimit is how many of the smallest shares among the entries fit into a device.
 func (s *search) shareLimit(entries []entry, of *candidate, limit int) int {
 	m := &s.plan.bounds.matching.takes
 	m.reset()
@@ -148,8 +148,8 @@ func (s *search) shareLimit(entries []entry, of *candidate, limit int) int {
 	return limit
 }
 
-// countersGive is how many devices the counters of a component suffice for, if each
-// takes of a counter the least that one of the entries does.
+// countersGive is how many devices the counters of a component suffice for, if each device
+// takes the smallest amount of each counter that any entry takes.
 func (s *search) countersGive(entries []entry, limit int) int {
 	m := &s.plan.bounds.matching.takes
 	m.reset()

@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// memory remembers from which states there is no solution.
+// memory remembers the states from which there is no solution.
 //
-// A state is where the search is (request, alternative, how many devices that has), the
-// values that constraints are bound to, and what is taken. The latter is given by the
-// kinds of the blocks that are touched and by what was taken of each, so states that
-// differ only in devices that are alike are the same. It does not matter which devices
-// of a request were tried before: had there been a solution with one of those, the
-// search, which tries them in order, would have found it.
+// A state is where the search is (request, alternative, how many devices it has), the values
+// that constraints are bound to, and what is taken. What is taken is described by the kinds of
+// the touched blocks and by what was taken of each, so states that differ only in devices that
+// are alike are the same. It does not matter which devices of a request were tried before: had
+// there been a solution with one of those, the search, which tries them in order, would have
+// found it.
 type memory struct {
 	known map[string]result
 	size  int
@@ -59,8 +59,8 @@ func (m *memory) number(state []byte) (n uint64, ok bool) {
 	return n, true
 }
 
-// stateKey encodes the state in which an alternative has some devices of the number it
-// needs. It is nil for a state that there is no memory for.
+// stateKey encodes the state in which an alternative has some of the devices it needs. It
+// returns nil if there is no memory left for the state.
 func (s *search) stateKey(a *alternative, has int) []byte {
 	m := &s.plan.failures
 	key := binary.AppendUvarint(m.key[:0], uint64(a.number))
@@ -106,9 +106,8 @@ func (s *search) holding(p *pick, a *alternative) byte {
 	return flag(s.holder[p.candidate.number] == int32(a.request.claim)+1)
 }
 
-// appendConstraints encodes the values that the claim's constraints are bound to, as
-// far as they matter for what follows. Values that tie blocks are part of the states of
-// these.
+// appendConstraints encodes the values that the claim's constraints are bound to, as far as
+// they matter for what follows. Values that tie blocks are part of those blocks' states.
 func (s *search) appendConstraints(key []byte, a *alternative) []byte {
 	m := &s.plan.failures
 	of := s.claims.claims[a.request.claim]

@@ -52,7 +52,7 @@ func with(slices []*resourceapi.ResourceSlice, edit func(*resourceapi.ResourceSl
 	return slices
 }
 
-// minimal are small cases in which it is easy to be unlike kube-scheduler. Where its
+// minimal are small cases in which it is easy to deviate from kube-scheduler. Where its
 // behaviour is not what the API's documentation promises, the name says so.
 func minimal() []minimalCase {
 	plain := func(n int) []*resourceapi.ResourceSlice { return published("node-a", nil, devices("gpu", n)) }

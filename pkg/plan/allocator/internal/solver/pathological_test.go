@@ -13,7 +13,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
-// mostNodes is what a search may cost that is told in advance what cannot be. Trying all
+// mostNodes is what a search may cost if it knows in advance what is impossible. Trying all
 // combinations costs from a million nodes to more than can be counted.
 const mostNodes = 2000
 
@@ -39,7 +39,7 @@ func claims(c ...*resourceapi.ResourceClaim) []*resourceapi.ResourceClaim { retu
 func one(int) int     { return 0 }
 func index(i int) int { return i }
 
-// impossible is 32 identical GPUs, wanted in several ways, beside something that cannot
+// impossible is 32 identical GPUs, wanted in several ways, together with something that cannot
 // be met.
 func impossible() []row {
 	gpus := published("node-a", nil, devices("gpu", 32))
@@ -93,7 +93,7 @@ func oneMore() []row {
 	}
 }
 
-// short has partitions, the counter of which lacks one unit.
+// short has partitions whose counter is one unit short.
 func short() []row {
 	partitions := func(sets []resourceapi.CounterSet, set func(int) int) []*resourceapi.ResourceSlice {
 		return published("node-a", sets, devices("mig", 32, consumes(set, "1")))
@@ -158,8 +158,7 @@ func TestStaysFastRequestsThatOverlap(t *testing.T) { check(t, overlapping()) }
 
 func TestStaysFastPartitionsOneUnitShort(t *testing.T) { check(t, short()) }
 
-// template makes what an instance type publishes, of devices of which the names are its
-// own.
+// template makes what an instance type publishes, with device names unique to that type.
 func template(t testing.TB, cache *fit.Cache, instanceType string, groups ...[]resourceapi.Device) *solver.Template {
 	t.Helper()
 	var slices []solver.TemplateSlice
@@ -256,8 +255,8 @@ func TestStaysFast700TypesOf8GPUs(t *testing.T) {
 	}
 }
 
-// manyNodes is what 5,000 nodes of 8 GPUs in three zones publish. The devices are those
-// of one node each, or can be reached from all of a zone.
+// manyNodes is what 5,000 nodes of 8 GPUs in three zones publish. The devices either belong to
+// one node each or can be reached from a whole zone.
 func manyNodes(zoned bool) []*resourceapi.ResourceSlice {
 	var out []*resourceapi.ResourceSlice
 	for i := range 5000 {

@@ -26,8 +26,8 @@ type poolID struct {
 
 func (id poolID) String() string { return id.driver.String() + "/" + id.name.String() }
 
-// pool is a pool as one node sees it. It is immutable but for what it remembers. Its
-// devices are read when they are first needed: see [pool.ready].
+// pool is a pool as one node sees it. It is immutable except for its caches. Its devices are
+// read when they are first needed: see [pool.ready].
 type pool struct {
 	id       poolID
 	template bool
@@ -37,16 +37,16 @@ type pool struct {
 	late bool
 	// size is the number of devices, or less if the pool is invalid.
 	size int
-	// shape is equal for templates that differ in names only, and is one of its own for
-	// each pool of the cluster.
+	// shape is equal for templates that differ only in names, and unique for each pool of the
+	// cluster.
 	shape shapeID
 
 	once   sync.Once
 	cache  *fit.Cache
 	source poolSource
 
-	// The rest is there once the pool is ready. Invalid pools, whose slices break a rule,
-	// have no devices.
+	// The remaining fields are set once the pool is ready. Invalid pools, whose slices break a
+	// rule, have no devices.
 	invalid error
 	// devices are those that the node reaches, in publishing order.
 	devices []Device
@@ -105,7 +105,7 @@ func (m *memo[K, V]) get(key K, compute func() V) V {
 	return v.(V)
 }
 
-// match is what a filter says of the pool's devices.
+// match returns the results of a filter for the pool's devices.
 func (p *pool) match(f *fit.Filter) *matches {
 	return p.ready().matches.get(f, func() *matches { return matchesOf(f, p) })
 }
@@ -121,7 +121,7 @@ type poolSource struct {
 // sliceSource is one slice whose devices the node reaches, or some of them.
 type sliceSource struct {
 	devices []resourceapi.Device
-	// nodeName and nodeSelector say which nodes reach the slice, if not each device does.
+	// nodeName and nodeSelector say which nodes reach the slice, unless that is set per device.
 	nodeName     string
 	nodeSelector *corev1.NodeSelector
 	each         []reach
@@ -199,7 +199,7 @@ func (p *pool) fillDevice(d *Device, spec *resourceapi.Device) {
 	d.consumes = len(spec.ConsumesCounters) > 0
 }
 
-// counterSets finds the counters of a pool by the names of set and counter.
+// counterSets finds the counters of a pool by set name and counter name.
 type counterSets map[string]map[string]int32
 
 func (p *pool) fillCounters(sets []resourceapi.CounterSet) (counterSets, error) {
@@ -256,15 +256,15 @@ type value struct {
 type valueKind uint8
 
 const (
-	// missing is of a device without the attribute.
+	// missing is for a device without the attribute.
 	missing valueKind = iota
-	// unknown is of a kind that kube-scheduler does not compare, like lists.
+	// unknown is for values that kube-scheduler does not compare, like lists.
 	unknown
 	textValue
 	intValue
 	boolValue
 	versionValue
-	// boundValue is of devices that are known to share a value later.
+	// boundValue is for devices that are known to share a value later.
 	boundValue
 )
 
@@ -304,8 +304,8 @@ func valueOf(a *resourceapi.DeviceAttribute) value {
 // shapeID is a number for pools that look alike.
 type shapeID uint64
 
-// lastPool numbers pools of clusters, as each is a shape of its own. The numbers
-// of templates are even.
+// lastPool numbers the pools of clusters, each of which has its own shape. Templates get even
+// numbers.
 var lastPool atomic.Uint64
 
 func newPoolShape() shapeID { return shapeID(lastPool.Add(1)<<1 | 1) }

@@ -9,8 +9,8 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// profile is a kind of partition of an 80 GB GPU: how much computing it takes, how many
-// of the 8 memory slices, and at which of them it may start.
+// profile is a kind of partition of an 80 GB GPU: how much compute it takes, how many of the 8
+// memory slices, and at which of them it may start.
 type profile struct {
 	name            string
 	compute, memory int
@@ -80,7 +80,7 @@ func partitions() []row {
 		{"8 of 4g and 9 of 3g", gpus, claims(claim(wants(8, "4g"), wants(9, "3g"))), Cannot},
 		{"56 of 1g", gpus, claims(claim(wants(28, "1g")), claim(wants(28, "1g"))), Allocates},
 		{"57 of 1g", gpus, claims(claim(wants(28, "1g")), claim(wants(29, "1g"))), Cannot},
-		// Eight of 3g, nine of 2g and fifteen of 1g compute with 24 + 18 + 15 = 57 of 56.
+		// Eight of 3g, nine of 2g and fifteen of 1g need 24 + 18 + 15 = 57 of 56 compute units.
 		{"8 of 3g, 9 of 2g and 15 of 1g", gpus, claims(claim(wants(8, "3g"), wants(9, "2g")), claim(wants(15, "1g"))), Cannot},
 	}
 }

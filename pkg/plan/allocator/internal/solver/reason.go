@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// reason says in words what is the first thing that the pools cannot give. If each
-// request by itself can be met, it names the one at which the search got stuck.
+// reason describes the first thing that the pools cannot give. If each request can be met on
+// its own, it names the request at which the search got stuck.
 func (s *search) reason() string {
 	s.restart()
 	for i := range s.pools {
@@ -134,8 +134,8 @@ func (s *search) unmetAlternative(a *alternative) string {
 	return s.explain(a, fmt.Sprintf("%d of %d devices", possible, wanted), rejected, limit)
 }
 
-// maybeWithdrawn is for a class that selects no device at all. That may pass where devices in
-// use hold counters: a driver need not publish what they leave no room for.
+// maybeWithdrawn is for a class that selects no device at all. That may be temporary if devices
+// in use hold counters: a driver need not publish devices that they leave no room for.
 func (s *search) maybeWithdrawn() string {
 	held := 0
 	for i, p := range s.pools {
@@ -218,7 +218,7 @@ func (s *search) countersAllow(open []*candidate) int {
 	return total
 }
 
-// explain writes a reason, the causes in a fixed order.
+// explain writes a reason, with the causes in a fixed order.
 func (s *search) explain(a *alternative, what string, rejected rejections, limit string) string {
 	text := s.claims.describe(a) + ": " + what
 	slices.SortStableFunc(rejected, func(x, y rejection) int {
@@ -241,7 +241,7 @@ func (s *search) explain(a *alternative, what string, rejected rejections, limit
 	return text
 }
 
-// phrase says why devices are rejected, to be followed by how many.
+// phrase says why devices are rejected; the caller appends how many.
 func (s *search) phrase(a *alternative, why rejection) string {
 	switch why.because {
 	case unselected:
@@ -265,7 +265,7 @@ func (s *search) phrase(a *alternative, why rejection) string {
 	return fmt.Sprintf("without a value for %s:", s.claims.constraints[a.constraints[why.at]])
 }
 
-// abbreviated cuts a long expression.
+// abbreviated shortens a long expression.
 func abbreviated(expression string) string {
 	const most = 100
 	expression = strings.Join(strings.Fields(expression), " ")

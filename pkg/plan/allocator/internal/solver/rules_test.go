@@ -42,7 +42,7 @@ func (k *ruleCheck) report(format string, args ...any) {
 	k.violations = append(k.violations, fmt.Sprintf(format, args...))
 }
 
-// Check returns what rules an answer that allocates breaks, in words.
+// Check describes the rules that an allocating answer breaks.
 func (checker *Checker) Check(c Case, node *corev1.Node, answer Answer) []string {
 	k := &ruleCheck{Checker: checker, c: c, held: c.Allocated()}
 	k.gather(node)

@@ -10,7 +10,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 )
 
-// exact is a quantity as a fraction: nothing here may round but what a policy rounds.
+// exact is a quantity as a fraction: only a policy may round here.
 func exact(q resource.Quantity) *big.Rat {
 	value, ok := new(big.Rat).SetString(q.AsDec().String())
 	if !ok {
@@ -94,8 +94,8 @@ func couldConsume(d *publishedDevice, request *resourceapi.CapacityRequirements)
 	return true
 }
 
-// usedOnce checks that what cannot be shared is not, and that nothing is taken that is
-// held already. Admin access neither takes nor waits.
+// usedOnce checks that what cannot be shared is not shared, and that nothing already held is
+// taken. Admin access neither takes nor waits.
 func (k *ruleCheck) usedOnce(answer Answer) {
 	taken := map[schedulerapi.DeviceID]bool{}
 	for i, claim := range answer.Claims {
@@ -152,8 +152,8 @@ func (k *ruleCheck) capacities(answer Answer) {
 	}
 }
 
-// counters checks that the devices in use, each once, do not consume more than there is.
-// Only counters of which something new is taken count: they may have been overdrawn.
+// counters checks that the devices in use, each counted once, do not consume more than there
+// is. Only counters that something new is taken from count: others may already be overdrawn.
 func (k *ruleCheck) counters(answer Answer) {
 	fresh := map[*publishedDevice]bool{}
 	for _, claim := range answer.Claims {

@@ -10,7 +10,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 )
 
-// rulePool is what a node reaches of a pool, at the newest generation of that.
+// rulePool is what a node reaches of a pool, at the newest generation that it reaches.
 type rulePool struct {
 	name    string
 	usable  bool // complete and valid
@@ -199,8 +199,8 @@ func holds(r corev1.NodeSelectorRequirement, value string, found bool) bool {
 	return r.Operator == corev1.NodeSelectorOpGt && have > limit || r.Operator == corev1.NodeSelectorOpLt && have < limit
 }
 
-// attribute returns the value of an attribute with its kind as a text, empty if the
-// device has none of that name. A name without domain is the driver's.
+// attribute returns an attribute's value and kind as text, empty if the device has no attribute
+// of that name. A name without a domain is in the driver's domain.
 func (d *publishedDevice) attribute(name resourceapi.FullyQualifiedName) string {
 	value, found := d.Attributes[resourceapi.QualifiedName(name)]
 	if !found {

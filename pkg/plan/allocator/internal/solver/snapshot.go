@@ -19,8 +19,8 @@ import (
 // pool is first asked for.
 type Snapshot struct {
 	cache *fit.Cache
-	// ofNode are the slices for one node, by the node's name, and wide the pools that
-	// have others.
+	// ofNode are the slices for a single node, by node name, and wide the pools that have any
+	// other slices.
 	ofNode map[string][]nodeSlices
 	wide   []*poolSlices
 	// interner parses node selectors, and selectors are the distinct ones of slices and
@@ -39,7 +39,7 @@ type nodeSelector struct {
 type poolSlices struct {
 	id     poolID
 	slices []slice
-	// wide are positions of those that are not for one node by name.
+	// wide are the positions of the slices that do not name a single node.
 	wide []int
 	// newest is the newest generation, and count how many slices it has, without
 	// ignored ones.
@@ -62,8 +62,8 @@ type slice struct {
 	// ignored slices have devices with compatibility groups, which kube-scheduler
 	// handles only with an alpha feature.
 	ignored bool
-	// selector is the slice's, and selectors are the devices', if these are reached each
-	// on its own.
+	// selector is the slice's node selector; selectors are the devices', with per-device node
+	// selection.
 	selector  nodeSelector
 	selectors []nodeSelector
 }
@@ -132,7 +132,7 @@ func (s *Snapshot) newSlice(of *resourceapi.ResourceSlice, known sets.Set[*cells
 	return result
 }
 
-// selector parses a node selector, unless all nodes or the one that is named do.
+// selector parses a node selector, unless allNodes or nodeName is set.
 func (s *Snapshot) selector(known sets.Set[*cells.Selector], nodeName *string, allNodes *bool, spec *corev1.NodeSelector) nodeSelector {
 	if spec == nil || ptr.Deref(nodeName, "") != "" || ptr.Deref(allNodes, false) {
 		return nodeSelector{}
@@ -156,8 +156,8 @@ func usesCompatibilityGroups(devices []resourceapi.Device) bool {
 	return false
 }
 
-// Selectors are the distinct node selectors of slices and devices that can be read: what,
-// beside a node's name, decides which devices a node reaches. They are of [Snapshot.Interner].
+// Selectors are the distinct readable node selectors of slices and devices. They and a node's
+// name decide which devices the node reaches. They come from [Snapshot.Interner].
 func (s *Snapshot) Selectors() []*cells.Selector { return s.selectors }
 
 // Interner is what the selectors are parsed with.

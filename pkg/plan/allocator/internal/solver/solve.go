@@ -18,9 +18,9 @@ const maxResults = resourceapi.AllocationResultsMaxSize
 // searches keeps the memory of finished searches for later ones.
 var searches = sync.Pool{New: func() any { return new(search) }}
 
-// Solve finds devices for all claims of a problem. The error is the context's, or says
-// what is wrong with the input where kube-scheduler gives up with an error, too: for
-// example a selector that fails at a device which the search came to.
+// Solve finds devices for all claims of a problem. The error is either the context's or says
+// what is wrong with the input, in cases where kube-scheduler also gives up with an error: for
+// example, a selector that fails on a device that the search reached.
 func Solve(ctx context.Context, p Problem) (Solution, error) {
 	if p.Claims == nil {
 		p.Claims = &Claims{}
@@ -52,8 +52,8 @@ type search struct {
 	// wanted are the devices that a request for all devices wants, by the number of the
 	// alternative.
 	wanted [][]candidate
-	// deepest is the last request that the search came to, and deepestHas how many
-	// devices it had at most.
+	// deepest is the furthest request that the search reached, and deepestHas the most devices
+	// that it had.
 	deepest, deepestHas int
 	bestFit             bool
 	plan                plan
@@ -126,8 +126,8 @@ func (s *search) restart() {
 	s.held = 0
 }
 
-// findAll finds what requests for all devices want, and fails if that is not known or
-// more than the claim can hold.
+// findAll finds the devices that requests for all devices want. It fails if they are not known
+// or are more than the claim can hold.
 func (s *search) findAll() error {
 	for a := range s.claims.alternatives() {
 		var wanted []candidate
@@ -220,9 +220,9 @@ func (s *search) step() bool {
 	return false
 }
 
-// first tries the first device that can be taken for each request in turn. Where that
-// leads to the end it is what a search would find, and most problems end here. It fails
-// where a search would have to go back, even if there is a solution.
+// first tries the first available device for each request in turn. If that succeeds, the result
+// is what a search would find, and most problems end here. It fails wherever a search would
+// have to backtrack, even if there is a solution.
 func (s *search) first() result {
 	for _, r := range s.claims.requests {
 		if r.first {
@@ -282,8 +282,8 @@ func (s *search) firstOf(a *alternative) result {
 	return found
 }
 
-// gotWanted is what comes of taking one of all devices. kube-scheduler makes it an error
-// if a constraint does not allow that.
+// gotWanted is the result of taking one device for a request for all devices. kube-scheduler
+// treats it as an error if a constraint does not allow the device.
 func (s *search) gotWanted(a *alternative, c *candidate, refused outcome) result {
 	switch refused {
 	case accepted:
@@ -330,8 +330,8 @@ func (s *search) choice(p *pick) Choice {
 	return c
 }
 
-// selectable checks that the nodes which can use a claim's devices can be written as
-// one node selector term, as the claim's status needs it.
+// selectable checks that the nodes that can use a claim's devices can be written as one node
+// selector term, as the claim's status requires.
 func selectable(choices []Choice) error {
 	for _, c := range choices {
 		if c.Device.NodeName != "" || c.Device.BindsToNode || c.Device.Template {

@@ -138,10 +138,10 @@ func TestAConstraintCanNameAnAlternative(t *testing.T) {
 func TestAllDevices(t *testing.T) {
 	newRig(claimOf("c", exactly("a", 0, all, selecting(isGPU)))).pool("p", []resourceapi.Device{gpu("g0"), nic("n"), gpu("g1")}).
 		check(t, []string{"a=p/g0", "a=p/g1"})
-	// One of all is in use, or none is there.
+	// One of the devices is in use, or there are none.
 	newRig(claimOf("c", exactly("a", 0, all, selecting(isGPU)))).pool("p", []resourceapi.Device{gpu("g0"), gpu("g1")}).inUse("p/g1").check(t)
 	newRig(claimOf("c", exactly("a", 0, all, selecting(isGPU)))).pool("p", []resourceapi.Device{nic("n")}).check(t)
-	// All wait for a tainted one.
+	// A request for all devices waits for a tainted one.
 	newRig(claimOf("c", exactly("a", 0, all))).pool("p", []resourceapi.Device{gpu("g0"), gpu("g1", taint("sick", resourceapi.DeviceTaintEffectNoSchedule))}).check(t)
 }
 
@@ -159,7 +159,7 @@ func TestAllAndACountedRequestErrIfTheFirstChoiceForbidsAll(t *testing.T) {
 }
 
 func TestAdminAccess(t *testing.T) {
-	// It does not mind that the device is in use, and takes nothing after all.
+	// Admin access does not mind that the device is in use, and takes nothing.
 	r := newRig(claimOf("c", exactly("watch", 1, admin))).pool("p", devices(1, "d-%d")).inUse("p/d-0")
 	solution := r.check(t, []string{"watch=p/d-0 admin"})
 	if u := NewUsage(newRig().allocated).With(solution.Choices[0]); u.pool(poolID{}) != nil || len(u.leaves) > 0 {
@@ -168,7 +168,7 @@ func TestAdminAccess(t *testing.T) {
 	// The same claim gets a device only once.
 	newRig(claimOf("c", exactly("watch", 2, admin), exactly("more", 1, admin))).pool("p", devices(3, "d-%d")).
 		check(t, []string{"watch=p/d-0 admin", "watch=p/d-1 admin", "more=p/d-2 admin"})
-	// Another may have it too, but not after admin access.
+	// Another claim may have it too, but not after admin access.
 	newRig(claimOf("one", exactly("use", 1)), claimOf("two", exactly("watch", 1, admin))).pool("p", devices(1, "d-%d")).
 		check(t, []string{"use=p/d-0"}, []string{"watch=p/d-0 admin"})
 	newRig(claimOf("two", exactly("watch", 1, admin)), claimOf("one", exactly("use", 1))).pool("p", devices(1, "d-%d")).check(t)
@@ -258,7 +258,7 @@ func TestLimits(t *testing.T) {
 	newRig(claimOf("c", exactly("a", 33))).pool("p", devices(40, "d-%d")).checkError(t, "request a", "32")
 	newRig(claimOf("c", exactly("a", 20), exactly("b", 13))).pool("p", devices(40, "d-%d")).checkError(t, "request b", "32")
 	newRig(claimOf("c", exactly("a", 0, all))).pool("p", devices(33, "d-%d")).checkError(t, "request a", "32")
-	// An alternative that is too much gives way to the next.
+	// An alternative that asks for too much gives way to the next.
 	want := []string{"r/b=p/d-0"}
 	for i := range 30 {
 		want = append(want, fmt.Sprintf("more=p/d-%d", i+1))
@@ -278,7 +278,7 @@ func TestErrorsCountOnlyWhereTheSearchGets(t *testing.T) {
 	// No device, no error.
 	newRig(claimOf("c", exactly("a", 1, selecting(broken)))).check(t)
 	newRig(claimOf("c", exactly("a", 1, selecting(broken)))).pool("p", devices(1, "d-%d")).checkError(t, "compile")
-	// The request before cannot be met, so nobody gets there.
+	// The earlier request cannot be met, so the search never gets there.
 	newRig(claimOf("c", exactly("before", 2, selecting(isGPU)), exactly("a", 1, selecting(failing)))).
 		pool("p", []resourceapi.Device{gpu("g")}).check(t)
 	// All are looked at before anything is tried.

@@ -11,8 +11,8 @@ type ref struct {
 	pool, device int32
 }
 
-// state is what is taken at one point of the search, and how to take more and to give
-// it back. Devices are numbered through all pools.
+// state is what is taken at one point of the search, with methods to take more and to give it
+// back. Devices are numbered consecutively across all pools.
 type state struct {
 	claims *Claims
 	pools  []*pool
@@ -32,7 +32,7 @@ type state struct {
 	constrained [][]int32
 	values      map[value]int32
 	picks       []pick
-	// held is how many devices the present claim has.
+	// held is how many devices the current claim has.
 	held int
 }
 
@@ -53,14 +53,14 @@ type poolState struct {
 // share is what is taken of the capacities of one device.
 type share struct {
 	used []fit.Amount
-	// active counts the shares that the search took, and others says that there are
-	// others, which have paid for the device's counters.
+	// active counts the shares that the search took. others says that there are other shares,
+	// which have paid for the device's counters.
 	active int
 	others bool
 }
 
-// Numbers of values: those from firstValue on are compared. Negative ones are of
-// bindings, and compared by matchAttribute alone.
+// Value numbers: those from firstValue on are compared. Negative ones belong to bindings and
+// are compared only by matchAttribute.
 const (
 	noValue      = 0
 	unknownValue = 1
@@ -78,7 +78,7 @@ type pick struct {
 	previous int32
 }
 
-// reset makes the state that of a new problem in which nothing is taken.
+// reset prepares the state for a new problem in which nothing is taken.
 func (s *state) reset(p *Problem) {
 	s.claims, s.pools, s.usage = p.Claims, p.Pools.pools, p.Usage
 	s.offsets = s.offsets[:0]
@@ -102,7 +102,7 @@ func (s *state) reset(p *Problem) {
 	s.held = 0
 }
 
-// cleared is a slice of n zero values, made of the old one if that is large enough.
+// cleared returns a slice of n zero values, reusing the old one if it is large enough.
 func cleared[T any](old []T, n int) []T {
 	if cap(old) < n {
 		return make([]T, n)
@@ -178,7 +178,7 @@ func (s *state) valueNumber(pool int32, v value) int32 {
 	return n
 }
 
-// allows says whether a constraint allows a device beside those it has.
+// allows says whether a constraint allows a device in addition to those it already covers.
 func (s *state) allows(constraint int, r ref) bool {
 	c := &s.claims.constraints[constraint]
 	v := s.valueOf(r, c.attribute)
@@ -213,7 +213,7 @@ func (s *state) fits(c *candidate) bool {
 	return true
 }
 
-// free says that a device can be used as far as others are concerned.
+// free says that no other holder keeps the alternative from using a device.
 func (s *state) free(a *alternative, n int32) bool {
 	if a.admin {
 		return s.holder[n] != int32(a.request.claim)+1
@@ -241,8 +241,8 @@ func (s *state) affords(r ref, d *Device) bool {
 	return true
 }
 
-// refuses is why a candidate cannot be taken now, in the order of kube-scheduler's
-// checks, or accepted. Of constraints it looks at those given. The pool must be loaded.
+// refuses returns why a candidate cannot be taken now, in the order of kube-scheduler's checks,
+// or accepted. It checks only the given constraints. The pool must be loaded.
 func (s *state) refuses(a *alternative, c *candidate, constraints []int) outcome {
 	d := s.device(c.ref)
 	switch {

@@ -4,19 +4,19 @@ import "slices"
 
 // symmetry is which devices, and groups of devices, are alike for the claims at hand.
 //
-// Devices that draw on a common counter form a component; each other device is a
-// component of its own. Components that share a value of an attribute which constraints
-// compare form a block (see blocks.go for exceptions). Blocks are of the same kind if
-// their devices, one by one in publishing order, are: if each alternative treats them
-// alike, if their capacities, uses and counters are equal, and if they share counters
-// and values in the same way, whichever values these are. Devices of one kind of block
-// that are equal even in the counters and values that they share are of one class.
+// Devices that draw on a common counter form a component; every other device is a component of
+// its own. Components that share a value of an attribute that constraints compare form a block
+// (see blocks.go for exceptions). Blocks are of the same kind if their devices match one by one
+// in publishing order: each alternative treats them alike, their capacities, uses and counters
+// are equal, and they share counters and values in the same way, whatever the values are.
+// Devices of one kind of block that are equal even in the counters and values that they share
+// are of one class.
 //
-// Then two things hold. Of two blocks of one kind in equal states, or of two devices of
-// one class in one block, both untouched, it does not matter which one is used: any
-// solution with the one becomes a solution with the other if they change places. And as
-// the search tries devices in order, a solution that it would still find with the later
-// one is one that it would have found before with the earlier one.
+// Two things follow. Given two blocks of one kind in equal states, or two untouched devices of
+// one class in one block, it does not matter which is used: swapping them turns any solution
+// with one into a solution with the other. And because the search tries devices in order, any
+// solution that it could still find with the later one it would already have found with the
+// earlier one.
 type symmetry struct {
 	// component and block are those of a device, by number, -1 if no request can take
 	// the device.
@@ -76,8 +76,8 @@ func (s *search) release() {
 	s.giveBack()
 }
 
-// likeness is equal for candidates that it makes no difference to take now. It is -1
-// for one that is not like any other.
+// likeness is equal for candidates that are interchangeable right now. It is -1 for a candidate
+// that is unlike any other.
 func (s *search) likeness(number int32) int64 {
 	y := &s.plan.symmetry
 	b := y.block[number]

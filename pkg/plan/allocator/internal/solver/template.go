@@ -51,8 +51,8 @@ func newTemplatePool(cache *fit.Cache, driver, name string, slices []TemplateSli
 	return p, p.ready().invalid
 }
 
-// bind numbers groups of devices that will share a value of an attribute: those of one
-// binding and, as a value is a value, of all bindings that have a device in common.
+// bind numbers groups of devices that will share a value of an attribute: the devices of one
+// binding and, since equality is transitive, of all bindings that have a device in common.
 func (p *pool) bind(bindings []Binding) error {
 	index := make(map[string]int, len(p.devices))
 	for i := range p.devices {
@@ -124,7 +124,7 @@ func sortPools(pools []*pool) {
 	})
 }
 
-// order puts what is not before what is.
+// order sorts false before true.
 func order(a, b bool) int {
 	switch {
 	case a == b:
@@ -135,12 +135,12 @@ func order(a, b bool) int {
 	return 1
 }
 
-// Shape is equal for pools that differ only in names of templates' pools, devices and
-// counter sets: the answer for one is the answer for the other, device by position, if
-// the same of these devices are in use.
+// Shape is equal for pools that differ only in the names of templates' pools, devices and
+// counter sets: they have the same answer, with devices matched by position, if the same
+// devices are in use.
 type Shape string
 
-// Shape is the shape of the pools. A cluster's pool is equal to itself alone.
+// Shape is the shape of the pools. A cluster's pool is equal only to itself.
 func (p Pools) Shape() Shape {
 	key := make([]byte, 0, 8*len(p.pools))
 	for _, pool := range p.pools {

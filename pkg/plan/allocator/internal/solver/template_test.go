@@ -25,10 +25,10 @@ func TestBoundDevicesMatch(t *testing.T) {
 	// g0 has one NIC, g1 has two.
 	newRig(claim).template(t, "", oneSlice(parts...), binding("g0", "n0"), binding("g1", "n1", "n2")).
 		check(t, []string{"gpu=/g1", "nic=/n1", "nic=/n2"})
-	// What bindings have in common is one value.
+	// Bindings that have a device in common share one value.
 	newRig(claim).template(t, "", oneSlice(parts...), binding("g0", "n0"), binding("g1", "n1"), binding("n0", "n2")).
 		check(t, []string{"gpu=/g0", "nic=/n0", "nic=/n2"})
-	// A value that a device has is no binding's.
+	// A value that a device already has never equals a binding's value.
 	known := []resourceapi.Device{gpu("g0", attribute("resource.kubernetes.io/pcieRoot", "pci0000:00")), nic("n0"), nic("n1")}
 	newRig(claim).template(t, "", oneSlice(known...), binding("g0", "n0", "n1")).check(t)
 	// Without bindings nothing matches, and no other attribute does.

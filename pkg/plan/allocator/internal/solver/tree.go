@@ -8,7 +8,7 @@ func (s *search) all() result {
 		return failed
 	}
 	if s.bestFit && s.plan.hasErrors() {
-		// Whether there is an error depends on the order, so it is kube-scheduler's.
+		// Whether there is an error depends on the order, so use kube-scheduler's order.
 		s.bestFit = false
 		if outcome := s.first(); outcome != failed {
 			return outcome
@@ -18,7 +18,7 @@ func (s *search) all() result {
 	return s.requestAt(0)
 }
 
-// requestAt searches devices for a request and those after it.
+// requestAt searches for devices for a request and the requests after it.
 func (s *search) requestAt(position int) result {
 	if position == len(s.claims.requests) {
 		return found
@@ -57,8 +57,8 @@ func (s *search) alternative(a *alternative) result {
 	return s.devices(a, candidates, 0, start)
 }
 
-// afterTwin is where to start for a request that asks the same as an earlier one: that
-// one would as well have the earlier device.
+// afterTwin is where to start for a request that asks the same as an earlier one: the earlier
+// request might as well have the earlier device.
 func (s *search) afterTwin(candidates []candidate, twin int) int {
 	for i := range s.picks {
 		if s.picks[i].alternative.position == twin {
@@ -69,8 +69,8 @@ func (s *search) afterTwin(candidates []candidate, twin int) int {
 	return 0
 }
 
-// devices searches the devices of an alternative that has some, from a candidate on, and
-// then those of the following requests.
+// devices searches for the remaining devices of an alternative, starting at candidates[from],
+// and then for the devices of the following requests.
 func (s *search) devices(a *alternative, candidates []candidate, has, from int) result {
 	if s.step() {
 		return stopped
@@ -144,7 +144,7 @@ func (s *search) choose(a *alternative, candidates []candidate, has, from int) r
 	return failed
 }
 
-// chooseWanted takes the next of all devices.
+// chooseWanted takes the next device for a request for all devices.
 func (s *search) chooseWanted(a *alternative, candidates []candidate, has int) result {
 	c := &candidates[has]
 	got := s.gotWanted(a, c, s.grab(a, c))
@@ -158,7 +158,7 @@ func (s *search) chooseWanted(a *alternative, candidates []candidate, has int) r
 	return got
 }
 
-// reached notes how far the search came.
+// reached notes how far the search got.
 func (s *search) reached(position, has int) {
 	if position > s.deepest || position == s.deepest && has > s.deepestHas {
 		s.deepest, s.deepestHas = position, has

@@ -11,8 +11,7 @@ import (
 
 // TemplateSlice is a ResourceSlice without names, generation and node.
 type TemplateSlice struct {
-	// Devices and SharedCounters are as in ResourceSliceSpec, where one slice has
-	// either the one or the other.
+	// Devices and SharedCounters are as in ResourceSliceSpec, where a slice has one or the other.
 	Devices        []resourceapi.Device     `json:"devices,omitempty"`
 	SharedCounters []resourceapi.CounterSet `json:"sharedCounters,omitempty"`
 }
@@ -30,10 +29,10 @@ type Binding struct {
 type Device struct {
 	// ID names the device. The pool of a template without a pool name is empty.
 	ID schedulerapi.DeviceID
-	// Template says that the device is one of a [Template].
+	// Template says that the device belongs to a [Template].
 	Template bool
-	// NodeName is the one node that has the device, empty if there are several or if it
-	// is of a template.
+	// NodeName is the one node that has the device, empty if there are several or if the device
+	// belongs to a template.
 	NodeName string
 	// NodeSelector selects the nodes that reach the device. It is nil if NodeName is
 	// set, if all nodes reach it, and for templates.
@@ -49,8 +48,8 @@ type Device struct {
 	// ordered by name.
 	shared     bool
 	capacities []fit.Capacity
-	// consumes says that the device names counter sets, even if it takes nothing of
-	// them, and charges what it takes of the pool's counters.
+	// consumes says that the device names counter sets, even if it takes nothing from them.
+	// charges is what it takes of the pool's counters.
 	consumes bool
 	charges  []charge
 	reach    reach
@@ -74,7 +73,7 @@ type Choice struct {
 	Consumed map[resourceapi.QualifiedName]resource.Quantity
 }
 
-// Problem is the question which devices claims get on one node.
+// Problem asks which devices the claims get on one node.
 type Problem struct {
 	// Pools are what the node reaches.
 	Pools Pools
@@ -84,12 +83,11 @@ type Problem struct {
 	Usage *Usage
 	// Claims are those to allocate, nil for none.
 	Claims *Claims
-	// BestFit tries for each request the device first that wastes least (see
-	// bestfit.go), instead of the first published. It finds a solution if and only if
-	// there is one. Where a device makes the allocation fail with an error, the order
-	// remains kube-scheduler's.
+	// BestFit tries the least wasteful device first for each request (see bestfit.go), instead of
+	// the first one published. It finds a solution if and only if there is one. Where a device
+	// makes the allocation fail with an error, the order remains kube-scheduler's.
 	BestFit bool
-	// Budget limits the search in search nodes; 0 does not.
+	// Budget limits the number of search nodes; 0 means no limit.
 	Budget int
 }
 
@@ -99,8 +97,8 @@ type Solution struct {
 	Found bool
 	// OutOfBudget says that the budget did not suffice to tell.
 	OutOfBudget bool
-	// Choices are what each claim gets, in the order of its requests and, of each
-	// request, of publishing.
+	// Choices are what each claim gets, in request order and, within a request, in publishing
+	// order.
 	Choices [][]Choice
 	// Reason is the first unmet thing, in words, if nothing was found.
 	Reason string
@@ -108,9 +106,9 @@ type Solution struct {
 	Nodes int
 }
 
-// Translate gives, for choices that were made among the devices of some pools, the same
-// choices among the devices of others with an equal [Pools.Shape]. Choices of devices
-// that have no counterpart stay as they are.
+// Translate maps choices made among the devices of some pools to the same choices in other
+// pools with an equal [Pools.Shape]. Choices of devices that have no counterpart stay as they
+// are.
 func Translate(choices [][]Choice, from, to Pools) [][]Choice {
 	counterpart := make(map[*pool]*pool, len(from.pools))
 	for i, pool := range from.pools {

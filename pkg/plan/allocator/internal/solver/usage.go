@@ -14,11 +14,10 @@ import (
 // Usage is what is taken: exclusive devices, shares of devices, counters. It is
 // immutable. A nil Usage is empty.
 //
-// Counters of devices are not stored: a device in use takes of its pool's counters what
-// the pool says at the time it is looked at, as for kube-scheduler. Only [Worst] fixes
-// amounts.
+// The counters of devices are not stored: as in kube-scheduler, a device in use takes whatever
+// its pool says at the time it is looked at. Only [Worst] records fixed amounts.
 type Usage struct {
-	// leaves are added up. The sizes of those behind the first shrink by half or more,
+	// leaves are added up. Each leaf after the first is at most half the size of the one before,
 	// so there are few.
 	leaves []usageLeaf
 }
@@ -28,14 +27,14 @@ type usageLeaf map[poolID]*poolUsage
 
 type poolUsage struct {
 	devices map[draapi.UniqueString]deviceUsage
-	// counters are amounts that are taken beside those of charged devices.
+	// counters are amounts taken in addition to those of charged devices.
 	counters map[counterName]fit.Amount
 }
 
 type counterName struct{ set, name string }
 
 type deviceUsage struct {
-	// exclusive devices are taken. Of shared ones, there is a share.
+	// exclusive says that the device is taken, shared that a share of it is.
 	exclusive, shared bool
 	// charged says that what the device consumes of its pool's counters is taken.
 	charged  bool
@@ -84,8 +83,8 @@ func (u *Usage) With(choices []Choice) *Usage {
 	return u.plus(leaf)
 }
 
-// Sum adds up usages. Amounts that are part of several count several times, devices
-// and what these charge to counters once.
+// Sum adds up usages. Amounts that appear in several usages count several times; devices, and
+// what they charge to counters, count once.
 func Sum(usages ...*Usage) *Usage {
 	result := &Usage{}
 	for _, u := range usages {
@@ -186,8 +185,8 @@ func addAmounts[K comparable](a, b map[K]fit.Amount) map[K]fit.Amount {
 	return result
 }
 
-// Worst covers several usages if only one of them will be real: it has the devices of
-// all, and of each capacity and counter the most that one of them takes.
+// Worst covers several usages of which only one will become real: it has the devices of all of
+// them and, for each capacity and counter, the most that any one takes.
 func Worst(usages ...*Usage) *Usage {
 	switch len(usages) {
 	case 0:
@@ -259,13 +258,13 @@ func worstUse(parts []*poolUsage, name draapi.UniqueString) deviceUsage {
 			}
 		}
 	}
-	// It is not known here what a device charges that is known by name only.
+	// What a device charges is not known here if the device is known only by name.
 	result.charged = result.charged || unknown
 	return result
 }
 
-// charges are the amounts that a part takes of counters beside what is charged to
-// devices in the result already.
+// charges are the counter amounts that a part takes beyond what is already charged to devices
+// in the result.
 func (p *poolUsage) charges(result *poolUsage) map[counterName]fit.Amount {
 	total := maps.Clone(p.counters)
 	if total == nil {

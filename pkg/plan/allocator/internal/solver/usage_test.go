@@ -6,7 +6,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 )
 
-// used solves claims on a rig's pools, and is what they take by themselves.
+// used solves claims on a rig's pools and returns what they alone take.
 func used(t *testing.T, r *rig, want []string, requests ...any) *Usage {
 	t.Helper()
 	r.claims = []*resourceapi.ResourceClaim{claimOf("c", requests...)}

@@ -51,7 +51,7 @@ type view struct {
 	snapshot *Snapshot
 	node     *corev1.Node
 	matched  map[*cells.Selector]bool
-	// indices and text are for use again.
+	// indices and text are reused buffers.
 	indices []int
 	text    []byte
 }
@@ -72,9 +72,8 @@ func (v *view) matches(s nodeSelector) (bool, error) {
 // pool is the pool as the node sees it, nil if the node reaches none of it, or if a
 // newer generation of it is being published elsewhere.
 //
-// Slices of older generations are left out among those that the node reaches. If these
-// are as many as the pool should have, the pool is complete. Otherwise all its slices
-// are counted.
+// Of the slices that the node reaches, those of older generations are left out. If as many
+// remain as the pool should have, the pool is complete. Otherwise all its slices are counted.
 func (v *view) pool(p *poolSlices, named []int) (*pool, error) {
 	reached, err := v.reached(p, named)
 	if err != nil || len(reached) == 0 {
@@ -106,7 +105,7 @@ func (v *view) pool(p *poolSlices, named []int) (*pool, error) {
 	return result, nil
 }
 
-// key tells apart what nodes see of a pool.
+// key distinguishes the views that nodes have of a pool.
 func (v *view) key(p *poolSlices, reached []int) []byte {
 	key := v.text[:0]
 	for _, i := range reached {
@@ -137,8 +136,8 @@ func (p *poolSlices) others(reached []int) []int {
 	return result
 }
 
-// reached are positions of the slices of the newest generation that the node reaches.
-// First come those that name it.
+// reached are the positions of the newest generation's slices that the node reaches. Slices
+// that name the node come first.
 func (v *view) reached(p *poolSlices, named []int) ([]int, error) {
 	result := v.indices[:0]
 	for _, indices := range [][]int{named, p.wide} {
@@ -191,8 +190,8 @@ func (v *view) reaches(s *slice) (bool, error) {
 	return false, nil
 }
 
-// reachesDevice says whether the node reaches a device of a slice whose devices are
-// reached each on its own.
+// reachesDevice says whether the node reaches a device of a slice with per-device node
+// selection.
 func (v *view) reachesDevice(s *slice, i int) (bool, error) {
 	d := &s.spec.Devices[i]
 	if name := ptr.Deref(d.NodeName, ""); name != "" {

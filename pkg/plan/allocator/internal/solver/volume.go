@@ -12,20 +12,20 @@ import (
 // requests must still take with what is left in all the devices they can have.
 type volume struct {
 	names map[volumeName]int32
-	// counters are numbers of the names of counters, by number of the counter.
+	// counters maps the number of a counter to the number of its name.
 	counters []int32
 	least    minima // by number of the name
 	takes    []volumeTake
 	wants    []volumeTake
 }
 
-// volumeName is the name of a counter of a driver, or of a capacity of any.
+// volumeName is the name of a counter of one driver, or of a capacity of any driver.
 type volumeName struct {
 	driver draapi.UniqueString
 	name   string
 }
 
-// volumeTake is what a device takes under a name, or what a demand does.
+// volumeTake is what a device or a demand takes under a name.
 type volumeTake struct {
 	name, demand int32
 	amount       fit.Amount
@@ -78,7 +78,7 @@ func (s *search) voluminous() bool {
 	return true
 }
 
-// addWants adds what a demand takes at least.
+// addWants adds the minimum that a demand takes.
 func (s *search) addWants(demand int32) {
 	v := &s.plan.bounds.volume
 	d := &s.plan.bounds.scarce[demand]

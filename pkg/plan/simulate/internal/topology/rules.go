@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 )
 
-// Pod is a pod with what it requires of the places of others. Preferences are left out.
+// Pod is a pod with its requirements on where other pods are. Preferences are left out.
 type Pod struct {
 	*corev1.Pod
 	spread   []spread
@@ -39,7 +39,7 @@ type spread struct {
 // Constrained says whether the pod has any such requirement.
 func (p *Pod) Constrained() bool { return len(p.spread)+len(p.affinity)+len(p.anti) > 0 }
 
-// Keys are the labels of nodes that its requirements name.
+// Keys returns the node labels that the pod's requirements name.
 func (p *Pod) Keys() []string {
 	var keys []string
 	for _, s := range p.spread {
@@ -51,7 +51,7 @@ func (p *Pod) Keys() []string {
 	return keys
 }
 
-// Parse reads a pod. The error is for a label selector that is not valid.
+// Parse reads a pod. It returns an error for an invalid label selector.
 func Parse(pod *corev1.Pod) (p *Pod, err error) {
 	p = &Pod{Pod: pod}
 	for _, c := range pod.Spec.TopologySpreadConstraints {
@@ -91,7 +91,7 @@ func (p *Pod) parse(specs ...corev1.PodAffinityTerm) (terms []term, err error) {
 		if t.pods, err = metav1.LabelSelectorAsSelector(spec.LabelSelector); err != nil {
 			return nil, err
 		}
-		// The API server merges these keys into the selector, but a manifest has not been there.
+		// The API server merges these keys into the selector, but a manifest has not been through it.
 		for i, key := range slices.Concat(spec.MatchLabelKeys, spec.MismatchLabelKeys) {
 			value, has := p.Labels[key]
 			if !has {
@@ -107,7 +107,7 @@ func (p *Pod) parse(specs ...corev1.PodAffinityTerm) (terms []term, err error) {
 			}
 			t.pods = t.pods.Add(*requirement)
 		}
-		// Selectors of nothing and of everything print alike.
+		// A selector that matches nothing prints the same as one that matches everything.
 		t.id = fmt.Sprintf("%q %q %t %q %q %t", t.key, t.pods, t.pods.Empty(), t.namespaces, t.namespaceLabels, t.namespaceLabels.Empty())
 		terms = append(terms, t)
 	}

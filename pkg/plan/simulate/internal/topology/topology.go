@@ -1,6 +1,6 @@
-// Package topology knows what pods require of each other's places: topology spread, pod affinity
-// and anti-affinity. On nodes that exist it answers as kube-scheduler's plugins PodTopologySpread
-// and InterPodAffinity do. It knows nothing of devices, resources or instance types.
+// Package topology knows what pods require of each other's placement: topology spread, pod affinity and
+// anti-affinity. For existing nodes it gives the same answers as kube-scheduler's PodTopologySpread and
+// InterPodAffinity plugins. It knows nothing of devices, resources or instance types.
 package topology
 
 import (
@@ -27,12 +27,12 @@ type Host struct {
 	pods []*Pod
 }
 
-// Cluster is where pods are. It is for one goroutine.
+// Cluster tracks where pods are. It is not safe for concurrent use.
 type Cluster struct {
 	namespaces map[string]labels.Set
 	hosts      []*Host
-	// selected counts the pods that terms select, and repelling those that have a term of
-	// anti-affinity. Replicas have equal terms, so there are few of both.
+	// selected counts the pods that terms select, and repelling counts the pods that have an
+	// anti-affinity term. Replicas have equal terms, so both maps stay small.
 	selected, repelling map[string]*tally
 }
 
@@ -50,10 +50,10 @@ func New(namespaces []*corev1.Namespace) *Cluster {
 	return c
 }
 
-// AddHost adds one without pods.
+// AddHost adds a host without pods.
 func (c *Cluster) AddHost(h *Host) { c.hosts = append(c.hosts, h) }
 
-// Expect announces a pod that is yet to be placed, so that Place can tell who matters to it.
+// Expect announces a pod that is yet to be placed, so that Place can tell which pods affect it.
 func (c *Cluster) Expect(p *Pod) {
 	for _, s := range p.spread {
 		c.tally(s.term)
@@ -167,14 +167,14 @@ func (f Filter) Refusal(labels map[string]string, nodeClaim string) string {
 	return ""
 }
 
-// Filter prepares the answers for a pod. possible are nodes that could be made for it. On planned
-// nodes their domains count as empty ones, or the first zone would get all pods.
+// Filter prepares the answers for a pod. possible are nodes that could be made for it. When a
+// planned node is checked, their domains count as empty ones, or the first zone would get all pods.
 func (c *Cluster) Filter(p *Pod, possible []*corev1.Node) Filter {
 	var f Filter
 	for _, s := range p.spread {
 		f = append(f, c.spreadCheck(p, s, possible))
 	}
-	// The first of pods that attract each other may go anywhere.
+	// The first of a set of pods that attract each other may go anywhere.
 	first := len(p.affinity) > 0 && c.selects(p.affinity, p)
 	for _, t := range p.affinity {
 		wanted := c.tally(p.affinity...).domains(t.key)

@@ -1,6 +1,6 @@
-// Package volumes knows what a pod's persistent volumes ask of its node: labels, and room among the
-// volumes that a CSI driver can attach. It follows kube-scheduler's plugins VolumeBinding,
-// VolumeZone and NodeVolumeLimits, and takes a claim that is not bound to be provisioned.
+// Package volumes knows what a pod's persistent volumes require of its node: labels, and room
+// within a CSI driver's attachment limit. It follows kube-scheduler's VolumeBinding, VolumeZone and
+// NodeVolumeLimits plugins, and assumes that an unbound claim will be provisioned.
 package volumes
 
 import (
@@ -38,7 +38,7 @@ func NewIndex(claims []*corev1.PersistentVolumeClaim, volumes []*corev1.Persiste
 // Attachment is a volume of a CSI driver.
 type Attachment struct{ Driver, ID string }
 
-// Needs are those of one pod.
+// Needs are what one pod's volumes require.
 type Needs struct {
 	// Selectors must all match its node.
 	Selectors   []*corev1.NodeSelector
@@ -128,7 +128,7 @@ func (n *Needs) addToCome(id string, class *storagev1.StorageClass) {
 	}
 }
 
-// zoneKeys are other names of the zone, which a node gets only once its CSI drivers run.
+// zoneKeys are other names for the zone label, which a node gets only once its CSI drivers run.
 var zoneKeys = []string{corev1.LabelFailureDomainBetaZone, "topology.ebs.csi.aws.com/zone", "topology.gke.io/zone", "topology.disk.csi.azure.com/zone"}
 
 func (n *Needs) require(terms []corev1.NodeSelectorTerm) {
@@ -142,7 +142,7 @@ func (n *Needs) require(terms []corev1.NodeSelectorTerm) {
 	n.Selectors = append(n.Selectors, &corev1.NodeSelector{NodeSelectorTerms: terms})
 }
 
-// Limits is how many volumes each driver can attach to a node. Others have no limit.
+// Limits is how many volumes each driver can attach to a node. Drivers not listed have no limit.
 func Limits(node *storagev1.CSINode) map[string]int {
 	limits := map[string]int{}
 	for _, d := range node.Spec.Drivers {
