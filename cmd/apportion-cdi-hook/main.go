@@ -85,7 +85,7 @@ the limit holds.`,
 	return cmd
 }
 
-// inTime is run with a deadline. NVML's calls cannot be broken off: one that hangs ends with
+// inTime is run with a deadline. NVML's calls cannot be interrupted: one that hangs ends with
 // this process.
 func (o *limitMemory) inTime(ctx context.Context, stdin io.Reader) error {
 	ctx, cancel := context.WithTimeout(ctx, memlimit.Timeout)

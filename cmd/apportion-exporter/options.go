@@ -176,7 +176,7 @@ func (o *options) Run(ctx context.Context) (err error) {
 		return e.Run(ctx, source, reader, client.New(o.ownershipSocket))
 	})
 	if errors.Is(err, exporter.ErrRestart) {
-		// This happens once in an upgrade, and is no failure.
+		// This happens once in an upgrade, and is not a failure.
 		klog.FromContext(ctx).Info("The exporter ends to be started again", "reason", err)
 		return nil
 	}

@@ -1,5 +1,5 @@
-// Command apportion-mps runs MPS control daemons for the GPUs of this node, in a container
-// beside that of apportion-kubelet-plugin, at whose request it does so.
+// Command apportion-mps runs MPS control daemons for the GPUs of this node, at the request of
+// apportion-kubelet-plugin, in a container next to the plugin's.
 package main
 
 import (

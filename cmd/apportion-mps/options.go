@@ -15,7 +15,7 @@ import (
 	"apportion.dev/apportion/pkg/node/mps"
 )
 
-// folderName is the supervisor's folder in the driver's own one.
+// folderName is the supervisor's folder inside the driver's folder.
 const folderName = "mps"
 
 // options are the program's flags.

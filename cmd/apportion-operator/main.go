@@ -1,4 +1,4 @@
-// Command apportion-operator keeps a cluster as its GPUFleet says.
+// Command apportion-operator keeps a cluster in line with its GPUFleet.
 package main
 
 import (

@@ -53,7 +53,7 @@ func connect(kubeconfig, context string) (*clients, error) {
 	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes}, nil
 }
 
-// explainList adds the way out to an error of reading the cluster.
+// explainList adds a remedy to an error from reading the cluster.
 func explainList(err error) error {
 	if e, ok := errors.AsType[*live.ListError](err); ok {
 		return report.Explain(e.Err, kube.VerbList, e.Resource, e.Where, "")

@@ -67,7 +67,7 @@ func printing(cmd *cobra.Command, text func(args []string) (string, error)) *cob
 	return cmd
 }
 
-// inputMistake makes errors about what the user asked for mistakes in the call.
+// inputMistake turns errors about the user's input into usage errors.
 func inputMistake(err error) error {
 	if _, ok := errors.AsType[*fakegpu.InputError](err); ok {
 		return command.Usage(err)

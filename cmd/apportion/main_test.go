@@ -289,7 +289,7 @@ func TestWithoutMachineSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// Every command has a line of what it does and an example that names it.
+// Every command has a line saying what it does and an example that names it.
 func TestEveryCommandHasHelp(t *testing.T) {
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {

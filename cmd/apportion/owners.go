@@ -73,7 +73,7 @@ func (o *ownersOptions) complete(cmd *cobra.Command) error {
 			return command.Usagef("give only one of --socket and --%s", name)
 		}
 	}
-	// A shell's variable that is not set must not widen what is shown.
+	// An unset shell variable must not widen what is shown.
 	for _, name := range []string{"socket", "node", "namespace", "pod", "gpu", "driver-name"} {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
 			return command.Usagef("--%s is empty: give a value, or leave it out", name)
@@ -91,7 +91,7 @@ func (o *ownersOptions) complete(cmd *cobra.Command) error {
 	case o.shown.Namespace != "" && o.shown.Namespace != namespace:
 		return command.Usagef("--pod %q is not in --namespace %q", o.shown.Pod, o.shown.Namespace)
 	}
-	o.shown.Namespace = namespace // No other need be read.
+	o.shown.Namespace = namespace // No other namespace needs to be read.
 	return nil
 }
 

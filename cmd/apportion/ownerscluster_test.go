@@ -20,7 +20,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 )
 
-// fail lets calls fail.
+// fail makes calls fail.
 func fail(c *clients, verb, resource string, err error) {
 	c.typed.(*fake.Clientset).PrependReactor(verb, resource, func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, err

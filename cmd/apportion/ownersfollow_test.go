@@ -111,7 +111,7 @@ node-a   gpu-4f3a1b2c   share   10Gi     0.25   team-a      c       p     Waitin
 	})
 }
 
-// Much that happens at once is printed once, and the last state always.
+// A burst of changes is printed once, and the last state is always printed.
 func TestWatchOfABusyClusterPrintsSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakeCluster(t)
@@ -156,7 +156,7 @@ func TestWatchOfWhatIsAskedFor(t *testing.T) {
 	})
 }
 
-// breakable lets all watches of a resource break, and new ones fail while down.
+// breakable makes all watches of a resource break, and new ones fail while down.
 func breakable(c *clients, resource string) (down *atomic.Bool, breakAll func()) {
 	down = &atomic.Bool{}
 	running := make(chan *watch.RaceFreeFakeWatcher, 100)

@@ -9,7 +9,7 @@ import (
 	"apportion.dev/apportion/internal/display"
 )
 
-// outputFlag is the value of -o, or of another flag that is one of a few words.
+// outputFlag is the value of -o, or of another flag that takes one of a few words.
 type outputFlag struct {
 	value   string
 	allowed []string

@@ -82,9 +82,9 @@ apportion inventory --fake h100-sxm5-80gb:8`,
 	return cmd
 }
 
-// complete writes the program's name into the examples of a command and those below it,
-// and makes them refuse arguments that their usage does not name. A command that only
-// holds others shows its help.
+// complete writes the program's name into the examples of a command and those below it, and
+// makes them reject arguments that their usage does not name. A command that only holds others
+// shows its help.
 func complete(cmd *cobra.Command, name string) {
 	for _, c := range cmd.Commands() {
 		complete(c, name)

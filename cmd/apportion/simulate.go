@@ -20,7 +20,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
 )
 
-// errNotPlaced is for pods that have no place, which was said on stdout.
+// errNotPlaced is for pods that could not be placed, as already reported on stdout.
 const errNotPlaced = command.Status(3)
 
 // planFlags are the flags that "simulate" and "explain" have in common.

@@ -23,7 +23,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// demos is where the examples are that docs/simulate.md shows.
+// demos holds the examples that docs/simulate.md shows.
 const demos = "../../demo/simulate/"
 
 // The outputs were checked by hand against the manifests.
@@ -114,7 +114,7 @@ default/b   new-2   b       3 x NVIDIA H100 80GB HBM3
 	}
 }
 
-// withoutReasons leaves out what the allocator says, the words of which are its own.
+// withoutReasons leaves out the allocator's messages, whose wording is its own.
 func withoutReasons(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
@@ -220,7 +220,7 @@ func plainSlice(node string, d resourceapi.Device) *resourceapi.ResourceSlice {
 	return slice
 }
 
-// planObjects are a cluster with two nodes of one GPU. That of node-a is held by a pod.
+// planObjects are a cluster with two nodes of one GPU. The GPU of node-a is held by a pod.
 func planObjects() []runtime.Object {
 	running := podWith("team-a", "running", "held", "main")
 	running.Spec.NodeName = "node-a"
@@ -273,8 +273,7 @@ func TestSimulateACluster(t *testing.T) {
 	check(t, stdout, planOfTheCluster)
 }
 
-// What is in files comes to what the cluster has, and takes the place of what has the
-// same name.
+// Objects in files are added to the cluster's, and replace those with the same name.
 func TestSimulateFilesInACluster(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "in.yaml")
 	text := `

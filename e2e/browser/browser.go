@@ -59,7 +59,7 @@ type Page struct {
 	errors, requests []string
 }
 
-// Open starts Chromium, which must be in the PATH, with a window of so many pixels.
+// Open starts Chromium, which must be in the PATH, with a window of that size in pixels.
 func Open(ctx context.Context, width, height int64) (*Page, error) {
 	p := &Page{}
 	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],

@@ -120,7 +120,7 @@ func (c *Central) StartControllers(names ...string) error {
 		"--secure-port=0", "--leader-elect=false", "--kube-api-qps=500", "--kube-api-burst=500")
 }
 
-// Kubeconfig is the path of the administrator's.
+// Kubeconfig is the path of the administrator's kubeconfig.
 func (c *Central) Kubeconfig() string { return c.file("kubeconfig") }
 
 // RunKubectl is [Cluster.RunKubectl] for this API server.
@@ -162,8 +162,7 @@ func (c *Central) start(name, program string, arguments ...string) error {
 	return nil
 }
 
-// ready waits until a question to the program that was started last is answered without an
-// error.
+// ready waits until the program that was started last answers a probe without an error.
 func (c *Central) ready(ctx context.Context, ask func(context.Context) error) error {
 	last := c.processes[len(c.processes)-1]
 	return wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, 5*time.Minute, true, func(ctx context.Context) (bool, error) {
@@ -189,7 +188,7 @@ func (c *Central) Stop() error {
 	return errors.Join(append(errs, os.RemoveAll(c.dir))...)
 }
 
-// freePorts are addresses of the loopback on which nobody listens.
+// freePorts are unused addresses on the loopback interface.
 func freePorts(count int) ([]string, error) {
 	var addresses []string
 	for range count {

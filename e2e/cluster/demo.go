@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// DemoNodes have fake GPUs enough for all manifests of the demo at once, whichever GPUs are taken
-// by those that would do with any. Some want one that can be partitioned without a reset (Hopper).
+// DemoNodes have enough fake GPUs for all manifests of the demo at once, wherever the claims that
+// accept any GPU land. Some need a GPU that can be partitioned without a reset (Hopper).
 var DemoNodes = []NodeSpec{
 	{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:8"},
 	{Name: "node-b", FakeGPUs: "h100-sxm5-80gb:4,a100-sxm4-40gb:2"},

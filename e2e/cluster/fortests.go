@@ -76,8 +76,8 @@ func (c *Cluster) Client() (kubernetes.Interface, error) { return c.client() }
 // machine may be busy; nothing is measured by it.
 const Patience = 3 * time.Minute
 
-// Eventually polls until f returns true, for as long as [Patience]. What says what is
-// waited for; an error has the last one of f.
+// Eventually polls until f returns true, for as long as [Patience]. what describes
+// the condition. After a timeout, the error includes the last one from f.
 func Eventually(ctx context.Context, what string, f func(ctx context.Context) (bool, error)) error {
 	var last error
 	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, Patience, true, func(ctx context.Context) (bool, error) {

@@ -166,7 +166,7 @@ func (m mountPoints) remove() error {
 	return ignoreNotExist(os.Remove(m.path))
 }
 
-// handOver makes the folders those of another cluster.
+// handOver passes the folders on to another cluster.
 func (m mountPoints) handOver(heir mountPoints) error {
 	folders, err := m.list()
 	if err != nil || len(folders) == 0 {

@@ -1,7 +1,7 @@
 // Package gpumodel is a model of what GPUs can hold at once, by which the driver and the
 // scheduler are checked.
 //
-// It has nothing of theirs: it knows how MIG instances lie on a GPU, which is the same for
+// It shares no code with them: it knows how MIG instances lie on a GPU, which is the same for
 // A100 and H100 (NVIDIA's MIG User Guide, "Supported MIG profiles"), and from a device's
 // name and attributes which part of which GPU is meant.
 package gpumodel
@@ -123,7 +123,7 @@ func (p Published) Of(result resourceapi.DeviceRequestAllocationResult) resource
 	return p[result.Pool+"/"+result.Device]
 }
 
-// Check says what GPUs, by UUID, cannot hold of what the claims have together. The GPUs
+// Check reports where the claims together exceed what the GPUs, by UUID, can hold. The GPUs
 // must hold nothing yet.
 func (p Published) Check(gpus map[string]*GPU, claims []resourceapi.ResourceClaim) []error {
 	var errs []error

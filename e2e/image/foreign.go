@@ -35,7 +35,7 @@ $apt download libc6
 dpkg-deb -x libc6_*.deb debian`
 
 // cLibrary downloads the C library for another architecture to dir, and returns the files
-// that an image has of it. The one that a cross compiler brings along is not for use: it
+// that go into an image. The one that a cross compiler brings along is not for use: it
 // gets no security updates.
 func cLibrary(ctx context.Context, arch, dir string) ([]File, error) {
 	cmd := exec.CommandContext(ctx, "sh", "-c", cLibraryScript, arch)

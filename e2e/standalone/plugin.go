@@ -251,7 +251,7 @@ func (p *Plugin) Create(resource string, o interface {
 	return err
 }
 
-// PID is the process's.
+// PID is the process's ID.
 func (p *Plugin) PID() int { return p.process.PID() }
 
 // PluginsDir is the kubelet's folder for plugins' data.
@@ -267,7 +267,7 @@ func (p *Plugin) ProcessorTime() (time.Duration, error) {
 	return processorTime(int32(^p.process.PID()<<3 | 2))
 }
 
-// OwnProcessorTime is that of this process.
+// OwnProcessorTime is the processor time of this process.
 func OwnProcessorTime() (time.Duration, error) { return processorTime(unix.CLOCK_PROCESS_CPUTIME_ID) }
 
 func processorTime(clock int32) (time.Duration, error) {

@@ -50,7 +50,7 @@ type Amount struct{ Requests, Bytes, Open int }
 // Traffic is what the API server was asked for.
 type Traffic map[Request]Amount
 
-// Since is what came after an earlier count; what is open is that now.
+// Since is the traffic after an earlier count. Open keeps its current value.
 func (t Traffic) Since(before Traffic) Traffic {
 	since := Traffic{}
 	for kind, amount := range t {

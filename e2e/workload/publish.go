@@ -18,7 +18,7 @@ import (
 )
 
 // Publish does for a node that is only an object what its driver would. It returns the names of
-// the devices by those that they have in the template.
+// the devices, keyed by their names in the template.
 func Publish(ctx context.Context, client kubernetes.Interface, template allocator.Template, node *corev1.Node) (map[string]string, error) {
 	names := map[string]string{}
 	all, err := slicesOf(template, node.Name, names)
@@ -29,8 +29,8 @@ func Publish(ctx context.Context, client kubernetes.Interface, template allocato
 	return names, err
 }
 
-// slicesOf makes slices of a template, for GPUs with UUIDs of their own. Values of which a
-// binding only says that they are equal are the binding's number.
+// slicesOf makes slices from a template, for GPUs with UUIDs of their own. An attribute that a
+// binding only declares equal gets the binding's number as its value.
 func slicesOf(template allocator.Template, node string, names map[string]string) ([]*resourceapi.ResourceSlice, error) {
 	gpus := map[string]string{} // By their names in the template.
 	rename := func(old string) (string, error) {

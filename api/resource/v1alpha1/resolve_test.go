@@ -108,7 +108,7 @@ func TestResolveRefuses(t *testing.T) {
 	}
 }
 
-// Who changes the settings does not change a config, nor what it resolves to next.
+// Changing the settings does not change a config, nor what it resolves to next.
 func TestSettingsShareNothingWithConfigs(t *testing.T) {
 	configs := decodeAll(t, []string{gpu(`"sharing":{"mps":{"activeThreadPercentage":50,"pinnedDeviceMemoryLimit":"1Gi"}},"memory":{"softLimit":"1Gi"}`)})
 	before := asJSON(t, configs)

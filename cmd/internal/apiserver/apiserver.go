@@ -1,6 +1,6 @@
-// Package apiserver is how programs reach the API server. It is apart from package
-// service because the client library is most of a small program: those that talk to
-// no API server do not link it.
+// Package apiserver is how programs reach the API server. It is separate from package service
+// because the client library is most of a small program: those that talk to no API server do
+// not link it.
 package apiserver
 
 import (

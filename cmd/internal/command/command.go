@@ -19,7 +19,7 @@ import (
 // version is what programs say of themselves. The linker sets it for a release (-X).
 var version = "dev"
 
-// Version is the program's, "dev" unless it was built for a release.
+// Version is the program's version, "dev" unless it was built for a release.
 func Version() string { return version }
 
 // UsageError is a mistake in how the program was called.

@@ -8,7 +8,7 @@ import (
 )
 
 // trimMemory returns garbage to the kernel until ctx ends. Go keeps room for the heap to grow
-// into, which a program that rests most of the time has no use for.
+// into, which a program that is idle most of the time has no use for.
 func trimMemory(ctx context.Context) {
 	const interval, worthwhileBytes = 10 * time.Second, 1 << 20
 	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}

@@ -1,5 +1,5 @@
-// Package service has what all programs that run until they are told to end need: flags,
-// signals, logging, and where the driver is.
+// Package service has what all long-running programs need: flags, signals, logging, and the
+// driver's location.
 package service
 
 import (

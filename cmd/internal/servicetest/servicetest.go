@@ -1,4 +1,4 @@
-// Package servicetest has what the tests of all programs need that service runs.
+// Package servicetest has helpers for testing the programs that package service runs.
 package servicetest
 
 import (

@@ -1,5 +1,5 @@
 // Package sharing has the flags that say which partitions and shares a node offers. The kubelet
-// plugin obeys them, and the provisioner foretells by them.
+// plugin obeys them, and the provisioner bases its predictions on them.
 package sharing
 
 import (

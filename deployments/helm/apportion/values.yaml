@@ -33,7 +33,7 @@ excludeDevices: []
 partitions:
   # Offer partitions that are made when a claim gets them. Those that an administrator made are always offered.
   enabled: true
-  # MIG profiles of which they are offered, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
+  # MIG profiles to offer, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
   profiles: []
   # Publish partitions even while claims leave no room for them. Set it if cluster-autoscaler adds nodes for pods with partitions; docs/scheduler-cost.md has what it costs kube-scheduler.
   publishUnavailable: false

@@ -99,7 +99,7 @@ func memory(ctx context.Context, programs, dir string) (err error) {
 }
 
 // unpack copies a program in small writes, as a container's runtime unpacks an image's
-// layer: of a file that was written at once the kernel maps more than is touched.
+// layer: the kernel maps more of a file than is touched if it was written in one piece.
 func unpack(from, to string) (err error) {
 	in, err := os.Open(from)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"apportion.dev/apportion/e2e/standalone"
 )
 
-// silence is how long nobody asks the API server for anything when what was begun is over:
+// silence is how long the API server must see no request before an action counts as finished:
 // longer than the plugin waits before it writes a status.
 const silence = 1500 * time.Millisecond
 
@@ -31,7 +31,7 @@ const silence = 1500 * time.Millisecond
 type asked struct {
 	when    string
 	traffic standalone.Traffic
-	// of is by how many claims it is divided.
+	// of is the number of claims to divide the traffic by.
 	of int
 }
 

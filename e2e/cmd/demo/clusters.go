@@ -32,7 +32,7 @@ func start(ctx context.Context, name string) (*cluster.Cluster, error) {
 	return c, c.InstallDriver(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}})
 }
 
-// down removes the cluster that is meant; with auto each that there is.
+// down removes the named cluster; with auto, every one that exists.
 func down(ctx context.Context, name string) error {
 	for _, each := range []struct{ name, dir string }{{kind, cluster.KindDir()}, {local, cluster.DefaultDir}} {
 		_, err := os.Stat(each.dir)

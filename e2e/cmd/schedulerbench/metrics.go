@@ -18,7 +18,7 @@ import (
 // scheduler is a kube-scheduler at a URL.
 type scheduler struct{ url string }
 
-// counts are of the scheduler's metrics.
+// counts are read from the scheduler's metrics.
 type counts struct {
 	// processor is in seconds; attempts are those to place a pod, scheduled those that did.
 	processor, attempts, scheduled float64
@@ -101,7 +101,7 @@ func has(m *dto.Metric, label string, values []string) bool {
 	return label == ""
 }
 
-// quiet returns when so many pods have been scheduled and the others wait for a reason to
+// quiet returns when that many pods have been scheduled and the others wait for a reason to
 // be tried again.
 func (s scheduler) quiet(ctx context.Context, scheduled, waiting int) (counts, error) {
 	var now counts

@@ -247,7 +247,7 @@ func (n *nodes) claimChanged(ctx context.Context, claim *resourceapi.ResourceCla
 	return nil
 }
 
-// publish writes the slices of a node that have changed since it was used otherwise.
+// publish writes the slices of a node that its claims have changed.
 func (n *nodes) publish(ctx context.Context, node string, old []busynodes.Use) error {
 	before, now := n.way.Objects(node, n.way.Slices(n.inventory, old)), n.way.Objects(node, n.way.Slices(n.inventory, n.uses[node]))
 	for i, slice := range now {

@@ -9,7 +9,7 @@ import (
 	"apportion.dev/apportion/e2e/workload"
 )
 
-// mostPods is how many pods there are at most at once. The GPUs have room for about as
+// mostPods is the largest number of pods at any time. The GPUs have room for about as
 // many, so that there is contention.
 const mostPods = 12
 

@@ -12,8 +12,8 @@ import (
 	"apportion.dev/apportion/e2e/gpumodel"
 )
 
-// What can be seen on nodes is told in sentences: those that the model says about claims
-// are compared with those that were found.
+// The state of the nodes is written as sentences: those that the model expects for the claims
+// are compared with those that were observed.
 
 func recorded(node string, claim types.UID, device string) string {
 	return fmt.Sprintf("a record on %s that claim %s has %s", node, claim, device)

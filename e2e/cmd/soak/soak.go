@@ -122,7 +122,7 @@ func (s *soak) end(ctx context.Context) error {
 	return errors.Join(err, s.client.CoreV1().Namespaces().Delete(ctx, s.namespace, metav1.DeleteOptions{}))
 }
 
-// disturb has a fault happen and end. What it took away is there again afterwards, also
+// disturb causes a fault and ends it. Whatever it took away is restored afterwards, even
 // when the run has been interrupted, which ends the fault at once.
 func (s *soak) disturb(run context.Context, f fault) (err error) {
 	ctx := context.WithoutCancel(run)

@@ -35,7 +35,7 @@ Apportion needs Kubernetes 1.34 or newer. If a feature is missing or turned off,
 
 `
 
-// faults are those of releases themselves, found by the tests or in the release's source.
+// faults are bugs of the releases themselves, found by the tests or in the release's source.
 const faults = `
 ## Faults of releases
 

@@ -37,7 +37,7 @@ func (s Span) overlaps(o Span, lag time.Duration) bool {
 	return !before(s, o) && !before(o, s)
 }
 
-// Times are when something was so for sure, and when it can have been so.
+// Times are when something was certainly true, and when it may have been.
 type Times struct{ Sure, Possible []Span }
 
 func (t Times) surely(from, to time.Time) bool {

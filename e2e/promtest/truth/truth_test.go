@@ -10,7 +10,7 @@ import (
 	"apportion.dev/apportion/e2e/promtest"
 )
 
-// second is a time of day of the tests, of which each has twenty seconds.
+// second is a moment within the twenty seconds that each test covers.
 func second(n int) time.Time { return time.Date(2027, 3, 1, 12, 0, n, 0, time.UTC) }
 
 func span(from, to int) Span { return Span{second(from), second(to)} }

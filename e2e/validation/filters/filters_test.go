@@ -89,7 +89,7 @@ func (g generator) pod(name, node string) string {
 	return "metadata: {" + meta + ", namespace: " + namespace + "}, spec: {" + spec + "}"
 }
 
-// cluster has five nodes, and pods of which the first is pending.
+// cluster has five nodes, and some pods; the first pod is pending.
 func (g generator) cluster() string {
 	return "Namespaces: [{metadata: {name: own}}, {metadata: {name: other, labels: {team: b}}}]" +
 		"\nNodes: " + list(5, func(i int) string {
