@@ -70,7 +70,7 @@ func (n nodes) missed(seed uint64) []string {
 		complain("best fit takes %d nodes, and not at most the %d of predict", n.best, n.predict)
 	}
 	if n.bound < 1 || n.bound > n.best {
-		complain("%d nodes are less than the lower bound of %d", n.best, n.bound)
+		complain("%d nodes are fewer than the lower bound of %d", n.best, n.bound)
 	}
 	return missed
 }

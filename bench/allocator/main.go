@@ -59,7 +59,7 @@ func main() {
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags := flag.NewFlagSet("allocator", flag.ContinueOnError)
-	short := flags.Bool("short", false, "measure in seconds what otherwise takes minutes, less exactly: peers are cut after 1 s, and there are 3 traces")
+	short := flags.Bool("short", false, "measure in seconds what otherwise takes minutes, less precisely: peers are cut off after 1 s, and there are 3 traces")
 	only := flags.String("run", "", "measure only rows whose name matches this regular expression")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this file")
 	ofScheduler := flags.Bool("scheduler", false, "measure what a pod costs on each node, by what nodes publish, instead of comparing allocators")
@@ -132,7 +132,7 @@ func warm(ctx context.Context, o options, out, progress io.Writer) ([]string, er
 		t.add(append(rowOf(r.name, results), r.target())...)
 	}
 	missed = append(missed, shapesMissed(took)...)
-	return missed, t.write(out, "One call for one pod, median of batches; ratio: how many times ours the peer takes.")
+	return missed, t.write(out, "One call for one pod, median of batches; ratio: the peer's time divided by ours.")
 }
 
 // measure gives the result of each contender, ours first.

@@ -93,7 +93,7 @@ func TestNodesMissed(t *testing.T) {
 	}{
 		{"good", nodes{pods: 9, bound: 2, predict: 3, best: 3}, ""},
 		{"worse than predict", nodes{pods: 9, bound: 2, predict: 3, best: 4}, "trace 7: best fit takes 4 nodes, and not at most the 3 of predict"},
-		{"a bound that is none", nodes{pods: 9, bound: 4, predict: 3, best: 3}, "trace 7: 3 nodes are less than the lower bound of 4"},
+		{"a bound that is none", nodes{pods: 9, bound: 4, predict: 3, best: 3}, "trace 7: 3 nodes are fewer than the lower bound of 4"},
 		{"pods left", nodes{pods: 9, bound: 2, predict: 3, best: 3, leftByPredict: 1}, "trace 7: predict leaves 1 pods and best fit 0, and not all have a place"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestRowNames(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range rows() {
 		if seen[r.name] {
-			t.Errorf("row %q is there twice", r.name)
+			t.Errorf("row %q appears twice", r.name)
 		}
 		seen[r.name] = true
 	}

@@ -65,14 +65,14 @@ func defaultOptions() *options {
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	o.driver.AddFlags(flags, ", in which the driver's folder has the socket ownership/ownership.sock.")
-	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the driver says who holds which device; that in --kubelet-plugins-directory-path if empty.")
+	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the driver says who holds which device; if empty, the one below --kubelet-plugins-directory-path.")
 	flags.StringVar(&o.nodeName, "node-name", "", "Name of this node, for the label Hostname; the host's own if empty.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
 	flags.StringVarP(&o.collectors, "collectors", "f", "", `File with the fields to export, as lines "NAME, type, help" in DCGM's format; those of DCGM's default list that NVML can give if empty.`)
 	flags.DurationVar(&o.interval, "collect-interval", o.interval, "How often the GPUs are read; when their owners change they are read at once.")
 	flags.DurationVar(&o.retainEnded, "retain-ended", o.retainEnded, "How long the counters of an owner that has gone are still served, so that their last values are scraped.")
 	flags.DurationVar(&o.retainTotals, "retain-totals", o.retainTotals, "How long the counters of a namespace or workload are still served after its last device was released.")
-	flags.IntVar(&o.maxTotals, "max-totals", o.maxTotals, "How many counters of namespaces and workloads are served at most, as long as others than those that ended in the last minutes can go.")
+	flags.IntVar(&o.maxTotals, "max-totals", o.maxTotals, "Maximum number of namespace and workload counters to serve. Counters that are active or ended in the last few minutes are never dropped.")
 	flags.StringSliceVar(&o.podLabels, "pod-labels", nil, "Labels of pods, separated by commas, that the series of their devices get: app.kubernetes.io/name as label_app_kubernetes_io_name.")
 	flags.BoolVar(&o.lowerHostname, "lower-case-hostname", false, "Give the series of GPUs the label hostname beside Hostname: dcgm-exporter has the former since 4.9 and had the latter before.")
 	flags.StringVar(&o.address, "web.listen-address", o.address, "Where /metrics and /healthz are served.")
@@ -177,7 +177,7 @@ func (o *options) Run(ctx context.Context) (err error) {
 	})
 	if errors.Is(err, exporter.ErrRestart) {
 		// This happens once in an upgrade, and is not a failure.
-		klog.FromContext(ctx).Info("The exporter ends to be started again", "reason", err)
+		klog.FromContext(ctx).Info("The exporter is exiting so that it is restarted", "reason", err)
 		return nil
 	}
 	return err

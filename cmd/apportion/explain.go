@@ -16,7 +16,7 @@ import (
 func newExplainCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
-		Short: "Say where something fits, and where not and why",
+		Short: "Say where something fits, and why it does not fit elsewhere",
 		Example: `# Why is this pod pending?
 apportion explain pod train-0 -n team-a`,
 	}
@@ -31,7 +31,7 @@ func newExplainPodCommand(connect func(kubeconfig, context string) (*clients, er
 	o := &explainOptions{planFlags: newPlanFlags(connect)}
 	cmd := &cobra.Command{
 		Use:   "pod NAME",
-		Short: "Say where a pending pod fits, and where not and why",
+		Short: "Say where a pending pod fits, and why it does not fit elsewhere",
 		Long: `Looks at every node of the cluster and at every instance type for one pending pod, and
 says whether its claims, and all else that it requests, could be met there now, and if
 not, the first thing that is missing. Other pending pods do not count.

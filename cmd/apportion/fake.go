@@ -194,7 +194,7 @@ apportion fake show --machine /tmp/machine -o yaml`,
 		}
 		return output.text(s, report.Machine(s))
 	})
-	cmd.Flags().VarP(output, "output", "o", "Form of the output.")
+	cmd.Flags().VarP(output, "output", "o", "Output format.")
 	return cmd
 }
 
@@ -207,6 +207,6 @@ func (o *fakeOptions) productsCommand() *cobra.Command {
 	}, func([]string) (string, error) {
 		return output.text(fakegpu.Products(), report.Products(fakegpu.Products()))
 	})
-	cmd.Flags().VarP(output, "output", "o", "Form of the output.")
+	cmd.Flags().VarP(output, "output", "o", "Output format.")
 	return cmd
 }

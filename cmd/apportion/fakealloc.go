@@ -44,7 +44,7 @@ apportion fake allocate --gpu visible --sm-percent 40 --hold 9Gi`,
 		for _, size := range sizes {
 			bytes, err := parseBytes(size)
 			if err != nil || bytes == 0 {
-				return "", command.Usagef("%q is no amount of memory: write it as in 9Gi", size)
+				return "", command.Usagef("%q is not an amount of memory: write it like 9Gi", size)
 			}
 			p.Amounts = append(p.Amounts, bytes)
 		}

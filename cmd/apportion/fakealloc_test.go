@@ -56,9 +56,9 @@ func TestMistakesWithAllocate(t *testing.T) {
 	}{
 		{[]string{"--gpu", "0"}, "SIZE is missing"},
 		{[]string{"1Gi"}, "--gpu is missing"},
-		{[]string{"--gpu", "0", "much"}, `"much" is no amount of memory`},
-		{[]string{"--gpu", "0", "--", "-1Gi"}, `"-1Gi" is no amount of memory`},
-		{[]string{"--gpu", "0", "0"}, `"0" is no amount of memory`},
+		{[]string{"--gpu", "0", "much"}, `"much" is not an amount of memory`},
+		{[]string{"--gpu", "0", "--", "-1Gi"}, `"-1Gi" is not an amount of memory`},
+		{[]string{"--gpu", "0", "0"}, `"0" is not an amount of memory`},
 		{[]string{"--gpu", "3", "1Gi"}, `no GPU "3"`},
 		{[]string{"--gpu", "0", "--sm-percent", "101"}, "--sm-percent is at most 100"},
 		{[]string{"--gpu", "MIG-7", "1Gi"}, `no MIG device "MIG-7"`},

@@ -65,7 +65,7 @@ func (o *fakeOptions) failCommand() *cobra.Command {
 	code := fakegpu.DefaultFailure
 	cmd := o.onGPU(&cobra.Command{
 		Use:   "fail PROPERTY",
-		Short: "Let one property of a GPU fail",
+		Short: "Make one property of a GPU fail",
 		Long: `The calls that read the property return an error; all others work. Properties are:
 ` + wrap(fakegpu.Properties()) + `
 Codes are:
@@ -129,8 +129,8 @@ func (o *fakeOptions) conditionCommand() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = o.onGPU(&cobra.Command{
 		Use:   "condition",
-		Short: "Set what the driver says of a GPU's health",
-		Long: `Sets what the driver says of a GPU's health; what no flag names stays as it is. Recovery
+		Short: "Set what the driver says about a GPU's health",
+		Long: `Sets what the driver says about a GPU's health; what no flag names stays as it is. Recovery
 actions are:
 ` + wrap(fakegpu.RecoveryActions()) + `
 Drivers before 570 know only gpu-reset and drain-and-reset, and raise no event for them.`,

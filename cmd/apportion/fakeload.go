@@ -69,7 +69,7 @@ apportion fake set --gpu 0 --idle`,
 func parseBytes(text string) (uint64, error) {
 	q, err := resource.ParseQuantity(text)
 	if err != nil || q.Sign() < 0 {
-		return 0, fmt.Errorf("%q is no amount of memory: write it as in 20Gi", text)
+		return 0, fmt.Errorf("%q is not an amount of memory: write it like 20Gi", text)
 	}
 	return uint64(q.Value()), nil
 }

@@ -30,7 +30,7 @@ func newHealthCommand() *cobra.Command {
 	driver, output := &nodeDriver{}, newOutputFlag("table", "json", "yaml")
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Show how well this node's GPUs are, and what to do",
+		Short: "Show the health of this node's GPUs, and what to do",
 		Long: `Asks the driver on this node how well each GPU is, why, since when, and what to do about
 it. ACTION is the value of the GPU's health taint.`,
 		Example: `# On a node, as root
@@ -54,7 +54,7 @@ apportion health -o yaml`,
 		},
 	}
 	driver.addFlags(cmd.Flags())
-	cmd.Flags().VarP(output, "output", "o", "Form of the output.")
+	cmd.Flags().VarP(output, "output", "o", "Output format.")
 	return cmd
 }
 
@@ -62,7 +62,7 @@ func newClearCommand() *cobra.Command {
 	driver := &nodeDriver{}
 	cmd := &cobra.Command{
 		Use:   "clear GPU",
-		Short: "Put a GPU back into use that the driver keeps from it",
+		Short: "Put an unhealthy GPU back into use",
 		Long: `Marks a GPU of this node as healthy after you have examined it. Past faults are ignored
 unless they happen again. Name the GPU by its UUID, its PCI address or its device name. A
 GPU that has been removed for good is forgotten.`,

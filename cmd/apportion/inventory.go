@@ -53,10 +53,10 @@ apportion inventory --machine /var/lib/apportion/fake`,
 	flags.StringVar(&o.driverRoot, "driver-root", "/", "Folder under which the NVIDIA driver is installed.")
 	flags.StringVar(&o.fake, "fake", "", "Fake GPUs in place of this machine's, such as h100-sxm5-80gb:8.")
 	flags.StringVar(&o.machine, "machine", os.Getenv(machineEnv), `Folder of a fake machine made by "fake create" (environment: `+machineEnv+`).`)
-	flags.StringVar(&o.nodeName, "node-name", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+"); that of the fake machine, or the host's, by default.")
+	flags.StringVar(&o.nodeName, "node-name", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+"); defaults to the fake machine's, or the host's.")
 	flags.StringVar(&o.driverName, "driver-name", "gpu.apportion.dev", "Name of the DRA driver.")
 	flags.StringSliceVar(&o.exclude, "exclude-devices", nil, "GPUs that are not published: UUIDs, PCI addresses or product names, separated by commas.")
-	flags.VarP(o.output, "output", "o", "Form of the output.")
+	flags.VarP(o.output, "output", "o", "Output format.")
 	return cmd
 }
 

@@ -36,7 +36,7 @@ func (o *feedFlags) add(cmd *cobra.Command) {
 // follow maps the cluster while use runs.
 func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.Feed) error) error {
 	if u, err := url.Parse(o.feed.Prometheus); o.feed.Prometheus != "" && (err != nil || u.Host == "") {
-		return command.Usagef("--prometheus %q is no URL; write it as in http://localhost:9090", o.feed.Prometheus)
+		return command.Usagef("--prometheus %q is not a URL; write it like http://localhost:9090", o.feed.Prometheus)
 	}
 	c, err := o.connect(o.kubeconfig, o.context)
 	if err != nil {

@@ -57,11 +57,11 @@ apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/o
 	flags.StringVar(&o.shown.Driver, "driver-name", "gpu.apportion.dev", "Name of the DRA driver.")
 	flags.StringVar(&o.socket, "socket", "", "Socket of the node driver's ownership service, in place of the API server.")
 	flags.StringVar(&o.shown.Node, "node", "", "Only the GPUs of this node.")
-	flags.StringVarP(&o.shown.Namespace, "namespace", "n", "", "Only claims of this namespace; those of all by default.")
+	flags.StringVarP(&o.shown.Namespace, "namespace", "n", "", "Only claims in this namespace; all namespaces by default.")
 	flags.StringVar(&o.shown.Pod, "pod", "", "Only what this pod uses, as name or namespace/name.")
 	flags.StringVar(&o.shown.GPU, "gpu", "", "Only this GPU with its partitions and shares, or only this partition: UUID or device name.")
 	flags.Var(by, "by", "Sum up by namespace, workload or node.")
-	flags.VarP(output, "output", "o", "Form of the output.")
+	flags.VarP(output, "output", "o", "Output format.")
 	flags.BoolVarP(&o.watch, "watch", "w", false, "Show it again whenever something has changed.")
 	return cmd
 }

@@ -60,7 +60,7 @@ func TestClusterErrorsAreOneLineWithTheWayOut(t *testing.T) {
 	}
 }
 
-const noSlices = "You may not read resourceslices, so what is free and GPUs' UUIDs are not known"
+const noSlices = "You may not read resourceslices, so free capacity and GPU UUIDs are unknown"
 
 // A user who may only read a namespace sees what it holds, and is told what is missing.
 func TestOwnersOfANamespaceWithoutTheRightToListSlices(t *testing.T) {

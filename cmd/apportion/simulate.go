@@ -55,9 +55,9 @@ func (o *planFlags) add(cmd *cobra.Command) {
 	o.addNewNodes(cmd)
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or folder of manifests, - for standard input. May be given several times.")
-	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read the folders in folders, too.")
+	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subfolders too.")
 	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
-	flags.VarP(o.output, "output", "o", "Form of the output.")
+	flags.VarP(o.output, "output", "o", "Output format.")
 }
 
 func (o *planFlags) addCluster(cmd *cobra.Command) {

@@ -191,7 +191,7 @@ func TestSimulateWrongly(t *testing.T) {
 		{[]string{"-f", demos + "packing", "--instance-types", "z*"}, exitUsage, `instance types "z*": no type has such a name`},
 		{[]string{"-f", demos + "packing", "--instance-types", "none.yaml"}, exitUsage, "instance types in none.yaml: there is no such file"},
 		{[]string{"-f", demos + "packing", "--instance-types", plugin}, exitUsage, "instance type p5.48xlarge: its allocatable names nvidia.com/gpu, which comes from devices of DeviceClass gpu.apportion.dev: leave it out"},
-		{[]string{"-f", demos + "packing", "--driver-version", "new"}, exitUsage, `driver version "new" is no version`},
+		{[]string{"-f", demos + "packing", "--driver-version", "new"}, exitUsage, `driver version "new" is not a version`},
 		{[]string{"-f", demos + "packing", "--policy", "worst-fit"}, exitUsage, "known are: predict, best-fit"},
 		{[]string{"-f", demos + "packing", "-o", "table"}, exitUsage, "known are: text, json, yaml"},
 		{[]string{"-f", demos + "packing", "more"}, exitUsage, `unexpected argument "more"`},
@@ -303,7 +303,7 @@ metadata: {name: settings}
 		t.Fatal(err)
 	}
 	stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
-	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, with whatever pods they make, which can be given as Pods: ConfigMap settings\n" {
+	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, along with any pods they create (give those as Pods): ConfigMap settings\n" {
 		t.Fatalf("%v, %s", err, stderr)
 	}
 	check(t, withoutReasons(stdout), `
@@ -432,7 +432,7 @@ func TestPlanningWithoutRights(t *testing.T) {
 	fail(c, "list", "devicetaintrules", apierrors.NewNotFound(schema.GroupResource{}, ""))
 	forbid(c, "list", "priorityclasses")
 	_, stderr, err := planCommand(t, c, "simulate", "--cluster", "--instance-types", "g6.xlarge")
-	if err != nil || !strings.HasPrefix(stderr, "Done without: you may not list priorityclasses.scheduling.k8s.io") || strings.Count(stderr, "\n") != 1 {
+	if err != nil || !strings.HasPrefix(stderr, "Skipped: you may not list priorityclasses.scheduling.k8s.io") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("%v, %s", err, stderr)
 	}
 }

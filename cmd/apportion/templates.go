@@ -48,8 +48,8 @@ apportion templates --types my-types.yaml --instance-type dgx-h100`,
 	flags.StringSliceVar(&o.instanceTypes, "instance-type", nil, "Names of instance types to show, separated by commas; all are listed if empty.")
 	flags.StringSliceVar(&o.typeFiles, "types", nil, "Files of more instance types. One with the name of a known type takes its place.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
-	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of the NVIDIA driver on the nodes, such as 580.95.05; devices say nothing of it if empty.")
-	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0; devices say nothing of it if empty.")
+	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of the NVIDIA driver on the nodes, such as 580.95.05; the attribute is left out if empty.")
+	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0; the attribute is left out if empty.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode: they are offered in partitions instead of whole.")
 	flags.BoolVar(&o.policy.Devices.NoPartitions, "no-partitions", false, "The node driver offers no MIG partitions on demand.")
 	flags.StringSliceVar(&o.policy.Devices.Profiles, "partition-profiles", nil, "The node driver's setting of that name.")
@@ -58,7 +58,7 @@ apportion templates --types my-types.yaml --instance-type dgx-h100`,
 	flags.IntVar(&o.policy.Devices.Sharing.MaxShares, "sharing-max-shares", 0, "The node driver's setting of that name.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", "The node driver's setting of that name.")
 	flags.StringVar(&o.reservedMemory, "sharing-reserved-memory", "", "The node driver's setting of that name.")
-	flags.VarP(o.output, "output", "o", "Form of the output; that of slices is yaml by default.")
+	flags.VarP(o.output, "output", "o", "Output format; slices default to yaml.")
 	return cmd
 }
 
@@ -122,7 +122,7 @@ func memoryFlag(name, value string) (int64, error) {
 	}
 	q, err := resource.ParseQuantity(value)
 	if err != nil {
-		return 0, command.Usagef("%s %q is no amount of memory; write it as in 2Gi", name, value)
+		return 0, command.Usagef("%s %q is not an amount of memory; write it like 2Gi", name, value)
 	}
 	return q.Value(), nil
 }

@@ -39,7 +39,7 @@ func TestRandomClaimsAgainstAModel(t *testing.T) {
 	if given := os.Getenv("E2E_SEED"); given != "" {
 		var err error
 		if seed, err = strconv.ParseUint(given, 10, 64); err != nil {
-			t.Fatalf("E2E_SEED %q is no number", given)
+			t.Fatalf("E2E_SEED %q is not a number", given)
 		}
 	}
 	t.Logf("E2E_SEED=%d", seed)

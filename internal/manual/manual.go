@@ -10,7 +10,7 @@ import (
 	"text/template"
 )
 
-var update = flag.Bool("update", false, "write the pages of the manual anew")
+var update = flag.Bool("update", false, "rewrite the pages of the manual")
 
 // Check compares a page with the output of the template of the same name in testdata, whose
 // functions inspect the code. With -update it rewrites the page.

@@ -110,7 +110,7 @@ func DefaultDriver() Driver {
 // AddFlags adds the driver's flags. use ends the usage of --kubelet-plugins-directory-path:
 // it says what the program does with the driver's folder there.
 func (d *Driver) AddFlags(flags *pflag.FlagSet, use string) {
-	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver, the same as that of apportion-kubelet-plugin.")
+	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver, the same as for apportion-kubelet-plugin.")
 	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's folder for plugins' data"+use)
 	flags.StringVar(&d.Root, "container-driver-root", d.Root, "Folder under which this program sees the NVIDIA driver's installation.")
 }

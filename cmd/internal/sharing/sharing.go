@@ -26,7 +26,7 @@ type Flags struct {
 // Add adds them to a set.
 func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.noPartitions, "no-partitions", false, "Offer no MIG partitions on demand.")
-	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles of which partitions are offered on demand, such as 1g.10gb,3g.*; all if empty.")
+	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles to offer as on-demand partitions, such as 1g.10gb,3g.*; all if empty.")
 	flags.BoolVar(&o.noShares, "no-shares", false, "Offer no shares: each GPU and each partition is for one claim.")
 	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "How many shares a GPU or partition has at most; 0 for as many as its memory allows.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", `The smallest share's memory, such as "2Gi"; empty for 1Mi.`)

@@ -53,7 +53,7 @@ sharing:
 mps:
   # Run the container. Without it, claims that require MPS fail, and others run without MPS. On real hardware it puts the plugin's pods into the host's process namespace.
   enabled: true
-  # Let programs of different users use a GPU at the same time; their work is then done as root. Otherwise one user's programs wait until those of the other have ended.
+  # Let programs of different users use a GPU at the same time; their work is then done as root. Otherwise one user's programs wait until the other user's clients have ended.
   multiUser: true
   # Size of the shared memory of a GPU's programs that use MPS, which is /dev/shm in their containers.
   sharedMemory: 1Gi

@@ -238,7 +238,7 @@ func (m *Machine) SetDriverVersion(version string) (err error) {
 	if version == "" {
 		release, err := m.holdDriver(unix.LOCK_EX | unix.LOCK_NB)
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return errors.New("the driver cannot be unloaded: end the programs first that use NVML or allocate memory")
+			return errors.New("the driver cannot be unloaded: first stop the programs that use NVML or allocate memory")
 		}
 		if err != nil {
 			return err
@@ -285,7 +285,7 @@ func (m *Machine) holdDriver(how int) (release func() error, err error) {
 func (m *Machine) HideSymbols(symbols ...string) error {
 	for _, s := range symbols {
 		if !strings.HasPrefix(s, "nvml") {
-			return inputErrorf("%q is no NVML function; their names begin with \"nvml\"", s)
+			return inputErrorf("%q is not an NVML function; their names begin with \"nvml\"", s)
 		}
 	}
 	return m.update(func(st *state) error {

@@ -174,7 +174,7 @@ func parseDriverVersion(version string) (string, error) {
 		return "", nil
 	}
 	if !driverVersionPattern.MatchString(version) {
-		return "", inputErrorf("%q is no driver version; write it as in 580.95.05, or %q for no driver", version, noDriver)
+		return "", inputErrorf("%q is not a driver version; write it like 580.95.05, or %q for no driver", version, noDriver)
 	}
 	return version, nil
 }

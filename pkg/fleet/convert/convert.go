@@ -200,7 +200,7 @@ func (c *Converter) YAML() (string, error) {
 	objects := []any{object}
 	for _, profile := range slices.Compact(slices.Sorted(slices.Values(c.MIGProfiles))) {
 		if !migProfile.MatchString(profile) {
-			return "", fmt.Errorf("%q is no MIG profile; write it as nvidia-smi does, such as 1g.10gb", profile)
+			return "", fmt.Errorf("%q is not a MIG profile; write it as nvidia-smi does, such as 1g.10gb", profile)
 		}
 		objects = append(objects, c.migClass(profile))
 	}

@@ -101,7 +101,7 @@ func TestBadInput(t *testing.T) {
 		"version: v1\n---\nversion: v1":   "given twice",
 		"kind: ConfigMap\ndata: {a: '{'}": "config a",
 		"version: v1\nsharing: {mps: {resources: [{name: gpu, replicas: 0}]}}":     "whole number of replicas",
-		"version: v1\nsharing: {mps: {resources: [{name: mig-big, replicas: 2}]}}": `"big" is no MIG profile`,
+		"version: v1\nsharing: {mps: {resources: [{name: mig-big, replicas: 2}]}}": `"big" is not a MIG profile`,
 	} {
 		if _, err := convert(input); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\ngives %v, want %q", input, err, want)

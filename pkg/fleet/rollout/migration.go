@@ -119,6 +119,6 @@ func (r *round) awaitPlugin(n *Node, at note) {
 	}
 	r.Moving = append(r.Moving, n.says("waits for the device plugin to come back"))
 	if r.overdue(at, pluginPatience) {
-		r.stuck(n, fleet.DevicePluginStuck, "has not got the device plugin back; install it, or remove the label "+fleet.LabelMigrate)
+		r.stuck(n, fleet.DevicePluginStuck, "is still without the device plugin; install it, or remove the label "+fleet.LabelMigrate)
 	}
 }

@@ -86,7 +86,7 @@ func Parse(s string) (Name, error) {
 		err = fmt.Errorf("it would be written %s", name)
 	}
 	if err != nil {
-		return Name{}, fmt.Errorf("%q is no device name of this driver (gpu-4f3a1b2c or gpu-4f3a1b2c-mig-1g-10gb-0): %w", s, err)
+		return Name{}, fmt.Errorf("%q is not a device name of this driver (gpu-4f3a1b2c or gpu-4f3a1b2c-mig-1g-10gb-0): %w", s, err)
 	}
 	return name, nil
 }
@@ -113,7 +113,7 @@ func parse(s string) (Name, error) {
 		return Name{}, err
 	}
 	if name.Start, err = strconv.Atoi(partition[dash+1:]); err != nil || name.Start < 0 {
-		return Name{}, fmt.Errorf("placement start %q is no number", partition[dash+1:])
+		return Name{}, fmt.Errorf("placement start %q is not a number", partition[dash+1:])
 	}
 	return name, nil
 }
@@ -164,7 +164,7 @@ func profileLabel(profile string) (string, error) {
 func profileFromLabel(label string) (string, error) {
 	words := strings.Split(label, "-")
 	if len(words) < 2 {
-		return "", fmt.Errorf("%q is no MIG profile", label)
+		return "", fmt.Errorf("%q is not a MIG profile", label)
 	}
 	profile, words := words[0]+"."+words[1], words[2:]
 	sign := "+"
@@ -183,7 +183,7 @@ func profileFromLabel(label string) (string, error) {
 		profile += sign + strings.Join(attributes, ",")
 	}
 	if back, err := profileLabel(profile); err != nil || back != label {
-		return "", fmt.Errorf("%q is no MIG profile", label)
+		return "", fmt.Errorf("%q is not a MIG profile", label)
 	}
 	return profile, nil
 }

@@ -176,7 +176,7 @@ func parseExclusion(entry string) (matches func(inventory.GPU) bool, err error) 
 	case strings.Contains(value, ":"):
 		address, err := inventory.NormalizePCIBusID(value)
 		if err != nil {
-			return nil, errors.New("it is no PCI address")
+			return nil, errors.New("it is not a PCI address")
 		}
 		return func(gpu inventory.GPU) bool { return strings.EqualFold(gpu.PCIBusID, address) }, nil
 	}

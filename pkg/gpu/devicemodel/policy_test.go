@@ -57,7 +57,7 @@ func TestValidatePolicy(t *testing.T) {
 		{"index", Policy{Exclude: []string{"0"}}, []string{`"0"`, "index"}},
 		{"part of a UUID", Policy{Exclude: []string{"GPU-4f3a1b2c"}}, []string{`"GPU-4f3a1b2c"`, "no complete UUID"}},
 		{"MIG device", Policy{Exclude: []string{"MIG-4f3a1b2c-1111-2222-3333-444444444444"}}, []string{"MIG device"}},
-		{"bad address", Policy{Exclude: []string{"0000:zz:00.0"}}, []string{`"0000:zz:00.0"`, "no PCI address"}},
+		{"bad address", Policy{Exclude: []string{"0000:zz:00.0"}}, []string{`"0000:zz:00.0"`, "not a PCI address"}},
 		{"bad pattern", Policy{Exclude: []string{"NVIDIA [A"}}, []string{`"NVIDIA [A"`, "pattern"}},
 		{"sharing", Policy{Sharing: SharingPolicy{MaxShares: 4, MinMemory: 1, ReservedMemory: 1}, Products: []ProductPolicy{{Product: "*L4*"}}}, nil},
 		{"negative shares", Policy{Sharing: SharingPolicy{MaxShares: -1}}, []string{"-1", "0 for no limit"}},

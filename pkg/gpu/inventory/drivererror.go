@@ -49,7 +49,7 @@ func InitError(lib nvml.Interface, ret nvml.Return) *DriverError {
 	case nvml.ERROR_DRIVER_NOT_LOADED:
 		e.Problem = "the NVIDIA kernel driver is not loaded: load it (modprobe nvidia) or install the driver"
 	case nvml.ERROR_LIB_RM_VERSION_MISMATCH:
-		e.Problem = "the NVIDIA library and the loaded kernel driver are of different versions: finish the driver's upgrade (reload its kernel modules, or reboot the node)"
+		e.Problem = "the NVIDIA library and the loaded kernel driver have different versions: finish the driver's upgrade (reload its kernel modules, or reboot the node)"
 		if problem := Halves(lib).Problem(); problem != "" {
 			e.Problem = problem
 		}

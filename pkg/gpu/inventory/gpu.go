@@ -110,7 +110,7 @@ func (g *gpuReading) recognize() bool {
 func handleProblem(ret nvml.Return) string {
 	switch ret {
 	case nvml.ERROR_INSUFFICIENT_POWER:
-		return "the GPU has not enough power: check its external power cables"
+		return "the GPU does not have enough power: check its external power cables"
 	case nvml.ERROR_IRQ_ISSUE:
 		return "the kernel driver has an interrupt problem with the GPU: see the kernel's log"
 	case nvml.ERROR_NO_PERMISSION:

@@ -182,7 +182,7 @@ func TestAnUpgradeThatWaitsForARebootIsOneClearProblem(t *testing.T) {
 	}
 
 	install(t, root, "580.95.05")
-	want := "the NVIDIA driver's libraries are of version 580.95.05, but its loaded kernel module of 550.54.15: load the new module (or reboot the node)"
+	want := "the NVIDIA driver's libraries are version 580.95.05, but its loaded kernel module is 550.54.15: load the new module (or reboot the node)"
 	// This process has the old library, which still works.
 	if got := snapshot(t, n); got.Changing != want || got.Problem != "" || got.RestartNeeded || len(got.GPUs) != 1 {
 		t.Errorf("node is %+v, want a working one that is changing", got)

@@ -18,7 +18,7 @@ var pciAddress = regexp.MustCompile(`^(?:([0-9a-f]{4,8}):)?([0-9a-f]{2}):([0-9a-
 func NormalizePCIBusID(address string) (string, error) {
 	parts := pciAddress.FindStringSubmatch(strings.ToLower(strings.TrimSpace(address)))
 	if parts == nil {
-		return "", fmt.Errorf("%q is no PCI address of the form dddd:bb:dd.f", address)
+		return "", fmt.Errorf("%q is not a PCI address of the form dddd:bb:dd.f", address)
 	}
 	var domain uint64
 	if parts[1] != "" {

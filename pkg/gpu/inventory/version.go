@@ -49,9 +49,9 @@ func (d DriverHalves) State() DriverState {
 func (d DriverHalves) Problem() string {
 	switch d.State() {
 	case DriverLibraryNewer:
-		return fmt.Sprintf("the NVIDIA driver's libraries are of version %s, but its loaded kernel module of %s: load the new module (or reboot the node)", d.Library, d.Module)
+		return fmt.Sprintf("the NVIDIA driver's libraries are version %s, but its loaded kernel module is %s: load the new module (or reboot the node)", d.Library, d.Module)
 	case DriverModuleNewer:
-		return fmt.Sprintf("the NVIDIA driver's loaded kernel module is of version %s, but its libraries of %s: finish the installation of %s", d.Module, d.Library, d.Module)
+		return fmt.Sprintf("the NVIDIA driver's loaded kernel module is version %s, but its libraries are %s: finish the installation of %s", d.Module, d.Library, d.Module)
 	}
 	return ""
 }

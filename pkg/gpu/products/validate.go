@@ -33,7 +33,7 @@ func (p *Product) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !productName.MatchString(p.Name) {
-		bad("name %q: give one of small letters, digits and dashes, such as h100-sxm5-80gb", p.Name)
+		bad("name %q: give one of lower-case letters, digits and dashes, such as h100-sxm5-80gb", p.Name)
 	}
 	if strings.TrimSpace(p.ProductName) == "" {
 		bad("productName is missing: the name that nvidia-smi -L shows")

@@ -59,7 +59,7 @@ func TestScrapesAreTextOrOpenMetricsAndCompressed(t *testing.T) {
 	}
 }
 
-// All series of a scrape are well-formed, and none is there twice.
+// All series of a scrape are well-formed, and none appears twice.
 func TestAScrapeCanBeParsed(t *testing.T) {
 	r := newRig(t)
 	r.owners(0, since(0, whole(0, "a", "a"), share(1, "b", 0.5, "b"), share(1, "c", 0.5, "c"), partition(2, 1, "p", "d", 0.125, "d"))...)

@@ -41,7 +41,7 @@ func TestFieldsAreSortedAndDescribed(t *testing.T) {
 	for i, f := range fields {
 		switch {
 		case i > 0 && f.Name == fields[i-1].Name:
-			t.Errorf("%s is there twice", f.Name)
+			t.Errorf("%s appears twice", f.Name)
 		case !regexp.MustCompile(`^DCGM_(FI|EXP)_[A-Z0-9_]+$`).MatchString(f.Name):
 			t.Errorf("%q is no name of DCGM's", f.Name)
 		case f.Help == "" || strings.ContainsAny(f.Help, "\n\"\\") || !strings.HasSuffix(f.Help, "."):

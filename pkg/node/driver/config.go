@@ -131,7 +131,7 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("the node's name is not known: set --node-name or NODE_NAME"))
 	}
 	if c.NodeName != "" && len(validation.IsDNS1123Subdomain(c.NodeName)) > 0 {
-		errs = append(errs, fmt.Errorf("--node-name %q is not the name of a node: give that of the Node object", c.NodeName))
+		errs = append(errs, fmt.Errorf("--node-name %q is not the name of a node: give the name of the Node object", c.NodeName))
 	}
 	// The name is also the vendor of CDI specs, which starts with a letter.
 	if len(c.DriverName) > maxDriverName || len(validation.IsDNS1123Subdomain(c.DriverName)) > 0 || parser.ValidateVendorName(c.DriverName) != nil {
@@ -154,10 +154,10 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("--healthcheck-port %d is not a port: give 0 to 65535, or -1 for none", c.HealthcheckPort))
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsAddress); c.MetricsAddress != "" && err != nil {
-		errs = append(errs, fmt.Errorf("--metrics-address %q is not an address to listen at: give host:port, such as :8080, or nothing", c.MetricsAddress))
+		errs = append(errs, fmt.Errorf("--metrics-address %q is not an address to listen on: give host:port, such as :8080, or nothing", c.MetricsAddress))
 	}
 	if _, _, err := net.SplitHostPort(c.OwnershipHTTPAddress); c.OwnershipHTTPAddress != "" && err != nil {
-		errs = append(errs, fmt.Errorf("--ownership-http-address %q is not an address to listen at: give host:port, such as localhost:8081, or nothing", c.OwnershipHTTPAddress))
+		errs = append(errs, fmt.Errorf("--ownership-http-address %q is not an address to listen on: give host:port, such as localhost:8081, or nothing", c.OwnershipHTTPAddress))
 	}
 	if !c.Ownership && (c.OwnershipHTTPAddress != "" || c.DCGMJobMappingDir != "") {
 		errs = append(errs, errors.New("--ownership-http-address and --dcgm-job-mapping-dir need --ownership"))

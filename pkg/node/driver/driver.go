@@ -139,7 +139,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		return nil
 	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
 		// Nor are these, which a new process fixes.
-		klog.FromContext(ctx).Info("The driver ends to be started again", "reason", err)
+		klog.FromContext(ctx).Info("The driver is exiting so that it is restarted", "reason", err)
 		return nil
 	}
 	return err

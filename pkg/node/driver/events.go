@@ -68,7 +68,7 @@ func (d *Driver) recordRepaired(ctx context.Context) func(prepare.ClaimRef, stri
 	return func(ref prepare.ClaimRef, reason string) {
 		klog.FromContext(ctx).Info("A claim was repaired", "claim", klog.KRef(ref.Namespace, ref.Name), "uid", ref.UID, "reason", reason)
 		d.Metrics.repairs.WithLabelValues(kindRepaired).Inc()
-		d.events.claim(ref, corev1.EventTypeNormal, "ClaimRepaired", "Put right on node %s: %s", d.config.NodeName, reason)
+		d.events.claim(ref, corev1.EventTypeNormal, "ClaimRepaired", "Repaired on node %s: %s", d.config.NodeName, reason)
 		// A repair that had to wait for its GPU finishes after the statuses were written at startup.
 		d.statuses.AddAfter(ref.UID, statusDelay)
 	}

@@ -73,7 +73,7 @@ func NewMetrics() *Metrics {
 		}, []string{"reason"}),
 		repairs: metrics.NewCounterVec(&metrics.CounterOpts{
 			Name: "apportion_journal_repairs_total",
-			Help: "Claims whose record or CDI spec was put right, by kind (damaged_record, repaired, orphan).",
+			Help: "Claims whose record or CDI spec was repaired, by kind (damaged_record, repaired, orphan).",
 		}, []string{"kind"}),
 		throttled: metrics.NewHistogram(&metrics.HistogramOpts{
 			Name: "apportion_client_throttle_duration_seconds", Buckets: durationBuckets,

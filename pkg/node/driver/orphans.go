@@ -89,7 +89,7 @@ func (d *Driver) whyOrphan(ctx context.Context, ref ownership.ClaimRef) (string,
 	case claim.Status.Allocation != nil && !slices.ContainsFunc(claim.Status.Allocation.Devices.Results, func(r resourceapi.DeviceRequestAllocationResult) bool {
 		return r.Driver == d.config.DriverName && r.Pool == d.config.NodeName
 	}):
-		return "it was allocated anew on another node", nil
+		return "it was reallocated on another node", nil
 	}
 	return "", nil
 }

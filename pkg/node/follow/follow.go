@@ -279,7 +279,7 @@ func (s State) setGates(found Gates) (State, []Effect) {
 		effects = append(effects, warnOff("SharesNotOffered", "Shares of GPUs, which need Kubernetes 1.35 or newer, are not offered", SharesGate))
 	}
 	if before.Taints && !found.Taints {
-		effects = append(effects, warnOff("TaintsNotKept", "A GPU that is not in order will not be published, as it cannot have a taint", TaintsGate))
+		effects = append(effects, warnOff("TaintsNotKept", "An unhealthy GPU will not be published, because it cannot be tainted", TaintsGate))
 	}
 	s.gates = &found
 	s, show := s.show(s.view.Node, s.view.Health, s.owned)

@@ -53,7 +53,7 @@ func (l Limit) String() string { return fmt.Sprintf("%d bytes (soft %d)", l.Hard
 func (l Limit) plus(other Limit) (Limit, error) {
 	sum := Limit{Soft: l.Soft + other.Soft, Hard: l.Hard + other.Hard}
 	if sum.Soft < l.Soft || sum.Hard < l.Hard || sum.Hard == none.Hard {
-		return Limit{}, fmt.Errorf("%v and %v are together more than can be counted", l, other)
+		return Limit{}, fmt.Errorf("the sum of %v and %v overflows", l, other)
 	}
 	return sum, nil
 }

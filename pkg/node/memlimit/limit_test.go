@@ -79,7 +79,7 @@ func TestLimitsThatCannotBe(t *testing.T) {
 		{"soft above hard", uuid, cgroup, Limit{2 * gib, gib}, "soft limit 2147483648 is not between"},
 		{"NVML's word for no limit", uuid, cgroup, Limit{1, math.MaxUint64}, "means no limit"},
 		{"shares above what the GPU has", uuid, cgroup, Limit{30 * gib, 30 * gib}, "to 64424509440 bytes (soft 64424509440): ERROR_INVALID_ARGUMENT"},
-		{"more than can be counted", uuid, cgroup, Limit{1, math.MaxUint64 - 1}, "more than can be counted"},
+		{"more than can be counted", uuid, cgroup, Limit{1, math.MaxUint64 - 1}, "overflows"},
 		{"no such GPU", other, cgroup, Limit{gib, gib}, "find GPU " + other},
 		{"no such cgroup", uuid, filepath.Join(cgroup, "gone"), Limit{gib, gib}, "gone: no such file"},
 	} {

@@ -115,7 +115,7 @@ func (c *Client) forget(ctx context.Context, away error, gpu string, claim types
 	// The lock keeps a supervisor from starting, and shows that none is still shutting down.
 	dir := filepath.Dir(c.socket)
 	lock, err := atomicfile.Lock(ctx, filepath.Join(dir, lockName), func() error {
-		return errors.New("apportion-mps is starting or ending, and answers in a while")
+		return errors.New("apportion-mps is starting or stopping, and will answer shortly")
 	})
 	if err != nil {
 		return err

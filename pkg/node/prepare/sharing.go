@@ -87,7 +87,7 @@ func limitMemory(d *Device, settings v1alpha1.MemorySettings, claim *resourceapi
 	case settings.Enforcement == v1alpha1.EnforcementNone:
 		return nil
 	case d.Placement != nil:
-		reason = "NVML limits the memory of no share of a MIG partition"
+		reason = "NVML cannot limit the memory of a share of a MIG partition"
 	case !d.planned.target.Enforced:
 		reason = fmt.Sprintf("NVML on this node cannot limit a container's memory (it takes driver %d or newer and cgroup v2)", gpufacts.MemoryLimitsSince)
 	}

@@ -80,7 +80,7 @@ func (s *Cluster) Read(ctx context.Context) (View, error) {
 }
 
 // withoutSlices is for users who may only read a namespace.
-const withoutSlices = "You may not read resourceslices, so what is free and GPUs' UUIDs are not known"
+const withoutSlices = "You may not read resourceslices, so free capacity and GPU UUIDs are unknown"
 
 // view joins what was read.
 func (s *Cluster) view(o objects, workload func(*corev1.Pod) *ownership.Workload) View {

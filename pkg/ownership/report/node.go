@@ -44,7 +44,7 @@ func DialNode(socket string) (NodeClient, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("socket %s is for root only (%w)", socket, err)
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fmt.Errorf("nobody listens on socket %s: is the node driver running? (%w)", socket, err)
+		return nil, fmt.Errorf("nothing is listening on socket %s: is the node driver running? (%w)", socket, err)
 	case err != nil:
 		return nil, fmt.Errorf("open the socket of --socket: %w", err)
 	}

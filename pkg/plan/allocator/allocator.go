@@ -143,7 +143,7 @@ func (a *Allocator) check(on *Target) error {
 	case on.Node == nil && len(on.InstanceTypes) == 0:
 		return errors.New("it has neither a node nor instance types")
 	case on.Node != nil && len(on.InstanceTypes) > 1:
-		return fmt.Errorf("a node is of one instance type, not of %d", len(on.InstanceTypes))
+		return fmt.Errorf("a node has one instance type, not %d", len(on.InstanceTypes))
 	}
 	for i, t := range on.InstanceTypes {
 		if t == nil || t.Name == "" {

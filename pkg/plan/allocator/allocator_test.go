@@ -32,7 +32,7 @@ func TestAllocateRefusesBadCalls(t *testing.T) {
 	for want, target := range map[string]allocator.Target{
 		`target "": it has no ID`:                                      {InstanceTypes: rigTypes(one)},
 		`target "a": it has neither a node nor instance types`:         {ID: "a"},
-		`target "a": a node is of one instance type, not of 2`:         {ID: "a", Node: rigNode("a"), InstanceTypes: rigTypes(one, two)},
+		`target "a": a node has one instance type, not 2`:              {ID: "a", Node: rigNode("a"), InstanceTypes: rigTypes(one, two)},
 		`target "a": instance type 1 has no name`:                      {ID: "a", InstanceTypes: rigTypes(one, rigType("", nil))},
 		`target a: there are several instance types with the name one`: {ID: "a", InstanceTypes: rigTypes(one, rigType("one", nil))},
 		`target a: selector: nodeSelectorTerms[0].matchExpressions[0].values: Invalid value: null: for 'in', 'notin' operators, values set can't be empty`: {

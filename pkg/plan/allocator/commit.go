@@ -54,18 +54,18 @@ func (s *search) newResult() *Result {
 // is stale, comes from another Allocator or has no survivors.
 func (a *Allocator) Commit(result *Result) error {
 	if result == nil || result.commit == nil || result.commit.allocator != a {
-		return errors.New("committing: the result is not of this allocator")
+		return errors.New("committing: the result is not from this allocator")
 	}
 	a.mutex.Lock()
 	defer a.mutex.Unlock()
 	c := result.commit
 	switch {
 	case c.done:
-		return fmt.Errorf("committing to %s: the result was committed before", c.id)
+		return fmt.Errorf("committing to %s: the result was already committed", c.id)
 	case c.generation != a.generation:
 		return fmt.Errorf("committing to %s: something was committed or released since: allocate again", c.id)
 	case len(c.places) == 0:
-		return fmt.Errorf("committing to %s: the claims can be met on none of its instance types", c.id)
+		return fmt.Errorf("committing to %s: the claims cannot be met on any of its instance types", c.id)
 	}
 	alternatives, err := a.alternatives(c.places)
 	if err != nil {

@@ -240,11 +240,11 @@ func TestCommitRefuses(t *testing.T) {
 	one := rigType("one", nil, rigGPUs(1)...)
 	a, other := newInputs().new(t), newInputs().new(t)
 	for want, result := range map[string]*allocator.Result{
-		"committing: the result is not of this allocator":                       nil,
-		"committing:  the result is not of this allocator":                      {},
-		"committing:   the result is not of this allocator":                     rigAsk(t, other, nodeClaim("n", one), rigClaim("c", 1)),
-		"committing to n: the claims can be met on none of its instance types":  rigAsk(t, a, nodeClaim("n", one), rigClaim("c", 2)),
-		"committing to n:  the claims can be met on none of its instance types": rigAsk(t, a, allocator.Target{ID: "n", Node: rigNode("n")}, rigClaim("c", 2)),
+		"committing: the result is not from this allocator":                       nil,
+		"committing:  the result is not from this allocator":                      {},
+		"committing:   the result is not from this allocator":                     rigAsk(t, other, nodeClaim("n", one), rigClaim("c", 1)),
+		"committing to n: the claims cannot be met on any of its instance types":  rigAsk(t, a, nodeClaim("n", one), rigClaim("c", 2)),
+		"committing to n:  the claims cannot be met on any of its instance types": rigAsk(t, a, allocator.Target{ID: "n", Node: rigNode("n")}, rigClaim("c", 2)),
 	} {
 		if err := a.Commit(result); err == nil || err.Error() != strings.Join(strings.Fields(want), " ") {
 			t.Errorf("got %v, want %s", err, want)
@@ -254,7 +254,7 @@ func TestCommitRefuses(t *testing.T) {
 	if err := a.Commit(first); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Commit(first); err == nil || err.Error() != "committing to n: the result was committed before" {
+	if err := a.Commit(first); err == nil || err.Error() != "committing to n: the result was already committed" {
 		t.Errorf("got %v", err)
 	}
 	if err := a.Commit(second); err == nil || err.Error() != "committing to m: something was committed or released since: allocate again" {

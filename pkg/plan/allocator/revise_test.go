@@ -32,7 +32,7 @@ func TestAForkAndItsOriginDoNotSeeEachOther(t *testing.T) {
 	fork.Remove(inDefault("c1"))
 	rigWant(t, rigCommit(t, fork, nodeClaim("n", none), rigClaim("c3", 1)), "none {}: c3:r=p/gpu-1")
 	rigWant(t, rigAsk(t, a, nodeClaim("m", none), rigClaim("c3", 1)), "none {}: c3:r=p/gpu-3")
-	wantError(t, a.Commit(rigAsk(t, fork, nodeClaim("n", none))), "not of this allocator")
+	wantError(t, a.Commit(rigAsk(t, fork, nodeClaim("n", none))), "not from this allocator")
 }
 
 func TestARemovedClaimFreesItsDevicesAndNoOthers(t *testing.T) {

@@ -92,7 +92,7 @@ func Find(types []InstanceType, name string) (InstanceType, error) {
 	if alike := namesAlike(types, name); len(alike) > 0 {
 		return InstanceType{}, fmt.Errorf("unknown instance type %q; known are: %s; others can be added with a file of instance types", name, strings.Join(alike, ", "))
 	}
-	return InstanceType{}, fmt.Errorf("unknown instance type %q, and none is called alike; it can be added with a file of instance types", name)
+	return InstanceType{}, fmt.Errorf("unknown instance type %q, and none has a similar name; it can be added with a file of instance types", name)
 }
 
 // compareTypes orders by cloud and by name, comparing numbers in names by value ("g5.2xlarge"

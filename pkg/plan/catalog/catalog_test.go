@@ -22,7 +22,7 @@ func TestTypesAreReadAndInOrder(t *testing.T) {
 	clouds := map[string]int{}
 	for _, it := range types {
 		if seen[it.Name] {
-			t.Errorf("%s is there twice", it.Name)
+			t.Errorf("%s appears twice", it.Name)
 		}
 		seen[it.Name] = true
 		clouds[it.Cloud]++
@@ -98,8 +98,8 @@ func TestLookupNamesThoseAlike(t *testing.T) {
 		"standard_nd96isr_h100_v5": "known are: Standard_ND96isr_H100_v5",
 		"p5.2xlarge":               "known are: p5.4xlarge, p5.48xlarge, g5.2xlarge",
 		"a3":                       "a3-highgpu-1g",
-		"m5.large":                 "none is called alike; it can be added with a file",
-		"":                         "none is called alike",
+		"m5.large":                 "none has a similar name; it can be added with a file",
+		"":                         "none has a similar name",
 	} {
 		if _, err := Lookup(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: error %v, want one with %q", name, err, want)
@@ -209,12 +209,12 @@ func TestLoadRefusesMistakesInOneLine(t *testing.T) {
 		`instance type "x-large": arch "x86"`:                                 replace("arm64", "x86"),
 		`instance type "": the name must be`:                                  replace("name: dgx-h100", `name: ""`),
 		`instance type "dgx h100": the name`:                                  replace("name: dgx-h100", "name: dgx h100"),
-		`instance type "dgx-h100": it is there`:                               replace("name: x-large", "name: dgx-h100"),
+		`instance type "dgx-h100": it appears`:                                replace("name: x-large", "name: dgx-h100"),
 		"pcieRoots names GPU 4: the GPUs are 0 t":                             replace("[[2, 3]]", "[[3, 4]]"),
 		"pcieRoots names GPU 2 twice":                                         replace("[[2, 3]]", "[[2, 3], [2]]"),
 		`product "x100": brand "NVIDIA" is`:                                   replace("brand: Nvidia", "brand: NVIDIA"),
 		"computeCapability \"9\" is not of the form \"9.0\"; memory.totalMiB": strings.Replace(replace(`"9.0"`, `"9"`), "totalMiB: 20000", "totalMiB: 0", 1),
-		`product "x100" is there twice`:                                       replace("instanceTypes:", strings.Split(strings.Split(ownFile, "products:\n")[1], "instanceTypes:")[0]+"instanceTypes:"),
+		`product "x100" appears twice`:                                        replace("instanceTypes:", strings.Split(strings.Split(ownFile, "products:\n")[1], "instanceTypes:")[0]+"instanceTypes:"),
 		"error converting YAML":                                               "cloud: [",
 	} {
 		_, err := Load(strings.NewReader(text))

@@ -115,7 +115,7 @@ func parse(data []byte) ([]InstanceType, error) {
 			err = ft.check()
 		}
 		if err == nil && slices.ContainsFunc(types, func(t InstanceType) bool { return t.Name == ft.Name }) {
-			err = errors.New("it is there twice")
+			err = errors.New("it appears twice")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("instance type %q: %w", ft.Name, err)
@@ -131,7 +131,7 @@ func parse(data []byte) ([]InstanceType, error) {
 // check checks everything in the file except its instance types.
 func (f file) check() error {
 	if reasons := validation.IsDNS1123Label(f.Cloud); len(reasons) > 0 {
-		return fmt.Errorf("cloud %q: give a word of small letters, digits and dashes for whose instance types these are", f.Cloud)
+		return fmt.Errorf("cloud %q: name the owner of these instance types, in lower-case letters, digits and dashes", f.Cloud)
 	}
 	if len(f.InstanceTypes) == 0 {
 		return errors.New("instanceTypes is empty")
@@ -141,7 +141,7 @@ func (f file) check() error {
 			return fmt.Errorf("product %q: %w", p.Name, oneLine(err))
 		}
 		if slices.ContainsFunc(f.Products[:i], func(q products.Product) bool { return q.Name == p.Name }) {
-			return fmt.Errorf("product %q is there twice", p.Name)
+			return fmt.Errorf("product %q appears twice", p.Name)
 		}
 	}
 	return nil

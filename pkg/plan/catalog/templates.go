@@ -105,7 +105,7 @@ func version(what, raw string) (inventory.Version, error) {
 	}
 	v := inventory.ParseVersion(raw)
 	if v.Semver == "" {
-		return inventory.Version{}, fmt.Errorf("%s %q is no version; write it as nvidia-smi shows it, such as 580.95.05 or 13.0", what, raw)
+		return inventory.Version{}, fmt.Errorf("%s %q is not a version; write it as nvidia-smi shows it, such as 580.95.05 or 13.0", what, raw)
 	}
 	return v, nil
 }

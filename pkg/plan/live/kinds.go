@@ -108,7 +108,7 @@ func (k kind) failure(err error, warnings *[]string) error {
 	switch {
 	case err == nil || k.optional && apierrors.IsNotFound(err):
 	case k.optional && apierrors.IsForbidden(err):
-		*warnings = append(*warnings, "Done without: you may not list "+k.resource+k.where)
+		*warnings = append(*warnings, "Skipped: you may not list "+k.resource+k.where)
 	default:
 		return &ListError{k.resource, k.where, err}
 	}

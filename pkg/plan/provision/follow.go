@@ -98,7 +98,7 @@ func (p *Provisioner) notUsed(now time.Time, known *progress, pods []*corev1.Pod
 	for _, pod := range pods {
 		p.unbound[pod.UID] = b
 	}
-	return Event{NodeNotUsed, fmt.Sprintf("NodeClaim %s (%s) got none of its pods, which get no other for %s: compare its instance type with what kube-scheduler says",
+	return Event{NodeNotUsed, fmt.Sprintf("NodeClaim %s (%s) got none of its pods, which get no other NodeClaim for %s: compare its instance type with what kube-scheduler says",
 		known.claim.Name, offeringOf(known.claim), b.length), aboutPods(pods...)}
 }
 

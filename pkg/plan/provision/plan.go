@@ -105,7 +105,7 @@ func (r *round) readNodes(in *simulate.Input) {
 	for _, claim := range r.cluster.NodeClaims {
 		if _, has := gate.RequestedDrivers(claim.Annotations); has {
 			r.complain(aboutKarpenter("NodeClaim", claim.Name, claim.UID), Misconfigured,
-				"Karpenter made it for pods with claims, which may so get two nodes: set its IGNORE_DRA_REQUESTS to true")
+				"Karpenter made it for pods with claims, which may therefore get two nodes: set its IGNORE_DRA_REQUESTS to true")
 		}
 		node := r.cluster.nodeOf(claim)
 		if node != nil && claim.DeletionTimestamp != nil {

@@ -78,7 +78,7 @@ func limitsOf(pool *karpenterv1.NodePool) (corev1.ResourceList, error) {
 		name, value, _ := strings.Cut(part, "=")
 		quantity, err := resource.ParseQuantity(value)
 		if err != nil || !slices.Contains([]string{simulate.ResourceGPUs, simulate.ResourceNodes, "cpu", "memory"}, name) {
-			return nil, fmt.Errorf("annotation %s: %q is no limit; write some of gpus=64,nodes=10,cpu=1000,memory=8Ti", LimitsAnnotation, part)
+			return nil, fmt.Errorf("annotation %s: %q is not a limit; use any of gpus=64,nodes=10,cpu=1000,memory=8Ti", LimitsAnnotation, part)
 		}
 		limits[corev1.ResourceName(name)] = quantity
 	}

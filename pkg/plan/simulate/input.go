@@ -140,7 +140,7 @@ func (in *Input) Validate() error {
 	extended := in.extendedResources()
 	for _, t := range in.InstanceTypes {
 		if t.Name == "" || names[key{t.Pool, t.Name}] {
-			return fmt.Errorf("instance type %q is there twice or has no name: give each its own", t.Name)
+			return fmt.Errorf("instance type %q appears twice or has no name: give each its own", t.Name)
 		}
 		names[key{t.Pool, t.Name}] = true
 		for name := range t.Allocatable {
@@ -152,7 +152,7 @@ func (in *Input) Validate() error {
 	nodes := map[string]bool{}
 	for _, n := range in.Nodes {
 		if nodes[n.Name] {
-			return fmt.Errorf("node %s is there twice: give each its own name", n.Name)
+			return fmt.Errorf("node %s appears twice: give each its own name", n.Name)
 		}
 		nodes[n.Name] = true
 	}

@@ -355,8 +355,8 @@ func TestWrongInput(t *testing.T) {
 		policy allocator.Policy
 		want   string
 	}{
-		"type twice": {func(in *simulate.Input) { in.InstanceTypes = append(in.InstanceTypes, machine("m", 1, "")) }, "", `instance type "m" is there twice or has no name: give each its own`},
-		"node twice": {func(in *simulate.Input) { addNode(in, "n", ""); addNode(in, "n", "") }, "", "node n is there twice: give each its own name"},
+		"type twice": {func(in *simulate.Input) { in.InstanceTypes = append(in.InstanceTypes, machine("m", 1, "")) }, "", `instance type "m" appears twice or has no name: give each its own`},
+		"node twice": {func(in *simulate.Input) { addNode(in, "n", ""); addNode(in, "n", "") }, "", "node n appears twice: give each its own name"},
 		"served by class": {func(in *simulate.Input) {
 			in.Classes[0].Spec.ExtendedResourceName = new("example.com/gpu")
 			in.InstanceTypes[0].Allocatable = corev1.ResourceList{"example.com/gpu": resource.MustParse("1")}

@@ -210,7 +210,7 @@ func (p *planner) placeAll(ctx context.Context, pods []*podState, search func(co
 func (p *planner) problem(pod *podState) string {
 	for _, claim := range pod.claims {
 		if users := len(claim.Status.ReservedFor) + p.users[nameOf(claim)]; users >= resourceapi.ResourceClaimReservedForMaxSize && newUser(pod.pod, claim) {
-			return fmt.Sprintf("ResourceClaim %s is reserved for %d pods already, which is the most", claim.Name, users)
+			return fmt.Sprintf("ResourceClaim %s is reserved for %d pods already, which is the maximum", claim.Name, users)
 		}
 	}
 	return cmp.Or(pod.problem, pod.kind.problem)

@@ -203,7 +203,7 @@ func TestOfThreeHundredPodsOnOneClaim256ArePlaced(t *testing.T) {
 		addPod(in, fmt.Sprint("p", i), "claim:one")
 	}
 	plan := makePlan(t, in, "")
-	if plan.Totals.OnNodeClaims != 256 || plan.Totals.NotPlaced != 44 || plan.NotPlaced[0].Reason != "ResourceClaim one is reserved for 256 pods already, which is the most" {
+	if plan.Totals.OnNodeClaims != 256 || plan.Totals.NotPlaced != 44 || plan.NotPlaced[0].Reason != "ResourceClaim one is reserved for 256 pods already, which is the maximum" {
 		t.Errorf("%+v, %+v", plan.Totals, plan.NotPlaced[0])
 	}
 }

@@ -34,14 +34,14 @@ func (p *pool) add(t allocator.Template) error {
 	for _, s := range t.Slices {
 		for _, set := range s.SharedCounters {
 			if _, ok := p.counterSets[set.Name]; ok {
-				return fmt.Errorf("counter set %s is there twice", set.Name)
+				return fmt.Errorf("counter set %s appears twice", set.Name)
 			}
 			p.counterSets[set.Name] = set
 		}
 		for i := range s.Devices {
 			d := &s.Devices[i]
 			if p.devices[d.Name] {
-				return fmt.Errorf("device %s is there twice", d.Name)
+				return fmt.Errorf("device %s appears twice", d.Name)
 			}
 			p.devices[d.Name] = true
 			if err := checkDevice(d); err != nil {
@@ -79,7 +79,7 @@ func (p *pool) checkCounters(t allocator.Template) error {
 			for _, consumption := range s.Devices[i].ConsumesCounters {
 				set, ok := p.counterSets[consumption.CounterSet]
 				if !ok {
-					return fmt.Errorf("device %s consumes of counter set %s, which is not there", s.Devices[i].Name, consumption.CounterSet)
+					return fmt.Errorf("device %s consumes from counter set %s, which is not there", s.Devices[i].Name, consumption.CounterSet)
 				}
 				for _, name := range slices.Sorted(maps.Keys(consumption.Counters)) {
 					if _, ok := set.Counters[name]; !ok {

@@ -176,7 +176,7 @@ func TestDynamicResourcesErrors(t *testing.T) {
 		{
 			name:      "a device twice in a template",
 			templates: []allocator.Template{twice},
-			want:      "driver gpu.apportion.dev: pool of the node: device gpu-3 is there twice",
+			want:      "driver gpu.apportion.dev: pool of the node: device gpu-3 appears twice",
 		},
 		{
 			name: "a device twice in two templates of a pool",
@@ -184,17 +184,17 @@ func TestDynamicResourcesErrors(t *testing.T) {
 				{Driver: driver, Pool: "p", Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{{Name: "a"}}}}},
 				{Driver: driver, Pool: "p", Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{{Name: "a"}}}}},
 			},
-			want: "driver gpu.apportion.dev: pool p: device a is there twice",
+			want: "driver gpu.apportion.dev: pool p: device a appears twice",
 		},
 		{
 			name:      "a counter set twice",
 			templates: []allocator.Template{sets},
-			want:      "driver gpu.apportion.dev: pool of the node: counter set set-1 is there twice",
+			want:      "driver gpu.apportion.dev: pool of the node: counter set set-1 appears twice",
 		},
 		{
 			name:      "a counter set that is not there",
 			templates: changed(func(d *resourceapi.Device) { d.ConsumesCounters[0].CounterSet = "set-7" }),
-			want:      "driver gpu.apportion.dev: pool of the node: device gpu-0-mig-0 consumes of counter set set-7, which is not there",
+			want:      "driver gpu.apportion.dev: pool of the node: device gpu-0-mig-0 consumes from counter set set-7, which is not there",
 		},
 		{
 			name:      "a counter that is not there",

@@ -74,7 +74,7 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 		return err
 	}
 	if twice, found := o.seen[kind+" "+meta.GetNamespace()+"/"+meta.GetName()]; found {
-		return fmt.Errorf("%s: %s %s is there twice, first in %s: remove one of them", where, kind, meta.GetName(), twice)
+		return fmt.Errorf("%s: %s %s appears twice, first in %s: remove one of them", where, kind, meta.GetName(), twice)
 	}
 	o.seen[kind+" "+meta.GetNamespace()+"/"+meta.GetName()] = where
 	return nil

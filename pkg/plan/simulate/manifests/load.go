@@ -185,7 +185,7 @@ func (o *Objects) add(raw []byte, listed *metav1.TypeMeta, where, namespace stri
 		Items []json.RawMessage `json:"items"`
 	}
 	if err := json.Unmarshal(raw, &head); err != nil {
-		return fmt.Errorf("%s: this is no Kubernetes object: %w", where, err)
+		return fmt.Errorf("%s: this is not a Kubernetes object: %w", where, err)
 	}
 	if head.Kind == "" && head.APIVersion == "" && listed != nil {
 		head.TypeMeta = *listed

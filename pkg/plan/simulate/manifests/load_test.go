@@ -48,7 +48,7 @@ func TestErrorsNameFileDocumentAndLine(t *testing.T) {
 		"unknown field": {"apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {nodename: b}\n", `in.yaml, document 1 (line 1): Pod a: unknown field "spec.nodename": correct or remove what is named`},
 		"wrong type":    {"kind: Service\napiVersion: v1\n---\napiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {priority: high}\n", "in.yaml, document 2 (line 4): Pod a: "},
 		"no kind":       {"metadata: {name: a}\n", "in.yaml, document 1 (line 1): apiVersion or kind is missing"},
-		"not an object": {"- a\n", "in.yaml, document 1 (line 1): this is no Kubernetes object: "},
+		"not an object": {"- a\n", "in.yaml, document 1 (line 1): this is not a Kubernetes object: "},
 		"no name":       {"apiVersion: v1\nkind: Pod\n", "in.yaml, document 1 (line 1): Pod without a name: give metadata.name"},
 		"unknown version": {
 			"apiVersion: resource.k8s.io/v1alpha2\nkind: DeviceClass\nmetadata: {name: a}\n",
@@ -56,7 +56,7 @@ func TestErrorsNameFileDocumentAndLine(t *testing.T) {
 		},
 		"twice": {
 			"apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n---\napiVersion: v1\nkind: List\nitems:\n- apiVersion: v1\n  kind: Pod\n  metadata: {name: a}\n",
-			"in.yaml, document 2 (line 5), item 1: Pod a is there twice, first in in.yaml, document 1 (line 1): remove one of them",
+			"in.yaml, document 2 (line 5), item 1: Pod a appears twice, first in in.yaml, document 1 (line 1): remove one of them",
 		},
 		"two defaults": {
 			"apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: a}\nglobalDefault: true\nvalue: 1\n---\n" +
@@ -257,7 +257,7 @@ value: 10
 	if diff := cmp.Diff([]string{"p-0 100", "p-1 -", "q 10"}, names); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]string{"Taken as priority 0, as the files do not have them: PriorityClass lost"}, o.Warnings()); diff != "" {
+	if diff := cmp.Diff([]string{"Not in the files, so treated as priority 0: PriorityClass lost"}, o.Warnings()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -274,7 +274,7 @@ func TestPriorityClassesOfTheCluster(t *testing.T) {
 // The warning used to claim that these make no pods.
 func TestPodsOfACronJobAreNotDenied(t *testing.T) {
 	o := mustLoad(t, "apiVersion: batch/v1\nkind: CronJob\nmetadata: {name: nightly}\n---\napiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\n")
-	want := []string{"Ignored, with whatever pods they make, which can be given as Pods: CronJob nightly"}
+	want := []string{"Ignored, along with any pods they create (give those as Pods): CronJob nightly"}
 	if diff := cmp.Diff(want, o.Warnings()); diff != "" || len(o.Pods) != 0 {
 		t.Error(diff, o.Pods)
 	}
@@ -287,7 +287,7 @@ func TestOtherKindsAreNamedInOneLine(t *testing.T) {
 		text += fmt.Sprintf("---\napiVersion: v1\nkind: Service\nmetadata: {name: s%d}\n", i)
 	}
 	o := mustLoad(t, text)
-	want := []string{"Ignored, with whatever pods they make, which can be given as Pods: ConfigMap ml; Service (4); Widget w"}
+	want := []string{"Ignored, along with any pods they create (give those as Pods): ConfigMap ml; Service (4); Widget w"}
 	if diff := cmp.Diff(want, o.Warnings()); diff != "" {
 		t.Error(diff)
 	}

@@ -45,7 +45,7 @@ func (o *Objects) Warnings() []string {
 		warnings = append(warnings, ignored)
 	}
 	if len(o.missingClasses) > 0 {
-		warnings = append(warnings, "Taken as priority 0, as the files do not have them: PriorityClass "+strings.Join(o.missingClasses, ", "))
+		warnings = append(warnings, "Not in the files, so treated as priority 0: PriorityClass "+strings.Join(o.missingClasses, ", "))
 	}
 	return warnings
 }
@@ -71,5 +71,5 @@ func (o *Objects) ignored() string {
 			kinds[i] = kind + " " + strings.Join(all, ", ")
 		}
 	}
-	return "Ignored, with whatever pods they make, which can be given as Pods: " + strings.Join(kinds, "; ")
+	return "Ignored, along with any pods they create (give those as Pods): " + strings.Join(kinds, "; ")
 }

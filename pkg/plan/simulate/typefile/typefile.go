@@ -130,7 +130,7 @@ func find(argument string) ([]catalog.InstanceType, error) {
 		return []catalog.InstanceType{t}, err
 	}
 	if _, err := path.Match(argument, ""); err != nil {
-		return nil, fmt.Errorf("instance types %q: this is no pattern: %w", argument, err)
+		return nil, fmt.Errorf("instance types %q: this is not a pattern: %w", argument, err)
 	}
 	found := slices.DeleteFunc(catalog.Types(), func(t catalog.InstanceType) bool {
 		matches, _ := path.Match(argument, t.Name) // The pattern is valid.
@@ -166,14 +166,14 @@ func readFile(name string) ([]catalog.InstanceType, []entry, error) {
 	for i, item := range listed {
 		fields, ok := item.(map[string]any)
 		if !ok {
-			return nil, nil, fmt.Errorf("instance type %d: this is no object with a name", i+1)
+			return nil, nil, fmt.Errorf("instance type %d: this is not an object with a name", i+1)
 		}
 		e, isOwn, err := readEntry(fields)
 		if err != nil {
 			return nil, nil, fmt.Errorf("instance type %d: %w", i+1, err)
 		}
 		if slices.ContainsFunc(entries, func(other entry) bool { return other.Name == e.Name }) {
-			return nil, nil, fmt.Errorf("instance type %s is there twice", e.Name)
+			return nil, nil, fmt.Errorf("instance type %s appears twice", e.Name)
 		}
 		entries = append(entries, e)
 		if isOwn {

@@ -99,12 +99,12 @@ func TestFilesThatAreWrong(t *testing.T) {
 		"[]":                           "cannot unmarshal",
 		"cloud: x":                     "instanceTypes is missing: list the types there",
 		"instanceTypes: []":            "instanceTypes is missing",
-		"instanceTypes: [p5.48xlarge]": "instance type 1: this is no object with a name",
+		"instanceTypes: [p5.48xlarge]": "instance type 1: this is not an object with a name",
 		"instanceTypes: [{price: 1}]":  "instance type 1: name is missing",
 		"instanceTypes: [{name: p5.48xlarge, price: -1}]":                                             "p5.48xlarge: price -1 is negative",
 		"instanceTypes: [{name: p5.48xlarge, price: cheap}]":                                          "instance type 1: ",
 		"instanceTypes: [{name: p5.48xlarge, zone: a}]":                                               `unknown field "zone"`,
-		"instanceTypes: [{name: p5.48xlarge}, {name: p5.48xlarge}]":                                   "instance type p5.48xlarge is there twice",
+		"instanceTypes: [{name: p5.48xlarge}, {name: p5.48xlarge}]":                                   "instance type p5.48xlarge appears twice",
 		"instanceTypes: [{name: p5.40xlarge}]":                                                        `unknown instance type "p5.40xlarge"; known are: `,
 		"instanceTypes: [{name: box, gpus: 2}]":                                                       "box",
 		"instanceTypes: [{name: p5.48xlarge, labels: {a b: c}}]":                                      `p5.48xlarge: label "a b": `,
@@ -121,7 +121,7 @@ func TestFilesThatAreWrong(t *testing.T) {
 	for argument, want := range map[string]string{
 		"none.yaml": "instance types in none.yaml: there is no such file",
 		"z9*":       `instance types "z9*": no type has such a name`,
-		"[":         `instance types "[": this is no pattern: `,
+		"[":         `instance types "[": this is not a pattern: `,
 		"p5.1":      `unknown instance type "p5.1"`,
 	} {
 		if _, err := typefile.Load([]string{argument}, typefile.Options{}); err == nil || !strings.Contains(err.Error(), want) {

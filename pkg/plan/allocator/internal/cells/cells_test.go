@@ -354,7 +354,7 @@ func TestNoRegions(t *testing.T) {
 				labels: map[string][]string{zone: {"a"}, "rack": {"r"}},
 				target: []*corev1.NodeSelector{anyOf([]corev1.NodeSelectorRequirement{in(zone, "a"), in("rack", "s")}, []corev1.NodeSelectorRequirement{in(zone, "b")})},
 			},
-			"no combination of its labels is what the selectors ask for",
+			"no combination of its labels matches the selectors",
 		},
 		"too many": {
 			question{split: splits},

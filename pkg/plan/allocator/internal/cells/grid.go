@@ -80,7 +80,7 @@ func (s *Space) newGrid(domains []*domain) *Grid {
 	}
 	if len(g.Regions) == 0 {
 		if reason == "" {
-			reason = "no combination of its labels is what the selectors ask for"
+			reason = "no combination of its labels matches the selectors"
 		}
 		g.err = &Impossible{Reason: reason}
 	}
