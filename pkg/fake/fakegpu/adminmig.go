@@ -15,7 +15,7 @@ import (
 // SetMIGMode changes a GPU's MIG mode as an administrator does, under the rules
 // of nvmlDeviceSetMigMode.
 func (m *Machine) SetMIGMode(id string, enable bool) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		// A mode that stays pending is what was asked for.
 		_, ret := v.setMIGMode(enable)
 		switch {
@@ -37,14 +37,14 @@ func (m *Machine) SetMIGMode(id string, enable bool) error {
 // free one if negative. The MIG mode is turned on if it is off. It returns the
 // MIG device's UUID.
 func (m *Machine) CreateMIG(id, profile string, start int) (uuid string, err error) {
-	err = m.changeGPU(id, func(v view) error {
+	err = m.changeGPU(id, func(v gpuView) error {
 		uuid, err = v.createMIG(profile, start)
 		return err
 	})
 	return uuid, err
 }
 
-func (v view) createMIG(profileName string, start int) (string, error) {
+func (v gpuView) createMIG(profileName string, start int) (string, error) {
 	p, err := v.product.ProfileByName(profileName)
 	if err != nil {
 		return "", inputErrorf("%s", err)
@@ -96,7 +96,7 @@ func (m *Machine) DestroyMIG(id, partition string) error {
 	})
 }
 
-func (v view) destroyMIG(partition string) error {
+func (v gpuView) destroyMIG(partition string) error {
 	ids, err := v.matchInstances(partition)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (v view) destroyMIG(partition string) error {
 }
 
 // matchInstances are the ids of the GPU instances that are meant.
-func (v view) matchInstances(partition string) ([]int, error) {
+func (v gpuView) matchInstances(partition string) ([]int, error) {
 	if partition == "" {
 		return nil, inputErrorf(`name a partition, or "all"`)
 	}

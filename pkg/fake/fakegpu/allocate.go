@@ -62,7 +62,7 @@ func (s *state) holderPath(name string) string { return filepath.Join(s.dir, all
 
 // alive are the allocations of processes that have not ended. The other allocations are free,
 // even if nobody has taken them off the list yet.
-func (v view) alive() []allocation {
+func (v gpuView) alive() []allocation {
 	if len(v.Allocations) == 0 {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (v view) alive() []allocation {
 }
 
 // allocated is the memory of all allocations in bytes.
-func (v view) allocated() uint64 {
+func (v gpuView) allocated() uint64 {
 	var sum uint64
 	for _, a := range v.alive() {
 		sum += a.Bytes
@@ -85,7 +85,7 @@ func (v view) allocated() uint64 {
 }
 
 // allocatedIn is the GPU memory that a cgroup's processes hold, in bytes.
-func (v view) allocatedIn(cgroup cgroupID) uint64 {
+func (v gpuView) allocatedIn(cgroup cgroupID) uint64 {
 	var sum uint64
 	for _, a := range v.alive() {
 		if slices.Contains(a.Cgroups, cgroup) {
@@ -97,7 +97,7 @@ func (v view) allocatedIn(cgroup cgroupID) uint64 {
 
 // seen are the allocations of processes that have not ended, with the PIDs that this
 // process sees them under.
-func (v view) seen() []allocation {
+func (v gpuView) seen() []allocation {
 	pids := map[string]uint32{}
 	allocations := v.alive()
 	for i, a := range allocations {

@@ -349,7 +349,7 @@ func TestPIDIsTheOneOfWhoAsks(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(m.Dir(), "cgroup"), 0o700))
 	cmd := holding(t, m)
 	// As if it had said the PID of its container.
-	must(t, m.changeGPU("0", func(v view) error {
+	must(t, m.changeGPU("0", func(v gpuView) error {
 		v.Allocations[0].PID = 1
 		return nil
 	}))

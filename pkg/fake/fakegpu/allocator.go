@@ -68,7 +68,7 @@ func (a *Allocator) device() string {
 // Allocate takes bytes of the device's memory. It is ErrOutOfMemory if that is more
 // than the cgroup's limit or the device has left.
 func (a *Allocator) Allocate(bytes uint64) error {
-	return a.change("allocate memory of", func(v view) error {
+	return a.change("allocate memory of", func(v gpuView) error {
 		for _, limit := range v.Limits {
 			if !slices.Contains(a.cgroups, limit.ID) {
 				continue
@@ -96,7 +96,7 @@ func (a *Allocator) Work(percent uint32) error {
 	if percent > 100 {
 		return inputErrorf("a process keeps a device busy for at most 100 percent of the time, not %d", percent)
 	}
-	return a.change("keep busy", func(v view) error {
+	return a.change("keep busy", func(v gpuView) error {
 		for i := range v.Allocations {
 			if v.Allocations[i].Holder == a.holder.Name() {
 				v.Allocations[i].BusyPercent = 0
@@ -107,13 +107,13 @@ func (a *Allocator) Work(percent uint32) error {
 	})
 }
 
-func (a *Allocator) add(v view, what allocation) {
+func (a *Allocator) add(v gpuView, what allocation) {
 	what.Holder, what.Cgroups, what.PID, what.Name, what.MIGDevice = a.holder.Name(), a.cgroups, uint32(os.Getpid()), processName(), a.migDevice
 	v.Allocations = append(v.Allocations, what)
 }
 
 // change changes what the process does on its device.
-func (a *Allocator) change(doing string, change func(view) error) error {
+func (a *Allocator) change(doing string, change func(gpuView) error) error {
 	err := a.machine.update(func(st *state) error {
 		v, ok := st.byUUID(a.uuid)
 		if !ok || v.Lost || st.DriverVersion == "" {

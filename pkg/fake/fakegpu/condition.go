@@ -18,25 +18,25 @@ func RecoveryActions() []string { return condition.RecoveryActions }
 // have fields 226 and 227 only.
 const recoveryActionBranch = 570
 
-func (v view) hasRecoveryAction() bool {
+func (v gpuView) hasRecoveryAction() bool {
 	return fakeroot.Branch(v.state.DriverVersion) >= recoveryActionBranch
 }
 
 // remapsRows says whether the GPU remaps rows of its memory, as those since Ampere do.
 // Older ones retire pages.
-func (v view) remapsRows() bool {
+func (v gpuView) remapsRows() bool {
 	return v.product.Architecture != "Turing" && v.product.Architecture != "Volta"
 }
 
 // hasFabric says whether the GPU is registered with a fabric.
-func (v view) hasFabric() bool {
+func (v gpuView) hasFabric() bool {
 	return v.product.NVLink.Topology == products.TopologySwitch && v.hasGPM()
 }
 
 // UpdateCondition changes what the driver says about a GPU's health. Every process that waits
 // for a change of the recovery action wakes.
 func (m *Machine) UpdateCondition(id string, change func(*Condition)) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		c := v.Condition
 		change(&c)
 		c, err := c.Normal()
@@ -54,7 +54,7 @@ func (m *Machine) UpdateCondition(id string, change func(*Condition)) error {
 }
 
 // become gives the GPU another condition.
-func (v view) become(c Condition) {
+func (v gpuView) become(c Condition) {
 	if c.Action() != v.Condition.Action() && v.hasRecoveryAction() {
 		v.state.addEvent(v.uuid, nvml.EventTypeGpuRecoveryAction, 0)
 	}
@@ -68,21 +68,21 @@ func truth(yes bool) uint32 {
 	return 0
 }
 
-func (v view) GetRemappedRows() (correctable, uncorrectable int, pending, failed bool, ret nvml.Return) {
+func (v gpuView) GetRemappedRows() (correctable, uncorrectable int, pending, failed bool, ret nvml.Return) {
 	if !v.remapsRows() || len(v.Instances) > 0 {
 		return 0, 0, false, false, nvml.ERROR_NOT_SUPPORTED
 	}
 	return 0, 0, v.Condition.MemoryRepair == condition.Pending, v.Condition.MemoryRepair == condition.Failed, nvml.SUCCESS
 }
 
-func (v view) GetRetiredPagesPendingStatus() (nvml.EnableState, nvml.Return) {
+func (v gpuView) GetRetiredPagesPendingStatus() (nvml.EnableState, nvml.Return) {
 	if v.remapsRows() {
 		return nvml.FEATURE_DISABLED, nvml.ERROR_NOT_SUPPORTED
 	}
 	return nvml.EnableState(truth(v.Condition.MemoryRepair != "")), nvml.SUCCESS
 }
 
-func (v view) GetRepairStatus() (nvml.RepairStatus, nvml.Return) {
+func (v gpuView) GetRepairStatus() (nvml.RepairStatus, nvml.Return) {
 	if !v.remapsRows() {
 		return nvml.RepairStatus{}, nvml.ERROR_NOT_SUPPORTED
 	}
@@ -90,7 +90,7 @@ func (v view) GetRepairStatus() (nvml.RepairStatus, nvml.Return) {
 }
 
 // GetUnrepairableMemoryFlag_v1 is for Hopper and newer, as GPM is.
-func (v view) GetUnrepairableMemoryFlag_v1() (nvml.UnrepairableMemoryStatus_v1, nvml.Return) {
+func (v gpuView) GetUnrepairableMemoryFlag_v1() (nvml.UnrepairableMemoryStatus_v1, nvml.Return) {
 	if !v.hasGPM() {
 		return nvml.UnrepairableMemoryStatus_v1{}, nvml.ERROR_NOT_SUPPORTED
 	}

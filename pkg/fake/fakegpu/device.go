@@ -12,7 +12,7 @@ import (
 
 // device is the handle of a GPU. Two handles of the same GPU are equal. It holds
 // no facts: every call looks at the machine as it is then. Calls that need no more than
-// the GPU's state are methods of [view]; the handle's methods for them are generated.
+// the GPU's state are methods of [gpuView]; the handle's methods for them are generated.
 type device struct {
 	notsupported.Device
 	lib  *library
@@ -21,7 +21,7 @@ type device struct {
 
 // read is the start of every call on the GPU: what the GPU is now, or the code
 // that the call returns instead.
-func (d device) read(call string) (view, nvml.Return) {
+func (d device) read(call string) (gpuView, nvml.Return) {
 	if strings.HasPrefix(call, "Gpm") {
 		return d.readAs("nvml", call)
 	}
@@ -29,29 +29,29 @@ func (d device) read(call string) (view, nvml.Return) {
 }
 
 // readAs is read for a C function whose name has a different prefix.
-func (d device) readAs(prefix, call string) (view, nvml.Return) {
+func (d device) readAs(prefix, call string) (gpuView, nvml.Return) {
 	st, ret := d.lib.read(prefix + call)
 	if ret != nvml.SUCCESS {
-		return view{}, ret
+		return gpuView{}, ret
 	}
 	v, ok := st.byUUID(d.uuid)
 	if !ok {
-		return view{}, nvml.ERROR_GPU_IS_LOST
+		return gpuView{}, nvml.ERROR_GPU_IS_LOST
 	}
 	return v, v.failure(call)
 }
 
-func (v view) GetUUID() string { return v.uuid }
+func (v gpuView) GetUUID() string { return v.uuid }
 
-func (v view) GetName() string { return v.product.ProductName }
+func (v gpuView) GetName() string { return v.product.ProductName }
 
-func (v view) GetBrand() nvml.BrandType { return brands[v.product.Brand] }
+func (v gpuView) GetBrand() nvml.BrandType { return brands[v.product.Brand] }
 
-func (v view) GetArchitecture() nvml.DeviceArchitecture {
+func (v gpuView) GetArchitecture() nvml.DeviceArchitecture {
 	return architectures[v.product.Architecture]
 }
 
-func (v view) GetCudaComputeCapability() (int, int, nvml.Return) {
+func (v gpuView) GetCudaComputeCapability() (int, int, nvml.Return) {
 	major, minor, err := v.product.ComputeCapabilityNumbers()
 	if err != nil {
 		return 0, 0, nvml.ERROR_UNKNOWN
@@ -59,27 +59,27 @@ func (v view) GetCudaComputeCapability() (int, int, nvml.Return) {
 	return major, minor, nvml.SUCCESS
 }
 
-func (v view) GetIndex() int {
-	return slices.IndexFunc(v.state.present(), func(other view) bool { return other.uuid == v.uuid })
+func (v gpuView) GetIndex() int {
+	return slices.IndexFunc(v.state.present(), func(other gpuView) bool { return other.uuid == v.uuid })
 }
 
-func (v view) GetMinorNumber() int { return v.slot.Number }
+func (v gpuView) GetMinorNumber() int { return v.slot.Number }
 
-func (v view) GetSerial() string { return chassis.Serial(v.state.Node, v.Slot, v.product.Name) }
+func (v gpuView) GetSerial() string { return chassis.Serial(v.state.Node, v.Slot, v.product.Name) }
 
-func (v view) GetBoardPartNumber() string { return v.product.BoardPartNumber }
+func (v gpuView) GetBoardPartNumber() string { return v.product.BoardPartNumber }
 
-func (v view) GetBoardId() uint32 { return v.slot.Bus() << 8 }
+func (v gpuView) GetBoardId() uint32 { return v.slot.Bus() << 8 }
 
-func (v view) GetVbiosVersion() string { return "96.00.74.00.01" }
+func (v gpuView) GetVbiosVersion() string { return "96.00.74.00.01" }
 
-func (v view) GetNumGpuCores() int { return v.product.Cores }
+func (v gpuView) GetNumGpuCores() int { return v.product.Cores }
 
-func (v view) GetPciInfo() nvml.PciInfo {
+func (v gpuView) GetPciInfo() nvml.PciInfo {
 	return pciInfo(v.slot.Bus(), v.product.PCI.DeviceID, v.product.PCI.SubsystemID)
 }
 
-func (v view) GetPciInfoExt() nvml.PciInfoExt {
+func (v gpuView) GetPciInfoExt() nvml.PciInfoExt {
 	info := v.GetPciInfo()
 	return nvml.PciInfoExt{
 		Domain: info.Domain, Bus: info.Bus, Device: info.Device, PciDeviceId: info.PciDeviceId,
@@ -103,9 +103,9 @@ func copyChars(dst []int8, src string) {
 	}
 }
 
-func (v view) IsMigDeviceHandle() bool { return false }
+func (v gpuView) IsMigDeviceHandle() bool { return false }
 
-func (v view) GetMemoryInfo() nvml.Memory {
+func (v gpuView) GetMemoryInfo() nvml.Memory {
 	m := v.GetMemoryInfo_v2()
 	// Version 1 counts what the driver keeps as used.
 	return nvml.Memory{Total: m.Total, Free: m.Free, Used: m.Used + m.Reserved}
@@ -114,7 +114,7 @@ func (v view) GetMemoryInfo() nvml.Memory {
 const mebibyte = 1 << 20
 
 // GetMemoryInfo_v2 gives the GPU's memory in bytes.
-func (v view) GetMemoryInfo_v2() nvml.Memory_v2 {
+func (v gpuView) GetMemoryInfo_v2() nvml.Memory_v2 {
 	total := v.product.Memory.TotalMiB * mebibyte
 	reserved := v.product.Memory.ReservedMiB * mebibyte
 	used := min(max(v.Load.MemoryBytes, memoryOf(v.Load.Processes))+v.allocated(), total-reserved)
@@ -129,7 +129,7 @@ func memoryOf(processes []Process) uint64 {
 	return sum
 }
 
-func (v view) GetBAR1MemoryInfo() nvml.BAR1Memory {
+func (v gpuView) GetBAR1MemoryInfo() nvml.BAR1Memory {
 	// The BAR is the next power of two above the memory.
 	total := uint64(mebibyte)
 	for total < v.product.Memory.TotalMiB*mebibyte {
@@ -138,29 +138,29 @@ func (v view) GetBAR1MemoryInfo() nvml.BAR1Memory {
 	return nvml.BAR1Memory{Bar1Total: total, Bar1Free: total - mebibyte, Bar1Used: mebibyte}
 }
 
-func (v view) GetMemoryBusWidth() uint32 { return v.product.Memory.BusWidthBits }
+func (v gpuView) GetMemoryBusWidth() uint32 { return v.product.Memory.BusWidthBits }
 
-func (v view) GetComputeMode() nvml.ComputeMode { return nvml.COMPUTEMODE_DEFAULT }
+func (v gpuView) GetComputeMode() nvml.ComputeMode { return nvml.COMPUTEMODE_DEFAULT }
 
-func (v view) GetPersistenceMode() nvml.EnableState { return nvml.FEATURE_ENABLED }
+func (v gpuView) GetPersistenceMode() nvml.EnableState { return nvml.FEATURE_ENABLED }
 
-func (v view) GetVirtualizationMode() nvml.GpuVirtualizationMode {
+func (v gpuView) GetVirtualizationMode() nvml.GpuVirtualizationMode {
 	return nvml.GPU_VIRTUALIZATION_MODE_NONE
 }
 
-func (v view) GetGspFirmwareVersion() string { return v.state.DriverVersion }
+func (v gpuView) GetGspFirmwareVersion() string { return v.state.DriverVersion }
 
 // The PCIe link runs at its best.
 
-func (v view) GetCurrPcieLinkGeneration() int { return v.product.PCI.Generation }
+func (v gpuView) GetCurrPcieLinkGeneration() int { return v.product.PCI.Generation }
 
-func (v view) GetMaxPcieLinkGeneration() int { return v.product.PCI.Generation }
+func (v gpuView) GetMaxPcieLinkGeneration() int { return v.product.PCI.Generation }
 
-func (v view) GetCurrPcieLinkWidth() int { return v.product.PCI.Width }
+func (v gpuView) GetCurrPcieLinkWidth() int { return v.product.PCI.Width }
 
-func (v view) GetMaxPcieLinkWidth() int { return v.product.PCI.Width }
+func (v gpuView) GetMaxPcieLinkWidth() int { return v.product.PCI.Width }
 
-func (v view) GetPcieReplayCounter() int { return 0 }
+func (v gpuView) GetPcieReplayCounter() int { return 0 }
 
 // GetMultiGpuBoard gives 0: none of the products has two GPUs on a board.
-func (v view) GetMultiGpuBoard() int { return 0 }
+func (v gpuView) GetMultiGpuBoard() int { return 0 }

@@ -14,7 +14,7 @@ import (
 
 // migDevices are the MIG devices of a GPU: one for each compute instance, by
 // where they lie.
-func (v view) migDevices() []migView {
+func (v gpuView) migDevices() []migView {
 	instances := slices.SortedFunc(slices.Values(v.Instances), func(a, b migrules.Instance) int {
 		return a.Placement.Start - b.Placement.Start
 	})
@@ -33,14 +33,14 @@ func (v view) migDevices() []migView {
 				continue
 			}
 			devices = append(devices, migView{
-				view: v, gi: gi, ci: ci, profile: profile, compute: c, uuid: migUUID(v.uuid, gi, ci), index: len(devices),
+				gpuView: v, gi: gi, ci: ci, profile: profile, compute: c, uuid: migUUID(v.uuid, gi, ci), index: len(devices),
 			})
 		}
 	}
 	return devices
 }
 
-func (v view) GetMigMode() (current, pending int, ret nvml.Return) {
+func (v gpuView) GetMigMode() (current, pending int, ret nvml.Return) {
 	if v.product.MIG == nil {
 		return 0, 0, nvml.ERROR_NOT_SUPPORTED
 	}
@@ -63,7 +63,7 @@ func (d device) SetMigMode(mode int) (activation, ret nvml.Return) {
 		return nvml.ERROR_UNKNOWN, nvml.ERROR_INVALID_ARGUMENT
 	}
 	activation = nvml.SUCCESS
-	ret = d.change("SetMigMode", func(v view) nvml.Return {
+	ret = d.change("SetMigMode", func(v gpuView) nvml.Return {
 		var ret nvml.Return
 		activation, ret = v.setMIGMode(mode == nvml.DEVICE_MIG_ENABLE)
 		return ret
@@ -71,7 +71,7 @@ func (d device) SetMigMode(mode int) (activation, ret nvml.Return) {
 	return activation, ret
 }
 
-func (v view) setMIGMode(enable bool) (activation, ret nvml.Return) {
+func (v gpuView) setMIGMode(enable bool) (activation, ret nvml.Return) {
 	switch {
 	case v.product.MIG == nil:
 		return nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_NOT_SUPPORTED
@@ -99,7 +99,7 @@ func (e errReturn) Error() string { return e.code.Error() }
 
 // change makes a call that changes the GPU. The change is dropped unless the
 // function returns SUCCESS.
-func (d device) change(call string, f func(view) nvml.Return) nvml.Return {
+func (d device) change(call string, f func(gpuView) nvml.Return) nvml.Return {
 	if _, ret := d.read(call); ret != nvml.SUCCESS {
 		return ret
 	}
@@ -119,7 +119,7 @@ func (d device) change(call string, f func(view) nvml.Return) nvml.Return {
 	return returnOf(err)
 }
 
-func (v view) GetMaxMigDeviceCount() int {
+func (v gpuView) GetMaxMigDeviceCount() int {
 	if !v.MIGEnabled {
 		return 0
 	}
@@ -144,7 +144,7 @@ func (d device) GetMigDeviceHandleByIndex(index int) (nvml.Device, nvml.Return) 
 }
 
 // GetGpuInstanceProfileInfo takes an NVML_GPU_INSTANCE_PROFILE_* constant.
-func (v view) GetGpuInstanceProfileInfo(index int) (nvml.GpuInstanceProfileInfo, nvml.Return) {
+func (v gpuView) GetGpuInstanceProfileInfo(index int) (nvml.GpuInstanceProfileInfo, nvml.Return) {
 	p, ret := v.profile(index)
 	if ret != nvml.SUCCESS {
 		return nvml.GpuInstanceProfileInfo{}, ret
@@ -157,7 +157,7 @@ func (v view) GetGpuInstanceProfileInfo(index int) (nvml.GpuInstanceProfileInfo,
 	}, nvml.SUCCESS
 }
 
-func (v view) profile(index int) (*products.Profile, nvml.Return) {
+func (v gpuView) profile(index int) (*products.Profile, nvml.Return) {
 	if index < 0 || index >= nvml.GPU_INSTANCE_PROFILE_COUNT {
 		return nil, nvml.ERROR_INVALID_ARGUMENT
 	}
@@ -169,7 +169,7 @@ func (v view) profile(index int) (*products.Profile, nvml.Return) {
 }
 
 // GpuInstanceProfileName is the profile's name in later versions of its structure.
-func (v view) GpuInstanceProfileName(index int) (string, nvml.Return) {
+func (v gpuView) GpuInstanceProfileName(index int) (string, nvml.Return) {
 	p, ret := v.profile(index)
 	if ret != nvml.SUCCESS {
 		return "", ret
@@ -178,7 +178,7 @@ func (v view) GpuInstanceProfileName(index int) (string, nvml.Return) {
 }
 
 // namedProfile is the profile that the caller's structure names.
-func (v view) namedProfile(info *nvml.GpuInstanceProfileInfo) (*products.Profile, nvml.Return) {
+func (v gpuView) namedProfile(info *nvml.GpuInstanceProfileInfo) (*products.Profile, nvml.Return) {
 	if info == nil {
 		return nil, nvml.ERROR_INVALID_ARGUMENT
 	}
@@ -189,7 +189,7 @@ func (v view) namedProfile(info *nvml.GpuInstanceProfileInfo) (*products.Profile
 	return p, nvml.SUCCESS
 }
 
-func (v view) GetGpuInstancePossiblePlacements(info *nvml.GpuInstanceProfileInfo) ([]nvml.GpuInstancePlacement, nvml.Return) {
+func (v gpuView) GetGpuInstancePossiblePlacements(info *nvml.GpuInstanceProfileInfo) ([]nvml.GpuInstancePlacement, nvml.Return) {
 	p, ret := v.namedProfile(info)
 	if ret != nvml.SUCCESS {
 		return nil, ret
@@ -201,7 +201,7 @@ func (v view) GetGpuInstancePossiblePlacements(info *nvml.GpuInstanceProfileInfo
 	return places, ret
 }
 
-func (v view) GetGpuInstanceRemainingCapacity(info *nvml.GpuInstanceProfileInfo) (int, nvml.Return) {
+func (v gpuView) GetGpuInstanceRemainingCapacity(info *nvml.GpuInstanceProfileInfo) (int, nvml.Return) {
 	p, ret := v.namedProfile(info)
 	if ret != nvml.SUCCESS {
 		return 0, ret
@@ -225,7 +225,7 @@ func (d device) CreateGpuInstanceWithPlacement(info *nvml.GpuInstanceProfileInfo
 
 func (d device) createGPUInstance(call string, info *nvml.GpuInstanceProfileInfo, place *migrules.Placement) (nvml.GpuInstance, nvml.Return) {
 	var id int
-	ret := d.change(call, func(v view) nvml.Return {
+	ret := d.change(call, func(v gpuView) nvml.Return {
 		p, ret := v.namedProfile(info)
 		if ret != nvml.SUCCESS {
 			return ret
@@ -240,7 +240,7 @@ func (d device) createGPUInstance(call string, info *nvml.GpuInstanceProfileInfo
 }
 
 // addInstance makes a GPU instance, at the last free place if none is given.
-func (v view) addInstance(p *products.Profile, place *migrules.Placement) (int, nvml.Return) {
+func (v gpuView) addInstance(p *products.Profile, place *migrules.Placement) (int, nvml.Return) {
 	if !v.MIGEnabled {
 		return 0, nvml.ERROR_NOT_SUPPORTED
 	}

@@ -33,7 +33,7 @@ func newEventSet(l *library, last uint64) (*eventSet, error) {
 	return &eventSet{lib: l, freed: make(chan struct{}), types: map[string]uint64{}, last: last}, nil
 }
 
-func (v view) GetSupportedEventTypes() uint64 {
+func (v gpuView) GetSupportedEventTypes() uint64 {
 	types := uint64(nvml.EventTypeSingleBitEccError | nvml.EventTypeDoubleBitEccError | nvml.EventTypePState |
 		nvml.EventTypeXidCriticalError | nvml.EventTypeClock)
 	if v.product.MIG != nil {

@@ -17,7 +17,7 @@ import (
 const XIDFallenOffBus = 79
 
 // changeGPU changes one GPU, named by index, UUID or PCI address.
-func (m *Machine) changeGPU(id string, change func(view) error) error {
+func (m *Machine) changeGPU(id string, change func(gpuView) error) error {
 	return m.update(func(st *state) error {
 		v, err := st.find(id)
 		if err != nil {
@@ -48,7 +48,7 @@ func (m *Machine) AddGPU(product string, slotNumber int) (uuid string, err error
 		}
 		*g = gpu{Slot: g.Slot, Product: name}
 		uuid = chassis.GPUUUID(st.Node, g.Slot, name)
-		if err := st.view(g).resetMeter(); err != nil {
+		if err := st.viewOf(g).resetMeter(); err != nil {
 			return err
 		}
 		st.sortGPUs()
@@ -87,7 +87,7 @@ func (s *state) slotForNew(number int) (*gpu, error) {
 
 // RemoveGPU pulls a GPU out. Its partitions, load and faults are gone.
 func (m *Machine) RemoveGPU(id string) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		*v.gpu = gpu{Slot: v.Slot, Product: v.gpu.Product, Removed: true}
 		return nil
 	})
@@ -96,7 +96,7 @@ func (m *Machine) RemoveGPU(id string) error {
 // LoseGPU makes a GPU fall off the bus: it is still counted, but every call on it returns
 // ERROR_GPU_IS_LOST. XID 79 is raised.
 func (m *Machine) LoseGPU(id string) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if v.Lost {
 			return nil
 		}
@@ -108,7 +108,7 @@ func (m *Machine) LoseGPU(id string) error {
 
 // RestoreGPU brings a lost GPU back, as a reset does.
 func (m *Machine) RestoreGPU(id string) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		v.Lost = false
 		return nil
 	})
@@ -117,7 +117,7 @@ func (m *Machine) RestoreGPU(id string) error {
 // ResetGPU resets a GPU: it is no longer lost, what waits for a reset is repaired, and a
 // pending MIG mode is applied. As on real ones MIG partitions do not survive.
 func (m *Machine) ResetGPU(id string) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if v.busy() {
 			return fmt.Errorf("GPU %s cannot be reset: processes are using it", v.uuid)
 		}
@@ -141,7 +141,7 @@ func (m *Machine) Fail(id, property, code string) error {
 	if err := checkFailureCode(code); err != nil {
 		return err
 	}
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if v.Failures == nil {
 			v.Failures = map[string]string{}
 		}
@@ -157,7 +157,7 @@ func (m *Machine) Heal(id, property string) error {
 			return err
 		}
 	}
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if property == "" {
 			v.Failures = nil
 		}
@@ -169,7 +169,7 @@ func (m *Machine) Heal(id, property string) error {
 // RaiseXID raises an XID on a GPU. Every process that waits for it wakes. If NVIDIA's
 // catalog asks for a reset after it, so does the driver from then on.
 func (m *Machine) RaiseXID(id string, xid uint64) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		v.state.addEvent(v.uuid, nvml.EventTypeXidCriticalError, xid)
 		v.become(v.Condition.After(xid))
 		return nil
@@ -178,7 +178,7 @@ func (m *Machine) RaiseXID(id string, xid uint64) error {
 
 // RaiseInstanceXID raises an XID in one GPU instance of a GPU in MIG mode.
 func (m *Machine) RaiseInstanceXID(id string, xid uint64, instance int) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if _, ok := v.instance(instance); !ok {
 			return inputErrorf("GPU %s has no GPU instance %d", v.uuid, instance)
 		}
@@ -197,7 +197,7 @@ func (m *Machine) SetLoad(id string, load Load) error {
 
 // UpdateLoad changes what runs on a GPU.
 func (m *Machine) UpdateLoad(id string, change func(*Load) error) error {
-	return m.changeGPU(id, func(v view) error {
+	return m.changeGPU(id, func(v gpuView) error {
 		if err := v.settle(); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (m *Machine) UpdateLoad(id string, change func(*Load) error) error {
 	})
 }
 
-func (v view) checkLoad() error {
+func (v gpuView) checkLoad() error {
 	if v.Load.GPUPercent > 100 || v.Load.MemoryPercent > 100 {
 		return inputErrorf("utilization is in percent, 0 to 100")
 	}
@@ -261,7 +261,7 @@ func (m *Machine) SetDriverVersion(version string) (err error) {
 
 // unload drops the GPU state that only a loaded driver keeps: its partitions and, on GPUs that
 // change it without a reset, the MIG mode.
-func (v view) unload() {
+func (v gpuView) unload() {
 	v.Instances = nil
 	v.MIGPending = v.MIGPending && v.product.MIG.ModeNeedsReset
 	v.MIGEnabled = v.MIGPending

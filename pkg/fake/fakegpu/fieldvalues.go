@@ -29,7 +29,7 @@ func (d device) GetFieldValues(values []nvml.FieldValue) nvml.Return {
 }
 
 // fieldValue reads one value.
-func (v view) fieldValue(m meter, f *nvml.FieldValue) nvml.Return {
+func (v gpuView) fieldValue(m meter, f *nvml.FieldValue) nvml.Return {
 	switch f.FieldId {
 	case nvml.FI_DEV_MEMORY_TEMP:
 		if v.product.Memory.BusWidthBits < stackedMemoryBits {

@@ -21,7 +21,7 @@ const (
 // gpmArchitectures are those whose GPUs have GPM.
 var gpmArchitectures = []string{"Hopper", "Blackwell"}
 
-func (v view) hasGPM() bool { return slices.Contains(gpmArchitectures, v.product.Architecture) }
+func (v gpuView) hasGPM() bool { return slices.Contains(gpmArchitectures, v.product.Architecture) }
 
 // gpmSample is a sample buffer.
 type gpmSample struct {
@@ -45,7 +45,7 @@ type gpmReading struct {
 }
 
 // GpmQueryDeviceSupport says whether a GPU has GPM.
-func (v view) GpmQueryDeviceSupport() nvml.GpmSupport {
+func (v gpuView) GpmQueryDeviceSupport() nvml.GpmSupport {
 	support := nvml.GpmSupport{Version: nvml.GPM_SUPPORT_VERSION}
 	if v.hasGPM() {
 		support.IsSupportedDevice = 1
@@ -53,7 +53,7 @@ func (v view) GpmQueryDeviceSupport() nvml.GpmSupport {
 	return support
 }
 
-func (v migView) GpmQueryDeviceSupport() nvml.GpmSupport { return v.view.GpmQueryDeviceSupport() }
+func (v migView) GpmQueryDeviceSupport() nvml.GpmSupport { return v.gpuView.GpmQueryDeviceSupport() }
 
 // GpmSampleAlloc makes a sample buffer, which must be freed. Like its sample it does not
 // depend on the library's initialisation.
@@ -105,7 +105,7 @@ func (s *gpmSample) Free() nvml.Return {
 func (s *gpmSample) Get(d nvml.Device) nvml.Return {
 	switch d := d.(type) {
 	case device:
-		return s.fill(d, "GpmSampleGet", func(v view, m meter) (gpmReading, nvml.Return) {
+		return s.fill(d, "GpmSampleGet", func(v gpuView, m meter) (gpmReading, nvml.Return) {
 			return gpmReading{device: v.uuid, busy: m.Busy, pcie: true, nvlink: v.linked()}, nvml.SUCCESS
 		})
 	case migDevice:
@@ -124,7 +124,7 @@ func (s *gpmSample) MigGet(of nvml.Device, instance int) nvml.Return {
 	if !ok {
 		return nvml.ERROR_INVALID_ARGUMENT
 	}
-	return s.fill(d, "GpmMigSampleGet", func(v view, m meter) (gpmReading, nvml.Return) {
+	return s.fill(d, "GpmMigSampleGet", func(v gpuView, m meter) (gpmReading, nvml.Return) {
 		var busy, multiprocessors uint64
 		for _, on := range v.migDevices() {
 			if on.gi.ID == instance {
@@ -141,7 +141,7 @@ func (s *gpmSample) MigGet(of nvml.Device, instance int) nvml.Return {
 }
 
 // fill takes a sample.
-func (s *gpmSample) fill(d device, call string, take func(view, meter) (gpmReading, nvml.Return)) nvml.Return {
+func (s *gpmSample) fill(d device, call string, take func(gpuView, meter) (gpmReading, nvml.Return)) nvml.Return {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.freed {

@@ -63,7 +63,7 @@ func (h gpuInstanceHandle) readAs(prefix, call string) (instanceView, nvml.Retur
 	return v.instanceView(h.id)
 }
 
-func (v view) instanceView(id int) (instanceView, nvml.Return) {
+func (v gpuView) instanceView(id int) (instanceView, nvml.Return) {
 	gi, ok := v.instance(id)
 	if !ok {
 		return instanceView{}, nvml.ERROR_NOT_FOUND
@@ -89,10 +89,10 @@ func (h gpuInstanceHandle) GetInfo() (nvml.GpuInstanceInfo, nvml.Return) {
 // Destroy removes the instance. It returns ERROR_IN_USE while it has compute
 // instances.
 func (h gpuInstanceHandle) Destroy() nvml.Return {
-	return h.device.change("DestroyGpuInstance", func(v view) nvml.Return { return v.removeInstance(h.id) })
+	return h.device.change("DestroyGpuInstance", func(v gpuView) nvml.Return { return v.removeInstance(h.id) })
 }
 
-func (v view) removeInstance(id int) nvml.Return {
+func (v gpuView) removeInstance(id int) nvml.Return {
 	gi, ok := v.instance(id)
 	switch {
 	case !ok:
@@ -188,7 +188,7 @@ func (h gpuInstanceHandle) CreateComputeInstanceWithPlacement(info *nvml.Compute
 
 func (h gpuInstanceHandle) createCompute(call string, info *nvml.ComputeInstanceProfileInfo, place *migrules.Placement) (nvml.ComputeInstance, nvml.Return) {
 	var id int
-	ret := h.device.change(call, func(v view) nvml.Return {
+	ret := h.device.change(call, func(v gpuView) nvml.Return {
 		gi, ret := v.instanceView(h.id)
 		if ret != nvml.SUCCESS {
 			return ret
@@ -207,7 +207,7 @@ func (h gpuInstanceHandle) createCompute(call string, info *nvml.ComputeInstance
 }
 
 // addCompute makes a compute instance, at the first free place if none is given.
-func (v view) addCompute(gi *migrules.Instance, c migrules.ComputeProfile, place *migrules.Placement) (int, nvml.Return) {
+func (v gpuView) addCompute(gi *migrules.Instance, c migrules.ComputeProfile, place *migrules.Placement) (int, nvml.Return) {
 	free := c.FreePlacements(gi.Compute)
 	switch {
 	case place == nil && len(free) == 0:
@@ -278,12 +278,12 @@ func (h computeInstanceHandle) GetInfo() (nvml.ComputeInstanceInfo, nvml.Return)
 // Destroy removes the instance. It returns ERROR_IN_USE while processes run on
 // its MIG device.
 func (h computeInstanceHandle) Destroy() nvml.Return {
-	return h.gi.device.change("DestroyComputeInstance", func(v view) nvml.Return {
+	return h.gi.device.change("DestroyComputeInstance", func(v gpuView) nvml.Return {
 		return v.removeCompute(h.gi.id, h.id)
 	})
 }
 
-func (v view) removeCompute(giID, id int) nvml.Return {
+func (v gpuView) removeCompute(giID, id int) nvml.Return {
 	gi, ok := v.instance(giID)
 	if !ok {
 		return nvml.ERROR_NOT_FOUND

@@ -153,7 +153,7 @@ func (l *library) DeviceGetHandleByIndex(index int) (nvml.Device, nvml.Return) {
 // returns ERROR_GPU_IS_LOST if any of them is lost.
 func (l *library) search(symbol string) (*state, nvml.Return) {
 	st, ret := l.read(symbol)
-	if ret == nvml.SUCCESS && slices.ContainsFunc(st.present(), func(v view) bool { return v.Lost }) {
+	if ret == nvml.SUCCESS && slices.ContainsFunc(st.present(), func(v gpuView) bool { return v.Lost }) {
 		return nil, nvml.ERROR_GPU_IS_LOST
 	}
 	return st, ret
@@ -169,7 +169,7 @@ func (l *library) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) 
 		return l.device(uuid), ret
 	}
 	if m, ok := st.migDevice(uuid); ok {
-		return l.migDevice(m.view.uuid, m.uuid), ret
+		return l.migDevice(m.gpuView.uuid, m.uuid), ret
 	}
 	return nil, nvml.ERROR_NOT_FOUND
 }
@@ -191,7 +191,7 @@ func (l *library) DeviceGetHandleByPciBusId(busID string) (nvml.Device, nvml.Ret
 		return nil, ret
 	}
 	busID = strings.ToLower(busID)
-	return l.first(st, func(v view) bool {
+	return l.first(st, func(v gpuView) bool {
 		address := v.slot.PCIBusID()
 		return busID == address || busID == "0000"+address || busID == strings.TrimPrefix(address, "0000:")
 	})
@@ -203,11 +203,11 @@ func (l *library) DeviceGetHandleBySerial(serial string) (nvml.Device, nvml.Retu
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
-	return l.first(st, func(v view) bool { return v.GetSerial() == serial })
+	return l.first(st, func(v gpuView) bool { return v.GetSerial() == serial })
 }
 
 // first is the first GPU that matches.
-func (l *library) first(st *state, matches func(view) bool) (nvml.Device, nvml.Return) {
+func (l *library) first(st *state, matches func(gpuView) bool) (nvml.Device, nvml.Return) {
 	views := st.present()
 	i := slices.IndexFunc(views, matches)
 	if i < 0 {

@@ -101,7 +101,7 @@ func (g *gpu) limitOf(cgroup cgroupID) (memoryLimit, bool) {
 // memory, in bytes. Soft 0 and hard NVML_DEVICE_MEMORY_LIMIT_MAX end the limit.
 // Nothing here uses the soft limit: no fake program is ever asked to give memory back.
 func (d device) SetMemoryLimits_v1(cgroup string, soft, hard uint64) nvml.Return {
-	return d.change("SetMemoryLimits_v1", func(v view) nvml.Return {
+	return d.change("SetMemoryLimits_v1", func(v gpuView) nvml.Return {
 		none := soft == 0 && hard == memoryLimitMax
 		if soft > hard || hard > v.product.Memory.TotalMiB*mebibyte && !none {
 			return nvml.ERROR_INVALID_ARGUMENT

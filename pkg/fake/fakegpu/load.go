@@ -8,7 +8,7 @@ type processLoad struct {
 
 // running are the processes on the GPU: those of its load, and those with
 // allocations, which have the PID that this process sees.
-func (v view) running() []Process {
+func (v gpuView) running() []Process {
 	loads := v.processLoads(v.seen())
 	processes := make([]Process, len(loads))
 	for i, p := range loads {
@@ -19,7 +19,7 @@ func (v view) running() []Process {
 
 // processLoads are the processes of the GPU's load and those with allocations, with
 // what each of them keeps busy by itself.
-func (v view) processLoads(allocations []allocation) []processLoad {
+func (v gpuView) processLoads(allocations []allocation) []processLoad {
 	loads := make([]processLoad, 0, len(v.Load.Processes)+len(allocations))
 	for _, p := range v.Load.Processes {
 		loads = append(loads, processLoad{Process: p})
@@ -41,7 +41,7 @@ func (v view) processLoads(allocations []allocation) []processLoad {
 // busyOn are the processes on a MIG device, or on the GPU itself if it is empty, and how busy
 // they keep it together, in percent. Processes that do not say what they do share the GPU's
 // utilization evenly. The total never exceeds 100; if it would, each is scaled down.
-func (v view) busyOn(migDevice string, allocations []allocation) (loads []processLoad, percent uint32) {
+func (v gpuView) busyOn(migDevice string, allocations []allocation) (loads []processLoad, percent uint32) {
 	var silent []int
 	for _, p := range v.processLoads(allocations) {
 		if p.MIGDevice != migDevice {
@@ -103,7 +103,7 @@ const whole = 10_000
 
 // activity is how busy the GPU is as a whole, and each of its MIG devices by UUID. In MIG
 // mode a device counts by its multiprocessors; a load without processes is the GPU's.
-func (v view) activity(allocations []allocation) (gpu uint64, migDevices map[string]uint64) {
+func (v gpuView) activity(allocations []allocation) (gpu uint64, migDevices map[string]uint64) {
 	if !v.MIGEnabled {
 		_, percent := v.busyOn("", allocations)
 		return uint64(percent) * (whole / 100), nil
@@ -123,7 +123,7 @@ func (v view) activity(allocations []allocation) (gpu uint64, migDevices map[str
 }
 
 // busyNow is how busy the GPU is, in percent.
-func (v view) busyNow() uint32 {
+func (v gpuView) busyNow() uint32 {
 	gpu, _ := v.activity(v.seen())
 	return uint32(gpu / (whole / 100))
 }

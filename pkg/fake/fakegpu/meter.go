@@ -36,10 +36,10 @@ type meter struct {
 	MIGDevices map[string]uint64 `json:"migDevices,omitempty"`
 }
 
-func (v view) meterPath() string { return filepath.Join(v.state.dir, meterDir, v.uuid+".json") }
+func (v gpuView) meterPath() string { return filepath.Join(v.state.dir, meterDir, v.uuid+".json") }
 
 // meter is the GPU's meter at the time that its load last changed.
-func (v view) meter() (meter, error) {
+func (v gpuView) meter() (meter, error) {
 	data, err := os.ReadFile(v.meterPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		created := v.state.CreatedSeconds * 1_000_000
@@ -57,7 +57,7 @@ func (v view) meter() (meter, error) {
 
 // meterAt is the GPU's meter at a time. Processes that ended count until they are taken off the
 // list.
-func (v view) meterAt(now time.Time) (meter, error) {
+func (v gpuView) meterAt(now time.Time) (meter, error) {
 	m, err := v.meter()
 	if err != nil {
 		return meter{}, err
@@ -78,7 +78,7 @@ func (v view) meterAt(now time.Time) (meter, error) {
 
 // settle brings the meter up to now. It is called before a change of the load, under
 // the machine's lock.
-func (v view) settle() error {
+func (v gpuView) settle() error {
 	m, err := v.meterAt(time.Now())
 	if err != nil {
 		return err
@@ -87,12 +87,12 @@ func (v view) settle() error {
 }
 
 // resetMeter restarts the meter.
-func (v view) resetMeter() error {
+func (v gpuView) resetMeter() error {
 	now := time.Now().UnixMicro()
 	return v.writeMeter(meter{StartMicros: now, AtMicros: now})
 }
 
-func (v view) writeMeter(m meter) error {
+func (v gpuView) writeMeter(m meter) error {
 	data, err := json.Marshal(m)
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(v.meterPath()), 0o755)
@@ -127,19 +127,19 @@ func (m *Machine) reap(uuid string) error {
 }
 
 // readMeter is the start of a call that needs the meter as it is now.
-func (d device) readMeter(call string) (view, meter, nvml.Return) {
+func (d device) readMeter(call string) (gpuView, meter, nvml.Return) {
 	v, ret := d.read(call)
 	if ret != nvml.SUCCESS {
-		return view{}, meter{}, ret
+		return gpuView{}, meter{}, ret
 	}
 	m, err := d.meter(v)
 	if err != nil {
-		return view{}, meter{}, nvml.ERROR_UNKNOWN
+		return gpuView{}, meter{}, nvml.ERROR_UNKNOWN
 	}
 	return v, m, ret
 }
 
-func (d device) meter(v view) (meter, error) {
+func (d device) meter(v gpuView) (meter, error) {
 	if len(v.alive()) != len(v.Allocations) {
 		if err := d.lib.machine.reap(d.uuid); err != nil {
 			return meter{}, err
@@ -180,7 +180,7 @@ func (l *library) neverBack(uuid string, m meter) meter {
 
 // milliJoules is the energy drawn: an idle GPU's all the time, and the rest up to the
 // limit while it was busy.
-func (v view) milliJoules(m meter) uint64 {
+func (v gpuView) milliJoules(m meter) uint64 {
 	p := v.product.Power
 	elapsed := uint64(max(m.AtMicros-m.StartMicros, 0))
 	return elapsed*uint64(p.IdleWatts)/1000 + m.Busy/whole*uint64(p.LimitWatts-p.IdleWatts)/1000

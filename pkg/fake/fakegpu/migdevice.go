@@ -12,7 +12,7 @@ import (
 
 // migView is one MIG device of a state: a compute instance in its GPU instance.
 type migView struct {
-	view
+	gpuView
 	gi      migrules.Instance
 	ci      migrules.ComputeInstance
 	profile *products.Profile

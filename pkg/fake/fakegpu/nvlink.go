@@ -17,7 +17,7 @@ const nvSwitchDeviceID = 0x22a310de
 
 // link checks that the GPU has the NVLink of that number and reports whether it
 // is connected.
-func (v view) link(number int) (connected bool, ret nvml.Return) {
+func (v gpuView) link(number int) (connected bool, ret nvml.Return) {
 	switch {
 	case v.product.NVLink.Topology == products.TopologyNone:
 		return false, nvml.ERROR_NOT_SUPPORTED
@@ -28,13 +28,13 @@ func (v view) link(number int) (connected bool, ret nvml.Return) {
 }
 
 // linked says whether the GPU's NVLink connections are up.
-func (v view) linked() bool {
+func (v gpuView) linked() bool {
 	return v.product.NVLink.Topology == products.TopologySwitch || len(v.nvlinkPeers()) > 0
 }
 
 // GetNvLinkState says whether a link is up. A GPU that is lost keeps its
 // neighbour's links up; one that is pulled out does not.
-func (v view) GetNvLinkState(link int) (nvml.EnableState, nvml.Return) {
+func (v gpuView) GetNvLinkState(link int) (nvml.EnableState, nvml.Return) {
 	connected, ret := v.link(link)
 	if connected {
 		return nvml.FEATURE_ENABLED, ret
@@ -42,12 +42,12 @@ func (v view) GetNvLinkState(link int) (nvml.EnableState, nvml.Return) {
 	return nvml.FEATURE_DISABLED, ret
 }
 
-func (v view) GetNvLinkVersion(link int) (uint32, nvml.Return) {
+func (v gpuView) GetNvLinkVersion(link int) (uint32, nvml.Return) {
 	_, ret := v.link(link)
 	return v.product.NVLink.Version, ret
 }
 
-func (v view) GetNvLinkRemoteDeviceType(link int) (nvml.IntNvLinkDeviceType, nvml.Return) {
+func (v gpuView) GetNvLinkRemoteDeviceType(link int) (nvml.IntNvLinkDeviceType, nvml.Return) {
 	connected, ret := v.link(link)
 	switch {
 	case !connected:
@@ -58,7 +58,7 @@ func (v view) GetNvLinkRemoteDeviceType(link int) (nvml.IntNvLinkDeviceType, nvm
 	return nvml.NVLINK_DEVICE_TYPE_GPU, ret
 }
 
-func (v view) GetNvLinkRemotePciInfo(link int) (nvml.PciInfo, nvml.Return) {
+func (v gpuView) GetNvLinkRemotePciInfo(link int) (nvml.PciInfo, nvml.Return) {
 	connected, ret := v.link(link)
 	switch {
 	case !connected:
@@ -71,7 +71,7 @@ func (v view) GetNvLinkRemotePciInfo(link int) (nvml.PciInfo, nvml.Return) {
 	return peers[link%len(peers)].GetPciInfo(), ret
 }
 
-func (v view) GetNvLinkCapability(link int, capability nvml.NvLinkCapability) (uint32, nvml.Return) {
+func (v gpuView) GetNvLinkCapability(link int, capability nvml.NvLinkCapability) (uint32, nvml.Return) {
 	_, ret := v.link(link)
 	if capability == nvml.NVLINK_CAP_P2P_SUPPORTED || capability == nvml.NVLINK_CAP_P2P_ATOMICS {
 		return 1, ret
@@ -88,7 +88,7 @@ const fabricHealth = 1<<nvml.GPU_FABRIC_HEALTH_MASK_SHIFT_INCORRECT_CONFIGURATIO
 
 // GetGpuFabricInfo_v4 says whether a GPU behind NVSwitches has joined its fabric. A fabric
 // of one machine has no cluster: the UUID is zero, and so is the number of every clique.
-func (v view) GetGpuFabricInfo_v4() (nvml.GpuFabricInfo_v4, nvml.Return) {
+func (v gpuView) GetGpuFabricInfo_v4() (nvml.GpuFabricInfo_v4, nvml.Return) {
 	info := nvml.GpuFabricInfo_v4{
 		State: v.Condition.FabricState(), HealthMask: fabricHealth,
 		HealthSummary: nvml.GPU_FABRIC_HEALTH_SUMMARY_HEALTHY, NumCliques: 2,
@@ -106,7 +106,7 @@ func (v view) GetGpuFabricInfo_v4() (nvml.GpuFabricInfo_v4, nvml.Return) {
 	return info, nvml.SUCCESS
 }
 
-func (v view) GetGpuFabricInfo() (nvml.GpuFabricInfo, nvml.Return) {
+func (v gpuView) GetGpuFabricInfo() (nvml.GpuFabricInfo, nvml.Return) {
 	info, ret := v.GetGpuFabricInfo_v4()
 	return nvml.GpuFabricInfo{State: info.State}, ret
 }
@@ -114,15 +114,15 @@ func (v view) GetGpuFabricInfo() (nvml.GpuFabricInfo, nvml.Return) {
 // cpusPerNode is how many CPUs each NUMA node of a machine has.
 const cpusPerNode = 64
 
-func (v view) GetCpuAffinity(cpus int) ([]uint, nvml.Return) {
+func (v gpuView) GetCpuAffinity(cpus int) ([]uint, nvml.Return) {
 	return v.GetCpuAffinityWithinScope(cpus, nvml.AFFINITY_SCOPE_NODE)
 }
 
-func (v view) GetCpuAffinityWithinScope(cpus int, scope nvml.AffinityScope) ([]uint, nvml.Return) {
+func (v gpuView) GetCpuAffinityWithinScope(cpus int, scope nvml.AffinityScope) ([]uint, nvml.Return) {
 	return affinity(cpus, scope, v.slot.NUMANode()*cpusPerNode, cpusPerNode)
 }
 
-func (v view) GetMemoryAffinity(nodes int, scope nvml.AffinityScope) ([]uint, nvml.Return) {
+func (v gpuView) GetMemoryAffinity(nodes int, scope nvml.AffinityScope) ([]uint, nvml.Return) {
 	return affinity(nodes, scope, v.slot.NUMANode(), 1)
 }
 
@@ -140,7 +140,7 @@ func affinity(numbers int, scope nvml.AffinityScope, first, count int) ([]uint, 
 }
 
 // ancestor says how near two GPUs are on PCIe.
-func (v view) ancestor(w view) nvml.GpuTopologyLevel {
+func (v gpuView) ancestor(w gpuView) nvml.GpuTopologyLevel {
 	switch {
 	case v.uuid == w.uuid:
 		return nvml.TOPOLOGY_INTERNAL
@@ -152,7 +152,7 @@ func (v view) ancestor(w view) nvml.GpuTopologyLevel {
 	return nvml.TOPOLOGY_SYSTEM
 }
 
-func (v view) GetTopologyCommonAncestor(other nvml.Device) (nvml.GpuTopologyLevel, nvml.Return) {
+func (v gpuView) GetTopologyCommonAncestor(other nvml.Device) (nvml.GpuTopologyLevel, nvml.Return) {
 	w, ret := v.other(other)
 	if ret != nvml.SUCCESS {
 		return nvml.TOPOLOGY_SYSTEM, ret
@@ -177,13 +177,13 @@ func (d device) GetTopologyNearestGpus(level nvml.GpuTopologyLevel) ([]nvml.Devi
 
 // GetP2PStatus says whether two GPUs reach each other: over NVLink where there
 // is one, else over PCIe under the same root.
-func (v view) GetP2PStatus(other nvml.Device, capability nvml.GpuP2PCapsIndex) (nvml.GpuP2PStatus, nvml.Return) {
+func (v gpuView) GetP2PStatus(other nvml.Device, capability nvml.GpuP2PCapsIndex) (nvml.GpuP2PStatus, nvml.Return) {
 	w, ret := v.other(other)
 	if ret != nvml.SUCCESS {
 		return nvml.P2P_STATUS_UNKNOWN, ret
 	}
 	linked := v.product.NVLink.Topology == products.TopologySwitch && w.product.NVLink.Topology == products.TopologySwitch
-	linked = linked || slices.ContainsFunc(v.nvlinkPeers(), func(peer view) bool { return peer.uuid == w.uuid })
+	linked = linked || slices.ContainsFunc(v.nvlinkPeers(), func(peer gpuView) bool { return peer.uuid == w.uuid })
 	if linked || (capability != nvml.P2P_CAPS_INDEX_NVLINK && v.slot.Root() == w.slot.Root()) {
 		return nvml.P2P_STATUS_OK, ret
 	}
@@ -192,17 +192,17 @@ func (v view) GetP2PStatus(other nvml.Device, capability nvml.GpuP2PCapsIndex) (
 
 // other finds another GPU of the machine. Its handle may be wrapped, so it is known by its
 // UUID.
-func (v view) other(d nvml.Device) (view, nvml.Return) {
+func (v gpuView) other(d nvml.Device) (gpuView, nvml.Return) {
 	if d == nil {
-		return view{}, nvml.ERROR_INVALID_ARGUMENT
+		return gpuView{}, nvml.ERROR_INVALID_ARGUMENT
 	}
 	uuid, ret := d.GetUUID()
 	if ret != nvml.SUCCESS {
-		return view{}, ret
+		return gpuView{}, ret
 	}
 	w, ok := v.state.byUUID(uuid)
 	if !ok {
-		return view{}, nvml.ERROR_GPU_IS_LOST
+		return gpuView{}, nvml.ERROR_GPU_IS_LOST
 	}
 	return w, ret
 }

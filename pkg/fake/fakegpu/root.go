@@ -21,7 +21,7 @@ func (s *state) inRoot() fakeroot.Machine {
 	return m
 }
 
-func (v view) inRoot() fakeroot.GPU {
+func (v gpuView) inRoot() fakeroot.GPU {
 	g := fakeroot.GPU{
 		Minor: v.slot.Number, UUID: v.uuid, ProductName: v.product.ProductName,
 		PCIBusID: v.slot.PCIBusID(), PCIRoot: v.slot.Root(), PCIDeviceID: v.product.PCI.DeviceID, NUMANode: v.slot.NUMANode(),

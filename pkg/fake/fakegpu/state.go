@@ -45,7 +45,7 @@ type state struct {
 	// dir is the machine's folder.
 	dir string
 	// views caches the result of present, for a state that no longer changes.
-	views []view
+	views []gpuView
 }
 
 // gpu is one GPU of the machine.
@@ -148,8 +148,8 @@ func parseState(data []byte, dir string) (*state, error) {
 	return s, nil
 }
 
-// view is one GPU of a state, with what its slot and product say.
-type view struct {
+// gpuView is one GPU of a state, with what its slot and product say.
+type gpuView struct {
 	*gpu
 	state   *state
 	slot    chassis.Slot
@@ -157,25 +157,25 @@ type view struct {
 	uuid    string
 }
 
-func (s *state) view(g *gpu) view {
-	return view{
+func (s *state) viewOf(g *gpu) gpuView {
+	return gpuView{
 		gpu: g, state: s, slot: chassis.At(s.Bays, g.Slot), product: knownProduct(g.Product),
 		uuid: chassis.GPUUUID(s.Node, g.Slot, g.Product),
 	}
 }
 
 // present are the GPUs in the machine, by PCI address, which is NVML's order.
-func (s *state) present() []view {
+func (s *state) present() []gpuView {
 	if s.views != nil {
 		return s.views
 	}
-	views := make([]view, 0, len(s.GPUs))
+	views := make([]gpuView, 0, len(s.GPUs))
 	for i := range s.GPUs {
 		if !s.GPUs[i].Removed {
-			views = append(views, s.view(&s.GPUs[i]))
+			views = append(views, s.viewOf(&s.GPUs[i]))
 		}
 	}
-	slices.SortFunc(views, func(a, b view) int { return a.slot.Place - b.slot.Place })
+	slices.SortFunc(views, func(a, b gpuView) int { return a.slot.Place - b.slot.Place })
 	return views
 }
 
@@ -186,17 +186,17 @@ func (s *state) freeze() *state {
 }
 
 // byUUID finds a GPU in the machine.
-func (s *state) byUUID(uuid string) (view, bool) {
+func (s *state) byUUID(uuid string) (gpuView, bool) {
 	for _, v := range s.present() {
 		if v.uuid == uuid {
 			return v, true
 		}
 	}
-	return view{}, false
+	return gpuView{}, false
 }
 
 // find looks a GPU up by index, UUID or PCI address.
-func (s *state) find(id string) (view, error) {
+func (s *state) find(id string) (gpuView, error) {
 	views := s.present()
 	known := make([]string, 0, len(views))
 	for i, v := range views {
@@ -206,14 +206,14 @@ func (s *state) find(id string) (view, error) {
 		known = append(known, fmt.Sprintf("%d (%s, %s)", i, v.slot.PCIBusID(), v.uuid))
 	}
 	if len(known) == 0 {
-		return view{}, inputErrorf("no GPU %q: the machine has no GPUs", id)
+		return gpuView{}, inputErrorf("no GPU %q: the machine has no GPUs", id)
 	}
-	return view{}, inputErrorf("no GPU %q; the machine has: %s", id, strings.Join(known, ", "))
+	return gpuView{}, inputErrorf("no GPU %q; the machine has: %s", id, strings.Join(known, ", "))
 }
 
 // nvlinkPeers are the GPUs at the other ends of direct NVLink connections.
-func (v view) nvlinkPeers() []view {
-	var peers []view
+func (v gpuView) nvlinkPeers() []gpuView {
+	var peers []gpuView
 	for _, other := range v.state.present() {
 		if other.product == v.product && v.product.NVLink.Topology.Linked(v.Slot, other.Slot) {
 			peers = append(peers, other)
@@ -233,7 +233,7 @@ func (g *gpu) instance(id int) (*migrules.Instance, bool) {
 }
 
 // busy reports whether processes use the GPU.
-func (v view) busy() bool { return len(v.running()) > 0 }
+func (v gpuView) busy() bool { return len(v.running()) > 0 }
 
 // addEvent records an event of the whole GPU.
 func (s *state) addEvent(uuid string, kind, data uint64) {

@@ -79,7 +79,7 @@ func (m *Machine) Summary() (Summary, error) {
 	return s, nil
 }
 
-func (v view) summary(index int) GPUSummary {
+func (v gpuView) summary(index int) GPUSummary {
 	memory := v.GetMemoryInfo_v2()
 	g := GPUSummary{
 		Index: index, Slot: v.Slot, Minor: v.slot.Number, Product: v.product.Name, ProductName: v.product.ProductName,
@@ -105,7 +105,7 @@ func (v view) summary(index int) GPUSummary {
 	return g
 }
 
-func (v view) migModeName() string {
+func (v gpuView) migModeName() string {
 	switch {
 	case v.product.MIG == nil:
 		return ""

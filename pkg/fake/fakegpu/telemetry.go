@@ -10,21 +10,21 @@ import (
 // one draws its limit.
 
 // GetPowerUsage gives the draw at the GPU's utilization, in milliwatts.
-func (v view) GetPowerUsage() uint32 {
+func (v gpuView) GetPowerUsage() uint32 {
 	p := v.product.Power
 	busy, _ := v.activity(v.seen())
 	return p.IdleWatts*1000 + uint32(uint64(p.LimitWatts-p.IdleWatts)*1000*busy/whole)
 }
 
-func (v view) GetPowerManagementMode() nvml.EnableState { return nvml.FEATURE_ENABLED }
+func (v gpuView) GetPowerManagementMode() nvml.EnableState { return nvml.FEATURE_ENABLED }
 
-func (v view) GetPowerManagementLimit() uint32 { return v.product.Power.LimitWatts * 1000 }
+func (v gpuView) GetPowerManagementLimit() uint32 { return v.product.Power.LimitWatts * 1000 }
 
-func (v view) GetPowerManagementDefaultLimit() uint32 { return v.GetPowerManagementLimit() }
+func (v gpuView) GetPowerManagementDefaultLimit() uint32 { return v.GetPowerManagementLimit() }
 
-func (v view) GetEnforcedPowerLimit() uint32 { return v.GetPowerManagementLimit() }
+func (v gpuView) GetEnforcedPowerLimit() uint32 { return v.GetPowerManagementLimit() }
 
-func (v view) GetPowerManagementLimitConstraints() (uint32, uint32) {
+func (v gpuView) GetPowerManagementLimitConstraints() (uint32, uint32) {
 	return v.product.Power.MinWatts * 1000, v.GetPowerManagementLimit()
 }
 
@@ -38,7 +38,7 @@ func (d device) GetTotalEnergyConsumption() (uint64, nvml.Return) {
 	return v.milliJoules(m), ret
 }
 
-func (v view) GetTemperature(sensor nvml.TemperatureSensors) (uint32, nvml.Return) {
+func (v gpuView) GetTemperature(sensor nvml.TemperatureSensors) (uint32, nvml.Return) {
 	if sensor != nvml.TEMPERATURE_GPU {
 		return 0, nvml.ERROR_INVALID_ARGUMENT
 	}
@@ -46,9 +46,9 @@ func (v view) GetTemperature(sensor nvml.TemperatureSensors) (uint32, nvml.Retur
 }
 
 // temperature is the GPU's in degrees Celsius.
-func (v view) temperature() uint32 { return 30 + v.busyNow()*2/5 }
+func (v gpuView) temperature() uint32 { return 30 + v.busyNow()*2/5 }
 
-func (v view) GetTemperatureThreshold(threshold nvml.TemperatureThresholds) (uint32, nvml.Return) {
+func (v gpuView) GetTemperatureThreshold(threshold nvml.TemperatureThresholds) (uint32, nvml.Return) {
 	switch threshold {
 	case nvml.TEMPERATURE_THRESHOLD_SHUTDOWN:
 		return 95, nvml.SUCCESS
@@ -61,7 +61,7 @@ func (v view) GetTemperatureThreshold(threshold nvml.TemperatureThresholds) (uin
 }
 
 // GetMaxClockInfo is in MHz.
-func (v view) GetMaxClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
+func (v gpuView) GetMaxClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
 	switch clock {
 	case nvml.CLOCK_GRAPHICS, nvml.CLOCK_SM:
 		return v.product.Clocks.GraphicsMHz, nvml.SUCCESS
@@ -76,7 +76,7 @@ func (v view) GetMaxClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
 // idleClockMHz is what an idle GPU's cores run at.
 const idleClockMHz = 345
 
-func (v view) GetClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
+func (v gpuView) GetClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
 	highest, ret := v.GetMaxClockInfo(clock)
 	if ret == nvml.SUCCESS && clock != nvml.CLOCK_MEM && v.busyNow() == 0 {
 		return idleClockMHz, ret
@@ -84,9 +84,9 @@ func (v view) GetClockInfo(clock nvml.ClockType) (uint32, nvml.Return) {
 	return highest, ret
 }
 
-func (v view) GetPerformanceState() nvml.Pstates { return nvml.PSTATE_0 }
+func (v gpuView) GetPerformanceState() nvml.Pstates { return nvml.PSTATE_0 }
 
-func (v view) GetCurrentClocksEventReasons() uint64 {
+func (v gpuView) GetCurrentClocksEventReasons() uint64 {
 	if v.busyNow() == 0 {
 		return nvml.ClocksEventReasonGpuIdle
 	}
@@ -94,7 +94,7 @@ func (v view) GetCurrentClocksEventReasons() uint64 {
 }
 
 // GetUtilizationRates is not supported while the GPU is in MIG mode, as with real ones.
-func (v view) GetUtilizationRates() (nvml.Utilization, nvml.Return) {
+func (v gpuView) GetUtilizationRates() (nvml.Utilization, nvml.Return) {
 	if v.MIGEnabled {
 		return nvml.Utilization{}, nvml.ERROR_NOT_SUPPORTED
 	}
@@ -105,24 +105,24 @@ func (v view) GetUtilizationRates() (nvml.Utilization, nvml.Return) {
 // measured.
 const samplingMicroseconds = 167_000
 
-func (v view) GetEncoderUtilization() (uint32, uint32) { return 0, samplingMicroseconds }
+func (v gpuView) GetEncoderUtilization() (uint32, uint32) { return 0, samplingMicroseconds }
 
-func (v view) GetDecoderUtilization() (uint32, uint32) { return 0, samplingMicroseconds }
+func (v gpuView) GetDecoderUtilization() (uint32, uint32) { return 0, samplingMicroseconds }
 
-func (v view) GetPcieThroughput(nvml.PcieUtilCounter) uint32 { return v.busyNow() * 1000 }
+func (v gpuView) GetPcieThroughput(nvml.PcieUtilCounter) uint32 { return v.busyNow() * 1000 }
 
 // ECC is on and has counted nothing.
 
-func (v view) GetEccMode() (current, pending nvml.EnableState) {
+func (v gpuView) GetEccMode() (current, pending nvml.EnableState) {
 	return nvml.FEATURE_ENABLED, nvml.FEATURE_ENABLED
 }
 
-func (v view) GetTotalEccErrors(nvml.MemoryErrorType, nvml.EccCounterType) uint64 { return 0 }
+func (v gpuView) GetTotalEccErrors(nvml.MemoryErrorType, nvml.EccCounterType) uint64 { return 0 }
 
-func (v view) GetRetiredPages(nvml.PageRetirementCause) []uint64 { return nil }
+func (v gpuView) GetRetiredPages(nvml.PageRetirementCause) []uint64 { return nil }
 
 // processes lists those of a kind. In MIG mode each belongs to an instance.
-func (v view) processes(all []Process, graphics bool) []nvml.ProcessInfo {
+func (v gpuView) processes(all []Process, graphics bool) []nvml.ProcessInfo {
 	infos := []nvml.ProcessInfo{}
 	for _, p := range all {
 		if p.Graphics == graphics {
@@ -132,7 +132,7 @@ func (v view) processes(all []Process, graphics bool) []nvml.ProcessInfo {
 	return infos
 }
 
-func (v view) processInfo(p Process) nvml.ProcessInfo {
+func (v gpuView) processInfo(p Process) nvml.ProcessInfo {
 	info := nvml.ProcessInfo{
 		Pid: p.PID, UsedGpuMemory: p.MemoryBytes, GpuInstanceId: noInstance, ComputeInstanceId: noInstance,
 	}
@@ -142,15 +142,19 @@ func (v view) processInfo(p Process) nvml.ProcessInfo {
 	return info
 }
 
-func (v view) GetComputeRunningProcesses() []nvml.ProcessInfo { return v.processes(v.running(), false) }
+func (v gpuView) GetComputeRunningProcesses() []nvml.ProcessInfo {
+	return v.processes(v.running(), false)
+}
 
-func (v view) GetGraphicsRunningProcesses() []nvml.ProcessInfo { return v.processes(v.running(), true) }
+func (v gpuView) GetGraphicsRunningProcesses() []nvml.ProcessInfo {
+	return v.processes(v.running(), true)
+}
 
-func (v view) GetMPSComputeRunningProcesses() []nvml.ProcessInfo { return []nvml.ProcessInfo{} }
+func (v gpuView) GetMPSComputeRunningProcesses() []nvml.ProcessInfo { return []nvml.ProcessInfo{} }
 
 // GetProcessUtilization gives a sample, taken now, of each process that is at work. Together
 // they are the GPU's utilization. The time stamp is in microseconds.
-func (v view) GetProcessUtilization(lastSeen uint64) ([]nvml.ProcessUtilizationSample, nvml.Return) {
+func (v gpuView) GetProcessUtilization(lastSeen uint64) ([]nvml.ProcessUtilizationSample, nvml.Return) {
 	now := uint64(time.Now().UnixMicro())
 	switch {
 	case v.MIGEnabled:
@@ -174,4 +178,4 @@ func (v view) GetProcessUtilization(lastSeen uint64) ([]nvml.ProcessUtilizationS
 
 // GetGridLicensableFeatures says that the GPU needs no license: it is not one for
 // virtual machines.
-func (v view) GetGridLicensableFeatures() (none nvml.GridLicensableFeatures) { return }
+func (v gpuView) GetGridLicensableFeatures() (none nvml.GridLicensableFeatures) { return }

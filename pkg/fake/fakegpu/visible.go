@@ -13,12 +13,12 @@ import (
 
 // findDevice looks a GPU up by index, UUID or PCI address, or a MIG device by its UUID,
 // which is empty for a GPU.
-func (s *state) findDevice(id string) (gpu view, migDevice string, err error) {
+func (s *state) findDevice(id string) (gpu gpuView, migDevice string, err error) {
 	if m, ok := s.migDevice(id); ok {
-		return m.view, m.uuid, nil
+		return m.gpuView, m.uuid, nil
 	}
 	if strings.HasPrefix(id, "MIG-") {
-		return view{}, "", inputErrorf("the machine has no MIG device %q", id)
+		return gpuView{}, "", inputErrorf("the machine has no MIG device %q", id)
 	}
 	gpu, err = s.find(id)
 	return gpu, "", err
@@ -35,7 +35,7 @@ func (s *state) migDevice(uuid string) (migView, bool) {
 }
 
 // migDevice finds a MIG device of the GPU.
-func (v view) migDevice(uuid string) (migView, bool) {
+func (v gpuView) migDevice(uuid string) (migView, bool) {
 	for _, m := range v.migDevices() {
 		if strings.EqualFold(m.uuid, uuid) {
 			return m, true
@@ -59,7 +59,7 @@ func (m *Machine) CheckDeviceNode(dev, id string) error {
 	return v.checkNodes(dev, migDevice)
 }
 
-func (v view) checkNodes(dev, migDevice string) error {
+func (v gpuView) checkNodes(dev, migDevice string) error {
 	if _, err := os.Stat(filepath.Join(dev, fmt.Sprintf("nvidia%d", v.slot.Number))); err != nil {
 		return fmt.Errorf("no device: the node of GPU %s is not here: %w", v.uuid, err)
 	}

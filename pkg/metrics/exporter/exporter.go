@@ -81,7 +81,7 @@ type Exporter struct {
 	// holdings are nil before the first owners.
 	holdings   *holdings
 	generation uint64
-	views      []*view
+	views      []*deviceView
 	charger    *charger
 	// families are all series of the views and of the accounts as of one version of them.
 	families []*family
@@ -96,15 +96,15 @@ type Exporter struct {
 	current atomic.Pointer[published]
 }
 
-// view is what is published about a device: values, and who held it when they were read. It is
+// deviceView is what is published about a device: values, and who held it when they were read. It is
 // replaced when the device's labels change.
-type view struct {
+type deviceView struct {
 	device      gpumetrics.Device
 	usage       deviceUsage
 	attribution *attribution
 	taken       time.Time
 	// partitions are those of a GPU that are published.
-	partitions []*view
+	partitions []*deviceView
 	series     []*series
 }
 
@@ -175,16 +175,16 @@ func (e *Exporter) Update(sample gpumetrics.Sample) {
 
 // look returns the views of a sample: those of the last one, with the new values, where
 // the labels are still the same.
-func (e *Exporter) look(sample gpumetrics.Sample, usages []deviceUsage) []*view {
+func (e *Exporter) look(sample gpumetrics.Sample, usages []deviceUsage) []*deviceView {
 	if e.holdings == nil && sample.Time.Sub(e.started) < e.o.OwnershipGrace {
 		return nil
 	}
-	before := make(map[string]*view, len(e.views))
+	before := make(map[string]*deviceView, len(e.views))
 	for _, v := range e.views {
 		before[v.device.UUID] = v
 	}
-	views := make([]*view, 0, len(sample.Devices))
-	partitions := map[string][]*view{}
+	views := make([]*deviceView, 0, len(sample.Devices))
+	partitions := map[string][]*deviceView{}
 	for i := range sample.Devices {
 		d := &sample.Devices[i]
 		v, a := before[d.UUID], e.holdings.of(d)
@@ -194,7 +194,7 @@ func (e *Exporter) look(sample gpumetrics.Sample, usages []deviceUsage) []*view 
 			}
 		} else {
 			if v == nil || v.attribution != a || !e.sameLabels(&v.device, d) {
-				v = &view{device: *d, attribution: a}
+				v = &deviceView{device: *d, attribution: a}
 				v.series = e.viewSeries(v)
 			}
 			v.device, v.usage, v.taken = *d, usages[i], sample.Time

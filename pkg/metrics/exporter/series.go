@@ -124,7 +124,7 @@ func (e *Exporter) publish() []*dto.MetricFamily {
 }
 
 // viewSeries are the series of one device.
-func (e *Exporter) viewSeries(v *view) []*series {
+func (e *Exporter) viewSeries(v *deviceView) []*series {
 	var all []*series
 	ofDevice := e.deviceLabels(&v.device, v.attribution)
 	labels := ofDevice.set()
@@ -166,7 +166,7 @@ func (e *Exporter) viewSeries(v *view) []*series {
 
 // stateSeries report whether a GPU responds, and how often it has reported each error. They do
 // not include its holder, so that they stay the same.
-func (e *Exporter) stateSeries(v *view) []*series {
+func (e *Exporter) stateSeries(v *deviceView) []*series {
 	l := e.gpuLabels(&v.device.GPU)
 	l[labelPCIBusID] = dcgmBusID(v.device.GPU.PCIBusID)
 	all := []*series{{metric: &deviceUp, labels: l.set(), value: func() (float64, bool) {
@@ -179,7 +179,7 @@ func (e *Exporter) stateSeries(v *view) []*series {
 }
 
 // countSeries are the values of a multi-valued counter, which start at 0.
-func (v *view) countSeries(m *metric, l labels, by string) []*series {
+func (v *deviceView) countSeries(m *metric, l labels, by string) []*series {
 	var all []*series
 	for i, c := range v.device.Counts(by) {
 		all = append(all, &series{metric: m, labels: l.with(by, c.Of).set(), value: func() (float64, bool) {
@@ -195,7 +195,7 @@ func (v *view) countSeries(m *metric, l labels, by string) []*series {
 
 // recentSeries are the values of a multi-valued gauge: those that are not 0, or a 0 without the
 // label.
-func (v *view) recentSeries(m *metric, l labels, by string, n int) []*series {
+func (v *deviceView) recentSeries(m *metric, l labels, by string, n int) []*series {
 	l = l.with(labelWindow, strconv.FormatInt(gpumetrics.Window.Milliseconds(), 10))
 	add := func(all []*series, of string) []*series {
 		return append(all, &series{metric: m, labels: l.with(by, of).set(), value: func() (float64, bool) {
@@ -216,7 +216,7 @@ func (v *view) recentSeries(m *metric, l labels, by string, n int) []*series {
 }
 
 // field is the value of a field, if it may be published.
-func (v *view) field(n int, f *gpumetrics.Field) (float64, bool) {
+func (v *deviceView) field(n int, f *gpumetrics.Field) (float64, bool) {
 	value := valueOf(&v.device, n)
 	switch {
 	case !value.Present:
@@ -224,7 +224,7 @@ func (v *view) field(n int, f *gpumetrics.Field) (float64, bool) {
 	case f.OverTime && v.device.MeasuredSince.Before(v.attribution.aloneSince):
 		// Part of it belongs to whoever had the device before.
 		return 0, false
-	case f.PerInstance && slices.ContainsFunc(v.partitions, func(p *view) bool { return valueOf(&p.device, n).Present }):
+	case f.PerInstance && slices.ContainsFunc(v.partitions, func(p *deviceView) bool { return valueOf(&p.device, n).Present }):
 		// A sum over the GPU and its partitions would count it twice.
 		return 0, false
 	}
@@ -232,7 +232,7 @@ func (v *view) field(n int, f *gpumetrics.Field) (float64, bool) {
 }
 
 // userSeries are what a container uses of a device, and its limits by its claims.
-func (e *Exporter) userSeries(v *view, u *user) []*series {
+func (e *Exporter) userSeries(v *deviceView, u *user) []*series {
 	labelsBy := func(o *ownership.Owner) labelSet {
 		l := e.gpuLabels(&v.device.GPU)
 		if o != nil {

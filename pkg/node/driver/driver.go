@@ -89,7 +89,7 @@ type Driver struct {
 
 	// Only the loop uses state; seen is what everything else sees of it.
 	state follow.State
-	seen  atomic.Pointer[view]
+	seen  atomic.Pointer[seenView]
 	// found takes what the source finds, and happened all other events. claimed has a
 	// value when claims were prepared or unprepared. fail ends the loop with a reason.
 	found    chan inventory.Node
@@ -114,7 +114,7 @@ func New(c Config, p Providers) *Driver {
 	}
 	d.due.Stop()
 	d.unpublished.Store(notYetPublished)
-	d.seen.Store(newView(d.state.View()))
+	d.seen.Store(newSeenView(d.state.View()))
 	return d
 }
 
@@ -237,7 +237,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 	if err != nil {
 		return err
 	}
-	d.handle(ctx, follow.Started{Node: node, Held: d.held(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx), AwaitFence: d.fence != nil})
+	d.handle(ctx, follow.Started{Node: node, Held: d.readHeld(ctx), Prepared: d.leavingNoRoom(), Health: d.readHealth(ctx), AwaitFence: d.fence != nil})
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
 		err = d.config.restoreMetadataSpecs(prepared)

@@ -127,7 +127,7 @@ func TestRecordsSayWhatIsHeld(t *testing.T) {
 				Device: test.want, Claim: ownership.ClaimRef{Namespace: "team", Name: "claim", UID: "c1"}, Request: "gpu/large",
 				AdminAccess: test.device.AdminAccess, Consumed: test.device.Consumed, MemoryLimitBytes: test.limit, Since: since,
 			}}
-			if got := facts.held([]*prepare.Record{record}); !reflect.DeepEqual(got, want) {
+			if got := facts.owners([]*prepare.Record{record}); !reflect.DeepEqual(got, want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
 			}
 		})
@@ -158,7 +158,7 @@ func TestALostGPUKeepsItsOwners(t *testing.T) {
 		{Pool: "node-a", Device: whole, GPU: node.GPUs[0].UUID, ShareID: ptr.To(types.UID("s")), Consumed: map[string]string{"memory": "81559Mi"}},
 		{Pool: "node-a", Device: whole + "-mig-3g-40gb-4", GPU: node.GPUs[0].UUID, Placement: &prepare.Placement{Profile: "3g.40gb", Start: 4, Size: 4}},
 	}}}
-	got := facts.held(records)
+	got := facts.owners(records)
 	if len(got) != 2 || got[0].Device.Fraction != 1 || got[1].Device.Fraction != 0.5 {
 		t.Errorf("owners are %+v, want all and half of the GPU", got)
 	}
@@ -223,7 +223,7 @@ func checkFractions(t *testing.T, node inventory.Node, model *devicemodel.Model)
 				},
 			}
 			inCluster := ownership.NewPublished("gpu.apportion.dev", published).Held([]*resourceapi.ResourceClaim{claim})[0].Device.Fraction
-			onNode := facts.held([]*prepare.Record{record})[0].Device.Fraction
+			onNode := facts.owners([]*prepare.Record{record})[0].Device.Fraction
 			if onNode != inCluster || onNode == 0 {
 				t.Errorf("a share of 1/%d of %s is %g of the GPU on the node, %g in the cluster", divisor, device.API.Name, onNode, inCluster)
 			}

@@ -12,14 +12,14 @@ import (
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 
-// view is what everything but the loop sees of the state, such as the kubelet's calls.
+// seenView is what everything but the loop sees of the state, such as the kubelet's calls.
 // replaced is closed when there is a newer one.
-type view struct {
+type seenView struct {
 	follow.View
 	replaced chan struct{}
 }
 
-func newView(v follow.View) *view { return &view{View: v, replaced: make(chan struct{})} }
+func newSeenView(v follow.View) *seenView { return &seenView{View: v, replaced: make(chan struct{})} }
 
 func (d *Driver) driverVersion() string { return d.seen.Load().Node.DriverVersion.Raw }
 
@@ -60,7 +60,7 @@ func (d *Driver) loop(ctx context.Context) error {
 		case <-ctx.Done():
 			event = follow.Stop{Err: context.Cause(ctx)}
 		case node := <-d.found:
-			event = follow.Found{Node: node, Held: d.held(ctx)}
+			event = follow.Found{Node: node, Held: d.readHeld(ctx)}
 		case <-d.claimed:
 			if settled == nil {
 				latest = time.Now().Add(maxSettling)
@@ -132,7 +132,7 @@ func (d *Driver) handle(ctx context.Context, event follow.Event) *follow.End {
 }
 
 func (d *Driver) show(ctx context.Context, v follow.View) {
-	before := d.seen.Swap(newView(v))
+	before := d.seen.Swap(newSeenView(v))
 	close(before.replaced)
 	d.owners.Changed()
 	d.Metrics.setDevices(v.Model)
@@ -145,9 +145,9 @@ func (d *Driver) show(ctx context.Context, v follow.View) {
 // were released in between. It returns false if ctx ended.
 func (d *Driver) readAgain(ctx context.Context) (follow.Reread, bool) {
 	released := d.preparer.NoteReleased()
-	before := d.held(ctx)
+	before := d.readHeld(ctx)
 	node, err := d.Source.Snapshot(ctx)
-	after := d.held(ctx)
+	after := d.readHeld(ctx)
 	return follow.Reread{Node: node, Before: before, After: after, Released: released(), Used: d.used()}, err == nil
 }
 
@@ -188,7 +188,7 @@ func (d *Driver) setOf(name func(prepare.Device) string) map[string]bool {
 	return set
 }
 
-func (d *Driver) held(ctx context.Context) follow.Held {
+func (d *Driver) readHeld(ctx context.Context) follow.Held {
 	held, err := d.preparer.Held()
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "The records of claims could not be read; their partitions may be taken for an administrator's")

@@ -30,7 +30,7 @@ func (d *Driver) newOwners() *ownershipnode.Owners {
 				return nil, err
 			}
 			facts.learn(seen.View, records)
-			return facts.held(records), nil
+			return facts.owners(records), nil
 		},
 		GPUIndex: func(uuid string) (int, bool) {
 			for _, gpu := range d.seen.Load().Node.GPUs {
@@ -82,8 +82,8 @@ func (f deviceFacts) learn(v follow.View, records []*prepare.Record) {
 	}
 }
 
-// held are the owners of the devices of prepared claims, without consumers.
-func (f deviceFacts) held(records []*prepare.Record) []ownership.Owner {
+// owners are the owners of the devices of prepared claims, without consumers.
+func (f deviceFacts) owners(records []*prepare.Record) []ownership.Owner {
 	owners := []ownership.Owner{}
 	for _, record := range records {
 		for i := range record.Devices {

@@ -20,7 +20,7 @@ func TestTheHelperSharesDevicesWithTheModelAndStillSeesEdits(t *testing.T) {
 			{UUID: "GPU-4f3a1b20-0000-4000-8000-000000000001"}, {UUID: "GPU-4f3a1b21-0000-4000-8000-000000000001"},
 		}}, devicemodel.Policy{})
 		var d Driver
-		d.seen.Store(newView(follow.View{Model: model}))
+		d.seen.Store(newSeenView(follow.View{Model: model}))
 		ours, edited := model.Devices[0].API, *model.Devices[1].API.DeepCopy()
 		delete(edited.Attributes, devicemodel.AttributeUUID)
 		stored := &resourceapi.ResourceSlice{

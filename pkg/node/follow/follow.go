@@ -200,7 +200,7 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 		policy.NoShares = policy.NoShares || !s.gates.Shares
 		policy.NoTaints = !s.gates.Taints
 	}
-	policy.Health, policy.Held, policy.Missing = records, owned.held(), owned.lost
+	policy.Health, policy.Held, policy.Missing = records, owned.ready(), owned.lost
 	if s.fence != nil {
 		policy.Fenced = s.fence.Taints(node)
 	}

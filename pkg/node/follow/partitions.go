@@ -21,8 +21,8 @@ type partitions struct {
 	lost []inventory.Partition
 }
 
-// held are the partitions that are ready, with the ids of their GPU instances.
-func (o partitions) held() map[inventory.Partition]int {
+// ready are our partitions that are ready, with the ids of their GPU instances.
+func (o partitions) ready() map[inventory.Partition]int {
 	out := map[inventory.Partition]int{}
 	for p, instance := range o.ours {
 		if instance != nil {

@@ -196,7 +196,7 @@ func (a *Allocator) reach(key reachKey, node *corev1.Node) *reach {
 			}
 			if r.err == nil {
 				r.pools = r.pools.WithTemplates(key.set.compiled...)
-				r.held = a.held(key.node, key.set)
+				r.held = a.heldOfTemplates(key.node, key.set)
 			}
 		}
 		if r.err == nil {

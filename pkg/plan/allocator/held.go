@@ -80,9 +80,9 @@ type holdings struct {
 	published map[schedulerapi.DeviceID]*resourceapi.Device
 }
 
-// held is what claims in the cluster hold of a node's template devices; nil if they hold none,
-// as on a node that does not exist yet.
-func (a *Allocator) held(node *corev1.Node, set *templateSet) *solver.Usage {
+// heldOfTemplates is what claims in the cluster hold of a node's template devices; nil if they hold
+// none, as on a node that does not exist yet.
+func (a *Allocator) heldOfTemplates(node *corev1.Node, set *templateSet) *solver.Usage {
 	if node == nil {
 		return nil
 	}

@@ -35,7 +35,7 @@ var stubs = []struct {
 // name by which the handle knows a call.
 var answers = []struct{ answer, handle, prefix string }{
 	{"state", "*library", "nvml"},
-	{"view", "device", ""},
+	{"gpuView", "device", ""},
 	{"migView", "migDevice", ""},
 	{"instanceView", "gpuInstanceHandle", ""},
 }

@@ -16,7 +16,7 @@ import (
 // does not grow with slices that name other nodes. It fails, as kube-scheduler does, if
 // a node selector that it has to look at cannot be read.
 func (s *Snapshot) Pools(node *corev1.Node) (Pools, error) {
-	v := view{snapshot: s, node: node, matched: make(map[*cells.Selector]bool, len(s.selectors))}
+	v := nodeView{snapshot: s, node: node, matched: make(map[*cells.Selector]bool, len(s.selectors))}
 	result := make([]*pool, 0, len(s.wide)+1)
 	add := func(p *poolSlices, named []int) error {
 		pool, err := v.pool(p, named)
@@ -46,8 +46,8 @@ func (s *Snapshot) Pools(node *corev1.Node) (Pools, error) {
 	return Pools{pools: result}, nil
 }
 
-// view is what one node sees.
-type view struct {
+// nodeView is what one node sees.
+type nodeView struct {
 	snapshot *Snapshot
 	node     *corev1.Node
 	matched  map[*cells.Selector]bool
@@ -57,7 +57,7 @@ type view struct {
 }
 
 // matches says whether a selector selects the node.
-func (v *view) matches(s nodeSelector) (bool, error) {
+func (v *nodeView) matches(s nodeSelector) (bool, error) {
 	if s.parsed == nil {
 		return false, s.err
 	}
@@ -74,7 +74,7 @@ func (v *view) matches(s nodeSelector) (bool, error) {
 //
 // Of the slices that the node reaches, those of older generations are left out. If as many
 // remain as the pool should have, the pool is complete. Otherwise all its slices are counted.
-func (v *view) pool(p *poolSlices, named []int) (*pool, error) {
+func (v *nodeView) pool(p *poolSlices, named []int) (*pool, error) {
 	reached, err := v.reached(p, named)
 	if err != nil || len(reached) == 0 {
 		return nil, err
@@ -106,7 +106,7 @@ func (v *view) pool(p *poolSlices, named []int) (*pool, error) {
 }
 
 // key distinguishes the views that nodes have of a pool.
-func (v *view) key(p *poolSlices, reached []int) []byte {
+func (v *nodeView) key(p *poolSlices, reached []int) []byte {
 	key := v.text[:0]
 	for _, i := range reached {
 		key = binary.AppendUvarint(key, uint64(i))
@@ -138,7 +138,7 @@ func (p *poolSlices) others(reached []int) []int {
 
 // reached are the positions of the newest generation's slices that the node reaches. Slices
 // that name the node come first.
-func (v *view) reached(p *poolSlices, named []int) ([]int, error) {
+func (v *nodeView) reached(p *poolSlices, named []int) ([]int, error) {
 	result := v.indices[:0]
 	for _, indices := range [][]int{named, p.wide} {
 		for _, i := range indices {
@@ -165,7 +165,7 @@ func (v *view) reached(p *poolSlices, named []int) ([]int, error) {
 }
 
 // reaches says whether the node reaches a slice, or any of its devices.
-func (v *view) reaches(s *slice) (bool, error) {
+func (v *nodeView) reaches(s *slice) (bool, error) {
 	switch {
 	case s.ignored:
 		return false, nil
@@ -192,7 +192,7 @@ func (v *view) reaches(s *slice) (bool, error) {
 
 // reachesDevice says whether the node reaches a device of a slice with per-device node
 // selection.
-func (v *view) reachesDevice(s *slice, i int) (bool, error) {
+func (v *nodeView) reachesDevice(s *slice, i int) (bool, error) {
 	d := &s.spec.Devices[i]
 	if name := ptr.Deref(d.NodeName, ""); name != "" {
 		return v.node != nil && v.node.Name == name, nil
@@ -204,7 +204,7 @@ func (v *view) reachesDevice(s *slice, i int) (bool, error) {
 }
 
 // build makes the pool from the slices that the node reaches and the others.
-func (v *view) build(p *poolSlices, reached, others []int) *pool {
+func (v *nodeView) build(p *poolSlices, reached, others []int) *pool {
 	reached = slices.Clone(reached)
 	slices.SortStableFunc(reached, func(a, b int) int { return cmp.Compare(p.slices[a].name, p.slices[b].name) })
 	src := poolSource{}
@@ -225,7 +225,7 @@ func (v *view) build(p *poolSlices, reached, others []int) *pool {
 	return newPool(v.snapshot.cache, p.id, false, src)
 }
 
-func (v *view) source(s *slice) sliceSource {
+func (v *nodeView) source(s *slice) sliceSource {
 	result := sliceSource{devices: s.spec.Devices, nodeName: ptr.Deref(s.spec.NodeName, ""), nodeSelector: s.spec.NodeSelector}
 	for i := range s.selectors {
 		reached, err := v.reachesDevice(s, i)
