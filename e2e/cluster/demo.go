@@ -22,10 +22,12 @@ func (c *Cluster) ApplyDemo(ctx context.Context, folder string) error {
 	if err != nil || len(manifests) == 0 {
 		return fmt.Errorf("no manifests in %s (%v): run this from the e2e folder", folder, err)
 	}
+	apply := []string{"apply"}
 	for _, file := range manifests {
-		if _, err := c.RunKubectl(ctx, nil, "apply", "--filename", file); err != nil {
-			return err
-		}
+		apply = append(apply, "--filename", file)
+	}
+	if _, err := c.RunKubectl(ctx, nil, apply...); err != nil {
+		return err
 	}
 	for _, namespace := range DemoNamespaces {
 		if _, err := c.RunKubectl(ctx, nil, "wait", "--namespace", namespace, "--for=condition=Ready", "pod", "--all", "--timeout", Patience.String()); err != nil {
