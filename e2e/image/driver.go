@@ -91,7 +91,7 @@ func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.W
 	if err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
 	}
-	spec := Spec{Env: []string{"PATH=/usr/bin:" + busyboxFolder}}
+	spec := Spec{Env: []string{"PATH=/usr/bin:" + busyboxFolder}, Uncompressed: true}
 	if spec.Files, err = Busybox(ctx, busybox); err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
 	}

@@ -51,6 +51,9 @@ type Spec struct {
 	// ExtraLibraries are sonames that Libraries adds as well: those which a
 	// program loads only while it runs, and which no ELF header names.
 	ExtraLibraries []string
+	// Uncompressed makes the image larger, and quicker to write and to load. It is for
+	// images that never leave this machine.
+	Uncompressed bool
 }
 
 // Write makes the image and writes it to tarPath, which it replaces in one
@@ -102,12 +105,16 @@ func build(spec Spec, layerPath string) (v1.Image, error) {
 	if err := writeLayer(entries, layerPath); err != nil {
 		return nil, fmt.Errorf("pack the layer: %w", err)
 	}
+	level := gzip.BestSpeed
+	if spec.Uncompressed {
+		level = gzip.NoCompression
+	}
 	var layers []v1.Layer
 	for _, path := range []string{spec.Base, layerPath} {
 		if path == "" {
 			continue
 		}
-		layer, err := tarball.LayerFromFile(path, tarball.WithCompressionLevel(gzip.BestSpeed), tarball.WithCompressedCaching)
+		layer, err := tarball.LayerFromFile(path, tarball.WithCompressionLevel(level), tarball.WithCompressedCaching)
 		if err != nil {
 			return nil, fmt.Errorf("compress the layer %s: %w", path, err)
 		}
