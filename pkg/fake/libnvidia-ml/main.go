@@ -10,6 +10,14 @@
 // all packages at every build.
 package main
 
-import _ "apportion.dev/apportion/pkg/fake/internal/clibrary"
+import (
+	"runtime"
+
+	_ "apportion.dev/apportion/pkg/fake/internal/clibrary"
+)
+
+// While it has a processor to spare, Go's runtime polls for 10 ms after each call before it takes
+// back the caller's. That was a third of what the library cost a program.
+func init() { runtime.GOMAXPROCS(1) }
 
 func main() {}
