@@ -242,7 +242,7 @@ node-a   gpu-0badcafe   1g.5gb@0   4864Mi   0.125   team-b      small   small   
 `)
 }
 
-// What does not fit side by side is stacked.
+// Columns that do not fit side by side are stacked.
 func TestOwnersInANarrowTerminal(t *testing.T) {
 	s := around(fakeCluster(t, testObjects()...))
 	s.terminal = func(io.Writer) (int, int, bool) { return 80, 24, true }

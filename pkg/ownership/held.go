@@ -16,8 +16,8 @@ import (
 
 // Held returns the devices that claims hold according to their allocation, without consumers:
 // the owners to [Join] where the records of the nodes are not at hand, as for a whole cluster.
-// What only the node knows (the UUID of a partition made on demand, when it was prepared) is
-// read from what the driver wrote to the claim's status.
+// Facts that only the node knows, such as the UUID of an on-demand partition and the time it was
+// prepared, come from the claim's status.
 //
 // The result is sorted and never nil.
 func (p *Published) Held(claims []*resourceapi.ResourceClaim) []Owner {

@@ -291,8 +291,8 @@ func TestCountersAllowWhatTheHardwareDoes(t *testing.T) {
 	}
 }
 
-// What an administrator made is taken into account in the same way: what remains is offered,
-// and no more. Two instances are tried on only one product per partition layout, as there are
+// Partitions made by an administrator count in the same way: only the remaining room is
+// offered. Two instances are tried on only one product per partition layout, as there are
 // many pairs.
 func TestCountersAllowWhatTheHardwareDoesBesideForeignInstances(t *testing.T) {
 	seen := map[string]bool{}

@@ -157,9 +157,9 @@ func (r Record) expires(c Cause) bool {
 	return c.Action == RestartApp && (!action.isReset() || actionIn(r.Causes, causeWord) == None)
 }
 
-// Clear is the record after an administrator said that the GPU is healthy: what was wrong no
-// longer counts, until it is gone and comes back. What keeps the GPU from working at all shows
-// again with the next reading.
+// Clear is the record after an administrator has declared the GPU healthy. Its faults are
+// ignored unless they go away and recur. A fault that stops the GPU from working at all
+// reappears with the next reading.
 func (r Record) Clear() Record {
 	r.Trial = nil
 	r.Causes = slices.Clone(r.Causes)

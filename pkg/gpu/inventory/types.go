@@ -117,7 +117,7 @@ type XID struct {
 	Last  time.Time `json:"last"`
 }
 
-// Condition is what the NVIDIA driver says about a GPU's health. What it does not say is nil.
+// Condition is a GPU's health as the NVIDIA driver reports it. Unreported fields are nil.
 type Condition struct {
 	// RecoveryAction is what the driver asks for (NVML_FI_DEV_GET_GPU_RECOVERY_ACTION,
 	// field 230).

@@ -25,8 +25,8 @@ func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 	for {
 		if n.wanted() || n.hardwareChanged() {
 			// The listener's Init would keep NVML from rescanning for GPUs, and the driver from
-			// being given back. What is reported until it listens again is lost, except for
-			// what a reading shows.
+			// being given back. Events are lost until it listens again, unless a reading shows
+			// their effect.
 			events.stop()
 		}
 		node, news, err := n.look(ctx, last, polled)

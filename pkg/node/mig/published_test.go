@@ -7,7 +7,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// What is published can be had, and what is refused is not published: even where NVML does not
+// A partition is published only if Prepare would accept it, even where NVML does not
 // report a GPU's architecture.
 func TestAPartitionIsNotPublishedThatPrepareRefuses(t *testing.T) {
 	for _, tc := range []struct {

@@ -85,7 +85,7 @@ func TestAnIsolatedDaemonHasItsFoldersWhereClientsHaveThem(t *testing.T) {
 		t.Errorf("2 MiB of shared memory: %v", err)
 	}
 
-	// What containers have mounted survives a restart.
+	// The folders that containers have mounted survive a restart.
 	r.stop()
 	r = start(t, o)
 	r.await(gpus[0], ready)
