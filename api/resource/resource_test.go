@@ -60,7 +60,7 @@ func TestDecodeFor(t *testing.T) {
 // The manual's examples are what Kubernetes and the driver take, and say what the
 // manual says they do.
 func TestManualExamples(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/config.md")
+	manual, err := os.ReadFile("../../docs/reference/config.md")
 	if err != nil {
 		t.Fatal(err)
 	}

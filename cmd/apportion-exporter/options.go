@@ -145,7 +145,7 @@ func (o *options) readFields(ctx context.Context) error {
 		klog.FromContext(ctx).Info("Fields that NVML cannot give are left out", "file", o.collectors, "fields", unknown)
 	}
 	if len(known) == 0 {
-		return fmt.Errorf("--collectors %s: it has no field that NVML can give; docs/metrics.md lists them", o.collectors)
+		return fmt.Errorf("--collectors %s: it has no field that NVML can give; docs/reference/metrics.md lists them", o.collectors)
 	}
 	o.fields = known
 	return nil

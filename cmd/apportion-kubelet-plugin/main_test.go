@@ -60,7 +60,7 @@ func TestSettingsComeFromFlagsThenFromTheEnvironment(t *testing.T) {
 }
 
 func TestTheFlagsInTheManualAreTheProgramsFlags(t *testing.T) {
-	servicetest.ManualHasFlags(t, "../../docs/driver.md", defaultOptions())
+	servicetest.ManualHasFlags(t, "../../docs/reference/driver.md", defaultOptions())
 }
 
 // TestProgramsBesideThePluginLookInItsFolder compares the defaults of flags with the

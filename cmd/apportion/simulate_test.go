@@ -23,7 +23,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// demos holds the examples that docs/simulate.md shows.
+// demos holds the examples that docs/guides/simulate.md shows.
 const demos = "../../demo/simulate/"
 
 // The outputs were checked by hand against the manifests.
@@ -126,16 +126,16 @@ func withoutReasons(text string) string {
 	return strings.Join(lines, "")
 }
 
-// checkDocument makes sure that what docs/simulate.md shows is what the program prints.
+// checkDocument makes sure that what docs/guides/simulate.md shows is what the program prints.
 func checkDocument(t *testing.T, args, stdout string) {
 	t.Helper()
-	document, err := os.ReadFile("../../docs/simulate.md")
+	document, err := os.ReadFile("../../docs/guides/simulate.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	command := "$ apportion simulate " + strings.ReplaceAll(args, demos, "demo/simulate/") + "\n"
 	if _, after, shown := strings.Cut(string(document), command); shown && !strings.HasPrefix(after, stdout) {
-		t.Errorf("docs/simulate.md shows something else for %s than\n%s", command, stdout)
+		t.Errorf("docs/guides/simulate.md shows something else for %s than\n%s", command, stdout)
 	}
 }
 

@@ -162,7 +162,7 @@ nvmlLibrary: /lib/libnvidia-ml.so.1
 excludeDevices: [a]
 exporter: {fields: "DCGM_FI_DEV_GPU_UTIL, gauge, a", webConfigSecret: web}
 `
-	for part, manual := range map[string]string{"kubelet-plugin": "driver.md", "exporter": "metrics.md"} {
+	for part, manual := range map[string]string{"kubelet-plugin": "reference/driver.md", "exporter": "reference/metrics.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs", manual))
 		if err != nil {
 			t.Fatal(err)

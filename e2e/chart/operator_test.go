@@ -50,7 +50,7 @@ func TestTheManualHasAReasonForEachVerbOfTheOperator(t *testing.T) {
 			granted.Insert(verb + " " + strings.Join(rule.Resources, ","))
 		}
 	}
-	manual, err := os.ReadFile("../../docs/fleet.md")
+	manual, err := os.ReadFile("../../docs/guides/operator.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,11 +37,11 @@ var (
 )
 
 // knownMetrics are the metrics that a Prometheus with the chart's rules has, each with
-// its labels: those that docs/metrics.md lists, which is made from the exporter's code,
+// its labels: those that docs/reference/metrics.md lists, which is made from the exporter's code,
 // without DCGM's fields that are off by default, and those that the rules record.
 func knownMetrics(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func knownMetrics(t *testing.T) map[string][]string {
 		}
 	}
 	if len(known) < 20 {
-		t.Fatalf("only %d metrics found in docs/metrics.md", len(known))
+		t.Fatalf("only %d metrics found in docs/reference/metrics.md", len(known))
 	}
 	for _, group := range readRules(t).Groups {
 		for _, rule := range group.Rules {

@@ -8,20 +8,20 @@ import (
 	"testing"
 )
 
-// TestTheWalksNameFilesThatExist checks docs/architecture.md against the tree.
+// TestTheWalksNameFilesThatExist checks docs/development/architecture.md against the tree.
 func TestTheWalksNameFilesThatExist(t *testing.T) {
 	const root = "../.."
-	text, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "development", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, walks, found := strings.Cut(string(text), "## Three walks")
 	if !found {
-		t.Fatal("docs/architecture.md has no walks")
+		t.Fatal("docs/development/architecture.md has no walks")
 	}
 	sections := strings.Split(walks, "\n### ")[1:]
 	if len(sections) != 3 {
-		t.Errorf("docs/architecture.md has %d walks, want 3", len(sections))
+		t.Errorf("docs/development/architecture.md has %d walks, want 3", len(sections))
 	}
 	files := regexp.MustCompile("`((?:pkg|cmd|api|internal)/[a-zA-Z0-9_./-]+\\.go)`")
 	for _, section := range sections {

@@ -33,7 +33,7 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 
 func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
 	inCode := found(t, `Reason = "(\w+)"`, "api/fleet/v1alpha1/reasons.go")
-	if diff := cmp.Diff(inCode, found(t, "(?m)^\\| `([A-Z]\\w+)` \\|", "docs/fleet.md")); diff != "" {
+	if diff := cmp.Diff(inCode, found(t, "(?m)^\\| `([A-Z]\\w+)` \\|", "docs/guides/operator.md")); diff != "" {
 		t.Errorf("(-code +manual):\n%s", diff)
 	}
 }
@@ -42,7 +42,7 @@ func TestTheManualHasEveryEventOfThePlugin(t *testing.T) {
 	inCode := found(t, `(?:events\.(?:node|pod|claim)|warnOff)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go")
 	inCode[MigrationFenced], inCode[MigrationDraining], inCode[MigrationMigrated] = true, true, true
 	inManual := map[string]bool{}
-	for cell := range found(t, "(?m)^\\| (`[^|]+`) \\| (?:Node|ResourceClaim)", "docs/driver.md") {
+	for cell := range found(t, "(?m)^\\| (`[^|]+`) \\| (?:Node|ResourceClaim)", "docs/reference/driver.md") {
 		for _, reason := range regexp.MustCompile(`\w+`).FindAllString(cell, -1) {
 			inManual[reason] = true
 		}

@@ -6,7 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Reason is the reason of a condition or of one of the operator's Events. docs/fleet.md says what
+// Reason is the reason of a condition or of one of the operator's Events. docs/guides/operator.md says what
 // each means; a test compares it with this file.
 type Reason string
 

@@ -42,7 +42,7 @@ func generate(root string) (map[string][]byte, error) {
 	}
 	schema, errSchema := schema(gpu, mig)
 	page, errPage := page(gpu, mig)
-	return map[string][]byte{"api/resource/v1alpha1/schema.json": schema, "docs/config.md": page}, errors.Join(errSchema, errPage)
+	return map[string][]byte{"api/resource/v1alpha1/schema.json": schema, "docs/reference/config.md": page}, errors.Join(errSchema, errPage)
 }
 
 //go:embed config.md.tmpl

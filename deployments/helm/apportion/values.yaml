@@ -20,7 +20,7 @@ extendedResourceName: nvidia.com/gpu
 deviceClasses:
   # The class for GPUs.
   gpu:
-    # Settings of all claims of the class. A claim may override them, but not an enforcement that is Required, unless enforcementOverride is Allowed: an object with apiVersion, kind (GPUConfig) and fields, as docs/config.md describes them.
+    # Settings of all claims of the class. A claim may override them, but not an enforcement that is Required, unless enforcementOverride is Allowed: an object with apiVersion, kind (GPUConfig) and fields, as docs/reference/config.md describes them.
     config: {}
   # The class for MIG partitions.
   mig:
@@ -35,7 +35,7 @@ partitions:
   enabled: true
   # MIG profiles to offer, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
   profiles: []
-  # Publish partitions even while claims leave no room for them. Set it if cluster-autoscaler adds nodes for pods with partitions; docs/scheduler-cost.md has what it costs kube-scheduler.
+  # Publish partitions even while claims leave no room for them. Set it if cluster-autoscaler adds nodes for pods with partitions; docs/guides/large-clusters.md has what it costs kube-scheduler.
   publishUnavailable: false
 # Shares of GPUs and of partitions.
 sharing:
@@ -68,13 +68,13 @@ ignoreXIDs: []
 healthEffects: {}
 # Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. An admission policy keeps each plugin to this condition of its own node.
 nodeCondition: false
-# The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see docs/migration.md.
+# The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see docs/guides/migration.md.
 nodeLabels:
   # Write them, except for those that somebody else has set. An admission policy keeps each plugin to these labels of its own node.
   enabled: true
   # End product names with -SHARED, for selectors that were written for time-slicing.
   sharedSuffix: false
-# The fence, which keeps claims from the GPUs of a classic device plugin; see docs/migration.md.
+# The fence, which keeps claims from the GPUs of a classic device plugin; see docs/guides/migration.md.
 fence:
   # Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.
   enabled: true
@@ -171,7 +171,7 @@ exporter:
   port: 9400
   # How often the GPUs are read, such as 1s.
   collectInterval: 1s
-  # The GPUs' fields that are exported, as lines "NAME, type, help" in the format of DCGM; empty for those in docs/metrics.md.
+  # The GPUs' fields that are exported, as lines "NAME, type, help" in the format of DCGM; empty for those in docs/reference/metrics.md.
   fields: ""
   # Labels of pods that the series of their devices get as well: app.kubernetes.io/name as label_app_kubernetes_io_name.
   ownerLabels: []
@@ -250,7 +250,7 @@ webhook:
   # More labels of the webhook's pods.
   podLabels: {}
 
-# The operator: settings by node, migration from the device plugin and upgrades of the NVIDIA driver; see docs/fleet.md.
+# The operator: settings by node, migration from the device plugin and upgrades of the NVIDIA driver; see docs/guides/operator.md.
 operator:
   # Run the operator, which then makes the DaemonSets from these values and the GPUFleet.
   enabled: false
@@ -268,7 +268,7 @@ operator:
 
 # What is known of nodes that do not exist yet.
 newNodes:
-  # The instance types that can be had, with their allocatable and offerings, as docs/provisioner.md shows.
+  # The instance types that can be had, with their allocatable and offerings, as docs/guides/provisioner.md shows.
   instanceTypes: []
   # Version of the NVIDIA driver in their image, such as 580.95.05; needed for claims that select by it.
   driverVersion: ""
@@ -277,7 +277,7 @@ newNodes:
   # Their A100 and A30 start in MIG mode.
   migMode: false
 
-# The provisioner, which has Karpenter launch nodes for pods with claims; see docs/provisioner.md.
+# The provisioner, which has Karpenter launch nodes for pods with claims; see docs/guides/provisioner.md.
 provisioner:
   # Run the provisioner. It needs Karpenter and newNodes.instanceTypes.
   enabled: false
@@ -299,7 +299,7 @@ provisioner:
   # Taints that the provisioner's pods tolerate.
   tolerations: []
 
-# The map, for all users of the cluster; see docs/map.md.
+# The map, for all users of the cluster; see docs/guides/map.md.
 map:
   # Run the map.
   enabled: false

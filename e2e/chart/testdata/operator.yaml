@@ -39,7 +39,7 @@ automountServiceAccountToken: false
 
 ---
 # Source: apportion/templates/operator-rbac.yaml
-# docs/fleet.md has the reason for each verb; a test compares them.
+# docs/guides/operator.md has the reason for each verb; a test compares them.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

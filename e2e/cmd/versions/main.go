@@ -1,6 +1,6 @@
 // Command versions runs the end-to-end tests on releases of Kubernetes, once as each comes
 // and once with the feature gates on that Apportion uses, and writes what they found to
-// docs/kubernetes-versions.md. Needs root.
+// docs/reference/kubernetes-versions.md. Needs root.
 package main
 
 import (
@@ -25,7 +25,7 @@ import (
 // Files of the repository.
 const (
 	runsFile = "e2e/cmd/versions/runs.json"
-	document = "docs/kubernetes-versions.md"
+	document = "docs/reference/kubernetes-versions.md"
 )
 
 func main() {

@@ -263,7 +263,7 @@ func joined(words map[string]bool) string {
 // TestManual compares the manual with what the model publishes, and rewrites it with -update.
 func TestManual(t *testing.T) {
 	devices := manualDevices(t)
-	manual.Check(t, "../../../docs/attributes.md", template.FuncMap{
+	manual.Check(t, "../../../docs/reference/attributes.md", template.FuncMap{
 		"attributes": func() string { return attributesTable(t, devices) },
 		"capacities": func() string { return capacitiesTable(t, devices) },
 		"counters":   func() string { return countersTable(t, devices) },
@@ -277,7 +277,7 @@ func TestManual(t *testing.T) {
 
 // The expressions in the manual select devices, and fail on no device of their class.
 func TestTheManualsExamplesSelectDevices(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/attributes.md")
+	page, err := os.ReadFile("../../../docs/reference/attributes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

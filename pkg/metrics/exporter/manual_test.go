@@ -117,7 +117,7 @@ func TestManual(t *testing.T) {
 			t.Errorf("the manual does not have %s", f.GetName())
 		}
 	}
-	manual.Check(t, "../../../docs/metrics.md", template.FuncMap{
+	manual.Check(t, "../../../docs/reference/metrics.md", template.FuncMap{
 		"fields": fieldsTable,
 		"owners": func() string { return own(t, families, false) },
 		"state":  func() string { return own(t, families, true) },

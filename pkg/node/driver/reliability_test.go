@@ -70,7 +70,7 @@ func TestFaultMatrix(t *testing.T) {
 		}
 		table.WriteString("\n")
 	}
-	manual.Check(t, "../../../docs/reliability.md", template.FuncMap{"matrix": table.String})
+	manual.Check(t, "../../../docs/development/reliability.md", template.FuncMap{"matrix": table.String})
 }
 
 // run notes in seen what was asserted.

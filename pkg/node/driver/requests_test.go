@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A cluster has thousands of nodes whose claims come and go. docs/scale.md has what the real
+// A cluster has thousands of nodes whose claims come and go. docs/development/benchmarks.md has what the real
 // plugin asks the API server for.
 func TestAClaimCostsTheAPIServerOneWriteAndAtMostTwoReads(t *testing.T) {
 	o := newOwnershipRig(t, nil, "t4")

@@ -253,14 +253,14 @@ func TestNodeIsWhatTheInventorySays(t *testing.T) {
 }
 
 func TestTheManualsExampleLoads(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/catalog.md")
+	manual, err := os.ReadFile("../../../docs/reference/catalog.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, after, _ := strings.Cut(string(manual), "```yaml\n")
 	example, _, found := strings.Cut(after, "```")
 	if !found {
-		t.Fatal("docs/catalog.md has no example")
+		t.Fatal("docs/reference/catalog.md has no example")
 	}
 	types, err := Load(strings.NewReader(example))
 	if err != nil {

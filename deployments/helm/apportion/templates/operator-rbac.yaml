@@ -1,6 +1,6 @@
 {{- if .Values.operator.enabled }}
 {{- $name := include "apportion.operator" . }}
-# docs/fleet.md has the reason for each verb; a test compares them.
+# docs/guides/operator.md has the reason for each verb; a test compares them.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

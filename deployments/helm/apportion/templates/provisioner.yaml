@@ -2,7 +2,7 @@
 {{- $it := list . "provisioner" }}
 {{- $name := include "apportion.nameOf" $it }}
 {{- if not .Values.newNodes.instanceTypes }}
-{{- fail "newNodes.instanceTypes: the provisioner needs the instance types that it may launch; see docs/provisioner.md" }}
+{{- fail "newNodes.instanceTypes: the provisioner needs the instance types that it may launch; see docs/guides/provisioner.md" }}
 {{- end }}
 {{ include "apportion.plannerDeployment" $it }}
             - --lease-namespace={{ .Release.Namespace }}
