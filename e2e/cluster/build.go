@@ -20,6 +20,7 @@ const (
 	KubernetesVersion = "v1.37.2"
 	containerdVersion = "v2.4.2"
 	pluginsVersion    = "v1.10.0"
+	helmVersion       = "v4.3.2"
 )
 
 // Programs that are built from this repository.
@@ -93,6 +94,17 @@ func BuildPrometheus(ctx context.Context, o Options) (path string, err error) {
 	return filepath.Join(o.BinDir, prometheus), b.tool(ctx, prometheusTool())
 }
 
+// HelmProgram returns the path of Helm: E2E_HELM if that is set, and otherwise a build
+// from Helm's Go module.
+func (c *Cluster) HelmProgram(ctx context.Context) (string, error) {
+	if program := os.Getenv("E2E_HELM"); program != "" {
+		return program, nil
+	}
+	helm := tool{name: "helm", what: "Helm " + helmVersion, pkg: "helm.sh/helm/v4/cmd/helm@" + helmVersion, static: true}
+	b := &builder{source: c.state.SourceDir, bin: c.state.BinDir, log: c.log}
+	return c.binary(helm.name), b.tool(ctx, helm)
+}
+
 // builder makes the cluster's programs and images and keeps them.
 type builder struct {
 	// source is the root of the repository; bin is where the programs go.
@@ -148,9 +160,9 @@ func (b *builder) tool(ctx context.Context, t tool) error {
 				return fmt.Errorf("build %s: %w", t.name, err)
 			}
 		}
-		arguments := []string{"install", "-v", "-buildvcs=false"}
+		arguments := []string{"install", "-v", "-buildvcs=false", "-trimpath=false"}
 		if t.dir != "" {
-			arguments = []string{"build", "-v", "-buildvcs=false", "-o", path}
+			arguments = []string{"build", "-v", "-buildvcs=false", "-trimpath=false", "-o", path}
 		}
 		flags := t.flags
 		if len(flags) == 0 {
@@ -158,8 +170,8 @@ func (b *builder) tool(ctx context.Context, t tool) error {
 		}
 		cmd := exec.CommandContext(ctx, "go", append(append(arguments, flags...), t.pkg)...)
 		cmd.Dir = filepath.Join(b.source, t.dir)
-		// The caller's C flags are of no use here, and a change of them would
-		// have all of Kubernetes compiled again.
+		// The caller's C flags and -trimpath are of no use here, and a change of them
+		// would have all of Kubernetes compiled again.
 		cmd.Env = append(os.Environ(), "GOBIN="+b.bin, "CGO_CFLAGS=", "CGO_LDFLAGS=")
 		if t.static {
 			cmd.Env = append(cmd.Env, "CGO_ENABLED=0")

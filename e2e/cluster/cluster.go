@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ type Options struct {
 	// current folder.
 	SourceDir string
 	// BinDir is where the programs are built, and kept for the next time;
-	// e2e/.bin of the repository by default.
+	// E2E_BIN_DIR or else e2e/.bin of the repository by default.
 	BinDir string
 	// Kind has kind make the cluster in Docker: in the daemon that answers, or if none
 	// does in one of the cluster's own.
@@ -270,9 +271,7 @@ func (o Options) withDefaults() (_ Options, err error) {
 			return o, err
 		}
 	}
-	if o.BinDir == "" {
-		o.BinDir = filepath.Join(o.SourceDir, "e2e", ".bin")
-	}
+	o.BinDir = cmp.Or(o.BinDir, os.Getenv("E2E_BIN_DIR"), filepath.Join(o.SourceDir, "e2e", ".bin"))
 	o.BinDir, err = filepath.Abs(o.BinDir)
 	return o, err
 }
