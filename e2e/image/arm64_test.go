@@ -3,7 +3,9 @@ package image
 import (
 	"flag"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,12 +37,9 @@ func TestProgramsRunOnArm64(t *testing.T) {
 		}
 		return string(output)
 	}
-	for _, program := range driverPrograms {
-		if program.library != "" {
-			continue
-		}
-		if help := run(program.name, "--help"); !strings.Contains(strings.ToLower(help), "usage:") {
-			t.Errorf("the help of %s is %q", program.name, help)
+	for _, pkg := range slices.Concat(ownPrograms.packages, toolkitHook.packages) {
+		if help := run(path.Base(pkg), "--help"); !strings.Contains(strings.ToLower(help), "usage:") {
+			t.Errorf("the help of %s is %q", pkg, help)
 		}
 	}
 

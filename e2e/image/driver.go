@@ -1,7 +1,6 @@
 package image
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -9,8 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
-	"time"
 )
 
 // DriverName is the reference of the driver's image that BuildDriver makes and
@@ -24,8 +21,8 @@ type Options struct {
 	// Arch is the processors' architecture in Go's words, amd64 or arm64; this machine's if
 	// empty.
 	Arch string
-	// Version makes a release of it: the programs say the version, the image has it as its
-	// tag, and nothing in them depends on where they were built. Empty for none.
+	// Version makes a release of it: the programs say the version, and the image has it as
+	// its tag. Empty for none.
 	Version string
 	// Tags are build tags.
 	Tags []string
@@ -33,42 +30,6 @@ type Options struct {
 
 // foreign says whether the programs are for other processors than this machine's.
 func (o Options) foreign() bool { return o.Arch != "" && o.Arch != runtime.GOARCH }
-
-// program is one binary of the driver's image.
-type program struct {
-	name, pkg string
-	// static links the C library in: the program runs on the host, whose C
-	// library may be another one or none.
-	static bool
-	// library makes a C shared library of it, with the soname given.
-	library string
-}
-
-// path is where the image has the program.
-func (p program) path() string {
-	if p.library != "" {
-		return "/usr/lib/apportion/" + p.name
-	}
-	return "/usr/bin/" + p.name
-}
-
-// apportion-cdi-hook runs on the host as well, but opens the host's NVML and is
-// therefore not static.
-var driverPrograms = []program{
-	{name: "apportion-kubelet-plugin", pkg: "./cmd/apportion-kubelet-plugin"},
-	{name: "apportion-cdi-hook", pkg: "./cmd/apportion-cdi-hook"},
-	{name: "apportion-mps", pkg: "./cmd/apportion-mps"},
-	{name: "apportion-exporter", pkg: "./cmd/apportion-exporter"},
-	{name: "apportion-webhook", pkg: "./cmd/apportion-webhook"},
-	{name: "apportion-operator", pkg: "./cmd/apportion-operator"},
-	{name: "apportion-provisioner", pkg: "./cmd/apportion-provisioner"},
-	{name: "apportion", pkg: "./cmd/apportion"},
-	fakeLibrary,
-	{name: "nvidia-cdi-hook", pkg: "github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook", static: true},
-}
-
-// fakeLibrary is NVML for fake GPUs, which "apportion fake create" gives to nodes.
-var fakeLibrary = program{name: "libnvidia-ml.so", pkg: "./pkg/fake/libnvidia-ml", library: "libnvidia-ml.so.1"}
 
 // nvmlLibraries are what libnvidia-ml.so.1 needs. The programs open it while
 // they run, from the driver root of the host, and it finds these in the image.
@@ -126,16 +87,11 @@ func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Write
 	} else {
 		spec.Libraries, spec.ExtraLibraries = true, nvmlLibraries
 	}
-	for i, p := range driverPrograms {
-		report(progress, "compiling %s (%d of %d)", p.name, i+1, len(driverPrograms))
-		start := time.Now()
-		output := filepath.Join(bin, p.name)
-		if err := p.compile(ctx, repoRoot, output, options); err != nil {
-			return "", fmt.Errorf("build the driver's image: %w", err)
-		}
-		report(progress, "compiled %s in %s", p.name, time.Since(start).Round(time.Second))
-		spec.Files = append(spec.Files, File{Path: p.path(), Source: output, Mode: 0o755})
+	programs, err := compileDriver(ctx, repoRoot, bin, progress, options)
+	if err != nil {
+		return "", fmt.Errorf("build the driver's image: %w", err)
 	}
+	spec.Files = append(spec.Files, programs...)
 	tarPath = filepath.Join(outDir, "apportion.tar")
 	if err := Write(spec, tarPath); err != nil {
 		return "", fmt.Errorf("build the driver's image: %w", err)
@@ -146,50 +102,12 @@ func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Write
 
 // BuildFakeLibrary compiles NVML for fake GPUs from the repository at repoRoot.
 func BuildFakeLibrary(ctx context.Context, repoRoot, output string) error {
-	return fakeLibrary.compile(ctx, repoRoot, output, Options{})
+	return fakeLibrary.run(ctx, repoRoot, output, Options{})
 }
 
 // report writes a line of progress. That it cannot be written changes nothing.
 func report(progress io.Writer, format string, args ...any) {
 	_, _ = fmt.Fprintf(progress, format+"\n", args...)
-}
-
-func (p program) compile(ctx context.Context, repoRoot, output string, options Options) error {
-	// Half of amd64's padding between functions saves the plugin half a megabyte of memory.
-	ldflags := "-s -w -funcalign=16"
-	args := []string{"build", "-buildvcs=false"}
-	if options.Version != "" {
-		ldflags += " -X apportion.dev/apportion/cmd/internal/command.version=" + options.Version
-	}
-	// A cross build shares nothing with other builds here, so it may as well with a release.
-	if options.Version != "" || options.foreign() {
-		args = append(args, "-trimpath")
-	}
-	if p.static {
-		ldflags += " -linkmode=external -extldflags=-static"
-	}
-	if p.library != "" {
-		args = append(args, "-buildmode=c-shared")
-		ldflags += " -extldflags=-Wl,-soname," + p.library
-	}
-	// gRPC's tracing pages use html/template, whose calls by name make the linker keep
-	// every method of every type: the plugin then is half as large again.
-	tags := append([]string{"grpcnotrace"}, options.Tags...)
-	args = append(args, "-ldflags="+ldflags, "-o", output, "-tags="+strings.Join(tags, ","))
-	cmd := exec.CommandContext(ctx, "go", append(args, p.pkg)...)
-	cmd.Dir = repoRoot
-	// NVML's symbols are undefined until it is loaded.
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "CGO_LDFLAGS=-O2 -g -Wl,-z,lazy")
-	if options.foreign() {
-		cmd.Env = append(cmd.Env, "GOARCH="+options.Arch, "CC="+architectures[options.Arch].triplet+"-gcc")
-	}
-	// Shown only after a failure: NVML's header alone fills pages with warnings.
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("compile %s (in %s: %s): %w\n%s", p.name, repoRoot, cmd, err, said.Bytes())
-	}
-	return nil
 }
 
 // FindRepository finds the root of the repository around the current folder.
