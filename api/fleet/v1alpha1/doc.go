@@ -21,6 +21,11 @@ func AddToScheme(scheme *runtime.Scheme) error {
 	return nil
 }
 
+// AnnotationCRDRevision is on both CustomResourceDefinitions: an integer that grows with each
+// released change of their schemas, and counts as 0 where it is missing. A definition is never
+// replaced by one with a lower revision.
+const AnnotationCRDRevision = "apportion.dev/crd-revision"
+
 // Annotations of Nodes.
 const (
 	// AnnotationFence, with the value "true", closes a node's fence. Set it before a device
@@ -33,6 +38,8 @@ const (
 	// with a node, and what it has to undo.
 	AnnotationMigration = "apportion.dev/migration"
 	AnnotationUpgrade   = "apportion.dev/driver-upgrade"
+	// AnnotationProfileChange is on a node from a change of its profile until the new plugin is stable.
+	AnnotationProfileChange = "apportion.dev/profile-change"
 )
 
 // Labels of Nodes.

@@ -14,6 +14,7 @@ const FleetName = "default"
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=1"
 // +kubebuilder:subresource:status
 // +kubebuilder:validation:XValidation:rule="self.metadata.name == 'default'",message="a cluster has one GPUFleet, named default; use profiles for nodes that differ"
 // +kubebuilder:printcolumn:name=Nodes,type=integer,JSONPath=.status.nodes
@@ -25,8 +26,10 @@ type GPUFleet struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
+	// The desired state. All fields are optional.
 	// +optional
 	Spec GPUFleetSpec `json:"spec"`
+	// A summary of the GPUNodes.
 	// +optional
 	Status GPUFleetStatus `json:"status,omitzero"`
 }
@@ -42,40 +45,45 @@ type GPUFleetList struct {
 
 // GPUFleetSpec is what an administrator wants. All fields are optional.
 type GPUFleetSpec struct {
-	// NodeSelector has the labels of the nodes on which the driver runs. Nodes without an NVIDIA
+	// The labels of the nodes on which the driver runs. Nodes without an NVIDIA
 	// GPU need no exception: they are not counted.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// Tolerations replace those of the driver's pods.
+	// Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
+	// the provisioner's taints are kept.
 	// +listType=atomic
 	Tolerations []corev1.Toleration `json:"tolerations,omitempty"`
-	// Image is that of the driver's pods, with its tag.
+	// The image of the driver's pods, with its tag.
 	Image string `json:"image,omitempty"`
+	// The NVIDIA driver on the nodes.
 	// +optional
 	Driver Driver `json:"driver,omitzero"`
-	// Profiles are settings for some nodes. A node has the first that matches.
+	// Settings for some nodes. A node has the first that matches.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
 	Profiles []Profile `json:"profiles,omitempty"`
-	// Labels says whether nodes get the labels of GPU Feature Discovery. It can only turn off what
+	// Whether nodes get the labels of GPU Feature Discovery. It can only turn off what
 	// the chart has turned on.
 	Labels *bool `json:"labels,omitempty"`
-	// Exporter says whether the exporter runs. It can only turn off what the chart has turned on.
+	// Whether the exporter runs. It can only turn off what the chart has turned on.
 	Exporter *bool `json:"exporter,omitempty"`
+	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
 	// +optional
 	Health Health `json:"health,omitzero"`
+	// How nodes that have a classic device plugin are treated.
 	// +optional
 	Migration Migration `json:"migration,omitzero"`
+	// How nodes are moved to driver.version.
 	// +optional
 	Upgrade Upgrade `json:"upgrade,omitzero"`
 }
 
 // Driver is about the NVIDIA driver on the nodes.
 type Driver struct {
-	// Root is the folder under which it is installed, such as /run/nvidia/driver.
+	// The directory under which it is installed, such as /run/nvidia/driver.
 	// +kubebuilder:validation:Pattern=`^/`
 	Root string `json:"root,omitempty"`
-	// Version is the one that nodes are to have, such as 590.44.01. The operator empties each node
+	// The version that nodes are to have, such as 590.44.01. The operator empties each node
 	// that has another and labels it apportion.dev/install-driver; it installs nothing itself.
 	// +kubebuilder:validation:Pattern=`^[0-9]{1,5}(\.[0-9]{1,5}){1,2}$`
 	Version string `json:"version,omitempty"`
@@ -83,36 +91,40 @@ type Driver struct {
 
 // Profile is settings for the nodes with some labels.
 type Profile struct {
-	// Name ends the name of the profile's DaemonSet.
+	// The suffix of the name of the profile's DaemonSet.
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:XValidation:rule="self != 'none'",message="none is the name for nodes without a profile"
 	Name string `json:"name"`
-	// NodeSelector has the labels of its nodes; without any it matches all.
+	// The labels of its nodes; without any it matches all.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
+	// How these nodes offer their GPUs.
 	// +optional
 	Config NodeConfig `json:"config,omitzero"`
 }
 
 // NodeConfig says how a node offers its GPUs.
 type NodeConfig struct {
+	// MIG partitions that are created on demand.
 	// +optional
 	Partitions Partitions `json:"partitions,omitzero"`
+	// Shares of GPUs and of partitions.
 	// +optional
 	Sharing Sharing `json:"sharing,omitzero"`
-	// Exclude names more GPUs to leave alone: UUIDs, PCI addresses or product names.
+	// More GPUs to exclude: UUIDs, PCI addresses or product names.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[^,"]+$`
 	Exclude []string `json:"exclude,omitempty"`
+	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
 	// +optional
 	Health Health `json:"health,omitzero"`
 }
 
-// Partitions is about MIG partitions that are made on demand.
+// Partitions is about MIG partitions that are created on demand.
 type Partitions struct {
-	// Enabled says whether they are offered.
+	// Whether they are offered.
 	Enabled *bool `json:"enabled,omitempty"`
-	// Profiles are the MIG profiles that are offered, such as 1g.10gb or 3g.*.
+	// The MIG profiles that are offered, such as 1g.10gb or 3g.*.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[-+.*?a-z0-9]+$`
 	Profiles []string `json:"profiles,omitempty"`
@@ -120,24 +132,24 @@ type Partitions struct {
 
 // Sharing is about shares of GPUs and of partitions.
 type Sharing struct {
-	// Enabled says whether they are offered.
+	// Whether they are offered.
 	Enabled *bool `json:"enabled,omitempty"`
-	// MaxShares is how many one device has at most; 0 for as many as its memory allows.
+	// How many one device has at most; 0 for as many as its memory allows.
 	// +kubebuilder:validation:Minimum=0
 	MaxShares *int32 `json:"maxShares,omitempty"`
-	// MinMemory is the memory of the smallest share, such as 2Gi.
+	// The memory of the smallest share, such as 2Gi.
 	// +kubebuilder:validation:Pattern=`^[0-9]+(Mi|Gi)$`
 	MinMemory string `json:"minMemory,omitempty"`
-	// ReservedMemory is the memory of each GPU that no share gets, such as 512Mi.
+	// The memory of each GPU that no share gets, such as 512Mi.
 	// +kubebuilder:validation:Pattern=`^[0-9]+(Mi|Gi)$`
 	ReservedMemory string `json:"reservedMemory,omitempty"`
 }
 
 // Health says what follows from faults of GPUs. A profile's settings are added to the fleet's.
 type Health struct {
-	// Effects are those of the health taint by its value, such as lost: NoExecute.
+	// The effects of the health taint by its value, such as lost: NoExecute.
 	Effects map[string]TaintEffect `json:"effects,omitempty"`
-	// IgnoreXIDs are Xid errors after which a GPU is still used.
+	// Xid errors after which a GPU is still used.
 	// +listType=atomic
 	IgnoreXIDs []int32 `json:"ignoreXIDs,omitempty"`
 }
@@ -156,35 +168,49 @@ const (
 
 // Migration is about nodes that have a classic device plugin.
 type Migration struct {
-	// Mode is Fence (the default) to leave such nodes to the device plugin, Replace to take it off
+	// Fence (the default) to leave such nodes to the device plugin, Replace to take it off
 	// them, or Off to ignore it, which can put a GPU into two pods.
 	// +kubebuilder:validation:Enum="Off";Fence;Replace
 	Mode string `json:"mode,omitempty"`
-	// MaxParallel is how many nodes are switching or draining at most; 1 by default.
+	// How many nodes are switching or draining at most; 1 by default.
 	// +kubebuilder:validation:Minimum=1
 	MaxParallel int32 `json:"maxParallel,omitempty"`
-	// Deadline is how long after a node was chosen its old pods are evicted, such as 24h. Without
+	// How long after a node was chosen its old pods are evicted, such as 24h. Without
 	// one they run to their end.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^([0-9]{1,5}[hms]){1,3}$`
 	Deadline *metav1.Duration `json:"deadline,omitempty"`
-	// Pause chooses no more nodes and evicts no pods.
+	// If true, no more nodes are started and no pods are evicted.
 	Pause bool `json:"pause,omitempty"`
+	// The node label that removes the device plugin from a node. The default is
+	// nvidia.com/gpu.deploy.device-plugin=false, which the NVIDIA GPU Operator honors.
+	DevicePluginOffLabel *NodeLabel `json:"devicePluginOffLabel,omitempty"`
+}
+
+// NodeLabel is a label of a Node.
+type NodeLabel struct {
+	// The label's key.
+	// +kubebuilder:validation:MaxLength=317
+	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`
+	Key string `json:"key"`
+	// The label's value.
+	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`
+	Value string `json:"value"`
 }
 
 // Upgrade is about moving nodes to driver.version.
 type Upgrade struct {
-	// MaxUnavailable is how many nodes are being upgraded at most; 1 by default.
+	// How many nodes are being upgraded at most; 1 by default.
 	// +kubebuilder:validation:Minimum=1
 	MaxUnavailable int32 `json:"maxUnavailable,omitempty"`
-	// Deadline is how long each step of a node may take before the fleet is Degraded; 1h by
+	// How long each step of a node may take before the fleet is Degraded; 1h by
 	// default.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^([0-9]{1,5}[hms]){1,3}$`
 	Deadline *metav1.Duration `json:"deadline,omitempty"`
-	// Evict evicts the pods that still hold GPUs at the deadline.
+	// If true, pods that still hold GPUs at the deadline are evicted.
 	Evict bool `json:"evict,omitempty"`
-	// Pause chooses no more nodes and evicts no pods.
+	// If true, no more nodes are started and no pods are evicted.
 	Pause bool `json:"pause,omitempty"`
 }
 
@@ -198,16 +224,16 @@ const (
 
 // GPUFleetStatus sums up the GPUNodes.
 type GPUFleetStatus struct {
-	// Conditions are Ready, Progressing, Degraded and Migrating.
+	// Ready, Progressing, Degraded and Migrating.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
-	// Nodes is how many nodes have NVIDIA GPUs, or may have.
+	// How many nodes have NVIDIA GPUs, or may have.
 	// +optional
 	Nodes int32 `json:"nodes"`
-	// Stages counts them by their stage.
+	// The number of those nodes in each stage.
 	Stages map[string]int32 `json:"stages,omitempty"`
-	// WorstNodes are at most 20 that are not ready, the worst first.
+	// At most 20 nodes that are not ready, the worst first.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=20
 	WorstNodes []NodeProblem `json:"worstNodes,omitempty"`

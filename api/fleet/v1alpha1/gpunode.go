@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/display"
 )
@@ -16,6 +17,7 @@ import (
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=1"
 // +kubebuilder:printcolumn:name=GPUs,type=integer,JSONPath=.status.gpus
 // +kubebuilder:printcolumn:name=Product,type=string,JSONPath=.status.product
 // +kubebuilder:printcolumn:name=Driver,type=string,JSONPath=.status.driverVersion
@@ -28,6 +30,7 @@ type GPUNode struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
+	// The node's current state.
 	Status GPUNodeStatus `json:"status,omitempty"`
 }
 
@@ -42,46 +45,64 @@ type GPUNodeList struct {
 
 // GPUNodeStatus is what is true of a node now.
 type GPUNodeStatus struct {
-	// Stage is the first stage that is not in order, Ready if all are, and Unknown if the
+	// The first stage that is not healthy, Ready if all are, and Unknown if the
 	// kubelet plugin does not run.
 	// +kubebuilder:validation:Enum=Unknown;Hardware;Driver;Plugin;Slices;Probe;Exporter;Ready
 	Stage string `json:"stage,omitempty"`
-	// BlockedBy is the reason of that stage, or else the pods that the node waits for.
+	// The reason of that stage, or else the pods that the node waits for.
 	BlockedBy string `json:"blockedBy,omitempty"`
-	// Conditions has one for each stage.
+	// One condition for each stage.
 	// +listType=map
 	// +listMapKey=type
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
-	// GPUs is the number of physical GPUs that the NVIDIA driver lists.
+	// The number of physical GPUs that the NVIDIA driver lists.
 	// +kubebuilder:validation:Minimum=0
 	GPUs int32 `json:"gpus"`
-	// HealthyGPUs is how many of them are well enough for new claims.
+	// How many of them are healthy enough for new claims.
 	// +kubebuilder:validation:Minimum=0
 	HealthyGPUs int32 `json:"healthyGPUs"`
-	// Product has the GPUs' product names, separated by commas.
+	// The GPUs' product names, separated by commas.
 	Product string `json:"product,omitempty"`
-	// DriverVersion is that of the NVIDIA driver that the plugin uses.
+	// The version of the NVIDIA driver that the plugin uses.
 	DriverVersion string `json:"driverVersion,omitempty"`
-	// InstalledDriverVersion is that of both the loaded kernel module and the installed
-	// libraries. It is also known while the plugin has let go of the driver.
+	// InstalledThe version of both the loaded kernel module and the installed
+	// libraries. It is also known while the plugin has released the driver.
 	InstalledDriverVersion string `json:"installedDriverVersion,omitempty"`
-	// PluginVersion is Apportion's version on the node.
+	// The directory on the node in which the plugin found the NVIDIA driver.
+	DriverRoot string `json:"driverRoot,omitempty"`
+	// Apportion's version on the node.
 	PluginVersion string `json:"pluginVersion,omitempty"`
 
-	// Migration is how far the node has moved from the device plugin. It is absent without a
+	// How far the node has moved from the device plugin. It is absent without a
 	// fence.
 	// +kubebuilder:validation:Enum=Unknown;Fenced;Switching;Draining;Migrated;Returning
 	Migration string `json:"migration,omitempty"`
-	// Blockers are the pods ("namespace/name") that hold GPUs without a claim, and those with
+	// The pods ("namespace/name") that hold GPUs without a claim, and those with
 	// claims if listsClaims is true. A holder whose pod is not known is named in other words.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	Blockers []string `json:"blockers,omitempty"`
-	// ListsClaims is true while the node is being emptied, for a driver upgrade or for the device
+	// The blockers that are known to be pods. Only these are evicted.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	BlockingPods []PodReference `json:"blockingPods,omitempty"`
+	// True while the node is being emptied, for a driver upgrade or for the device
 	// plugin. At other times a claim costs no write of this object.
 	ListsClaims bool `json:"listsClaims,omitempty"`
+}
+
+// PodReference identifies a pod.
+type PodReference struct {
+	// The pod's namespace.
+	// +kubebuilder:validation:MaxLength=63
+	Namespace string `json:"namespace"`
+	// The pod's name.
+	// +kubebuilder:validation:MaxLength=253
+	Name string `json:"name"`
+	// The pod's UID, if it is known. A later pod with the same name is then not mistaken for it.
+	UID types.UID `json:"uid,omitempty"`
 }
 
 // MaxBlockers is how many blockers a GPUNode lists at most.

@@ -6,8 +6,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Reason is the reason of a condition or of one of the operator's Events. docs/guides/operator.md says what
-// each means; a test compares it with this file.
+// Reason is the reason of a condition or of one of the operator's Events. The manual says what each
+// means; a test compares it with this file.
 type Reason string
 
 // Reasons of a GPUNode's conditions.
@@ -23,6 +23,8 @@ const (
 	NVMLNotAnswering   Reason = "NVMLNotAnswering"
 	PluginNotRunning   Reason = "PluginNotRunning"
 	PluginSilent       Reason = "PluginSilent"
+	PluginStopped      Reason = "PluginStopped"
+	PluginFailed       Reason = "PluginFailed"
 	NotPublished       Reason = "NotPublished"
 	NotProbed          Reason = "NotProbed"
 	DiskNotWritable    Reason = "DiskNotWritable"
@@ -39,6 +41,8 @@ const (
 	DeadlinePassed    Reason = "DeadlinePassed"
 	DevicePluginStuck Reason = "DevicePluginStuck"
 	ClaimsRemain      Reason = "ClaimsRemain"
+	UpdateHalted      Reason = "UpdateHalted"
+	ChangingProfiles  Reason = "ChangingProfiles"
 	UpdatingPods      Reason = "UpdatingPods"
 	UpgradingDriver   Reason = "UpgradingDriver"
 	MovingNodes       Reason = "MovingNodes"

@@ -51,7 +51,9 @@ type Options struct {
 	Templates  daemonsets.Templates
 	// CRDs has a CustomResourceDefinition in each file. They are applied at the start.
 	CRDs fs.FS
-	// MetricsAddress and HealthAddress are where /metrics and /healthz are served; "0" for nowhere.
+	// LeaseNamespace is where the leader is elected; empty for the namespace of the templates.
+	LeaseNamespace string
+	// MetricsAddress is where /metrics is served, and HealthAddress /healthz and /readyz; "0" for nowhere.
 	MetricsAddress, HealthAddress string
 }
 

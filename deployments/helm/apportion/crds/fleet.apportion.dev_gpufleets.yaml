@@ -3,6 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
+    apportion.dev/crd-revision: "1"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpufleets.fleet.apportion.dev
 spec:
@@ -56,31 +57,30 @@ spec:
           metadata:
             type: object
           spec:
-            description: GPUFleetSpec is what an administrator wants. All fields are
-              optional.
+            description: The desired state. All fields are optional.
             properties:
               driver:
-                description: Driver is about the NVIDIA driver on the nodes.
+                description: The NVIDIA driver on the nodes.
                 properties:
                   root:
-                    description: Root is the folder under which it is installed, such
-                      as /run/nvidia/driver.
+                    description: The directory under which it is installed, such as
+                      /run/nvidia/driver.
                     pattern: ^/
                     type: string
                   version:
                     description: |-
-                      Version is the one that nodes are to have, such as 590.44.01. The operator empties each node
+                      The version that nodes are to have, such as 590.44.01. The operator empties each node
                       that has another and labels it apportion.dev/install-driver; it installs nothing itself.
                     pattern: ^[0-9]{1,5}(\.[0-9]{1,5}){1,2}$
                     type: string
                 type: object
               exporter:
-                description: Exporter says whether the exporter runs. It can only
-                  turn off what the chart has turned on.
+                description: Whether the exporter runs. It can only turn off what
+                  the chart has turned on.
                 type: boolean
               health:
-                description: Health says what follows from faults of GPUs. A profile's
-                  settings are added to the fleet's.
+                description: What follows from GPU faults. Merged with the chart's
+                  settings; a profile's are merged with the fleet's.
                 properties:
                   effects:
                     additionalProperties:
@@ -90,12 +90,11 @@ spec:
                       - NoSchedule
                       - NoExecute
                       type: string
-                    description: 'Effects are those of the health taint by its value,
-                      such as lost: NoExecute.'
+                    description: 'The effects of the health taint by its value, such
+                      as lost: NoExecute.'
                     type: object
                   ignoreXIDs:
-                    description: IgnoreXIDs are Xid errors after which a GPU is still
-                      used.
+                    description: Xid errors after which a GPU is still used.
                     items:
                       format: int32
                       type: integer
@@ -103,31 +102,49 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               image:
-                description: Image is that of the driver's pods, with its tag.
+                description: The image of the driver's pods, with its tag.
                 type: string
               labels:
                 description: |-
-                  Labels says whether nodes get the labels of GPU Feature Discovery. It can only turn off what
+                  Whether nodes get the labels of GPU Feature Discovery. It can only turn off what
                   the chart has turned on.
                 type: boolean
               migration:
-                description: Migration is about nodes that have a classic device plugin.
+                description: How nodes that have a classic device plugin are treated.
                 properties:
                   deadline:
                     description: |-
-                      Deadline is how long after a node was chosen its old pods are evicted, such as 24h. Without
+                      How long after a node was chosen its old pods are evicted, such as 24h. Without
                       one they run to their end.
                     pattern: ^([0-9]{1,5}[hms]){1,3}$
                     type: string
+                  devicePluginOffLabel:
+                    description: |-
+                      The node label that removes the device plugin from a node. The default is
+                      nvidia.com/gpu.deploy.device-plugin=false, which the NVIDIA GPU Operator honors.
+                    properties:
+                      key:
+                        description: The label's key.
+                        maxLength: 317
+                        pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                        type: string
+                      value:
+                        description: The label's value.
+                        pattern: ^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                        type: string
+                    required:
+                    - key
+                    - value
+                    type: object
                   maxParallel:
-                    description: MaxParallel is how many nodes are switching or draining
-                      at most; 1 by default.
+                    description: How many nodes are switching or draining at most;
+                      1 by default.
                     format: int32
                     minimum: 1
                     type: integer
                   mode:
                     description: |-
-                      Mode is Fence (the default) to leave such nodes to the device plugin, Replace to take it off
+                      Fence (the default) to leave such nodes to the device plugin, Replace to take it off
                       them, or Off to ignore it, which can put a GPU into two pods.
                     enum:
                     - "Off"
@@ -135,36 +152,36 @@ spec:
                     - Replace
                     type: string
                   pause:
-                    description: Pause chooses no more nodes and evicts no pods.
+                    description: If true, no more nodes are started and no pods are
+                      evicted.
                     type: boolean
                 type: object
               nodeSelector:
                 additionalProperties:
                   type: string
                 description: |-
-                  NodeSelector has the labels of the nodes on which the driver runs. Nodes without an NVIDIA
+                  The labels of the nodes on which the driver runs. Nodes without an NVIDIA
                   GPU need no exception: they are not counted.
                 type: object
               profiles:
-                description: Profiles are settings for some nodes. A node has the
-                  first that matches.
+                description: Settings for some nodes. A node has the first that matches.
                 items:
                   description: Profile is settings for the nodes with some labels.
                   properties:
                     config:
-                      description: NodeConfig says how a node offers its GPUs.
+                      description: How these nodes offer their GPUs.
                       properties:
                         exclude:
-                          description: 'Exclude names more GPUs to leave alone: UUIDs,
-                            PCI addresses or product names.'
+                          description: 'More GPUs to exclude: UUIDs, PCI addresses
+                            or product names.'
                           items:
                             pattern: ^[^,"]+$
                             type: string
                           type: array
                           x-kubernetes-list-type: atomic
                         health:
-                          description: Health says what follows from faults of GPUs.
-                            A profile's settings are added to the fleet's.
+                          description: What follows from GPU faults. Merged with the
+                            chart's settings; a profile's are merged with the fleet's.
                           properties:
                             effects:
                               additionalProperties:
@@ -175,12 +192,11 @@ spec:
                                 - NoSchedule
                                 - NoExecute
                                 type: string
-                              description: 'Effects are those of the health taint
-                                by its value, such as lost: NoExecute.'
+                              description: 'The effects of the health taint by its
+                                value, such as lost: NoExecute.'
                               type: object
                             ignoreXIDs:
-                              description: IgnoreXIDs are Xid errors after which a
-                                GPU is still used.
+                              description: Xid errors after which a GPU is still used.
                               items:
                                 format: int32
                                 type: integer
@@ -188,15 +204,14 @@ spec:
                               x-kubernetes-list-type: atomic
                           type: object
                         partitions:
-                          description: Partitions is about MIG partitions that are
-                            made on demand.
+                          description: MIG partitions that are created on demand.
                           properties:
                             enabled:
-                              description: Enabled says whether they are offered.
+                              description: Whether they are offered.
                               type: boolean
                             profiles:
-                              description: Profiles are the MIG profiles that are
-                                offered, such as 1g.10gb or 3g.*.
+                              description: The MIG profiles that are offered, such
+                                as 1g.10gb or 3g.*.
                               items:
                                 pattern: ^[-+.*?a-z0-9]+$
                                 type: string
@@ -204,31 +219,31 @@ spec:
                               x-kubernetes-list-type: atomic
                           type: object
                         sharing:
-                          description: Sharing is about shares of GPUs and of partitions.
+                          description: Shares of GPUs and of partitions.
                           properties:
                             enabled:
-                              description: Enabled says whether they are offered.
+                              description: Whether they are offered.
                               type: boolean
                             maxShares:
-                              description: MaxShares is how many one device has at
-                                most; 0 for as many as its memory allows.
+                              description: How many one device has at most; 0 for
+                                as many as its memory allows.
                               format: int32
                               minimum: 0
                               type: integer
                             minMemory:
-                              description: MinMemory is the memory of the smallest
-                                share, such as 2Gi.
+                              description: The memory of the smallest share, such
+                                as 2Gi.
                               pattern: ^[0-9]+(Mi|Gi)$
                               type: string
                             reservedMemory:
-                              description: ReservedMemory is the memory of each GPU
-                                that no share gets, such as 512Mi.
+                              description: The memory of each GPU that no share gets,
+                                such as 512Mi.
                               pattern: ^[0-9]+(Mi|Gi)$
                               type: string
                           type: object
                       type: object
                     name:
-                      description: Name ends the name of the profile's DaemonSet.
+                      description: The suffix of the name of the profile's DaemonSet.
                       maxLength: 63
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
@@ -238,8 +253,8 @@ spec:
                     nodeSelector:
                       additionalProperties:
                         type: string
-                      description: NodeSelector has the labels of its nodes; without
-                        any it matches all.
+                      description: The labels of its nodes; without any it matches
+                        all.
                       type: object
                   required:
                   - name
@@ -250,7 +265,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               tolerations:
-                description: Tolerations replace those of the driver's pods.
+                description: |-
+                  Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
+                  the provisioner's taints are kept.
                 items:
                   description: |-
                     The pod this Toleration is attached to tolerates any taint that matches
@@ -291,34 +308,34 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               upgrade:
-                description: Upgrade is about moving nodes to driver.version.
+                description: How nodes are moved to driver.version.
                 properties:
                   deadline:
                     description: |-
-                      Deadline is how long each step of a node may take before the fleet is Degraded; 1h by
+                      How long each step of a node may take before the fleet is Degraded; 1h by
                       default.
                     pattern: ^([0-9]{1,5}[hms]){1,3}$
                     type: string
                   evict:
-                    description: Evict evicts the pods that still hold GPUs at the
-                      deadline.
+                    description: If true, pods that still hold GPUs at the deadline
+                      are evicted.
                     type: boolean
                   maxUnavailable:
-                    description: MaxUnavailable is how many nodes are being upgraded
-                      at most; 1 by default.
+                    description: How many nodes are being upgraded at most; 1 by default.
                     format: int32
                     minimum: 1
                     type: integer
                   pause:
-                    description: Pause chooses no more nodes and evicts no pods.
+                    description: If true, no more nodes are started and no pods are
+                      evicted.
                     type: boolean
                 type: object
             type: object
           status:
-            description: GPUFleetStatus sums up the GPUNodes.
+            description: A summary of the GPUNodes.
             properties:
               conditions:
-                description: Conditions are Ready, Progressing, Degraded and Migrating.
+                description: Ready, Progressing, Degraded and Migrating.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -378,18 +395,17 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               nodes:
-                description: Nodes is how many nodes have NVIDIA GPUs, or may have.
+                description: How many nodes have NVIDIA GPUs, or may have.
                 format: int32
                 type: integer
               stages:
                 additionalProperties:
                   format: int32
                   type: integer
-                description: Stages counts them by their stage.
+                description: The number of those nodes in each stage.
                 type: object
               worstNodes:
-                description: WorstNodes are at most 20 that are not ready, the worst
-                  first.
+                description: At most 20 nodes that are not ready, the worst first.
                 items:
                   description: NodeProblem is why a node is not ready.
                   properties:

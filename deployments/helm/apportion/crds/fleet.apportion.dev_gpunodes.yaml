@@ -3,6 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
+    apportion.dev/crd-revision: "1"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpunodes.fleet.apportion.dev
 spec:
@@ -64,23 +65,48 @@ spec:
           metadata:
             type: object
           status:
-            description: GPUNodeStatus is what is true of a node now.
+            description: The node's current state.
             properties:
               blockedBy:
-                description: BlockedBy is the reason of that stage, or else the pods
-                  that the node waits for.
+                description: The reason of that stage, or else the pods that the node
+                  waits for.
                 type: string
               blockers:
                 description: |-
-                  Blockers are the pods ("namespace/name") that hold GPUs without a claim, and those with
+                  The pods ("namespace/name") that hold GPUs without a claim, and those with
                   claims if listsClaims is true. A holder whose pod is not known is named in other words.
                 items:
                   type: string
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: atomic
+              blockingPods:
+                description: The blockers that are known to be pods. Only these are
+                  evicted.
+                items:
+                  description: PodReference identifies a pod.
+                  properties:
+                    name:
+                      description: The pod's name.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: The pod's namespace.
+                      maxLength: 63
+                      type: string
+                    uid:
+                      description: The pod's UID, if it is known. A later pod with
+                        the same name is then not mistaken for it.
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
-                description: Conditions has one for each stage.
+                description: One condition for each stage.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -140,35 +166,36 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              driverRoot:
+                description: The directory on the node in which the plugin found the
+                  NVIDIA driver.
+                type: string
               driverVersion:
-                description: DriverVersion is that of the NVIDIA driver that the plugin
-                  uses.
+                description: The version of the NVIDIA driver that the plugin uses.
                 type: string
               gpus:
-                description: GPUs is the number of physical GPUs that the NVIDIA driver
-                  lists.
+                description: The number of physical GPUs that the NVIDIA driver lists.
                 format: int32
                 minimum: 0
                 type: integer
               healthyGPUs:
-                description: HealthyGPUs is how many of them are well enough for new
-                  claims.
+                description: How many of them are healthy enough for new claims.
                 format: int32
                 minimum: 0
                 type: integer
               installedDriverVersion:
                 description: |-
-                  InstalledDriverVersion is that of both the loaded kernel module and the installed
-                  libraries. It is also known while the plugin has let go of the driver.
+                  InstalledThe version of both the loaded kernel module and the installed
+                  libraries. It is also known while the plugin has released the driver.
                 type: string
               listsClaims:
                 description: |-
-                  ListsClaims is true while the node is being emptied, for a driver upgrade or for the device
+                  True while the node is being emptied, for a driver upgrade or for the device
                   plugin. At other times a claim costs no write of this object.
                 type: boolean
               migration:
                 description: |-
-                  Migration is how far the node has moved from the device plugin. It is absent without a
+                  How far the node has moved from the device plugin. It is absent without a
                   fence.
                 enum:
                 - Unknown
@@ -179,14 +206,14 @@ spec:
                 - Returning
                 type: string
               pluginVersion:
-                description: PluginVersion is Apportion's version on the node.
+                description: Apportion's version on the node.
                 type: string
               product:
-                description: Product has the GPUs' product names, separated by commas.
+                description: The GPUs' product names, separated by commas.
                 type: string
               stage:
                 description: |-
-                  Stage is the first stage that is not in order, Ready if all are, and Unknown if the
+                  The first stage that is not healthy, Ready if all are, and Unknown if the
                   kubelet plugin does not run.
                 enum:
                 - Unknown
