@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
@@ -32,7 +33,8 @@ type Release struct {
 
 // Render renders the chart in chartDir for a first installation, with values
 // over the chart's own, into one YAML stream in the order in which helm
-// installs. As with helm, neither the namespace nor the CRDs are among the manifests.
+// installs. As with helm, neither the namespace nor the CRDs are among the manifests,
+// and the hooks of upgrades, rollbacks and uninstalls are left out.
 // Values that the chart's schema does not allow are an error that names them.
 func Render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 	manifests, err := render(chartDir, r, values)
@@ -79,8 +81,8 @@ func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 		return nil, err
 	}
 	for _, hook := range hooks {
-		if len(hook.Events) != 1 || hook.Events[0] != "pre-delete" {
-			return nil, fmt.Errorf("%s is a helm hook, which only helm itself can run", hook.Path)
+		if slices.Contains(hook.Events, "pre-install") || slices.Contains(hook.Events, "post-install") {
+			return nil, fmt.Errorf("%s is an install hook, which only helm itself can run", hook.Path)
 		}
 	}
 	var stream bytes.Buffer

@@ -1,0 +1,48 @@
+package stranded
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// List returns the pods for which devices of the driver are reserved, sorted by namespace and name.
+func List(ctx context.Context, api client.Reader, driver string) ([]Pod, error) {
+	var pods []Pod
+	for next := ""; ; {
+		var claims resourceapi.ResourceClaimList
+		if err := api.List(ctx, &claims, client.Limit(500), client.Continue(next)); err != nil {
+			return nil, fmt.Errorf("list ResourceClaims: %w", err)
+		}
+		for i := range claims.Items {
+			pods = append(pods, holders(&claims.Items[i], driver)...)
+		}
+		if next = claims.Continue; next == "" {
+			break
+		}
+	}
+	slices.SortFunc(pods, func(a, b Pod) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
+	})
+	return slices.Compact(pods), nil
+}
+
+func holders(claim *resourceapi.ResourceClaim, driver string) (pods []Pod) {
+	if claim.Status.Allocation == nil {
+		return nil
+	}
+	for _, device := range claim.Status.Allocation.Devices.Results {
+		if device.Driver != driver {
+			continue
+		}
+		for _, consumer := range claim.Status.ReservedFor {
+			// A pool is named after its node.
+			pods = append(pods, Pod{Namespace: claim.Namespace, Name: consumer.Name, Node: device.Pool})
+		}
+	}
+	return pods
+}
