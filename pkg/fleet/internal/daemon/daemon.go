@@ -1,0 +1,64 @@
+// Package daemon reads from pods and Nodes whether a DaemonSet's process runs on a node. It is pure.
+package daemon
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// SettleTime is how long a container that was restarted must run before it counts as recovered.
+// A crash loop is ready for a moment after each restart.
+const SettleTime = 2 * time.Minute
+
+// NodeReady reports whether a node's kubelet reports, so that the status of its pods is current.
+func NodeReady(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+// WhyNotRunning is empty if the container is ready in one of pods, which are the daemon's pods on the node.
+func WhyNotRunning(node *corev1.Node, pods []*corev1.Pod, container string) string {
+	if !NodeReady(node) {
+		return "the Node is not ready; see whether its kubelet runs and reaches the API server"
+	}
+	var reasons []string
+	for _, pod := range pods {
+		state := "not ready"
+		for _, c := range pod.Status.ContainerStatuses {
+			switch {
+			case c.Name != container:
+			case c.Ready:
+				return ""
+			case c.State.Waiting != nil:
+				state = "in " + c.State.Waiting.Reason
+			}
+		}
+		reasons = append(reasons, fmt.Sprintf("its pod is %s; see kubectl describe pod -n %s %s", state, pod.Namespace, pod.Name))
+	}
+	if len(reasons) == 0 {
+		return "it has no pod on the node; see the Events of its DaemonSet and of pending pods"
+	}
+	return slices.Min(reasons)
+}
+
+// Crashing reports whether a container of the pod has exited and has not run for [SettleTime] since.
+func Crashing(pod *corev1.Pod, now time.Time) bool {
+	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
+		return (c.RestartCount > 0 || c.State.Terminated != nil) && !readyFor(c, SettleTime, now)
+	})
+}
+
+// Stable reports whether all containers of the pod are ready, have run for some time and are not crashing.
+func Stable(pod *corev1.Pod, atLeast time.Duration, now time.Time) bool {
+	statuses := pod.Status.ContainerStatuses
+	return len(statuses) > 0 && !Crashing(pod, now) &&
+		!slices.ContainsFunc(statuses, func(c corev1.ContainerStatus) bool { return !readyFor(c, atLeast, now) })
+}
+
+func readyFor(c corev1.ContainerStatus, atLeast time.Duration, now time.Time) bool {
+	return c.Ready && c.State.Running != nil && now.Sub(c.State.Running.StartedAt.Time) >= atLeast
+}
