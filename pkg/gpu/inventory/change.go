@@ -59,7 +59,8 @@ func (n *NVML) readOrGiveBack(ctx context.Context, whole bool) Node {
 // unreadable is a node whose driver as a whole cannot be read. In the middle of a change its
 // GPUs stay as last read.
 func (n *NVML) unreadable(ret nvml.Return) Node {
-	node := Node{GPUs: []GPU{}, Problem: InitError(n.lib, ret).Problem}
+	err := InitError(n.lib, ret)
+	node := Node{GPUs: []GPU{}, Problem: err.Problem, DriverUnloaded: err.Unloaded}
 	mismatch := ret == nvml.ERROR_LIB_RM_VERSION_MISMATCH
 	if mismatch || ret == givenBack {
 		node.Changing = node.Problem

@@ -56,10 +56,10 @@ func (g *gpuReading) ok(property string, ret nvml.Return) bool {
 	case nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_FUNCTION_NOT_FOUND, nvml.ERROR_INVALID_ARGUMENT, nvml.ERROR_NOT_FOUND:
 		return false
 	case nvml.ERROR_GPU_IS_LOST:
-		g.gpu.Problem = problemLost
+		g.gpu.Problem, g.gpu.NeedsReset = problemLost, false
 	case nvml.ERROR_RESET_REQUIRED:
 		if g.gpu.Problem == "" {
-			g.gpu.Problem = problemReset
+			g.gpu.Problem, g.gpu.NeedsReset = problemReset, true
 		}
 	}
 	g.pass.logger.V(4).Info("Property of GPU cannot be read", "property", property, "index", g.gpu.Index, "gpu", g.gpu.UUID, "reason", ret.Error())
@@ -101,7 +101,7 @@ func (g *gpuReading) recognize() bool {
 	}
 	now := g.gpu
 	g.gpu = before
-	g.gpu.Index, g.gpu.Minor, g.gpu.Problem = now.Index, now.Minor, now.Problem
+	g.gpu.Index, g.gpu.Minor, g.gpu.Problem, g.gpu.NeedsReset = now.Index, now.Minor, now.Problem, now.NeedsReset
 	g.gpu.XIDs, g.gpu.Condition = nil, Condition{}
 	g.gpu.MIG = MIG{Profiles: before.MIG.Profiles}
 	return true

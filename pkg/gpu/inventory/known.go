@@ -70,7 +70,7 @@ func (n *NVML) missing(present []GPU) []GPU {
 func withProblem(before, now GPU) GPU {
 	before.Condition = Condition{Serial: before.Condition.Serial}
 	before.Index = now.Index
-	before.Problem = now.Problem
+	before.Problem, before.NeedsReset = now.Problem, now.NeedsReset
 	return before
 }
 

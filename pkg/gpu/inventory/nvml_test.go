@@ -132,7 +132,7 @@ func TestEveryPropertyIsReadOnItsOwn(t *testing.T) {
 			func(d *mock.Device) {
 				d.GetMemoryInfoFunc = func() (nvml.Memory, nvml.Return) { return nvml.Memory{}, nvml.ERROR_RESET_REQUIRED }
 			},
-			func(g *GPU) { g.MemoryBytes, g.Problem = nil, problemReset },
+			func(g *GPU) { g.MemoryBytes, g.Problem, g.NeedsReset = nil, problemReset, true },
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

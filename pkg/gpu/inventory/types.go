@@ -33,6 +33,9 @@ type Node struct {
 	// Problem says in words why the driver as a whole could not be read, for
 	// example because no NVIDIA driver is installed. Empty when it could.
 	Problem string `json:"problem,omitempty"`
+	// DriverUnloaded is true if the reason for Problem is that no kernel module of the driver is
+	// loaded ([DriverError.Unloaded]).
+	DriverUnloaded bool `json:"driverUnloaded,omitempty"`
 	// Halves are the driver's versions on the machine, where they are known.
 	Halves DriverHalves `json:"driver,omitzero"`
 	// Changing says in words why the GPUs cannot be used for now: an administrator has the
@@ -102,6 +105,8 @@ type GPU struct {
 	// Problem says in words why the GPU cannot be used or read ("GPU is lost"). It is empty for
 	// a healthy GPU. A property that does not exist on this hardware is not a problem.
 	Problem string `json:"problem,omitempty"`
+	// NeedsReset is true if Problem is that NVML asks for a reset (NVML_ERROR_RESET_REQUIRED).
+	NeedsReset bool `json:"needsReset,omitempty"`
 }
 
 // XID is a critical error that NVIDIA's driver reported (an Xid message).
