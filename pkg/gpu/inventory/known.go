@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package inventory
 
 import (
@@ -86,10 +88,7 @@ func (n *NVML) gone(address string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-const (
-	pciDevices = "bus/pci/devices"
-	pciDriver  = "bus/pci/drivers/nvidia"
-)
+const pciDriver = "bus/pci/drivers/nvidia"
 
 // boundAddresses returns the PCI addresses of the devices bound to the NVIDIA kernel
 // driver, sorted; none where sysfs does not list them.

@@ -1,7 +1,8 @@
+//go:build linux && cgo
+
 package inventory
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -186,15 +187,4 @@ func (n *NVML) shutdownLogged(logger klog.Logger) {
 	if err := n.shutdown(); err != nil {
 		logger.V(2).Info("NVML did not shut down", "reason", err.Error())
 	}
-}
-
-// CompareGPUs orders by PCI address, GPUs without one last, then by UUID.
-func CompareGPUs(a, b GPU) int {
-	if (a.PCIBusID == "") != (b.PCIBusID == "") {
-		if a.PCIBusID == "" {
-			return 1
-		}
-		return -1
-	}
-	return cmp.Or(cmp.Compare(a.PCIBusID, b.PCIBusID), cmp.Compare(a.UUID, b.UUID), cmp.Compare(a.Index, b.Index))
 }

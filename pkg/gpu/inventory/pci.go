@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -28,4 +29,15 @@ func NormalizePCIBusID(address string) (string, error) {
 		}
 	}
 	return fmt.Sprintf("%04x:%s:%s.%s", domain, parts[2], parts[3], parts[4]), nil
+}
+
+// CompareGPUs orders by PCI address, GPUs without one last, then by UUID.
+func CompareGPUs(a, b GPU) int {
+	if (a.PCIBusID == "") != (b.PCIBusID == "") {
+		if a.PCIBusID == "" {
+			return 1
+		}
+		return -1
+	}
+	return cmp.Or(cmp.Compare(a.PCIBusID, b.PCIBusID), cmp.Compare(a.UUID, b.UUID), cmp.Compare(a.Index, b.Index))
 }

@@ -39,6 +39,8 @@ func sysfsText(sysfs fs.FS, name string) string {
 	return strings.TrimSpace(string(data))
 }
 
+const pciDevices = "bus/pci/devices"
+
 // GPUsOnBus counts NVIDIA's display controllers among the PCI devices, which needs no driver.
 func GPUsOnBus(sysfs fs.FS) int {
 	devices, _ := fs.ReadDir(sysfs, pciDevices) // A machine without the folder has none.

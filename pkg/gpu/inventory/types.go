@@ -7,15 +7,14 @@
 //
 // The package reads NVML through the interfaces of go-nvml and sysfs through an
 // fs.FS. It does not know Kubernetes objects, claims or policies, and it does
-// not know whether the hardware is real.
+// not know whether the hardware is real. What reads NVML is built only for Linux with
+// cgo; the types of the facts are built everywhere.
 package inventory
 
 import (
 	"context"
 	"fmt"
 	"time"
-
-	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
 // Node is what is known about the GPUs of one node at one moment.
@@ -126,7 +125,7 @@ type XID struct {
 type Condition struct {
 	// RecoveryAction is what the driver asks for (NVML_FI_DEV_GET_GPU_RECOVERY_ACTION,
 	// field 230).
-	RecoveryAction *nvml.DeviceGpuRecoveryAction `json:"recoveryAction,omitempty"`
+	RecoveryAction *RecoveryAction `json:"recoveryAction,omitempty"`
 	// ResetRequired and DrainAndReset are how older drivers ask for a reset
 	// (NVML_FI_DEV_RESET_STATUS and NVML_FI_DEV_DRAIN_AND_RESET_STATUS, fields 226, 227).
 	ResetRequired *bool `json:"resetRequired,omitempty"`

@@ -1,5 +1,5 @@
-// Package gpunode works out what a node's kubelet plugin says in its GPUNode, and reads and writes
-// that object. [Status] is pure.
+//go:build linux && cgo
+
 package gpunode
 
 import (
