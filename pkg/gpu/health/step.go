@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/NVIDIA/go-nvml/pkg/nvml"
-
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -183,15 +181,15 @@ func problem(reason string) finding {
 	return finding{causeProblem, Lost, reason}
 }
 
-var asked = map[nvml.DeviceGpuRecoveryAction]finding{
-	nvml.GPU_RECOVERY_ACTION_NONE:                {causeWord, None, ""},
-	nvml.GPU_RECOVERY_ACTION_GPU_RESET:           {causeWord, Reset, "the NVIDIA driver asks for a reset of the GPU"},
-	nvml.GPU_RECOVERY_ACTION_NODE_REBOOT:         {causeWord, Reboot, "the NVIDIA driver asks for a reboot of the node"},
-	nvml.GPU_RECOVERY_ACTION_DRAIN_P2P:           {causeWord, DrainP2P, "the NVIDIA driver asks for an end of the GPU's traffic with other GPUs"},
-	nvml.GPU_RECOVERY_ACTION_DRAIN_AND_RESET:     {causeWord, DrainReset, "the NVIDIA driver asks for a reset of the GPU after its users have ended"},
-	nvml.GPU_RECOVERY_ACTION_RECOVER_IMEX_DOMAIN: {causeWord, RecoverIMEX, "the NVIDIA driver asks for a recovery of the GPU's IMEX domain"},
-	nvml.GPU_RECOVERY_ACTION_BUS_RESET:           {causeWord, BusReset, "the NVIDIA driver asks for a reset of the GPU's PCI bus"},
-	nvml.GPU_RECOVERY_ACTION_SYSTEM_REBOOT:       {causeWord, Reboot, "the NVIDIA driver asks for a reboot of the system"},
+var asked = map[inventory.RecoveryAction]finding{
+	inventory.RecoveryNone:          {causeWord, None, ""},
+	inventory.RecoveryGPUReset:      {causeWord, Reset, "the NVIDIA driver asks for a reset of the GPU"},
+	inventory.RecoveryNodeReboot:    {causeWord, Reboot, "the NVIDIA driver asks for a reboot of the node"},
+	inventory.RecoveryDrainP2P:      {causeWord, DrainP2P, "the NVIDIA driver asks for an end of the GPU's traffic with other GPUs"},
+	inventory.RecoveryDrainAndReset: {causeWord, DrainReset, "the NVIDIA driver asks for a reset of the GPU after its users have ended"},
+	inventory.RecoveryIMEXDomain:    {causeWord, RecoverIMEX, "the NVIDIA driver asks for a recovery of the GPU's IMEX domain"},
+	inventory.RecoveryBusReset:      {causeWord, BusReset, "the NVIDIA driver asks for a reset of the GPU's PCI bus"},
+	inventory.RecoverySystemReboot:  {causeWord, Reboot, "the NVIDIA driver asks for a reboot of the system"},
 }
 
 // driversWord is what the driver asks for. Older ones do so by two fields, and the oldest
@@ -205,11 +203,11 @@ func driversWord(c inventory.Condition) (word finding, said bool) {
 		}
 		return word, true
 	case c.ResetRequired != nil && *c.ResetRequired:
-		return asked[nvml.GPU_RECOVERY_ACTION_GPU_RESET], true
+		return asked[inventory.RecoveryGPUReset], true
 	case c.DrainAndReset != nil && *c.DrainAndReset:
-		return asked[nvml.GPU_RECOVERY_ACTION_DRAIN_AND_RESET], true
+		return asked[inventory.RecoveryDrainAndReset], true
 	}
-	return asked[nvml.GPU_RECOVERY_ACTION_NONE], c.ResetRequired != nil || c.DrainAndReset != nil
+	return asked[inventory.RecoveryNone], c.ResetRequired != nil || c.DrainAndReset != nil
 }
 
 // take records a finding.

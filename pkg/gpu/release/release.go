@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
-	"golang.org/x/sys/unix"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
@@ -159,7 +158,7 @@ func (f Folder) Hold() *os.File { return Hold(string(f)) }
 // Hold is [Folder.Hold] for any folder.
 func Hold(folder string) *os.File {
 	file, err := atomicfile.Open(folder, os.O_RDONLY, 0)
-	if err != nil || lock(file, unix.LOCK_SH) != nil {
+	if err != nil || lock(file, atomicfile.Shared) != nil {
 		return nil
 	}
 	return file
@@ -181,7 +180,7 @@ func Free(ctx context.Context, folders ...string) error {
 		for _, folder := range folders {
 			file, err := atomicfile.Open(folder, os.O_RDONLY, 0)
 			if err == nil {
-				err = lock(file, unix.LOCK_EX)
+				err = lock(file, atomicfile.Exclusive)
 			}
 			if err == nil {
 				err = file.Close()
