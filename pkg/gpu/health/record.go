@@ -43,6 +43,9 @@ type Cause struct {
 	Action Action `json:"action,omitempty"`
 	// Reason says in words what is wrong.
 	Reason string `json:"reason,omitempty"`
+	// Unloaded is true if the kernel driver was unloaded at some time while the NVIDIA driver
+	// could not be read. Loading it again resets the GPU.
+	Unloaded bool `json:"unloaded,omitempty"`
 	// First and Last are when it was reported since it went wrong, and Count how often.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -181,7 +184,7 @@ func (r Record) Differs(saved Record) bool {
 	for i, c := range r.Causes {
 		s := saved.Causes[i]
 		if c.Name != s.Name || c.Action != s.Action || c.Reason != s.Reason || !c.First.Equal(s.First) || c.Last.Sub(s.Last) >= time.Minute ||
-			c.Waived != s.Waived || len(c.Resets) != len(s.Resets) || !c.Heard.First.Equal(s.Heard.First) {
+			c.Waived != s.Waived || c.Unloaded != s.Unloaded || len(c.Resets) != len(s.Resets) || !c.Heard.First.Equal(s.Heard.First) {
 			return true
 		}
 	}

@@ -16,6 +16,8 @@ type Facts struct {
 	// DriverProblem says why the NVIDIA driver as a whole could not be read; empty if it
 	// could. DriverVersion is its version.
 	DriverProblem, DriverVersion string
+	// DriverUnloaded is true if DriverProblem comes with a kernel driver that is not loaded.
+	DriverUnloaded bool
 	Setting
 }
 
@@ -44,7 +46,7 @@ const (
 // StepAll runs Step for each GPU of a node. Records are keyed by GPU UUID. The record of a GPU
 // that is gone stays until another GPU takes its place.
 func StepAll(records map[string]Record, node inventory.Node, setting Setting, now time.Time) map[string]Record {
-	f := Facts{DriverProblem: node.Problem, DriverVersion: node.DriverVersion.Raw, Setting: setting}
+	f := Facts{DriverProblem: node.Problem, DriverUnloaded: node.DriverUnloaded, DriverVersion: node.DriverVersion.Raw, Setting: setting}
 	next := map[string]Record{}
 	taken := map[string]bool{}
 	for i := range node.GPUs {
@@ -74,9 +76,11 @@ func Step(r Record, f Facts, now time.Time) Record {
 	before := r.Causes
 	r.Causes = slices.Clone(r.Causes)
 	reset := r.wasReset(f)
+	unloaded := f.DriverProblem != "" && (f.DriverUnloaded || slices.ContainsFunc(before, Cause.isUnloadedDriver))
 	for _, finding := range f.findings() {
 		r.take(finding, f.BootID, now)
 	}
+	r.cause(causeDriver).Unloaded = unloaded
 	if f.GPU != nil {
 		if reset {
 			r.endXIDs()
@@ -108,11 +112,12 @@ func (r Record) wasReset(f Facts) bool {
 	}
 	pending := f.GPU.Condition.RepairPending
 	return r.BootID != f.BootID || r.DriverVersion != f.DriverVersion || slices.ContainsFunc(r.Causes, func(c Cause) bool {
-		return c.Action != None && (c.Name == causeAbsent || c.Name == causeProblem ||
-			c.Name == causeDriver && strings.Contains(c.Reason, "not loaded") ||
+		return c.isUnloadedDriver() || c.Action != None && (c.Name == causeAbsent || c.Name == causeProblem ||
 			c.Name == causePending && pending != nil && !*pending)
 	})
 }
+
+func (c Cause) isUnloadedDriver() bool { return c.Action != None && c.Unloaded }
 
 // endXIDs ends all errors that were reported.
 func (r *Record) endXIDs() {
@@ -148,7 +153,7 @@ func (f Facts) findings() []finding {
 	if f.GPU == nil {
 		return append(found, finding{causeAbsent, Lost, "the GPU is gone from the NVIDIA driver: it was taken out or unbound, or fell off the bus"})
 	}
-	found = append(found, finding{causeAbsent, None, ""}, problem(f.GPU.Problem))
+	found = append(found, finding{causeAbsent, None, ""}, problem(f.GPU))
 	c := f.GPU.Condition
 	if word, said := driversWord(c); said {
 		found = append(found, word)
@@ -171,14 +176,14 @@ func (f Facts) findings() []finding {
 }
 
 // problem is why the GPU cannot be used or read, in the words of [inventory.GPU].
-func problem(reason string) finding {
+func problem(gpu *inventory.GPU) finding {
 	switch {
-	case reason == "":
+	case gpu.Problem == "":
 		return finding{causeProblem, None, ""}
-	case strings.Contains(reason, "needs a reset"):
-		return finding{causeProblem, Reset, reason}
+	case gpu.NeedsReset:
+		return finding{causeProblem, Reset, gpu.Problem}
 	}
-	return finding{causeProblem, Lost, reason}
+	return finding{causeProblem, Lost, gpu.Problem}
 }
 
 var asked = map[inventory.RecoveryAction]finding{

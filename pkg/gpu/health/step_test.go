@@ -72,9 +72,12 @@ func pluginStarted(w *world) { w.gpu.XIDs = nil }
 func unbound(w *world)       { w.facts.GPU = nil }
 func bound(w *world)         { w.facts.GPU = &w.gpu }
 func unloaded(w *world) {
-	w.facts.GPU, w.facts.DriverProblem = nil, "the NVIDIA kernel driver is not loaded: load it"
+	w.facts.GPU, w.facts.DriverProblem, w.facts.DriverUnloaded = nil, "no NVIDIA driver was found", true
 }
-func loaded(w *world) { w.facts.GPU, w.facts.DriverProblem = &w.gpu, "" }
+func unreadable(w *world) {
+	w.facts.GPU, w.facts.DriverProblem, w.facts.DriverUnloaded = nil, "the library is not loaded", false
+}
+func loaded(w *world) { w.facts.GPU, w.facts.DriverProblem, w.facts.DriverUnloaded = &w.gpu, "", false }
 func used(is bool) func(*world) {
 	return func(w *world) { w.facts.Used = map[string]bool{"GPU-1": is} }
 }
@@ -118,9 +121,9 @@ func replay(t *testing.T, rows []row) Record {
 			t.Fatal(err)
 		}
 		r = Step(r, w.facts, now)
-		if after, err := json.Marshal(r); err != nil {
+		if after, err := Encode(r); err != nil {
 			t.Fatal(err)
-		} else if err := json.Unmarshal(after, &r); err != nil {
+		} else if r, err = Decode(after); err != nil {
 			t.Fatal(err)
 		}
 		s := r.Status()
@@ -199,6 +202,17 @@ func TestReplay(t *testing.T) {
 		{"the driver is unloaded and loaded again", []row{
 			{0, nothing, healthy}, {0, unloaded, "Unknown unknown"}, {0, loaded, healthy},
 			{0, xid(95, 1), toReset}, {0, unloaded, toReset}, {0, loaded, probation},
+		}},
+		{"the driver is unloaded and cannot be read while it is installed again", []row{
+			{0, xid(95, 1), toReset}, {0, unloaded, toReset}, {0, unreadable, toReset}, {0, loaded, probation},
+		}},
+		{"a driver that stays loaded resets nothing, whatever the message says", []row{
+			{0, nothing, healthy}, {0, unloaded, "Unknown unknown"}, {0, loaded, healthy},
+			{0, xid(95, 1), toReset}, {0, unreadable, toReset}, {0, loaded, toReset},
+		}},
+		{"the fact decides between reset and lost, whatever the message says", []row{
+			{0, func(w *world) { w.gpu.Problem, w.gpu.NeedsReset = "reset required", true }, toReset},
+			{0, func(w *world) { w.gpu.Problem, w.gpu.NeedsReset = "it is lost and needs a reset", false }, "Lost lost"},
 		}},
 		{"memory waits for a reset, and cannot be repaired", []row{
 			{0, remap(false), healthy}, {0, remap(true), "Degraded degraded"}, {time.Hour, remap(false), probation},

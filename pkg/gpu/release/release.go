@@ -22,6 +22,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/stored"
 )
 
 // Default is how long the driver is given back if nobody says otherwise: an upgrade drains the
@@ -30,6 +31,9 @@ const Default = 30 * time.Minute
 
 // requestFile is the request's name in the folder.
 const requestFile = "request.json"
+
+// requestVersion is the format version of that file.
+const requestVersion = stored.First
 
 // Request asks for the driver.
 type Request struct {
@@ -60,7 +64,10 @@ func In(driver string) Folder { return Folder(filepath.Join(driver, "release")) 
 // Ask makes r the request. [Free] says when it has been met.
 func (f Folder) Ask(r Request) error {
 	r.Boot = boot()
-	data, err := json.Marshal(r)
+	data, err := json.Marshal(struct {
+		stored.Header
+		Request
+	}{stored.Header{Version: requestVersion}, r})
 	if err != nil {
 		return fmt.Errorf("ask for the NVIDIA driver: %w", err)
 	}
@@ -98,7 +105,7 @@ func (f Folder) Last() (*Request, error) {
 	}
 	var r Request
 	if err == nil {
-		err = json.Unmarshal(data, &r)
+		err = stored.Unmarshal(data, requestVersion, &r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the request for the NVIDIA driver %s: %w; remove the file", f.file(), err)
