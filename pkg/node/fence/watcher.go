@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/stored"
 )
 
 // interval is the time between observations. Neither the PodResources API nor NVML's lists of
@@ -62,7 +63,7 @@ func NewWatcher(ctx context.Context, o Options) *Watcher {
 	w := &Watcher{o: o, wake: make(chan struct{}, 1), known: make(chan struct{})}
 	data, err := os.ReadFile(o.File)
 	if err == nil {
-		err = json.Unmarshal(data, &w.saved)
+		err = stored.Unmarshal(data, fileVersion, &w.saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		klog.FromContext(ctx).Error(err, "The state of the fence is lost; it stays closed until no device plugin has been seen for a while", "file", o.File)
@@ -154,8 +155,14 @@ func (w *Watcher) update(ctx context.Context, late bool) {
 	}
 }
 
+// fileVersion is the format version of the saved state.
+const fileVersion = stored.First
+
 func (w *Watcher) save(s State) error {
-	data, err := json.MarshalIndent(s, "", "  ")
+	data, err := json.MarshalIndent(struct {
+		stored.Header
+		State
+	}{stored.Header{Version: fileVersion}, s}, "", "  ")
 	if err == nil {
 		err = atomicfile.Write(w.o.File, append(data, '\n'), 0o600)
 	}

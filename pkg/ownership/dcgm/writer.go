@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/stored"
 	"apportion.dev/apportion/pkg/ownership"
 )
 
@@ -20,6 +22,13 @@ import (
 // after one is removed, so that a crash leaves none unlisted. dcgm-exporter ignores it, as
 // its name is not a number.
 const manifestName = ".apportion"
+
+// The manifest's first word is versionPrefix and its format version. Releases that expect no
+// version skip it, as it is no file's name.
+const (
+	versionPrefix   = "version="
+	manifestVersion = stored.First
+)
 
 // The exporter may run as another user, and shows everybody what it reads.
 const (
@@ -84,6 +93,10 @@ func (w *Writer) open() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	made, err := parseManifest(string(data))
+	if err != nil {
+		return fmt.Errorf("%s: %w; empty the directory", w.path(manifestName), err)
+	}
 	entries, err := os.ReadDir(w.dir)
 	if err != nil {
 		return err
@@ -95,13 +108,28 @@ func (w *Writer) open() error {
 			}
 		}
 	}
-	w.made = map[string]bool{}
-	for name := range strings.FieldsSeq(string(data)) {
-		if deviceFile.MatchString(name) {
-			w.made[name] = true
+	w.made = made
+	return nil
+}
+
+// parseManifest returns the names of the files that a manifest lists.
+func parseManifest(text string) (map[string]bool, error) {
+	made := map[string]bool{}
+	for word := range strings.FieldsSeq(text) {
+		if number, isVersion := strings.CutPrefix(word, versionPrefix); isVersion {
+			version, err := strconv.Atoi(number)
+			if err == nil {
+				err = stored.Check(version, manifestVersion)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if deviceFile.MatchString(word) {
+			made[word] = true
 		}
 	}
-	return nil
+	return made, nil
 }
 
 // claim lists the names as ours before the files are made. It drops from files the names
@@ -164,7 +192,7 @@ func (w *Writer) list(made map[string]bool) error {
 	if maps.Equal(made, w.made) {
 		return nil
 	}
-	names := slices.Sorted(maps.Keys(made))
+	names := append([]string{versionPrefix + strconv.Itoa(manifestVersion)}, slices.Sorted(maps.Keys(made))...)
 	if err := atomicfile.Write(w.path(manifestName), []byte(strings.Join(names, "\n")+"\n"), fileMode); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -25,6 +26,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/stored"
 	"apportion.dev/apportion/pkg/ownership"
 )
 
@@ -175,10 +177,40 @@ func encodePods(pods []*corev1.Pod) ([]byte, error) {
 	for i, pod := range pods {
 		list.Items[i] = *pod
 	}
-	return list.Marshal()
+	data, err := list.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	return protowire.AppendVarint(protowire.AppendTag(data, versionField, protowire.VarintType), podsVersion), nil
+}
+
+const (
+	// podsVersion is the format version of the saved pods.
+	podsVersion = stored.First
+	// versionField holds it. PodList has no such field, so releases that expect no version skip it.
+	versionField protowire.Number = 1000
+)
+
+// checkVersion refuses saved pods in a format that this release does not know.
+func checkVersion(data []byte) error {
+	for len(data) > 0 {
+		number, kind, size := protowire.ConsumeField(data)
+		if size < 0 {
+			return protowire.ParseError(size)
+		}
+		if number == versionField && kind == protowire.VarintType {
+			version, _ := protowire.ConsumeVarint(data[protowire.SizeTag(number):])
+			return stored.Check(int(version), podsVersion)
+		}
+		data = data[size:]
+	}
+	return nil
 }
 
 func decodePods(data []byte) ([]*corev1.Pod, error) {
+	if err := checkVersion(data); err != nil {
+		return nil, err
+	}
 	var list corev1.PodList
 	if err := list.Unmarshal(data); err != nil {
 		return nil, err
