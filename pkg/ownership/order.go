@@ -22,7 +22,7 @@ type Key struct {
 }
 
 // Key is what tells the owner from all others.
-func (o *Owner) Key() Key {
+func (o Owner) Key() Key {
 	return Key{
 		Driver: o.Device.Driver, Pool: o.Device.Pool, Device: o.Device.Name, ShareID: o.Device.ShareID,
 		ClaimUID: o.Claim.UID, Request: o.Request,

@@ -86,6 +86,15 @@ func (a *Allocator) heldOfTemplates(node *corev1.Node, set *templateSet) *solver
 	if node == nil {
 		return nil
 	}
+	state := a.heldState(node, set)
+	if state == nil {
+		return nil
+	}
+	return solver.NewUsage(*state)
+}
+
+// heldState is the same by the names of the template devices.
+func (a *Allocator) heldState(node *corev1.Node, set *templateSet) *schedulerapi.AllocatedState {
 	a.holdings.once.Do(func() {
 		a.holdings.held = heldIndex(a.options.Allocated)
 		a.holdings.published = publishedIndex(a.options.Uninitialized)
@@ -102,7 +111,7 @@ func (a *Allocator) heldOfTemplates(node *corev1.Node, set *templateSet) *solver
 	if !any {
 		return nil
 	}
-	return solver.NewUsage(state)
+	return &state
 }
 
 // holdTemplate adds what is held of one template.
