@@ -2,10 +2,12 @@ module apportion.dev/apportion/pkg/plan/catalog/karpenter
 
 go 1.26.8
 
+// The replacement applies only in this checkout. Users get the commit required below, so
+// raise it when this module needs something newer.
 replace apportion.dev/apportion => ../../../..
 
 require (
-	apportion.dev/apportion v0.0.0
+	apportion.dev/apportion v0.0.0-20261225205733-4ecf7c27dc01
 	github.com/google/go-cmp v0.7.0
 	k8s.io/api v0.37.2
 	k8s.io/apimachinery v0.37.2
