@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -24,7 +25,10 @@ and through upgrades of the NVIDIA driver, and says which nodes are not ready.`,
 		Example: `  # As the chart runs it:
   apportion-operator --templates /etc/apportion/templates.yaml
 
-  # Before the chart is uninstalled:
+  # Name the pods that keep the release from being uninstalled:
+  apportion-operator --hook check-delete --release-name apportion --release-namespace apportion-system --kubeconfig ~/.kube/config
+
+  # Delete the GPUFleet:
   apportion-operator --uninstall`,
 		Options: &options{operator: operator.Options{CRDs: helm.CRDs}},
 	}.Main()
@@ -35,6 +39,7 @@ type options struct {
 	operator              operator.Options
 	templates, kubeconfig string
 	uninstall             bool
+	hook                  hookOptions
 }
 
 // AddFlags adds the flags to a set.
@@ -42,14 +47,22 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.operator.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
 	flags.StringVar(&o.templates, "templates", "/etc/apportion/templates.yaml", "File with the chart's DaemonSets.")
 	flags.StringVar(&o.operator.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
-	flags.StringVar(&o.operator.HealthAddress, "health-address", ":8081", "Where /healthz is served; 0 for nowhere.")
-	flags.BoolVar(&o.uninstall, "uninstall", false, "Delete the GPUFleet and end, or fail if pods hold GPUs.")
+	flags.StringVar(&o.operator.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 for nowhere.")
+	flags.StringVar(&o.operator.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; that of the DaemonSets if empty.")
+	flags.BoolVar(&o.uninstall, "uninstall", false, "Delete the GPUFleet and exit, or fail if pods hold GPUs.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
+	o.hook.addFlags(flags)
 }
 
 // Complete reads the templates.
 func (o *options) Complete(context.Context) error {
-	if o.uninstall {
+	if o.uninstall && o.hook.name != "" {
+		return errors.New("--uninstall and --hook exclude each other; give one")
+	}
+	if err := o.hook.complete(); err != nil {
+		return err
+	}
+	if o.uninstall || o.hook.name != "" && o.hook.name != preUpgrade {
 		return nil
 	}
 	data, err := os.ReadFile(o.templates)
@@ -57,7 +70,7 @@ func (o *options) Complete(context.Context) error {
 		o.operator.Templates, err = daemonsets.Parse(data)
 	}
 	if err != nil {
-		return fmt.Errorf("--templates: %w; give the file from the ConfigMap that the chart makes with operator.enabled", err)
+		return fmt.Errorf("--templates: %w; give the file from the ConfigMap that the chart creates with operator.enabled", err)
 	}
 	return nil
 }
@@ -71,6 +84,9 @@ func (o *options) Run(ctx context.Context) error {
 	config.QPS = -1 // It makes one request at a time.
 	if o.uninstall {
 		return operator.Uninstall(ctx, config, o.operator.DriverName)
+	}
+	if o.hook.name != "" {
+		return o.hook.run(ctx, config, o.operator)
 	}
 	return operator.Run(ctx, config, o.operator)
 }

@@ -1,5 +1,5 @@
-// Package helm gives the operator the chart's CustomResourceDefinitions, which Helm installs but
-// never upgrades.
+// Package helm gives the operator and the pre-upgrade hook the chart's CustomResourceDefinitions,
+// which Helm installs but never upgrades.
 package helm
 
 import "embed"

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/pflag"
+	"k8s.io/client-go/rest"
+
+	"apportion.dev/apportion/cmd/internal/helmhook"
+	"apportion.dev/apportion/pkg/fleet/operator"
+)
+
+// The values of --hook.
+const (
+	preUpgrade  = "pre-upgrade"
+	checkDelete = "check-delete"
+	preDelete   = "pre-delete"
+	postDelete  = "post-delete"
+)
+
+// hookOptions are the flags with which the chart runs the program as a Helm hook.
+type hookOptions struct {
+	name, fleetFile string
+	release         helmhook.Release
+	target          helmhook.Target
+}
+
+func (h *hookOptions) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&h.name, "hook", "", "Run one of the chart's Helm hooks and exit: pre-upgrade, check-delete, pre-delete or post-delete.")
+	flags.StringVar(&h.release.Name, "release-name", "", "Name of the Helm release, for --hook.")
+	flags.StringVar(&h.release.Namespace, "release-namespace", "", "Namespace of the Helm release, for --hook.")
+	flags.StringVar(&h.fleetFile, "fleet", "", "File with the GPUFleet spec of the new revision, for --hook=pre-upgrade; empty if it has no operator.")
+}
+
+func (h *hookOptions) complete() error {
+	switch h.name {
+	case "":
+		return nil
+	case preUpgrade, checkDelete, preDelete, postDelete:
+	default:
+		return fmt.Errorf("--hook %q: valid values are %s, %s, %s and %s", h.name, preUpgrade, checkDelete, preDelete, postDelete)
+	}
+	if h.release.Name == "" || h.release.Namespace == "" {
+		return errors.New("--hook needs --release-name and --release-namespace")
+	}
+	if h.fleetFile == "" {
+		return nil
+	}
+	data, err := os.ReadFile(h.fleetFile)
+	if err != nil {
+		return fmt.Errorf("--fleet: %w", err)
+	}
+	h.target.Fleet, err = helmhook.ParseFleet(string(data))
+	return err
+}
+
+func (h *hookOptions) run(ctx context.Context, config *rest.Config, o operator.Options) (err error) {
+	if h.release.API, err = helmhook.NewClient(ctx, config); err != nil {
+		return err
+	}
+	switch h.name {
+	case preUpgrade:
+		h.target.Templates = o.Templates
+		return h.release.PreUpgrade(ctx, h.target, o.CRDs)
+	case checkDelete:
+		return h.release.CheckDelete(ctx, o.DriverName)
+	case preDelete:
+		return h.release.PreDelete(ctx, o.DriverName)
+	default:
+		return h.release.PostDelete(ctx)
+	}
+}

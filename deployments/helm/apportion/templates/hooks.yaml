@@ -1,0 +1,25 @@
+{{- /* docs/upgrade.md says what the hooks do. */}}
+{{- if dig "enabled" true (.Values.hooks | default dict) }}
+
+{{- $args := list "--hook=pre-upgrade" }}
+{{- $files := dict "templates.yaml" (include "apportion.operatorTemplates" .) }}
+{{- if .Values.operator.enabled }}
+{{- $args = append $args "--fleet=/etc/apportion/fleet.yaml" }}
+{{- $_ := set $files "fleet.yaml" (toYaml .Values.operator.fleet) }}
+{{- end }}
+{{- include "apportion.hook" (dict "root" . "hook" "pre-upgrade" "args" $args "files" $files
+  "clusterRules" (include "apportion.preUpgradeClusterRules" .) "rules" (include "apportion.preUpgradeRules" .)) }}
+
+{{- /* The output of "helm template" includes the hooks, and kubectl would run them at once. Hooks
+that delete are therefore rendered only where Helm itself is connected to the cluster. */}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}
+{{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=pre-delete")
+  "clusterRules" (include "apportion.preDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
+{{- include "apportion.hook" (dict "root" . "hook" "post-delete" "args" (list "--hook=post-delete")
+  "clusterRules" (include "apportion.postDeleteClusterRules" .) "rules" (include "apportion.postDeleteRules" .)) }}
+{{- else }}
+{{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=check-delete")
+  "clusterRules" (include "apportion.checkDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
+{{- end }}
+
+{{- end }}
