@@ -63,6 +63,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.RegistrarDir, "kubelet-registrar-directory-path", c.RegistrarDir, "The kubelet's folder for plugins' registration sockets.")
 	flags.StringVar(&c.HostDriverRoot, "nvidia-driver-root", c.HostDriverRoot, "Folder on the host under which the NVIDIA driver is installed.")
 	flags.StringVar(&c.DriverRoot, "container-driver-root", c.DriverRoot, "The folder of --nvidia-driver-root as this program sees it.")
+	flags.BoolVar(&c.FindDriverRoot, "find-driver-root", false, "Treat --nvidia-driver-root as the node's root directory and search for the driver below it, at startup and again later.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
 	flags.StringSliceVar(&o.exclude, "exclude-devices", nil, "GPUs that are not published: UUIDs, PCI addresses or product names, separated by commas.")
 	flags.StringVar(&c.HookPath, "cdi-hook-path", c.HookPath, "The nvidia-cdi-hook program to install on the host; empty to use the one that is installed.")
@@ -132,7 +133,7 @@ func (o *options) Run(ctx context.Context) error {
 		return err
 	}
 	library := inventory.OpenLibrary(o.nvmlLibrary, o.config.DriverRoot)
-	library.Release = o.config.Release()
+	library.Release, library.FindRoot = o.config.Release(), o.config.FindDriverRoot
 	source := inventory.NewNVML(inventory.Options{
 		Library: library, SysFS: inventory.SysFS(o.config.DriverRoot), PollInterval: o.pollInterval,
 	})

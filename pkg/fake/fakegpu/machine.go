@@ -31,6 +31,9 @@ type Spec struct {
 	// Library is the file that the machine's drivers have as libnvidia-ml, made from
 	// pkg/fake/libnvidia-ml. If it is empty, their library has no code and does not load as NVML.
 	Library string
+	// Layout is the platform whose directories the driver is installed in, below
+	// [Machine.DriverRoot]; [fakeroot.LayoutHost] if empty.
+	Layout fakeroot.Layout
 }
 
 // Machine is a fake machine in a folder. It is safe for concurrent use, also by
@@ -109,6 +112,9 @@ func (s Spec) state() (*state, error) {
 	if len(s.GPUs) > MaxGPUs {
 		return nil, inputErrorf("a fake machine has at most %d GPUs, not %d", MaxGPUs, len(s.GPUs))
 	}
+	if err := s.Layout.Validate(); err != nil {
+		return nil, inputErrorf("%v", err)
+	}
 	version := s.DriverVersion
 	if version == "" {
 		version = DefaultDriverVersion
@@ -120,6 +126,9 @@ func (s Spec) state() (*state, error) {
 	st := &state{
 		Format: stateFormat, Generation: 1, Node: s.Node, DriverVersion: version,
 		CreatedSeconds: time.Now().Unix(), Bays: chassis.BaysFor(len(s.GPUs)), GPUs: []gpu{},
+	}
+	if s.Layout != fakeroot.LayoutHost {
+		st.Layout = s.Layout
 	}
 	for i, name := range s.GPUs {
 		if _, err := LookupProduct(name); err != nil {

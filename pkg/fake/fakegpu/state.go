@@ -9,6 +9,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/fakeroot"
 	"apportion.dev/apportion/pkg/fake/internal/chassis"
 	"apportion.dev/apportion/pkg/fake/migrules"
 )
@@ -28,6 +29,8 @@ type state struct {
 	Node       string `json:"node"`
 	// DriverVersion is empty while no driver is loaded.
 	DriverVersion string `json:"driverVersion,omitempty"`
+	// Layout is where the driver's files are; empty for the default.
+	Layout fakeroot.Layout `json:"layout,omitempty"`
 	// MissingSymbols are the functions that this machine's NVML library lacks.
 	MissingSymbols []string `json:"missingSymbols,omitempty"`
 	// CreatedSeconds is when the machine was made (Unix time).

@@ -72,22 +72,27 @@ const machineLibrary = "libnvidia-fake-machine"
 // path where it was made. It looks like a driver library, so whatever brings those into a
 // container brings it too.
 func addLibraries(files Files, m Machine) {
-	version := m.DriverVersion
+	version, places := m.DriverVersion, m.Layout.places()
+	var sonames []string
 	machine := machineLibrary + ".so." + version
-	files[path.Join(LibraryDir, machine)] = regular(sharedObject(machine)+"../../../..:"+m.Dir, 0o755)
+	files[path.Join(places.libraries, machine)] = regular(sharedObject(machine)+upFrom(path.Join("root", places.libraries))+":"+m.Dir, 0o755)
 	for _, l := range libraries {
 		file := l.name + ".so." + version
 		soname := file
 		if l.soname != "" {
 			soname = l.name + ".so." + l.soname
-			files[path.Join(LibraryDir, soname)] = symlink(file)
+			files[path.Join(places.libraries, soname)] = symlink(file)
 		}
-		files[path.Join(LibraryDir, file)] = regular(sharedObject(soname), 0o755)
+		files[path.Join(places.libraries, file)] = regular(sharedObject(soname), 0o755)
+		sonames = append(sonames, soname)
+	}
+	if places.cached {
+		files["etc/ld.so.cache"] = regular(ldCache(places.libraries, sonames), 0o644)
 	}
 	if library := filepath.Join(m.Dir, libraryFile); isThere(library) {
-		files[path.Join(LibraryDir, "libnvidia-ml.so."+version)] = copyOf(library, 0o755)
+		files[path.Join(places.libraries, "libnvidia-ml.so."+version)] = copyOf(library, 0o755)
 	}
-	files[path.Join(LibraryDir, "libcuda.so")] = symlink("libcuda.so.1")
+	files[path.Join(places.libraries, "libcuda.so")] = symlink("libcuda.so.1")
 }
 
 // Device numbers. 195 is NVIDIA's own major number. The driver takes dynamic ones for
@@ -112,13 +117,14 @@ func addDevices(files Files, m Machine) {
 	if len(m.GPUs) == 0 {
 		return
 	}
-	files["dev/nvidiactl"] = charDevice(nvidiaMajor, ctlMinor)
-	files["dev/nvidia-modeset"] = charDevice(nvidiaMajor, modesetMinor)
-	files["dev/nvidia-uvm"] = charDevice(nvidiaMajor, uvmMinor)
-	files["dev/nvidia-uvm-tools"] = charDevice(nvidiaMajor, uvmToolsMinor)
+	dev := m.Layout.places().devices
+	files[dev+"/nvidiactl"] = charDevice(nvidiaMajor, ctlMinor)
+	files[dev+"/nvidia-modeset"] = charDevice(nvidiaMajor, modesetMinor)
+	files[dev+"/nvidia-uvm"] = charDevice(nvidiaMajor, uvmMinor)
+	files[dev+"/nvidia-uvm-tools"] = charDevice(nvidiaMajor, uvmToolsMinor)
 	var minors strings.Builder
 	for _, g := range m.GPUs {
-		files[fmt.Sprintf("dev/nvidia%d", g.Minor)] = charDevice(nvidiaMajor, uint32(g.Minor))
+		files[dev+fmt.Sprintf("/nvidia%d", g.Minor)] = charDevice(nvidiaMajor, uint32(g.Minor))
 		files["proc/driver/nvidia/gpus/"+g.PCIBusID+"/information"] = regular(fmt.Sprintf(
 			"Model: \t\t %s\nGPU UUID: \t %s\nBus Location: \t %s\nDevice Minor: \t %d\n",
 			g.ProductName, g.UUID, g.PCIBusID, g.Minor), 0o444)
@@ -127,8 +133,8 @@ func addDevices(files Files, m Machine) {
 		}
 	}
 	if minors.Len() > 0 {
-		addCapability(files, "mig/config", capabilityConfig)
-		addCapability(files, "mig/monitor", capabilityMonitor)
+		addCapability(files, dev, "mig/config", capabilityConfig)
+		addCapability(files, dev, "mig/monitor", capabilityMonitor)
 		files["proc/driver/nvidia-caps/mig-minors"] = regular(
 			fmt.Sprintf("config %d\nmonitor %d\n", capabilityConfig, capabilityMonitor)+minors.String(), 0o444)
 	}
@@ -152,12 +158,12 @@ func InstanceCapability(minor, gi int) int {
 func ComputeCapability(minor, gi, ci int) int { return InstanceCapability(minor, gi) + 1 + ci }
 
 // addCapabilities adds the capabilities of the instances that exist.
-func (g GPU) addCapabilities(files Files) {
+func (g GPU) addCapabilities(files Files, dev string) {
 	gpu := g.Minor
 	for _, gi := range g.Instances {
-		addCapability(files, fmt.Sprintf("gpu%d/mig/gi%d/access", gpu, gi.ID), InstanceCapability(gpu, gi.ID))
+		addCapability(files, dev, fmt.Sprintf("gpu%d/mig/gi%d/access", gpu, gi.ID), InstanceCapability(gpu, gi.ID))
 		for _, ci := range gi.Compute {
-			addCapability(files, fmt.Sprintf("gpu%d/mig/gi%d/ci%d/access", gpu, gi.ID, ci.ID), ComputeCapability(gpu, gi.ID, ci.ID))
+			addCapability(files, dev, fmt.Sprintf("gpu%d/mig/gi%d/ci%d/access", gpu, gi.ID, ci.ID), ComputeCapability(gpu, gi.ID, ci.ID))
 		}
 	}
 }
@@ -178,12 +184,12 @@ var possibleCapabilities = sync.OnceValue(func() [MaxGPUs]string {
 	return all
 })
 
-func addCapability(files Files, name string, number int) {
+func addCapability(files Files, dev, name string, number int) {
 	files["proc/driver/nvidia/capabilities/"+name] = regular(
 		fmt.Sprintf("DeviceFileMinor: %d\nDeviceFileMode: 292\nDeviceFileModify: 1\n", number), 0o444)
 	e := charDevice(nvidiaMajor, uint32(capabilityMinors+number))
 	e.mode = e.mode&^fs.ModePerm | 0o444
-	files[fmt.Sprintf("dev/nvidia-caps/nvidia-cap%d", number)] = e
+	files[dev+fmt.Sprintf("/nvidia-caps/nvidia-cap%d", number)] = e
 }
 
 // addSysfs adds the PCI devices with their place in the hierarchy: each GPU is

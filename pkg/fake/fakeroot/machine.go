@@ -15,6 +15,8 @@ type Machine struct {
 	Dir string
 	// DriverVersion is empty while no driver is installed.
 	DriverVersion string
+	// Layout says where the driver's files are.
+	Layout Layout
 	// GPUs are those in the machine, by PCI address.
 	GPUs []GPU
 }

@@ -3,6 +3,7 @@ package fakeroot
 import (
 	_ "embed"
 	"fmt"
+	"path"
 	"strings"
 )
 
@@ -21,9 +22,10 @@ var mpsControlScript string
 // elsewhere: that file changes with the GPUs, and a driver's programs do not change without the
 // driver.
 func addPrograms(files Files, m Machine) {
-	files["usr/lib/nvidia/nvidia-smi"] = regular(smiScript(m), 0o755)
-	files["usr/bin/nvidia-smi"] = symlink("../lib/nvidia/nvidia-smi")
-	files["usr/bin/nvidia-cuda-mps-control"] = regular(mpsControlScript, 0o755)
+	bin := m.Layout.places().programs
+	files[path.Join(bin, "../lib/nvidia/nvidia-smi")] = regular(smiScript(m), 0o755)
+	files[path.Join(bin, "nvidia-smi")] = symlink("../lib/nvidia/nvidia-smi")
+	files[path.Join(bin, "nvidia-cuda-mps-control")] = regular(mpsControlScript, 0o755)
 }
 
 // smiScript is the machine's nvidia-smi.

@@ -93,7 +93,7 @@ func instanceFiles(m Machine) Files {
 	if m.DriverVersion != "" {
 		addPrograms(files, m)
 		for _, g := range m.GPUs {
-			g.addCapabilities(files)
+			g.addCapabilities(files, m.Layout.places().devices)
 		}
 	}
 	return files

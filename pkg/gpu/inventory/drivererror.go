@@ -75,7 +75,8 @@ func (l *Library) notFound() (problem string, unloaded bool) {
 	case l.err != nil && !errors.Is(l.err, fs.ErrNotExist):
 		return l.err.Error(), unloaded
 	case l.explicit != "":
-		return fmt.Sprintf("there is no file %s: give the path of %s, or none to have it searched for", l.explicit, nvmlSoname), unloaded
+		return fmt.Sprintf("there is no file %s: specify the path of %s, or none to have it searched for", l.explicit, nvmlSoname), unloaded
 	}
-	return fmt.Sprintf("no NVIDIA driver was found in the driver root %s: install it on the node, or say where it is (driver root, or path of %s)", l.driverRoot, nvmlSoname), unloaded
+	return fmt.Sprintf("no NVIDIA driver was found in %s: %s is neither in a usual library directory nor in ld.so.cache; "+
+		"install the driver on the node, or specify its root directory (chart value nvidiaDriverRoot)", l.search(), nvmlSoname), unloaded
 }

@@ -4,87 +4,39 @@ package inventory
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/NVIDIA/go-nvml/pkg/dl"
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
-	securejoin "github.com/cyphar/filepath-securejoin"
 
+	"apportion.dev/apportion/internal/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 
 // nvmlSoname is the name under which the driver installs NVML.
-const nvmlSoname = "libnvidia-ml.so.1"
+const nvmlSoname = driverfiles.NVML
 
-// libraryFolders are where distributions and driver containers put NVML,
-// relative to the driver root.
-func libraryFolders() []string {
-	triplet := map[string]string{"amd64": "x86_64-linux-gnu", "arm64": "aarch64-linux-gnu"}[runtime.GOARCH]
-	folders := []string{"usr/lib64"}
-	if triplet != "" {
-		folders = append(folders, "usr/lib/"+triplet, "usr/lib/"+triplet+"/nvidia/current", "lib/"+triplet)
-	}
-	return append(folders,
-		"lib64",
-		"usr/lib",
-		"lib",
-		"usr/local/nvidia/lib64",
-		"usr/local/lib",
-		"opt/nvidia/lib64",
-		"home/kubernetes/bin/nvidia/lib64",
-		"usr/lib/wsl/lib",
-	)
-}
-
-// FindLibrary returns the path of libnvidia-ml.so.1. An explicit path is taken as
-// it is and must exist; without one the usual library folders of the driver root
-// ("/" if empty) are searched. The error says where it looked.
+// FindLibrary returns the path of libnvidia-ml.so.1. An explicit path is taken as it is and must
+// exist; without one the usual library directories of the driver root ("/" if empty) are
+// searched, and then its ld.so.cache. The error says where it looked.
 func FindLibrary(explicit, driverRoot string) (string, error) {
-	if explicit != "" {
-		if _, err := os.Stat(explicit); err != nil {
-			return "", fmt.Errorf("NVML library: %w", err)
-		}
-		return explicit, nil
-	}
-	driverRoot = cmp.Or(driverRoot, "/")
-	for _, folder := range libraryFolders() {
-		path, err := resolveInRoot(driverRoot, filepath.Join(folder, nvmlSoname))
-		if err == nil {
-			return path, nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("NVML library in driver root %s: %w", driverRoot, err)
-		}
-	}
-	return "", fmt.Errorf("%s is in none of the usual library folders of the driver root %s (%s): %w",
-		nvmlSoname, driverRoot, strings.Join(libraryFolders(), ", "), fs.ErrNotExist)
+	found, err := findDriver(explicit, driverfiles.Search{Dir: driverRoot})
+	return found.Library, err
 }
 
-// resolveInRoot returns the path under root of a file that exists. The target of a link is
-// taken as a path under root, as the host sees it. A link that reaches the same file without
-// this translation stays in the path, so that [Library.Replaced] sees when it is changed.
-func resolveInRoot(root, name string) (string, error) {
-	resolved, err := securejoin.SecureJoin(root, name)
-	if err != nil {
-		return "", err
+func findDriver(explicit string, search driverfiles.Search) (driverfiles.Installation, error) {
+	if explicit == "" {
+		return search.Find()
 	}
-	file, err := os.Stat(resolved)
-	if err != nil {
-		return "", err
+	if _, err := os.Stat(explicit); err != nil {
+		return driverfiles.Installation{}, fmt.Errorf("NVML library: %w", err)
 	}
-	path := filepath.Join(root, name)
-	if direct, err := os.Stat(path); err == nil && os.SameFile(direct, file) {
-		return path, nil
-	}
-	return resolved, nil
+	return driverfiles.Installation{Root: search.Root(), Library: explicit}, nil
 }
 
 // Library is NVML, looked for at each Init until it is found, so that a process may start
@@ -102,6 +54,9 @@ type Library struct {
 	Release release.Folder
 	// Load loads the library from a file. Tests of whole programs load fake hardware.
 	Load func(path string) (nvml.Interface, error)
+	// FindRoot means that the driver root given to [OpenLibrary] is the node's root directory, and
+	// the driver is searched for below it, where platforms install it. Set it before the first Init.
+	FindRoot bool
 
 	explicit, driverRoot string
 
@@ -126,12 +81,16 @@ func OpenLibrary(explicit, driverRoot string) *Library {
 	}
 }
 
+func (l *Library) search() driverfiles.Search {
+	return driverfiles.Search{Dir: l.driverRoot, Auto: l.FindRoot}
+}
+
 // load loads NVML from a file. Any other library is refused: the first call of a function
 // that it lacks would end the process.
 func load(path string) (nvml.Interface, error) {
 	file := dl.New(path, dl.RTLD_LAZY)
 	if err := file.Open(); err != nil {
-		return nil, fmt.Errorf("the NVIDIA library cannot be loaded: %w; is it whole, and for this kind of processor?", err)
+		return nil, fmt.Errorf("the NVIDIA library cannot be loaded: %w; it may be corrupt or built for another architecture", err)
 	}
 	missing := file.Lookup("nvmlInit_v2")
 	if missing != nil {
@@ -141,7 +100,7 @@ func load(path string) (nvml.Interface, error) {
 		return nil, fmt.Errorf("close %s: %w", path, err)
 	}
 	if missing != nil {
-		return nil, fmt.Errorf("%s is not NVIDIA's management library: give the path of %s, or none to have it searched for", path, nvmlSoname)
+		return nil, fmt.Errorf("%s is not NVIDIA's management library: specify the path of %s, or none to have it searched for", path, nvmlSoname)
 	}
 	return nvml.New(nvml.WithLibraryPath(path)), nil
 }
@@ -214,12 +173,12 @@ func (l *Library) locate() nvml.Return {
 	}
 	var lib nvml.Interface
 	var file fs.FileInfo
-	path, err := FindLibrary(l.explicit, l.driverRoot)
+	found, err := findDriver(l.explicit, l.search())
 	if err == nil {
-		file, err = os.Stat(path)
+		file, err = os.Stat(found.Library)
 	}
 	if err == nil {
-		lib, err = l.Load(path)
+		lib, err = l.Load(found.Library)
 	}
 	if l.err = err; err != nil {
 		return nvml.ERROR_LIBRARY_NOT_FOUND
@@ -236,11 +195,11 @@ func (l *Library) Replaced() bool {
 	if l.loaded == nil {
 		return false
 	}
-	path, err := FindLibrary(l.explicit, l.driverRoot)
+	found, err := findDriver(l.explicit, l.search())
 	if err != nil {
 		return false
 	}
-	now, err := os.Stat(path)
+	now, err := os.Stat(found.Library)
 	return err == nil && (!os.SameFile(now, l.loaded) || !now.ModTime().Equal(l.loaded.ModTime()))
 }
 
@@ -255,20 +214,11 @@ func Halves(lib nvml.Interface) DriverHalves {
 	if module, err := fs.ReadFile(SysFS(l.driverRoot), kernelModule+"/version"); err == nil {
 		halves.Module = strings.TrimSpace(string(module))
 	}
-	path, err := FindLibrary(l.explicit, l.driverRoot)
+	found, err := findDriver(l.explicit, l.search())
 	if err != nil {
 		return halves
 	}
-	// Links are resolved within the driver root.
-	if within, err := filepath.Rel(l.driverRoot, path); err == nil && filepath.IsLocal(within) {
-		path, err = securejoin.SecureJoin(l.driverRoot, within)
-		if err != nil {
-			return halves
-		}
-	}
-	if _, version, _ := strings.Cut(filepath.Base(path), ".so."); strings.Contains(version, ".") {
-		halves.Library = version
-	}
+	halves.Library = found.Version()
 	return halves
 }
 

@@ -115,7 +115,7 @@ func TestLibraryIsFoundOnceItIsInstalled(t *testing.T) {
 	path := filepath.Join(root, "usr/lib64/libnvidia-ml.so.1")
 	write(t, path)
 	// The file is not a library, so it is found and does not load.
-	if got := snapshot(t, n).Problem; !strings.Contains(got, path) || !strings.Contains(got, "is it whole") {
+	if got := snapshot(t, n).Problem; !strings.Contains(got, path) || !strings.Contains(got, "may be corrupt") {
 		t.Errorf("problem is %q, want one that names %s", got, path)
 	}
 	loadFake(lib)

@@ -41,6 +41,9 @@ type Options struct {
 	// DriverRoot is where this process sees the folder under which the NVIDIA
 	// driver is installed, HostDriverRoot where the container runtime sees it.
 	DriverRoot, HostDriverRoot string
+	// FindDriverRoot means that those are the node's root directory, and the driver is searched
+	// for below it.
+	FindDriverRoot bool
 	// HookPath is where the container runtime finds nvidia-cdi-hook.
 	HookPath string
 }

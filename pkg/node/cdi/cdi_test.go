@@ -267,16 +267,6 @@ func TestNamesAreNeverUsedAgain(t *testing.T) {
 	}
 }
 
-func TestDeviceNodesAreTheMachinesWhereTheDriverRootHasNone(t *testing.T) {
-	f := newFixture(t)
-	if got := devRoot(f.machine.DriverRoot()); got != f.machine.DriverRoot() {
-		t.Errorf("device nodes are looked for under %s", got)
-	}
-	if got := devRoot(t.TempDir()); got != "/" {
-		t.Errorf("device nodes are looked for under %s", got)
-	}
-}
-
 func TestContainersDoNotGetTheHostsOwnMPSDaemon(t *testing.T) {
 	library := &specs.Mount{HostPath: "/usr/lib/libcuda.so", ContainerPath: "/usr/lib/libcuda.so"}
 	edits := specs.ContainerEdits{Mounts: []*specs.Mount{{HostPath: "/tmp/nvidia-mps", ContainerPath: "/tmp/nvidia-mps"}, library}}

@@ -3,7 +3,6 @@ package cdi
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 	"tags.cncf.io/container-device-interface/specs-go"
 
+	"apportion.dev/apportion/internal/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -24,8 +24,9 @@ import (
 // renamed in any folder that the answers name.
 type installation struct {
 	options Options
-	devRoot string
-	version string
+	// root is the driver root, and devRoot the directory whose dev has the device nodes.
+	root, devRoot string
+	version       string
 	// common are the edits for all containers. Their files are in folders.
 	common  *part
 	folders folders
@@ -50,7 +51,9 @@ type gpuEdits struct {
 
 // newInstallation asks nvcdi about the driver's files.
 func newInstallation(ctx context.Context, o Options, version string) (*installation, error) {
-	i := &installation{options: o, devRoot: devRoot(o.DriverRoot), version: version, gpus: map[string]*gpuEdits{}}
+	search := driverfiles.Search{Dir: o.DriverRoot, Auto: o.FindDriverRoot}
+	i := &installation{options: o, root: search.Root(), version: version, gpus: map[string]*gpuEdits{}}
+	i.devRoot = search.DevRoot(i.root)
 	asked := time.Now()
 	lib, err := i.nvcdi(ctx)
 	if err != nil {
@@ -58,10 +61,13 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 	}
 	common, err := lib.GetCommonEdits()
 	if err != nil {
-		return nil, fmt.Errorf("find the driver's files under %s: %w", o.DriverRoot, err)
+		return nil, fmt.Errorf("find the driver's files under %s: %w", i.root, err)
 	}
 	edits := *common.ContainerEdits
 	withoutHostMPS(&edits)
+	if err := i.addPrograms(&edits); err != nil {
+		return nil, err
+	}
 	if err := i.checkControlNodes(edits.DeviceNodes); err != nil {
 		return nil, err
 	}
@@ -70,7 +76,7 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 	}
 	for _, service := range []string{"run/nvidia-persistenced", "run/nvidia-fabricmanager"} {
 		// Containers get the sockets of these services, which may start later.
-		if err := i.folders.add(filepath.Join(o.DriverRoot, service), asked); err != nil {
+		if err := i.folders.add(filepath.Join(i.root, service), asked); err != nil {
 			return nil, err
 		}
 	}
@@ -79,7 +85,7 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 		edits.Env = append(edits.Env, void)
 	}
 	if i.common, err = i.translated(&edits); err != nil {
-		return nil, fmt.Errorf("the driver's files under %s: %w", o.DriverRoot, err)
+		return nil, fmt.Errorf("the driver's files under %s: %w", i.root, err)
 	}
 	return i, nil
 }
@@ -90,7 +96,7 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 func (i *installation) checkControlNodes(found []*specs.DeviceNode) error {
 	for _, path := range []string{"/dev/nvidiactl", "/dev/nvidia-uvm"} {
 		if !slices.ContainsFunc(found, func(n *specs.DeviceNode) bool { return n.Path == path }) {
-			return fmt.Errorf("there is no device node %s, which every container with a GPU needs; run nvidia-modprobe -u -c 0 on the host to make it", filepath.Join(i.devRoot, path))
+			return fmt.Errorf("there is no device node %s, which every container with a GPU needs; run nvidia-modprobe -u -c 0 on the host to create it", filepath.Join(i.devRoot, path))
 		}
 	}
 	return nil
@@ -101,7 +107,8 @@ func (i *installation) nvcdi(ctx context.Context) (nvcdi.Interface, error) {
 		nvcdi.WithLogger(logger{klog.FromContext(ctx)}),
 		nvcdi.WithMode(nvcdi.ModeNvml),
 		nvcdi.WithNvmlLib(findable{i.options.Library}),
-		nvcdi.WithDriverRoot(i.options.DriverRoot),
+		nvcdi.WithDriverRoot(i.root),
+		nvcdi.WithLibrarySearchPaths(driverfiles.LibraryDirs(i.root)),
 		nvcdi.WithDevRoot(i.devRoot),
 		nvcdi.WithNVIDIACDIHookPath(i.options.HookPath),
 		// This hook takes a memory limit from the container's environment, which
@@ -110,7 +117,7 @@ func (i *installation) nvcdi(ctx context.Context) (nvcdi.Interface, error) {
 		nvcdi.WithFeatureFlags(nvcdi.FeatureDisableNvsandboxUtils),
 	)
 	if err != nil {
-		return nil, fmt.Errorf("look at the driver under %s: %w", i.options.DriverRoot, err)
+		return nil, fmt.Errorf("look at the driver under %s: %w", i.root, err)
 	}
 	return lib, nil
 }
@@ -206,15 +213,6 @@ func (i *installation) ask(ctx context.Context, uuid string, minor int) (*gpuEdi
 		return nil, fmt.Errorf("GPU %s: %w", uuid, err)
 	}
 	return answer, nil
-}
-
-// devRoot is the folder whose dev has the device nodes: the driver root, or the
-// root folder where the driver root holds only the driver's files, as on GKE.
-func devRoot(driverRoot string) string {
-	if info, err := os.Stat(filepath.Join(driverRoot, "dev")); err == nil && info.IsDir() {
-		return driverRoot
-	}
-	return "/"
 }
 
 // translated rewrites paths from this process's view to the container runtime's, and turns the

@@ -11,6 +11,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	"tags.cncf.io/container-device-interface/pkg/parser"
 
+	"apportion.dev/apportion/internal/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/gpu/release"
@@ -36,6 +37,9 @@ type Config struct {
 	// DriverRoot is where this process sees the folder under which the NVIDIA
 	// driver is installed, HostDriverRoot where the container runtime sees it.
 	DriverRoot, HostDriverRoot string
+	// FindDriverRoot means that those are the node's root directory, and the driver is searched
+	// for below it, at the start and again later.
+	FindDriverRoot bool
 	// HookPath and LimitHookPath are the programs nvidia-cdi-hook and apportion-cdi-hook
 	// that are installed for the container runtime; empty to use the one that is already
 	// in its place.
@@ -78,6 +82,19 @@ type Config struct {
 
 // Dir is the driver's own folder on the node.
 func (c Config) Dir() string { return filepath.Join(c.PluginsDir, c.DriverName) }
+
+func (c Config) driverSearch() driverfiles.Search {
+	return driverfiles.Search{Dir: c.DriverRoot, Auto: c.FindDriverRoot}
+}
+
+// foundDriverRoot is the node's path of the driver root, empty while no driver is found.
+func (c Config) foundDriverRoot() string {
+	found, err := c.driverSearch().Find()
+	if err != nil {
+		return ""
+	}
+	return c.driverSearch().OnHost(found.Root, c.HostDriverRoot)
+}
 
 // HookOnHost and LimitHookOnHost are where the container runtime finds the hooks.
 func (c Config) HookOnHost() string      { return filepath.Join(c.Dir(), "nvidia-cdi-hook") }

@@ -228,9 +228,11 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 		return err
 	}
 	d.owners, d.fence = d.newOwners(), d.newFence(ctx)
+	timeSlices := timeslice.New(d.config.DriverRoot)
+	timeSlices.FindRoot = d.config.FindDriverRoot
 	d.preparer, err = prepare.New(prepare.Options{
 		Driver: d.config.DriverName, Pool: d.config.NodeName, Dir: d.config.Dir(), BootID: d.config.BootID,
-		Specs: specs, Partitions: mig.New(d.Library), Compute: mps.New(filepath.Join(d.config.MPSDir(), mps.SocketName)), TimeSlices: timeslice.New(d.config.DriverRoot),
+		Specs: specs, Partitions: mig.New(d.Library), Compute: mps.New(filepath.Join(d.config.MPSDir(), mps.SocketName)), TimeSlices: timeSlices,
 		LimitHook: d.config.limitHook, MPSEdits: d.config.mpsEdits, Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
 		CheckFence: d.checkFence, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.owners.Changed, Observe: d.Metrics.observePhase,
 	})
@@ -251,7 +253,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node) error {
 func (d *Driver) newSpecs() (*cdi.Writer, error) {
 	return cdi.New(cdi.Options{
 		Vendor: d.config.DriverName, Dir: d.config.CDIRoot, Library: d.Library,
-		DriverRoot: d.config.DriverRoot, HostDriverRoot: d.config.HostDriverRoot, HookPath: d.config.HookOnHost(),
+		DriverRoot: d.config.DriverRoot, HostDriverRoot: d.config.HostDriverRoot, FindDriverRoot: d.config.FindDriverRoot, HookPath: d.config.HookOnHost(),
 	})
 }
 

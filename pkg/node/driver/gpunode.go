@@ -26,7 +26,7 @@ func (d *Driver) Status() fleet.GPUNodeStatus {
 	probed := d.probed.Load()
 	facts := gpunode.Facts{
 		View: d.seen.Load().View, OnBus: probed.onBus, Hangs: !d.Source.Current(), Probe: probed.problem,
-		Version: d.config.Version, Object: d.node.Load(), Claimants: d.claimants,
+		Version: d.config.Version, DriverRoot: probed.driverRoot, Object: d.node.Load(), Claimants: d.claimants,
 	}
 	if why := d.unpublished.Load(); why != nil {
 		facts.Slices = gpunode.Problem{Reason: fleet.NotPublished, Message: *why}

@@ -57,7 +57,7 @@ func (c Config) limitHook(gpu string, limit prepare.MemoryLimit) *specs.Hook {
 	return &specs.Hook{HookName: "createRuntime", Path: c.LimitHookOnHost(), Timeout: &seconds, Args: []string{
 		"apportion-cdi-hook", "limit-memory", "--gpu", gpu,
 		"--soft", strconv.FormatInt(limit.Soft, 10), "--hard", strconv.FormatInt(limit.Hard, 10),
-		"--driver-root", c.HostDriverRoot,
+		"--driver-root", c.driverSearch().OnHost(c.driverSearch().Root(), c.HostDriverRoot),
 	}}
 }
 

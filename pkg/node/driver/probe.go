@@ -30,15 +30,17 @@ const (
 
 // probed is what the last probe found.
 type probed struct {
-	onBus   int
-	problem gpunode.Problem
+	onBus      int
+	driverRoot string
+	problem    gpunode.Problem
 }
 
 // notProbed is the result before the first probe of a driver.
 func (d *Driver) notProbed() *probed {
 	return &probed{
-		onBus:   inventory.GPUsOnBus(inventory.SysFS(d.config.DriverRoot)),
-		problem: gpunode.Problem{Reason: fleet.NotProbed, Message: "the node has not been probed with this NVIDIA driver yet"},
+		onBus:      inventory.GPUsOnBus(inventory.SysFS(d.config.DriverRoot)),
+		driverRoot: d.config.foundDriverRoot(),
+		problem:    gpunode.Problem{Reason: fleet.NotProbed, Message: "the node has not been probed with this NVIDIA driver yet"},
 	}
 }
 

@@ -6,7 +6,7 @@
 // whole system runs with that system as its root folder, because libraries of two systems do not
 // mix. Any other program runs among the files of this container, with the driver's libraries.
 //
-// The package knows where distributions put programs. It does not know what they do.
+// The package does not know what the programs do.
 package driverroot
 
 import (
@@ -25,22 +25,8 @@ import (
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 
-	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/internal/driverfiles"
 )
-
-// folders are where distributions and driver containers put programs, relative to
-// the driver root.
-var folders = []string{
-	"usr/bin",
-	"bin",
-	"usr/local/nvidia/bin",
-	"usr/local/bin",
-	"opt/bin",
-	"opt/nvidia/bin",
-	"home/kubernetes/bin/nvidia/bin",
-	"usr/lib/wsl/lib",
-	"run/current-system/sw/bin",
-}
 
 // searchPath is the PATH within a system.
 const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -60,26 +46,14 @@ type Program struct {
 	Env []string
 }
 
-// Find looks for a program in the usual folders of the driver root. The error is
+// Find looks for a program in the usual directories of the driver root. The error is
 // fs.ErrNotExist where there is none.
 func Find(root, name string) (Program, error) {
-	for _, folder := range folders {
-		path, err := securejoin.SecureJoin(root, filepath.Join(folder, name))
-		if err != nil {
-			return Program{}, fmt.Errorf("look for %s in the driver root %s: %w", name, root, err)
-		}
-		info, err := os.Stat(path)
-		switch {
-		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR):
-			continue
-		case err != nil:
-			return Program{}, fmt.Errorf("look for %s in the driver root %s: %w", name, root, err)
-		case info.Mode().IsRegular():
-			return program(filepath.Clean(root), path)
-		}
+	path, err := driverfiles.Program(root, name)
+	if err != nil {
+		return Program{}, err
 	}
-	return Program{}, fmt.Errorf("no %s in the usual folders of the driver root %s (%s): %w",
-		name, root, strings.Join(folders, ", "), fs.ErrNotExist)
+	return program(filepath.Clean(root), path)
 }
 
 // program says how to run the file that is at path, below root.
@@ -102,7 +76,7 @@ func program(root, path string) (Program, error) {
 			return Program{Path: inside, Root: root, Env: []string{"PATH=" + filepath.Dir(inside) + ":" + searchPath}}, nil
 		}
 	}
-	library, err := inventory.FindLibrary("", root)
+	library, err := driverfiles.Library(root)
 	if err == nil {
 		here.Env = append(here.Env, "LD_LIBRARY_PATH="+filepath.Dir(library))
 	} else if !errors.Is(err, fs.ErrNotExist) {

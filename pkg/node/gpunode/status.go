@@ -35,6 +35,8 @@ type Facts struct {
 	// Plugin, Slices and Probe are the problems of those stages.
 	Plugin, Slices, Probe Problem
 	Version               string
+	// DriverRoot is where the NVIDIA driver was found on the node, empty if it was not.
+	DriverRoot string
 	// Object is the Node, nil if it is not known. Fence is nil where there is none.
 	Object *corev1.Node
 	Fence  *fence.State
@@ -44,7 +46,7 @@ type Facts struct {
 
 // Status is the status of a node, without the times of its conditions.
 func Status(f Facts) fleet.GPUNodeStatus {
-	s := fleet.GPUNodeStatus{GPUs: int32(len(f.Node.GPUs)), DriverVersion: f.Node.DriverVersion.Raw, PluginVersion: f.Version}
+	s := fleet.GPUNodeStatus{GPUs: int32(len(f.Node.GPUs)), DriverVersion: f.Node.DriverVersion.Raw, DriverRoot: f.DriverRoot, PluginVersion: f.Version}
 	if f.Node.Halves.State() == inventory.DriverMatches {
 		s.InstalledDriverVersion = f.Node.Halves.Module
 	}

@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"time"
 
+	"apportion.dev/apportion/internal/driverfiles"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/node/driverroot"
 )
@@ -31,6 +32,10 @@ var intervals = map[string]string{"Default": "0", "Short": "1", "Medium": "2", "
 
 // Setter sets time slices. It may be used concurrently.
 type Setter struct {
+	// FindRoot means that the directory given to [New] is the node's root directory, and the driver
+	// is searched for below it.
+	FindRoot bool
+
 	driverRoot string
 	timeout    time.Duration
 }
@@ -51,7 +56,7 @@ func (s *Setter) Set(ctx context.Context, gpu, interval string) error {
 	if !gpufacts.IsUUID(gpu) && !address.MatchString(gpu) {
 		return fmt.Errorf("%q is neither the PCI address nor the UUID of a GPU, and nothing else has a time slice", gpu)
 	}
-	program, err := driverroot.Find(s.driverRoot, "nvidia-smi")
+	program, err := driverroot.Find(driverfiles.Search{Dir: s.driverRoot, Auto: s.FindRoot}.Root(), "nvidia-smi")
 	if err != nil {
 		return fmt.Errorf("set the time slice of GPU %s: %w", gpu, err)
 	}
