@@ -16,6 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/cel/environment"
 	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/utils/ptr"
 )
 
 // compilePolicy compiles a policy with the API server's own library.
@@ -62,7 +63,7 @@ func slice(driver string, node *string) *resourcev1.ResourceSlice {
 	return &resourcev1.ResourceSlice{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceSlice"},
 		ObjectMeta: metav1.ObjectMeta{Name: "slice"},
-		Spec:       resourcev1.ResourceSliceSpec{Driver: driver, NodeName: node},
+		Spec:       resourcev1.ResourceSliceSpec{Driver: driver, NodeName: node, Pool: resourcev1.ResourcePool{Name: ptr.Deref(node, "")}},
 	}
 }
 

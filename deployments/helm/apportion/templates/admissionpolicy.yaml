@@ -36,6 +36,11 @@ spec:
     - expression: variables.slice.spec.driver == "{{ .Values.driverName }}"
       reason: Forbidden
       messageExpression: '"the GPU driver {{ .Values.driverName }} may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+    # A device is known by its pool's name. With another node's, a node could have that node's
+    # devices counted as allocated.
+    - expression: request.operation == "DELETE" || variables.slice.spec.pool.name == variables.sliceNode
+      reason: Forbidden
+      messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -18,6 +18,7 @@ rules:
   {{- end }}
   # The status of prepared devices. From Kubernetes 1.36 on it also takes the
   # permission for the driver's own entries, on claims allocated on its node.
+  # An admission policy keeps it to those in every version.
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims/status]
     verbs: [patch]

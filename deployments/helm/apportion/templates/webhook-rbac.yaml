@@ -48,7 +48,7 @@ metadata:
   labels:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
 rules:
-  # Its certificates, in its own configuration.
+  # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}]
