@@ -40,6 +40,8 @@ metadata:
   namespace: gpu-admin
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpus
       resourceClaimTemplateName: admin-access

@@ -9,6 +9,8 @@ metadata:
   name: extended-resource
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   containers:
     - name: work
       image: apportion.dev/busybox:dev

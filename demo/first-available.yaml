@@ -28,6 +28,8 @@ metadata:
   name: first-available
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: first-available

@@ -39,6 +39,8 @@ metadata:
   name: limited-shares-1
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: limited-shares
@@ -62,6 +64,8 @@ metadata:
   name: limited-shares-2
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: limited-shares

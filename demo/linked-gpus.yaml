@@ -25,6 +25,8 @@ metadata:
   name: linked-gpus
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpus
       resourceClaimTemplateName: linked-gpus

@@ -21,6 +21,8 @@ metadata:
   name: one-gpu
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: one-gpu

@@ -52,6 +52,8 @@ metadata:
   name: partition-share-or-gpu
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: partition-share-or-gpu

@@ -20,6 +20,8 @@ metadata:
   name: shared-by-containers
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimTemplateName: shared-by-containers

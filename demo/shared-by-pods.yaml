@@ -20,6 +20,8 @@ metadata:
   name: shared-by-pods-1
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimName: shared-by-pods
@@ -43,6 +45,8 @@ metadata:
   name: shared-by-pods-2
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
   resourceClaims:
     - name: gpu
       resourceClaimName: shared-by-pods
