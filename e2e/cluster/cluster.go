@@ -53,6 +53,9 @@ type Options struct {
 	Nodes []NodeSpec
 	// FeatureGates are set in all programs of Kubernetes.
 	FeatureGates map[string]bool
+	// Admission is the API server's AdmissionConfiguration, as YAML; none by default. Kind
+	// has none.
+	Admission string
 	// Log receives progress messages, one a line; they are discarded by default.
 	Log io.Writer
 }
@@ -86,6 +89,7 @@ type state struct {
 	Kubernetes   string          `json:"kubernetes"`
 	Nodes        []NodeSpec      `json:"nodes"`
 	FeatureGates map[string]bool `json:"featureGates,omitempty"`
+	Admission    string          `json:"admission,omitempty"`
 	BinDir       string          `json:"binDir"`
 	SourceDir    string          `json:"sourceDir"`
 	// Network is -1 for a cluster in a Docker daemon that was there.
@@ -252,6 +256,9 @@ func (o Options) withDefaults() (_ Options, err error) {
 	if o.Kind && o.Kubernetes != KubernetesVersion {
 		return o, fmt.Errorf("kind's nodes have Kubernetes %s here: run %s without kind", KubernetesVersion, o.Kubernetes)
 	}
+	if o.Kind && o.Admission != "" {
+		return o, errors.New("kind's API server takes no admission configuration here: run without kind")
+	}
 	if len(o.Nodes) == 0 {
 		if o.Nodes, err = ParseNodes(DefaultNodes); err != nil {
 			return o, err
@@ -289,5 +296,6 @@ func checkDir(dir string) error {
 }
 
 func (c *Cluster) matches(o Options) bool {
-	return c.state.Kind == o.Kind && c.state.Kubernetes == o.Kubernetes && reflect.DeepEqual(c.state.Nodes, o.Nodes) && maps.Equal(c.state.FeatureGates, o.FeatureGates)
+	return c.state.Kind == o.Kind && c.state.Kubernetes == o.Kubernetes && reflect.DeepEqual(c.state.Nodes, o.Nodes) && maps.Equal(c.state.FeatureGates, o.FeatureGates) &&
+		c.state.Admission == o.Admission
 }

@@ -26,6 +26,9 @@ const (
 // inClusterServer is the API server as machines and pods see it.
 const inClusterServer = "https://" + apiServerAddress
 
+// admissionFile has [Options.Admission].
+const admissionFile = "admission.yaml"
+
 func (c *Cluster) controlPlaneDir() string { return filepath.Join(c.dir, controlPlaneName) }
 
 // writeControlPlaneFiles makes the certificates and kubeconfigs of all programs.
@@ -40,6 +43,7 @@ func (c *Cluster) writeControlPlaneFiles() (*authority, error) {
 	}
 	dir := c.controlPlaneDir()
 	return ca, errors.Join(
+		writeFile(filepath.Join(dir, admissionFile), []byte(c.state.Admission), 0o644),
 		pkiutil.WriteCert(dir, "ca", ca.certificate),
 		pkiutil.WriteKey(dir, "service-account", serviceAccounts),
 		ca.write(filepath.Join(dir, "apiserver"), pkix.Name{CommonName: apiServer},
@@ -74,10 +78,13 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--kubeconfig="+kubeconfig, "--authentication-kubeconfig="+kubeconfig, "--authorization-kubeconfig="+kubeconfig,
 			"--bind-address=127.0.0.1", "--leader-elect=false")...)
 	}
-	var alphaAPIs []string
+	var optional []string
 	if c.state.FeatureGates["DRADeviceTaints"] {
 		// Kubernetes 1.34 and 1.35 wait for DeviceTaintRules then, and schedule no pod without.
-		alphaAPIs = []string{"--runtime-config=resource.k8s.io/v1alpha3=true"}
+		optional = []string{"--runtime-config=resource.k8s.io/v1alpha3=true"}
+	}
+	if c.state.Admission != "" {
+		optional = append(optional, "--admission-control-config-file="+file(admissionFile))
 	}
 	return []program{
 		{etcd, []string{
@@ -87,7 +94,7 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--unsafe-no-fsync", // the data need not outlive a power cut
 			"--log-level=warn",
 		}},
-		kubernetes(apiServer, append(alphaAPIs, // it waits for etcd itself
+		kubernetes(apiServer, append(optional, // it waits for etcd itself
 			"--etcd-servers=http://127.0.0.1:2379",
 			"--bind-address=0.0.0.0",
 			"--secure-port=443",
