@@ -229,11 +229,11 @@ func TestInstallOrder(t *testing.T) {
 		kinds = append(kinds, object.GetObjectKind().GroupVersionKind().Kind)
 	}
 	want := []string{
-		"PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
+		"ResourceQuota", "PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
 		"ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
 		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "ValidatingWebhookConfiguration",
-		"DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
-		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",
+		"DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
+		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",
 	}
 	if diff := cmp.Diff(want, kinds); diff != "" {
 		t.Errorf("kinds (-want +got):\n%s", diff)
@@ -281,6 +281,10 @@ func TestAccountIsOne(t *testing.T) {
 				t.Errorf("whom the policy for Nodes restricts (-want +got):\n%s", diff)
 			}
 			compilePolicy(t, ofNodes)
+			ofClaims := only[*admissionv1.ValidatingAdmissionPolicy](t, component(t, decode(t, mustRender(t, test.release, test.values)), "claim-policy"))
+			if diff := cmp.Diff(conditions, ofClaims.Spec.MatchConditions); diff != "" {
+				t.Errorf("whom the policy for claims restricts (-want +got):\n%s", diff)
+			}
 			if bound := only[*admissionv1.ValidatingAdmissionPolicyBinding](t, objects).Spec.PolicyName; bound != policy.Name {
 				t.Errorf("the binding is of policy %q, the policy is %q", bound, policy.Name)
 			}
@@ -460,6 +464,9 @@ func TestRefusedValues(t *testing.T) {
 		{"exporter without owners", "ownership: {enabled: false}", "needs ownership.enabled"},
 		{"interval without a unit", "exporter: {collectInterval: '1'}", "/exporter/collectInterval"},
 		{"failure policy", "webhook: {failurePolicy: ignore}", "/webhook/failurePolicy"},
+		{"one port for two", "webhook: {port: 8080}", "are both 8080"},
+		{"the kubelet's port", "webhook: {port: 10250, hostNetwork: true}", "is the kubelet's"},
+		{"a port for root", "webhook: {port: 443}", "/webhook/port"},
 		{"no replica", "webhook: {replicas: 0}", "/webhook/replicas"},
 		{"lifetime without a unit", "webhook: {certificateLifetime: '90'}", "/webhook/certificateLifetime"},
 		{"no account", "serviceAccount: {create: false}", "serviceAccount.name must be set"},

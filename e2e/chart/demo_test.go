@@ -52,6 +52,9 @@ func TestDemoFitsTheChart(t *testing.T) {
 				t.Error("has no pod")
 			}
 			for _, pod := range pods {
+				if !tolerates(pod.Spec, corev1.Taint{Key: "nvidia.com/gpu", Value: "present", Effect: corev1.TaintEffectNoSchedule}) {
+					t.Errorf("pod %s does not tolerate the taint of GKE's GPU nodes", pod.Name)
+				}
 				for _, container := range pod.Spec.Containers {
 					for name := range container.Resources.Limits {
 						if !extended[name] {

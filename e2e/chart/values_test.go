@@ -18,7 +18,7 @@ type value struct {
 }
 
 // documented reads the values of values.yaml with the comments above them.
-// Values that the schema has parts for are listed part by part.
+// Values that the schema has parts for are listed part by part, unless they are empty.
 func documented(t *testing.T, node *yaml.Node, prefix string, schema map[string]any) []value {
 	t.Helper()
 	var list []value
@@ -38,7 +38,7 @@ func documented(t *testing.T, node *yaml.Node, prefix string, schema map[string]
 		if text == "" || text != property["description"] {
 			t.Errorf("%s is %q in values.yaml, and %q in the schema", name, text, property["description"])
 		}
-		if field(property, "properties") != nil {
+		if field(property, "properties") != nil && len(content.Content) > 0 {
 			list = append(list, documented(t, content, name+".", property)...)
 			continue
 		}

@@ -1,7 +1,7 @@
 # The comment of a value is also its description in values.schema.json and in
 # README.md; a test compares them.
 
-# The container image, which has all programs.
+# The container image, which has all components.
 image:
   # Image name without the tag.
   repository: apportion.dev/apportion
@@ -9,29 +9,29 @@ image:
   tag: ""
   # When the kubelet pulls the image: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
-# Secrets in the release's namespace with which the image is pulled.
+# Secrets in the release's namespace for pulling the image.
 imagePullSecrets: []
 
 # Name of the DRA driver, and of the DeviceClass for GPUs. The class for MIG partitions has the same name with "mig" as its first part. With gpu.nvidia.com, manifests written for NVIDIA's own driver work unchanged.
 driverName: gpu.apportion.dev
-# Extended resource that pods written for the device plugin ask for, served with GPUs of this driver; empty turns it off.
+# Extended resource that pods written for the device plugin request, served with GPUs of this driver; empty turns it off. Needs the feature gate DRAExtendedResource, which is on from Kubernetes 1.36.
 extendedResourceName: nvidia.com/gpu
 # The DeviceClasses.
 deviceClasses:
   # The class for GPUs.
   gpu:
-    # Settings of all claims of the class. A claim may override them, but not an enforcement that is Required, unless enforcementOverride is Allowed: an object with apiVersion, kind (GPUConfig) and fields, as docs/reference/config.md describes them.
+    # Default settings of all claims of the GPU class: a GPUConfig with apiVersion and kind, as in docs/reference/config.md. A claim may override them, except an enforcement that is Required, unless enforcementOverride is Allowed.
     config: {}
   # The class for MIG partitions.
   mig:
-    # The same for partitions, of kind MIGConfig.
+    # Default settings of all claims of the MIG class: a MIGConfig with apiVersion and kind, as in docs/reference/config.md.
     config: {}
-# GPUs to leave alone: UUIDs, PCI addresses or product names.
+# GPUs that are not published: UUIDs, PCI addresses or product names.
 excludeDevices: []
 
 # MIG partitions.
 partitions:
-  # Offer partitions that are made when a claim gets them. Those that an administrator made are always offered.
+  # Offer MIG partitions that are created when a claim gets them. Partitions that an administrator created are always offered.
   enabled: true
   # MIG profiles to offer, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
   profiles: []
@@ -41,49 +41,51 @@ partitions:
 sharing:
   # Offer shares; otherwise each GPU and each partition is for one claim.
   enabled: true
-  # How many shares a GPU or partition has at most; 0 for as many as its memory allows.
+  # Maximum number of shares of a GPU or partition; 0 for as many as its memory allows.
   maxShares: 0
   # Memory of the smallest share, such as 2Gi; empty for 1Mi.
   minMemory: ""
   # Memory of each GPU that no share gets, such as 512Mi; empty for none.
   reservedMemory: ""
-  # Other settings for some products, the first that matches: {product: "NVIDIA L4*", maxShares: 4, minMemory: 4Gi, reservedMemory: 512Mi, disabled: false}. They replace those above: settings that an entry leaves out have their defaults.
+  # Sharing settings by product; the first match applies: {product: "NVIDIA L4*", maxShares: 4, minMemory: 4Gi, reservedMemory: 512Mi, disabled: false}. An entry replaces the other sharing values: settings that it leaves out have their defaults.
   products: []
 # Compute for shares: MPS daemons, in a container of their own beside the plugin.
 mps:
-  # Run the container. Without it, claims that require MPS fail, and others run without MPS. On real hardware it puts the plugin's pods into the host's process namespace.
+  # Run the mps container beside the plugin. Without it, claims that require MPS fail, and others run without MPS. It puts the plugin's pods into the host's PID namespace.
   enabled: true
-  # Let programs of different users use a GPU at the same time; their work is then done as root. Otherwise one user's programs wait until the other user's clients have ended.
+  # Let processes of different users use a GPU through MPS at the same time; their work is then done as root. Otherwise one user's processes wait until the other user's have ended.
   multiUser: true
-  # Size of the shared memory of a GPU's programs that use MPS, which is /dev/shm in their containers.
+  # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers.
   sharedMemory: 1Gi
-  # Resources of the container. The MPS servers of all GPUs run in it.
+  # Resources of the mps container. The MPS servers of all GPUs run in it.
   resources:
     requests:
       cpu: 10m
       memory: 32Mi
-# Xid errors after which a GPU is still used, beside those that are an application's own fault.
+  # Additional environment variables of the mps container, such as GOMAXPROCS, which is otherwise 2.
+  extraEnv: []
+# Xid errors after which a GPU is still used, in addition to those that are an application's own fault.
 ignoreXIDs: []
-# Effects of the health taint that differ from the defaults, by its value, such as lost: NoExecute.
+# Effects of the health taint that differ from the defaults, by health state, such as lost: NoExecute.
 healthEffects: {}
 # Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. An admission policy keeps each plugin to this condition of its own node.
 nodeCondition: false
 # The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see docs/guides/migration.md.
 nodeLabels:
-  # Write them, except for those that somebody else has set. An admission policy keeps each plugin to these labels of its own node.
+  # Write GPU labels such as nvidia.com/gpu.product on nodes, except those that another manager has set. An admission policy keeps each plugin to these labels of its own node.
   enabled: true
-  # End product names with -SHARED, for selectors that were written for time-slicing.
+  # Append -SHARED to the product label, for selectors that were written for time-slicing.
   sharedSuffix: false
 # The fence, which keeps claims from the GPUs of a classic device plugin; see docs/guides/migration.md.
 fence:
-  # Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.
+  # Offer no GPU to claims while a device plugin is on the node, and none that a pod holds without a claim.
   enabled: true
-  # Folder on the nodes in which device plugins register. The kubelet uses this path whatever its root folder is.
+  # Directory on the nodes in which device plugins register. The kubelet uses this path whatever its root directory is.
   devicePluginsDir: /var/lib/kubelet/device-plugins
 
-# Root folder of the kubelet on the nodes. The plugin keeps its records below it.
+# Root directory of the kubelet on the nodes. The plugin keeps its records below it.
 kubeletRootDir: /var/lib/kubelet
-# Folder on the nodes for CDI specs; the container runtime must read it.
+# Directory on the nodes for CDI specs; the container runtime must read it.
 cdiRoot: /var/run/cdi
 # Folder on the nodes in which the NVIDIA driver is installed: / for packages of the distribution, /run/nvidia/driver for the driver container of the GPU operator.
 nvidiaDriverRoot: /
@@ -92,7 +94,7 @@ nvmlLibrary: ""
 
 # Fake GPUs, for clusters without any. Never on nodes with real ones.
 fake:
-  # Publish fake GPUs instead of looking for real ones.
+  # Publish fake GPUs instead of looking for real ones. Never set it on nodes with real GPUs.
   enabled: false
   # Which fake GPUs a node has, as product:count, separated by commas; empty means none. Several kinds of nodes: "node-a=h100-sxm5-80gb:8;*=t4:1". A fake machine that a node already has is kept.
   gpus: h100-sxm5-80gb:8
@@ -103,77 +105,88 @@ fake:
 logging:
   # Format of the log: text or json.
   format: text
-  # How much is logged, from 0 (little) to 10 (all).
+  # Log verbosity, from 0 (least) to 10 (most).
   verbosity: 2
-# Port in the pod of the gRPC health service, which the probes ask; -1 turns it and the probes off.
+# Port of the plugin's gRPC health service; -1 turns off the service and the plugin's probes, so that a bad update is noticed only if the plugin exits.
 healthcheckPort: 51515
 # Prometheus metrics.
 metrics:
-  # Serve /metrics and /healthz over HTTP, without authentication.
+  # Serve the plugin's /metrics and /healthz over HTTP, without authentication.
   enabled: true
-  # Port in the pod.
+  # Port of the plugin's /metrics and /healthz.
   port: 8080
 
 # Who holds which GPU, partition or share: what the plugin tells the exporter and others on the node.
 ownership:
-  # Answer on the socket ownership/ownership.sock in the plugin's folder on the node, which only root may use. For it the plugin reads the pods of its node and their claims.
+  # Serve who holds which device on the socket ownership/ownership.sock in the plugin's directory, for root only. The plugin then reads the pods of its node and their claims. The exporter needs it.
   enabled: true
-  # Address in the plugin's pod, such as :8090, at which GET /ownership gives the same as JSON without authentication; empty for nowhere.
+  # Address in the plugin's pod, such as :8090, at which GET /ownership serves who holds which device as JSON, without authentication; empty turns it off.
   httpAddress: ""
-  # Folder on the nodes for files that tell a stock dcgm-exporter the owners; mount it there as DCGM_HPC_JOB_MAPPING_DIR. Empty for none.
+  # Directory on the nodes for files that tell a stock dcgm-exporter the owners; mount it there as DCGM_HPC_JOB_MAPPING_DIR. Empty turns it off.
   dcgmJobMappingDir: ""
 
-# Account under which the plugin uses the API.
+# The plugin's service account.
 serviceAccount:
-  # Create the account; otherwise name must be that of an existing one.
+  # Create the plugin's service account; otherwise serviceAccount.name must name an existing one.
   create: true
-  # Name of the account; empty means the name of the DaemonSet.
+  # Name of the plugin's service account; empty means the name of the DaemonSet.
   name: ""
-  # Annotations of the account.
+  # Annotations of the plugin's service account.
   annotations: {}
 
-# Labels of the nodes on which the plugin and the exporter run; empty means all. A node without a GPU publishes nothing and needs no exception.
+# Labels of the nodes on which the plugin and the exporter run; empty means all Linux nodes. A node without a GPU publishes nothing and needs no exception.
 nodeSelector: {}
-# Affinity of the plugin's pods and the exporter's.
-affinity: {}
-# Taints that the plugin's pods and the exporter's tolerate.
+# Affinity of the plugin's and the exporter's pods. The default excludes Fargate and virtual nodes, which cannot run them.
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+        - matchExpressions:
+            - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+            - {key: type, operator: NotIn, values: [virtual-kubelet]}
+# Taints that the plugin's and the exporter's pods tolerate; by default all. NoExecute taints and the provisioner's taints are always tolerated, because pods with claims cannot end without the plugin.
 tolerations:
-  - key: nvidia.com/gpu
-    operator: Exists
-# Priority class of the plugin's pods and the exporter's; empty means none. Some clusters allow the default in kube-system only.
+  - operator: Exists
+# Priority class of the plugin's and the exporter's pods; empty means none.
 priorityClassName: system-node-critical
+# Create a ResourceQuota for the system-* priority classes that the chart's pods use. GKE admits such pods only in namespaces that have one. It limits nothing in practice.
+priorityClassQuota: true
+# Render for OpenShift even if Helm does not see its API, as with helm template. The chart then grants the security context constraints that its pods need and sets no fixed user.
+openshift: false
 # Update strategy of the DaemonSets.
 updateStrategy:
   type: RollingUpdate
   rollingUpdate:
     maxUnavailable: 10%
-# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update.
+# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update. A plugin that crashes after it has taken over then stops the update only with the operator; with false it always does. See docs/upgrade.md.
 seamlessUpdates: true
-# Seconds that a stopping plugin has for calls that are under way; the kubelet waits 45 for one.
+# Seconds for which a new plugin or exporter pod must be ready before an update goes on.
+minReadySeconds: 10
+# Seconds that a stopping plugin has to finish calls in progress; the kubelet waits 45 for one.
 terminationGracePeriodSeconds: 60
 # Resources of the plugin's container.
 resources:
   requests:
     cpu: 50m
     memory: 64Mi
-# More annotations of the plugin's pods.
+# Additional annotations of the plugin's pods.
 podAnnotations: {}
-# More labels of the plugin's pods.
+# Additional labels of the plugin's pods.
 podLabels: {}
-# More environment variables of the plugin. Every flag can be set by the variable of its name: --poll-interval by POLL_INTERVAL.
+# Additional environment variables of the plugin. Every flag can be set by the variable of its name: --poll-interval by POLL_INTERVAL.
 extraEnv: []
 
 # The exporter: metrics of GPUs, partitions and shares, with the pods that hold them.
 exporter:
   # Run the exporter, on the nodes on which the plugin runs.
   enabled: true
-  # Port in the pod, and of the Service, at which /metrics and /healthz are.
+  # Port of the exporter's /metrics and probes, in its pods and its Service.
   port: 9400
-  # How often the GPUs are read, such as 1s.
+  # How often the exporter reads the GPUs, such as 1s.
   collectInterval: 1s
   # The GPUs' fields that are exported, as lines "NAME, type, help" in the format of DCGM; empty for those in docs/reference/metrics.md.
   fields: ""
-  # Labels of pods that the series of their devices get as well: app.kubernetes.io/name as label_app_kubernetes_io_name.
+  # Pod labels that are added to the series of their devices: app.kubernetes.io/name as label_app_kubernetes_io_name.
   ownerLabels: []
   # Secret in the release's namespace for TLS and authentication: its web-config.yml is in the format of the Prometheus exporter toolkit, and its other keys are the files that it names. Empty serves plain HTTP to everybody.
   webConfigSecret: ""
@@ -182,62 +195,68 @@ exporter:
     requests:
       cpu: 20m
       memory: 32Mi
-  # More annotations of the exporter's pods.
+  # Additional annotations of the exporter's pods.
   podAnnotations: {}
-  # More labels of the exporter's pods.
+  # Additional labels of the exporter's pods.
   podLabels: {}
-  # More environment variables of the exporter. Every flag can be set by the variable of its name: --retain-ended by RETAIN_ENDED.
+  # Additional environment variables of the exporter. Every flag can be set by the variable of its name: --retain-ended by RETAIN_ENDED.
   extraEnv: []
   # The ServiceMonitor, by which Prometheus finds the exporter in clusters with the Prometheus operator.
   serviceMonitor:
-    # Install it.
+    # Create a ServiceMonitor for the exporter. Needs the Prometheus operator.
     enabled: false
-    # More labels of it, by which a Prometheus may select it.
+    # Additional labels of the ServiceMonitor, by which a Prometheus may select it.
     labels: {}
     # How often the exporter is scraped.
     interval: 15s
-    # More fields of its endpoint, such as scheme, tlsConfig and basicAuth for an exporter with webConfigSecret.
+    # Additional fields of the ServiceMonitor's endpoint, such as scheme, tlsConfig and basicAuth for an exporter with webConfigSecret.
     endpoint: {}
   # The PrometheusRule: recording rules for chargeback by namespace and workload, and alerts. The job in Prometheus must be the Service's name, as with the ServiceMonitor.
   prometheusRule:
-    # Install it.
+    # Create a PrometheusRule with alerts and chargeback rules. The job in Prometheus must be the name of the exporter's Service, as it is with the ServiceMonitor.
     enabled: false
-    # More labels of it, by which a Prometheus may select it.
+    # Additional labels of the PrometheusRule, by which a Prometheus may select it.
     labels: {}
   # The ConfigMap with dashboards, which Grafana's dashboard sidecar loads.
   dashboard:
-    # Install it.
+    # Create a ConfigMap with dashboards for Grafana's dashboard sidecar.
     enabled: false
-    # Labels by which the sidecar finds it.
+    # Labels by which Grafana's sidecar finds the dashboards' ConfigMap.
     labels:
       grafana_dashboard: "1"
-    # Annotations of it, such as grafana_folder.
+    # Annotations of the dashboards' ConfigMap, such as grafana_folder.
     annotations: {}
 
 # The admission webhook: it refuses claims, templates and classes with parameters that the driver would refuse on the node.
 webhook:
-  # Run the webhook.
+  # Run the admission webhook, which refuses claims, templates and classes with invalid parameters.
   enabled: true
-  # How many pods answer. With the failure policy Ignore, all of them may be away.
+  # Number of webhook pods. With the failure policy Ignore, all replicas can be down.
   replicas: 2
-  # What happens to claims and templates with parameters for this driver while the webhook does not answer: Ignore or Fail. Classes are never held up.
+  # Port on which the API server calls the webhook's pods. The default firewall of a private GKE cluster allows 10250.
+  port: 8443
+  # Port of the webhook's /metrics, /healthz and /readyz.
+  metricsPort: 8080
+  # Run the webhook in the host's network, for clusters whose API server cannot reach pods. Both ports must be free on the nodes, and each replica needs its own node.
+  hostNetwork: false
+  # What happens to claims and templates with parameters for this driver while the webhook is unreachable: Ignore or Fail. Classes are never blocked.
   failurePolicy: Ignore
-  # Seconds that the API server waits for an answer.
+  # Seconds that the API server waits for the webhook.
   timeoutSeconds: 5
   # How long the webhook's certificate is valid, such as 2160h; it is renewed when a third of that is left.
   certificateLifetime: 2160h
-  # Who keeps the webhook's certificate.
+  # Who manages the webhook's certificate.
   certManager:
-    # Let cert-manager, which must be installed, keep the webhook's certificate. Otherwise the webhook keeps its own.
+    # Let cert-manager, which must be installed, manage the webhook's certificate. Otherwise the webhook manages its own.
     enabled: false
-    # The cert-manager issuer of the certificate, such as {kind: ClusterIssuer, name: internal}; it must give out the certificate of its authority. The chart makes one if empty.
+    # The cert-manager issuer of the webhook's certificate, such as {kind: ClusterIssuer, name: internal}; it must provide its CA certificate. If empty, the chart creates an issuer.
     issuerRef: {}
   # Resources of the webhook's container.
   resources:
     requests:
       cpu: 10m
       memory: 32Mi
-  # Labels of the nodes on which the webhook may run; empty means all.
+  # Labels of the nodes on which the webhook may run; empty means all Linux nodes.
   nodeSelector: {}
   # Affinity of the webhook's pods.
   affinity: {}
@@ -245,14 +264,14 @@ webhook:
   tolerations: []
   # Priority class of the webhook's pods; empty means none.
   priorityClassName: ""
-  # More annotations of the webhook's pods.
+  # Additional annotations of the webhook's pods.
   podAnnotations: {}
-  # More labels of the webhook's pods.
+  # Additional labels of the webhook's pods.
   podLabels: {}
 
 # The operator: settings by node, migration from the device plugin and upgrades of the NVIDIA driver; see docs/guides/operator.md.
 operator:
-  # Run the operator, which then makes the DaemonSets from these values and the GPUFleet.
+  # Run the operator, which then creates the DaemonSets from these values and the GPUFleet.
   enabled: false
   # The spec of the GPUFleet, such as {migration: {mode: Replace}}.
   fleet: {}
@@ -261,68 +280,81 @@ operator:
     requests:
       cpu: 10m
       memory: 64Mi
-  # Labels of the nodes on which the operator may run; empty means all.
+  # Labels of the nodes on which the operator may run; empty means all Linux nodes.
   nodeSelector: {}
   # Taints that the operator's pod tolerates.
+  tolerations: []
+  # Priority class of the operator's pod; empty means none.
+  priorityClassName: ""
+
+# The Jobs that Helm runs before an upgrade, a rollback and an uninstall; see docs/upgrade.md.
+hooks:
+  # Run the hook Jobs. They upgrade the CRDs, and refuse a change that would remove the plugin from under pods with claims.
+  enabled: true
+  # Seconds after which a hook Job fails, such as one whose image cannot be pulled. Keep it below Helm's --timeout.
+  timeoutSeconds: 180
+  # Labels of the nodes on which the hook Jobs may run; empty means all Linux nodes.
+  nodeSelector: {}
+  # Taints that the hook Jobs tolerate, in addition to nvidia.com/gpu and those of the webhook and the operator.
   tolerations: []
 
 # What is known of nodes that do not exist yet.
 newNodes:
-  # The instance types that can be had, with their allocatable and offerings, as docs/guides/provisioner.md shows.
+  # Instance types that can be launched, with their allocatable resources and offerings, as in docs/guides/provisioner.md.
   instanceTypes: []
-  # Version of the NVIDIA driver in their image, such as 580.95.05; needed for claims that select by it.
+  # Version of the NVIDIA driver on new nodes, such as 580.95.05; needed for claims that select by it.
   driverVersion: ""
-  # CUDA version of that driver, such as "13.0".
+  # CUDA version of the NVIDIA driver on new nodes, such as "13.0".
   cudaDriverVersion: ""
-  # Their A100 and A30 start in MIG mode.
+  # The A100 and A30 GPUs of new nodes start in MIG mode.
   migMode: false
 
 # The provisioner, which has Karpenter launch nodes for pods with claims; see docs/guides/provisioner.md.
 provisioner:
   # Run the provisioner. It needs Karpenter and newNodes.instanceTypes.
   enabled: false
-  # How many pods there are; one of them leads.
+  # Number of provisioner pods; one is the leader.
   replicas: 1
-  # Also make nodes for pods that ask for nvidia.com/gpu, which are otherwise Karpenter's.
+  # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, which are otherwise left to Karpenter.
   extendedResources: false
-  # Remove nodes whose pods all fit on others. That evicts pods.
+  # Let the provisioner remove nodes whose pods all fit on others. This evicts pods.
   consolidate: false
-  # How old a node must be for that.
+  # Minimum age of a node that the provisioner consolidates.
   consolidateAfter: "15m"
   # Resources of the provisioner's container.
   resources:
     requests:
       cpu: 50m
       memory: 128Mi
-  # Labels of the nodes on which the provisioner may run; empty means all.
+  # Labels of the nodes on which the provisioner may run; empty means all Linux nodes.
   nodeSelector: {}
   # Taints that the provisioner's pods tolerate.
   tolerations: []
 
 # The map, for all users of the cluster; see docs/guides/map.md.
 map:
-  # Run the map.
+  # Run the map, a web page of the cluster's GPUs.
   enabled: false
-  # How many pods there are; each keeps its own history.
+  # Number of map pods; each keeps its own history.
   replicas: 1
-  # Names under which an ingress serves it. Requests for others than these and the Service's are refused.
+  # Host names under which an ingress serves the map. Requests for names other than these and the Service's are refused.
   hosts: []
-  # URL of a Prometheus with the exporter's metrics; if empty, up to 100 exporters are asked.
+  # URL of a Prometheus with the exporter's metrics; if empty, the map scrapes up to 100 exporters.
   prometheus: ""
-  # Networks from which the two headers below are believed. Others must give a bearer token.
+  # Networks from which the map trusts map.userHeader and map.groupHeader. Other clients must send a bearer token.
   trustedProxies: []
-  # Header in which the proxy names the user, as RBAC knows them.
+  # Header in which a trusted proxy names the user, as RBAC knows them.
   userHeader: "X-Forwarded-User"
-  # Header in which it names the user's groups.
+  # Header in which a trusted proxy names the user's groups.
   groupHeader: "X-Forwarded-Groups"
-  # Peers of a NetworkPolicy that keeps all others out; there is none if empty.
+  # Peers that may reach the map, enforced by a NetworkPolicy; if empty, there is no policy.
   allowFrom: []
   # Resources of the map's container.
   resources:
     requests:
       cpu: 50m
       memory: 128Mi
-  # Labels of the nodes on which the map may run; empty means all.
+  # Labels of the nodes on which the map may run; empty means all Linux nodes.
   nodeSelector: {}
   # Taints that the map's pods tolerate.
   tolerations: []

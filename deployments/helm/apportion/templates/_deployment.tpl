@@ -74,14 +74,11 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       imagePullSecrets: {{ toJson $all.imagePullSecrets }}
-      nodeSelector: {{ toJson $own.nodeSelector }}
+      nodeSelector:
+        {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 8 }}
       tolerations: {{ toJson $own.tolerations }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "apportion.nonRootPod" (first .) | nindent 8 }}
       volumes:
         - name: types
           configMap:
@@ -108,15 +105,4 @@ spec:
             {{- if $all.newNodes.instanceTypes }}
             - --instance-types=/etc/apportion/types.yaml
             {{- end }}
-{{- end }}
-
-{{/* The tolerations of the pods that run on all nodes with GPUs; takes the context. */}}
-{{- define "apportion.nodeTolerations" -}}
-{{- $all := .Values.tolerations }}
-{{- if .Values.provisioner.enabled }}
-{{- range list "slices-pending" "reserved" "dra-only" }}
-{{- $all = append $all (dict "key" (print "apportion.dev/" .) "operator" "Exists") }}
-{{- end }}
-{{- end }}
-{{- with $all }}{{ toYaml . }}{{ end }}
 {{- end }}

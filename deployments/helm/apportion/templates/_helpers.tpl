@@ -239,6 +239,12 @@ What a value leaves to the plugin is not set. */}}
 {{- toYaml $strategy }}
 {{- end }}
 
+{{/* "helm upgrade --reuse-values" leaves out the values that the earlier chart did not have, so
+the templates repeat the defaults of those, here and elsewhere. */}}
+{{- define "apportion.minReadySeconds" -}}
+{{- hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 10 | int }}
+{{- end }}
+
 {{/* The config of a DeviceClass: a list of the root context and the parameters. */}}
 {{- define "apportion.classConfig" -}}
 {{- $root := index . 0 }}

@@ -19,3 +19,14 @@ seccompProfile:
 {{- define "apportion.linuxSelector" -}}
 {{- merge (deepCopy (. | default dict)) (dict "kubernetes.io/os" "linux") | toYaml }}
 {{- end }}
+
+{{/* The tolerations of the pods that run on all nodes with GPUs; takes the context. Pods with
+claims cannot end without the plugin, so no taint evicts it, and it stays on the provisioner's
+nodes when the provisioner is turned off. */}}
+{{- define "apportion.nodeTolerations" -}}
+{{- $all := .Values.tolerations | default list }}
+{{- range list "slices-pending" "reserved" "dra-only" }}
+{{- $all = append $all (dict "key" (print "apportion.dev/" .) "operator" "Exists") }}
+{{- end }}
+{{- append $all (dict "operator" "Exists" "effect" "NoExecute") | toYaml }}
+{{- end }}

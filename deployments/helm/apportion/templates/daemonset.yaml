@@ -13,6 +13,7 @@ spec:
   selector:
     matchLabels:
       {{- include "apportion.selectorLabels" . | nindent 6 }}
+  minReadySeconds: {{ include "apportion.minReadySeconds" . }}
   updateStrategy:
     {{- $strategy := include "apportion.updateStrategy" . | fromYaml }}
     {{- if and .Values.seamlessUpdates (eq $strategy.type "RollingUpdate") }}
@@ -47,18 +48,14 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
       nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.linuxSelector" .Values.nodeSelector | nindent 8 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with include "apportion.nodeTolerations" . }}
       tolerations:
-        {{- . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.nodeTolerations" . | nindent 8 }}
       securityContext:
         # The kubelet's folders and sockets are root's.
         runAsUser: 0
@@ -204,7 +201,7 @@ spec:
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
           env:
-            {{- include "apportion.daemonEnv" list | nindent 12 }}
+            {{- include "apportion.daemonEnv" .Values.mps.extraEnv | nindent 12 }}
           {{- with .Values.mps.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

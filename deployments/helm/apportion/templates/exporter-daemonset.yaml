@@ -15,6 +15,7 @@ spec:
   selector:
     matchLabels:
       {{- include "apportion.exporterSelectorLabels" . | nindent 6 }}
+  minReadySeconds: {{ include "apportion.minReadySeconds" . }}
   updateStrategy:
     {{- include "apportion.updateStrategy" . | nindent 4 }}
   template:
@@ -49,18 +50,14 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
       nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.linuxSelector" .Values.nodeSelector | nindent 8 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with include "apportion.nodeTolerations" . }}
       tolerations:
-        {{- . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.nodeTolerations" . | nindent 8 }}
       securityContext:
         # The plugin's socket is for root alone.
         runAsUser: 0

@@ -15,6 +15,13 @@
             - --exporter-namespace={{ .Release.Namespace }}
             - {{ print "--prometheus=" .Values.map.prometheus | quote }}
           command: [/usr/bin/apportion, map]
+          env:
+            # Most of the heap is packed objects, which cost the collector little.
+            - {name: GOGC, value: "25"}
+          lifecycle:
+            preStop:
+              # Proxies may send requests until they know that it ends.
+              sleep: {seconds: 5}
           ports:
             - {name: http, containerPort: 8080}
           readinessProbe:

@@ -1,5 +1,13 @@
 {{- if .Values.webhook.enabled }}
 {{- $name := include "apportion.webhook" . }}
+{{- $port := .Values.webhook.port | default 8443 | int }}
+{{- $metricsPort := .Values.webhook.metricsPort | default 8080 | int }}
+{{- if eq $port $metricsPort }}
+{{- fail (printf "webhook.port and webhook.metricsPort are both %d: specify different ports" $port) }}
+{{- end }}
+{{- if and .Values.webhook.hostNetwork (has 10250 (list $port $metricsPort)) }}
+{{- fail "webhook.hostNetwork: port 10250 of the host is the kubelet's; specify another webhook.port or webhook.metricsPort" }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -9,6 +17,12 @@ metadata:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.webhook.replicas }}
+  {{- if .Values.webhook.hostNetwork }}
+  # A new pod may need the ports of the one that it replaces.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "apportion.webhookSelectorLabels" . | nindent 6 }}
@@ -27,6 +41,9 @@ spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: {{ not .Values.webhook.certManager.enabled }}
       enableServiceLinks: false
+      {{- if .Values.webhook.hostNetwork }}
+      hostNetwork: true
+      {{- end }}
       {{- with .Values.webhook.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
@@ -34,10 +51,8 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.webhook.nodeSelector }}
       nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.linuxSelector" .Values.webhook.nodeSelector | nindent 8 }}
       {{- with .Values.webhook.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
@@ -54,11 +69,7 @@ spec:
             matchLabels:
               {{- include "apportion.webhookSelectorLabels" . | nindent 14 }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "apportion.nonRootPod" . | nindent 8 }}
       containers:
         - name: webhook
           image: {{ include "apportion.image" . | quote }}
@@ -75,15 +86,15 @@ spec:
             - --configuration-name={{ $name }}
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
             {{- end }}
-            - --address=:8443
-            - --metrics-address=:8080
+            - --address=:{{ $port }}
+            - --metrics-address=:{{ $metricsPort }}
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
           ports:
             - name: https
-              containerPort: 8443
+              containerPort: {{ $port }}
             - name: metrics
-              containerPort: 8080
+              containerPort: {{ $metricsPort }}
           livenessProbe:
             httpGet:
               path: /healthz

@@ -1,0 +1,26 @@
+{{- $used := list .Values.priorityClassName }}
+{{- range list .Values.webhook .Values.operator }}
+{{- if .enabled }}{{ $used = append $used .priorityClassName }}{{ end }}
+{{- end }}
+{{- $classes := list }}
+{{- range $used | compact | uniq }}
+{{- if hasPrefix "system-" . }}{{ $classes = append $classes . }}{{ end }}
+{{- end }}
+{{- if and $classes (hasKey .Values "priorityClassQuota" | ternary .Values.priorityClassQuota true) }}
+# GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: {{ include "apportion.fullname" . }}-critical-pods
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "apportion.labelsOf" (list . "quota") | nindent 4 }}
+spec:
+  hard:
+    pods: 1G
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: {{ toJson $classes }}
+{{- end }}
