@@ -36,6 +36,12 @@ func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {
 		}
 		got, err := templates.Build(only[*fleet.GPUFleet](t, objects).Spec)
 		want := every[*appsv1.DaemonSet](decode(t, mustRender(t, release, test.common+"\n"+test.plain)))
+		for _, set := range want {
+			// Without these Helm could not adopt the set when the operator is turned off, or would delete it.
+			set.Annotations = map[string]string{
+				"meta.helm.sh/release-name": release.Name, "meta.helm.sh/release-namespace": release.Namespace, "helm.sh/resource-policy": "keep",
+			}
+		}
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%+v: %v (-plain +operator):\n%s", test, err, diff)
 		}

@@ -11,12 +11,19 @@
 {{- if or (hasKey . "ForOperator") (not .Values.operator.enabled) }}true{{ end }}
 {{- end }}
 
+{{/* The DaemonSets that the operator creates. The annotations let Helm adopt them when the operator
+is turned off, and keep it from deleting them when it leaves a revision that had them. */}}
 {{- define "apportion.operatorTemplates" -}}
-{{- $context := dict "Values" .Values "Release" .Release "Chart" .Chart "ForOperator" true -}}
-plugin:
-  {{- include (print .Template.BasePath "/daemonset.yaml") $context | trim | nindent 2 }}
-exporter:
-  {{- include (print .Template.BasePath "/exporter-daemonset.yaml") $context | trim | nindent 2 }}
+{{- $context := dict "Values" .Values "Release" .Release "Chart" .Chart "Capabilities" .Capabilities "ForOperator" true }}
+{{- $annotations := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace "helm.sh/resource-policy" "keep" }}
+{{- $templates := dict }}
+{{- range $name, $file := dict "plugin" "daemonset.yaml" "exporter" "exporter-daemonset.yaml" }}
+{{- with include (print $.Template.BasePath "/" $file) $context | fromYaml }}
+{{- $_ := set .metadata "annotations" $annotations }}
+{{- $_ := set $templates $name . }}
+{{- end }}
+{{- end }}
+{{- toYaml $templates }}
 {{- end }}
 
 {{/* What the operator's pod and that which uninstalls have in common. It ends in the container's
