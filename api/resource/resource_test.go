@@ -20,8 +20,8 @@ const (
 
 func TestDecodeFor(t *testing.T) {
 	const (
-		knownOurs   = "known are the kinds GPUConfig and MIGConfig of resource.apportion.dev/v1alpha1"
-		knownTheirs = "known are the kinds GpuConfig and MigDeviceConfig of resource.nvidia.com/v1beta1"
+		knownOurs   = "valid kinds are GPUConfig and MIGConfig of resource.apportion.dev/v1alpha1"
+		knownTheirs = "valid kinds are GpuConfig and MigDeviceConfig of resource.nvidia.com/v1beta1"
 	)
 	for name, test := range map[string]struct {
 		driver, in string

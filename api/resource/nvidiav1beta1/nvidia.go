@@ -70,7 +70,7 @@ func Decode(data []byte) (v1alpha1.Config, error) {
 		return nil, err
 	}
 	if meta.APIVersion != APIVersion || meta.Kind != KindGpuConfig && meta.Kind != KindMigDeviceConfig {
-		return nil, fmt.Errorf("unknown config: apiVersion %q, kind %q; known are the kinds %s and %s of %s",
+		return nil, fmt.Errorf("unknown config: apiVersion %q, kind %q; valid kinds are %s and %s of %s",
 			strict.Clip(meta.APIVersion), strict.Clip(meta.Kind), KindGpuConfig, KindMigDeviceConfig, APIVersion)
 	}
 	var from config
@@ -143,7 +143,7 @@ func convertMPS(path *field.Path, from *mpsConfig) (*v1alpha1.MPS, field.ErrorLi
 	var errs field.ErrorList
 	if len(from.DefaultPerDevicePinnedMemoryLimit) > 0 {
 		errs = append(errs, field.Forbidden(path.Child("defaultPerDevicePinnedMemoryLimit"),
-			"limits by a device's index or UUID are not supported; give the devices requests of their own, each with a config with defaultPinnedDeviceMemoryLimit"))
+			"limits by a device's index or UUID are not supported; use a separate request for each device, each with a config with defaultPinnedDeviceMemoryLimit"))
 	}
 	if from.MultiUser {
 		errs = append(errs, field.Forbidden(path.Child("multiUser"), "whether users share a daemon is the driver's setting, not a claim's; leave it out"))

@@ -61,7 +61,7 @@ func TestDecode(t *testing.T) {
 }
 
 func TestDecodeRefuses(t *testing.T) {
-	const known = "known are the kinds GpuConfig and MigDeviceConfig of resource.nvidia.com/v1beta1"
+	const known = "valid kinds are GpuConfig and MigDeviceConfig of resource.nvidia.com/v1beta1"
 	for name, test := range map[string]struct{ in, want string }{
 		"an empty object":      {`{}`, "config must have apiVersion and kind"},
 		"kind of another GPU":  {written("VfioDeviceConfig", ""), `unknown config: apiVersion "resource.nvidia.com/v1beta1", kind "VfioDeviceConfig"; ` + known},
@@ -84,7 +84,7 @@ func TestDecodeRefuses(t *testing.T) {
 		},
 		"limits by device": {
 			gpu(`"sharing":{"strategy":"MPS","mpsConfig":{"defaultPerDevicePinnedMemoryLimit":{"0":"10Gi"}}}`),
-			"GpuConfig: sharing.mpsConfig.defaultPerDevicePinnedMemoryLimit: Forbidden: limits by a device's index or UUID are not supported; give the devices requests of their own, each with a config with defaultPinnedDeviceMemoryLimit",
+			"GpuConfig: sharing.mpsConfig.defaultPerDevicePinnedMemoryLimit: Forbidden: limits by a device's index or UUID are not supported; use a separate request for each device, each with a config with defaultPinnedDeviceMemoryLimit",
 		},
 		"several users": {
 			mig(`"sharing":{"strategy":"MPS","mpsConfig":{"multiUser":true}}`),

@@ -50,7 +50,7 @@ func Decode(data []byte) (Config, error) {
 	case meta.APIVersion == APIVersion && meta.Kind == KindMIGConfig:
 		config = &MIGConfig{}
 	default:
-		return nil, fmt.Errorf("unknown config: apiVersion %q, kind %q; known are the kinds %s and %s of %s",
+		return nil, fmt.Errorf("unknown config: apiVersion %q, kind %q; valid kinds are %s and %s of %s",
 			strict.Clip(meta.APIVersion), strict.Clip(meta.Kind), KindGPUConfig, KindMIGConfig, APIVersion)
 	}
 	if err := strict.Decode(data, config, "sharing.mps.pinnedDeviceMemoryLimit", "memory.softLimit"); err != nil {

@@ -80,7 +80,7 @@ func TestDecode(t *testing.T) {
 }
 
 func TestDecodeRefuses(t *testing.T) {
-	const known = "known are the kinds GPUConfig and MIGConfig of resource.apportion.dev/v1alpha1"
+	const known = "valid kinds are GPUConfig and MIGConfig of resource.apportion.dev/v1alpha1"
 	long := strings.Repeat("x", 9000)
 	for name, test := range map[string]struct{ in, want string }{
 		"nothing":                   {``, "malformed JSON: unexpected end of JSON input"},

@@ -134,7 +134,7 @@ func (c *Converter) document(d settings) error {
 	case kind == "" && slices.ContainsFunc([]string{"devicePlugin", "driver", "mig", "toolkit", "gfd", "dcgmExporter"}, func(key string) bool { return d[key] != nil }):
 		return c.clusterPolicy(d)
 	default:
-		return fmt.Errorf("kind %q cannot be converted; give a device plugin's config, its ConfigMap, a ClusterPolicy or its Helm values, a ResourceQuota or a ClusterQueue", kind)
+		return fmt.Errorf("kind %q cannot be converted; specify a device plugin's config, its ConfigMap, a ClusterPolicy or its Helm values, a ResourceQuota or a ClusterQueue", kind)
 	}
 	return nil
 }

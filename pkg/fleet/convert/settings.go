@@ -119,7 +119,7 @@ func (c *Converter) clusterPolicy(s settings) error {
 	}
 	delete(s, "driver")
 	if on, said := take[bool](s, "migManager.enabled"); on || !said {
-		c.note("migManager", "not needed; partitions are made on demand, and those that it has made are offered as they are")
+		c.note("migManager", "not needed; partitions are created on demand, and those that it has created are offered as they are")
 	}
 	if on, said := take[bool](s, "gfd.enabled"); said {
 		c.spec.Labels = &on

@@ -122,7 +122,7 @@ func nothingReason(gpu inventory.GPU, policy Policy, needsReset bool) string {
 		return gpu.MIG.Problem
 	}
 	if n := len(gpu.MIG.Instances); n > 0 {
-		return fmt.Sprintf("it is in MIG mode with %d GPU instance(s) that somebody else made, none of which can be used as a device: give each a compute instance (nvidia-smi mig -cci -i %[2]s), or destroy them (nvidia-smi mig -dci -i %[2]s; nvidia-smi mig -dgi -i %[2]s) and disable the mode (nvidia-smi -i %[2]s -mig 0)", n, device)
+		return fmt.Sprintf("it is in MIG mode with %d GPU instance(s) created outside Apportion, none of which can be used as a device: create a compute instance in each (nvidia-smi mig -cci -i %[2]s), or destroy them (nvidia-smi mig -dci -i %[2]s; nvidia-smi mig -dgi -i %[2]s) and disable the mode (nvidia-smi -i %[2]s -mig 0)", n, device)
 	}
 	if !needsReset {
 		return "claims still hold partitions of it, which cannot be described: its MIG profiles cannot be read now"

@@ -107,7 +107,7 @@ func TestWhatAGPUOffers(t *testing.T) {
 		{"an administrator's without compute instance", foreign(lowerUnusable), Policy{}, "2g-12gb-2 2g-12gb-me-2", ""},
 		{"an administrator's of an unknown profile", foreign(unknown), Policy{}, "2g-12gb-2 2g-12gb-me-2", ""},
 		{"an administrator's of unknown profiles", foreign(unknown, upper), Policy{NoPartitions: true}, "2g-12gb-2*", ""},
-		{"an administrator's that cannot be used", foreign(lowerUnusable), Policy{NoPartitions: true}, "", "1 GPU instance(s) that somebody else made"},
+		{"an administrator's that cannot be used", foreign(lowerUnusable), Policy{NoPartitions: true}, "", "1 GPU instance(s) created outside Apportion"},
 
 		{"in use", mode(true), held("2g.12gb", 0), all + " whole", ""},
 		{"in use, no partitions wanted any more", mode(true), without(held("2g.12gb", 0)), "2g-12gb-0", ""},

@@ -100,13 +100,13 @@ func (p Policy) Validate() error {
 	var errs []error
 	for _, entry := range p.Exclude {
 		if _, err := parseExclusion(entry); err != nil {
-			errs = append(errs, fmt.Errorf("excluded device %q: %w; give a UUID (GPU-4f3a1b2c-...), a PCI address (0000:07:00.0) or a product name (NVIDIA L4, or a pattern such as *T4*)", entry, err))
+			errs = append(errs, fmt.Errorf("excluded device %q: %w; specify a UUID (GPU-4f3a1b2c-...), a PCI address (0000:07:00.0) or a product name (NVIDIA L4, or a pattern such as *T4*)", entry, err))
 		}
 	}
 	switch p.MemoryEnforcement {
 	case "", MemoryEnforcementNone, MemoryEnforcementNVML:
 	default:
-		errs = append(errs, fmt.Errorf("memory enforcement %q is unknown; give %s or %s", p.MemoryEnforcement, MemoryEnforcementNVML, MemoryEnforcementNone))
+		errs = append(errs, fmt.Errorf("memory enforcement %q is unknown; valid values: %s, %s", p.MemoryEnforcement, MemoryEnforcementNVML, MemoryEnforcementNone))
 	}
 	for _, entry := range p.Profiles {
 		_, err := path.Match(entry, "")
@@ -114,15 +114,15 @@ func (p Policy) Validate() error {
 			_, err = profileLabel(entry)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("profile of partitions %q: %w; give a MIG profile (1g.10gb) or a pattern (3g.*)", entry, err))
+			errs = append(errs, fmt.Errorf("profile of partitions %q: %w; specify a MIG profile (1g.10gb) or a pattern (3g.*)", entry, err))
 		}
 	}
 	for _, action := range slices.Sorted(maps.Keys(p.HealthEffects)) {
 		if !slices.Contains(health.Actions(), action) {
-			errs = append(errs, fmt.Errorf("effect for health %q: it is unknown; known are: %v", action, health.Actions()))
+			errs = append(errs, fmt.Errorf("unknown health state %q; valid values: %v", action, health.Actions()))
 		}
 		if effect := p.HealthEffects[action]; !slices.Contains(taintEffects, effect) {
-			errs = append(errs, fmt.Errorf("effect %q for health %q is unknown; known are: %v", effect, action, taintEffects))
+			errs = append(errs, fmt.Errorf("effect %q for health %q is unknown; valid values: %v", effect, action, taintEffects))
 		}
 	}
 	if p.TaintDomain != "" {
@@ -166,11 +166,11 @@ func parseExclusion(entry string) (matches func(inventory.GPU) bool, err error) 
 	case onlyDigits.MatchString(value):
 		return nil, errors.New("an index does not always mean the same GPU")
 	case strings.HasPrefix(value, "mig-"):
-		return nil, errors.New("a MIG device cannot be left out, only a GPU")
+		return nil, errors.New("a MIG device cannot be excluded, only a GPU")
 	case strings.HasPrefix(value, "gpu-"):
 		digits := uuidDigits(value)
 		if digits == "" {
-			return nil, errors.New("it is no complete UUID")
+			return nil, errors.New("it is not a complete UUID")
 		}
 		return func(gpu inventory.GPU) bool { return uuidDigits(gpu.UUID) == digits }, nil
 	case strings.Contains(value, ":"):

@@ -60,10 +60,10 @@ func (p Policy) validateSharing() error {
 	for _, product := range p.Products {
 		what := fmt.Sprintf("sharing policy of product %q", product.Product)
 		if strings.TrimSpace(product.Product) == "" {
-			errs = append(errs, errors.New(what+": give a product name (NVIDIA L4, or a pattern such as *T4*)"))
+			errs = append(errs, errors.New(what+": specify a product name (NVIDIA L4, or a pattern such as *T4*)"))
 		}
 		if _, err := path.Match(product.Product, ""); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w; give a product name (NVIDIA L4, or a pattern such as *T4*)", what, err))
+			errs = append(errs, fmt.Errorf("%s: %w; specify a product name (NVIDIA L4, or a pattern such as *T4*)", what, err))
 		}
 		errs = append(errs, product.validate(what))
 	}
@@ -73,7 +73,7 @@ func (p Policy) validateSharing() error {
 func (s SharingPolicy) validate(what string) error {
 	var errs []error
 	if s.MaxShares < 0 {
-		errs = append(errs, fmt.Errorf("%s: the number of shares %d is negative; give 0 for no limit", what, s.MaxShares))
+		errs = append(errs, fmt.Errorf("%s: the number of shares %d is negative; specify 0 for no limit", what, s.MaxShares))
 	}
 	if s.MinMemory < 0 {
 		errs = append(errs, fmt.Errorf("%s: the smallest share's memory of %d bytes is negative", what, s.MinMemory))

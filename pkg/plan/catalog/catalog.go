@@ -90,7 +90,7 @@ func Find(types []InstanceType, name string) (InstanceType, error) {
 		}
 	}
 	if alike := namesAlike(types, name); len(alike) > 0 {
-		return InstanceType{}, fmt.Errorf("unknown instance type %q; known are: %s; others can be added with a file of instance types", name, strings.Join(alike, ", "))
+		return InstanceType{}, fmt.Errorf("unknown instance type %q; similar names: %s; others can be added with a file of instance types", name, strings.Join(alike, ", "))
 	}
 	return InstanceType{}, fmt.Errorf("unknown instance type %q, and none has a similar name; it can be added with a file of instance types", name)
 }

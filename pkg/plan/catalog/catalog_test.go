@@ -93,10 +93,10 @@ func TestKnownTypes(t *testing.T) {
 
 func TestLookupNamesThoseAlike(t *testing.T) {
 	for name, want := range map[string]string{
-		"p5.48xlrge":               `unknown instance type "p5.48xlrge"; known are: p5.48xlarge`,
-		"P5.48XLARGE":              "known are: p5.48xlarge",
-		"standard_nd96isr_h100_v5": "known are: Standard_ND96isr_H100_v5",
-		"p5.2xlarge":               "known are: p5.4xlarge, p5.48xlarge, g5.2xlarge",
+		"p5.48xlrge":               `unknown instance type "p5.48xlrge"; similar names: p5.48xlarge`,
+		"P5.48XLARGE":              "similar names: p5.48xlarge",
+		"standard_nd96isr_h100_v5": "similar names: Standard_ND96isr_H100_v5",
+		"p5.2xlarge":               "similar names: p5.4xlarge, p5.48xlarge, g5.2xlarge",
 		"a3":                       "a3-highgpu-1g",
 		"m5.large":                 "none has a similar name; it can be added with a file",
 		"":                         "none has a similar name",
@@ -205,7 +205,7 @@ func TestLoadRefusesMistakesInOneLine(t *testing.T) {
 		`instance type "x-large": unknown GPU`:                                replace("product: x100\n  gpus", "product: x101\n  gpus"),
 		"described under products":                                            replace("product: x100\n  gpus", "product: x101\n  gpus"),
 		`instance type "dgx-h100": gpus is 0`:                                 replace("gpus: 8", "gpus: 0"),
-		"gpus is 65: give":                                                    replace("gpus: 8", "gpus: 65"),
+		"gpus is 65: specify":                                                 replace("gpus: 8", "gpus: 65"),
 		`instance type "x-large": arch "x86"`:                                 replace("arm64", "x86"),
 		`instance type "": the name must be`:                                  replace("name: dgx-h100", `name: ""`),
 		`instance type "dgx h100": the name`:                                  replace("name: dgx-h100", "name: dgx h100"),

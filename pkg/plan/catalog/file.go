@@ -167,10 +167,10 @@ func (t fileType) check() error {
 		return errors.New("the name must be what the label node.kubernetes.io/instance-type of its nodes says")
 	}
 	if t.Arch != "" && t.Arch != "amd64" && t.Arch != "arm64" {
-		return fmt.Errorf("arch %q is unknown; known are: amd64, arm64", t.Arch)
+		return fmt.Errorf("arch %q is unknown; valid values: amd64, arm64", t.Arch)
 	}
 	if t.GPUs < 1 || t.GPUs > MaxGPUs {
-		return fmt.Errorf("gpus is %d: give the number of its GPUs, 1 to %d", t.GPUs, MaxGPUs)
+		return fmt.Errorf("gpus is %d: specify the number of GPUs, 1 to %d", t.GPUs, MaxGPUs)
 	}
 	seen := map[int]bool{}
 	for _, group := range t.PCIeRoots {

@@ -61,7 +61,7 @@ func FromObjects(objects []*resourceapi.ResourceSlice) (map[string][]allocator.T
 	for _, object := range objects {
 		instanceType := object.Labels[corev1.LabelInstanceTypeStable]
 		if instanceType == "" {
-			return nil, fmt.Errorf("ResourceSlice %q does not say which instance type it is a template for: give it the label %s", object.Name, corev1.LabelInstanceTypeStable)
+			return nil, fmt.Errorf("ResourceSlice %q does not say which instance type it is a template for: add the label %s", object.Name, corev1.LabelInstanceTypeStable)
 		}
 		of := templates[instanceType]
 		i := slices.IndexFunc(of, func(t allocator.Template) bool {

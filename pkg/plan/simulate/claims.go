@@ -111,7 +111,7 @@ func (b *claimBook) podClaim(pod *corev1.Pod, podClaim *corev1.PodResourceClaim)
 	case claim.DeletionTimestamp != nil:
 		return nil, fmt.Errorf("ResourceClaim %s is being deleted", *name)
 	case mustCheckOwner && resourceclaim.IsForPod(pod, claim, false) != nil:
-		return nil, fmt.Errorf("ResourceClaim %s was not made for this pod, but for another of the same name: delete the claim", *name)
+		return nil, fmt.Errorf("ResourceClaim %s was not created for this pod, but for another of the same name: delete the claim", *name)
 	}
 	return claim, nil
 }

@@ -127,7 +127,7 @@ func TestClaimsThatCannotBeUsed(t *testing.T) {
 	want := map[string]string{
 		"neither":    "claim x names neither a ResourceClaim nor a ResourceClaimTemplate",
 		"of-leaving": "ResourceClaim leaving is being deleted",
-		"stranger":   "ResourceClaim of-another was not made for this pod, but for another of the same name: delete the claim",
+		"stranger":   "ResourceClaim of-another was not created for this pod, but for another of the same name: delete the claim",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

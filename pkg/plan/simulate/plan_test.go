@@ -361,7 +361,7 @@ func TestWrongInput(t *testing.T) {
 			in.Classes[0].Spec.ExtendedResourceName = new("example.com/gpu")
 			in.InstanceTypes[0].Allocatable = corev1.ResourceList{"example.com/gpu": resource.MustParse("1")}
 		}, "", "instance type m: its allocatable names example.com/gpu, which comes from devices of DeviceClass gpu: leave it out"},
-		"policy": {func(*simulate.Input) {}, "worst-fit", `policy "worst-fit" is unknown; known are: predict, best-fit`},
+		"policy": {func(*simulate.Input) {}, "worst-fit", `policy "worst-fit" is unknown; valid values: predict, best-fit`},
 	} {
 		in := newInput(machine("m", 1, ""))
 		test.change(in)

@@ -65,7 +65,7 @@ func (o Options) policy() (allocator.Policy, error) {
 	case allocator.Predict, allocator.BestFit:
 		return o.Policy, nil
 	}
-	return "", fmt.Errorf("policy %q is unknown; known are: %s, %s", o.Policy, allocator.Predict, allocator.BestFit)
+	return "", fmt.Errorf("policy %q is unknown; valid values: %s, %s", o.Policy, allocator.Predict, allocator.BestFit)
 }
 
 // strategy is a way to make a plan.

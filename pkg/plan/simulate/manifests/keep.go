@@ -87,7 +87,7 @@ func (o *Objects) nameIt(meta metav1.Object, kind, where string) error {
 		return nil
 	}
 	if meta.GetGenerateName() == "" {
-		return fmt.Errorf("%s: %s without a name: give metadata.name", where, kind)
+		return fmt.Errorf("%s: %s without a name: set metadata.name", where, kind)
 	}
 	for i := 0; ; i++ {
 		name := fmt.Sprintf("%s%d", meta.GetGenerateName(), i)

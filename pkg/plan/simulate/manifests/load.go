@@ -68,7 +68,7 @@ func Load(paths []string, options Options) (*Objects, error) {
 func filesOf(path string, recursive bool) ([]string, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no file or folder %s", path)
+		return nil, fmt.Errorf("there is no file or directory %s", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read manifests: %w", err)
@@ -92,7 +92,7 @@ func filesOf(path string, recursive bool) ([]string, error) {
 		return nil, fmt.Errorf("read manifests: %w", err)
 	}
 	if len(files) == 0 {
-		return nil, fmt.Errorf("folder %s has no .yaml, .yml or .json file: name another, or give --recursive for the folders in it", path)
+		return nil, fmt.Errorf("directory %s has no .yaml, .yml or .json file: specify another, or add --recursive to read its subdirectories", path)
 	}
 	return files, nil
 }
@@ -195,7 +195,7 @@ func (o *Objects) add(raw []byte, listed *metav1.TypeMeta, where, namespace stri
 	}
 	if kind, isList := strings.CutSuffix(head.Kind, "List"); isList {
 		if listed != nil && o.budget != nil {
-			return fmt.Errorf("%s: a list in a list: give its items directly", where)
+			return fmt.Errorf("%s: a list in a list: list its items directly", where)
 		}
 		items := metav1.TypeMeta{APIVersion: head.APIVersion, Kind: kind}
 		if kind == "" {

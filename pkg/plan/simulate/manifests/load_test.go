@@ -49,7 +49,7 @@ func TestErrorsNameFileDocumentAndLine(t *testing.T) {
 		"wrong type":    {"kind: Service\napiVersion: v1\n---\napiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {priority: high}\n", "in.yaml, document 2 (line 4): Pod a: "},
 		"no kind":       {"metadata: {name: a}\n", "in.yaml, document 1 (line 1): apiVersion or kind is missing"},
 		"not an object": {"- a\n", "in.yaml, document 1 (line 1): this is not a Kubernetes object: "},
-		"no name":       {"apiVersion: v1\nkind: Pod\n", "in.yaml, document 1 (line 1): Pod without a name: give metadata.name"},
+		"no name":       {"apiVersion: v1\nkind: Pod\n", "in.yaml, document 1 (line 1): Pod without a name: set metadata.name"},
 		"unknown version": {
 			"apiVersion: resource.k8s.io/v1alpha2\nkind: DeviceClass\nmetadata: {name: a}\n",
 			"in.yaml, document 1 (line 1): DeviceClass a: version resource.k8s.io/v1alpha2 is not known: write it in a version that the API server serves",
@@ -87,8 +87,8 @@ func TestPathsThatAreNotThere(t *testing.T) {
 		}
 	}
 	for _, test := range []struct{ path, want string }{
-		{"nowhere", "there is no file or folder nowhere"},
-		{"deep", "folder deep has no .yaml, .yml or .json file: name another, or give --recursive for the folders in it"},
+		{"nowhere", "there is no file or directory nowhere"},
+		{"deep", "directory deep has no .yaml, .yml or .json file: specify another, or add --recursive to read its subdirectories"},
 	} {
 		if _, err := manifests.Load([]string{test.path}, manifests.Options{}); err == nil || err.Error() != test.want {
 			t.Errorf("%s: %v", test.path, err)
@@ -274,7 +274,7 @@ func TestPriorityClassesOfTheCluster(t *testing.T) {
 // The warning used to claim that these make no pods.
 func TestPodsOfACronJobAreNotDenied(t *testing.T) {
 	o := mustLoad(t, "apiVersion: batch/v1\nkind: CronJob\nmetadata: {name: nightly}\n---\napiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\n")
-	want := []string{"Ignored, along with any pods they create (give those as Pods): CronJob nightly"}
+	want := []string{"Ignored, along with any pods they create (specify those as Pods): CronJob nightly"}
 	if diff := cmp.Diff(want, o.Warnings()); diff != "" || len(o.Pods) != 0 {
 		t.Error(diff, o.Pods)
 	}
@@ -287,7 +287,7 @@ func TestOtherKindsAreNamedInOneLine(t *testing.T) {
 		text += fmt.Sprintf("---\napiVersion: v1\nkind: Service\nmetadata: {name: s%d}\n", i)
 	}
 	o := mustLoad(t, text)
-	want := []string{"Ignored, along with any pods they create (give those as Pods): ConfigMap ml; Service (4); Widget w"}
+	want := []string{"Ignored, along with any pods they create (specify those as Pods): ConfigMap ml; Service (4); Widget w"}
 	if diff := cmp.Diff(want, o.Warnings()); diff != "" {
 		t.Error(diff)
 	}

@@ -71,5 +71,5 @@ func (o *Objects) ignored() string {
 			kinds[i] = kind + " " + strings.Join(all, ", ")
 		}
 	}
-	return "Ignored, along with any pods they create (give those as Pods): " + strings.Join(kinds, "; ")
+	return "Ignored, along with any pods they create (specify those as Pods): " + strings.Join(kinds, "; ")
 }

@@ -54,7 +54,7 @@ func (b *budget) object(raw []byte) error {
 		return nil
 	}
 	if b.objects++; b.objects > maxObjects {
-		return fmt.Errorf("give at most %d objects", maxObjects)
+		return fmt.Errorf("specify at most %d objects", maxObjects)
 	}
 	if value := hugeQuantity.Find(raw); value != nil {
 		return fmt.Errorf("%.40s reads as a number with a huge exponent: write another value", value)
@@ -72,7 +72,7 @@ func (b *budget) replicas(workloads []workload) error {
 		pods += max(0, int(w.pods))
 	}
 	if most := min(maxObjects, maxPodBytes/max(1, b.bytes)); pods > most {
-		return fmt.Errorf("the workloads stand for %d pods: give at most %d", pods, most)
+		return fmt.Errorf("the workloads stand for %d pods: specify at most %d", pods, most)
 	}
 	return nil
 }

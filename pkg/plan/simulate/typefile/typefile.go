@@ -234,9 +234,9 @@ func readEntry(fields map[string]any) (e entry, isOwn bool, err error) {
 func checkOffering(o simulate.Offering) error {
 	switch reserved := o.CapacityType == "reserved"; {
 	case !reserved && o.CapacityType != "spot" && o.CapacityType != "on-demand":
-		return fmt.Errorf("capacityType %q is unknown; known are: on-demand, spot, reserved", o.CapacityType)
+		return fmt.Errorf("capacityType %q is unknown; valid values: on-demand, spot, reserved", o.CapacityType)
 	case reserved != (o.Reservation != "") || reserved != (o.Count != nil):
-		return errors.New("give reservation and count with capacityType reserved, and only then")
+		return errors.New("reservation and count are required with capacityType reserved, and not allowed otherwise")
 	case o.Price != nil && *o.Price < 0 || reserved && *o.Count < 0:
 		return errors.New("its price or count is negative")
 	case len(validation.IsValidLabelValue(o.Zone)) > 0:

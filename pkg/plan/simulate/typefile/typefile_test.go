@@ -105,7 +105,7 @@ func TestFilesThatAreWrong(t *testing.T) {
 		"instanceTypes: [{name: p5.48xlarge, price: cheap}]":                                          "instance type 1: ",
 		"instanceTypes: [{name: p5.48xlarge, zone: a}]":                                               `unknown field "zone"`,
 		"instanceTypes: [{name: p5.48xlarge}, {name: p5.48xlarge}]":                                   "instance type p5.48xlarge appears twice",
-		"instanceTypes: [{name: p5.40xlarge}]":                                                        `unknown instance type "p5.40xlarge"; known are: `,
+		"instanceTypes: [{name: p5.40xlarge}]":                                                        `unknown instance type "p5.40xlarge"; similar names: `,
 		"instanceTypes: [{name: box, gpus: 2}]":                                                       "box",
 		"instanceTypes: [{name: p5.48xlarge, labels: {a b: c}}]":                                      `p5.48xlarge: label "a b": `,
 		"instanceTypes: [{name: p5.48xlarge, labels: {a: [b, \"c d\"]}}]":                             `p5.48xlarge: label a: "c d": `,
