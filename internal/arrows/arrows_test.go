@@ -30,6 +30,9 @@ var mayImport = map[string][]string{
 	"internal":      {},
 }
 
+// forwarding are the deprecated import paths of an earlier release. Nothing else imports them.
+var forwarding = []string{"pkg/allocator", "pkg/catalog", "pkg/devicemodel", "pkg/inventory"}
+
 // programs are the daemons and the hook: what runs on real nodes.
 var programs = []string{
 	"cmd/apportion-cdi-hook", "cmd/apportion-exporter", "cmd/apportion-kubelet-plugin", "cmd/apportion-mps", "cmd/apportion-operator", "cmd/apportion-provisioner", "cmd/apportion-webhook",
@@ -81,6 +84,12 @@ func wrongArrow(from, to string) string {
 			return "the allocator knows no GPU, catalog or simulation"
 		}
 		return ""
+	}
+	if slices.Contains(forwarding, fromRoom) && strings.HasPrefix(toRoom, "pkg/") && toRoom != "pkg/fake" {
+		return ""
+	}
+	if slices.Contains(forwarding, toRoom) {
+		return "it is a deprecated import path"
 	}
 	switch toRoom {
 	case "api", "internal":
@@ -172,6 +181,8 @@ func TestAnArrowThatIsTurnedIsSeen(t *testing.T) {
 		{"cmd/apportion-exporter", "cmd/internal/command", false},
 		{"cmd/apportion-exporter", "cmd/apportion", true},
 		{"pkg/node/driver", "cmd/internal/command", true},
+		{"pkg/allocator", "pkg/plan/allocator", false},
+		{"cmd/apportion", "pkg/allocator", true},
 		{"pkg/unknown", "pkg/gpu/inventory", true},
 	} {
 		if got := wrongArrow(module+test.from, module+test.to); (got != "") != test.wrong {
