@@ -60,6 +60,7 @@ type limitMemory struct {
 	root                         fs.FS
 	open                         func(nvmlLibrary, driverRoot string) nvml.Interface
 	gpu, driverRoot, nvmlLibrary string
+	fakeMachine                  command.FakeMachine
 	limit                        memlimit.Limit
 }
 
@@ -80,8 +81,9 @@ the limit holds.`,
 	flags.StringVar(&o.gpu, "gpu", "", "UUID of the GPU.")
 	flags.Uint64Var(&o.limit.Soft, "soft", 0, "Memory that is guaranteed, in bytes.")
 	flags.Uint64Var(&o.limit.Hard, "hard", 0, "Memory that can be allocated at most, in bytes.")
-	flags.StringVar(&o.driverRoot, "driver-root", "", "Folder under which the NVIDIA driver is installed; / if empty.")
+	flags.StringVar(&o.driverRoot, "driver-root", "", "Directory under which the NVIDIA driver is installed; / if empty.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1, in place of searching for it under --driver-root.")
+	o.fakeMachine.AddFlag(flags, "--driver-root")
 	return cmd
 }
 
@@ -117,6 +119,9 @@ func (o *limitMemory) run(stdin io.Reader) error {
 
 // check checks the flags.
 func (o *limitMemory) check() error {
+	if err := o.fakeMachine.Override(&o.driverRoot); err != nil {
+		return err
+	}
 	if o.driverRoot != "" && o.nvmlLibrary != "" {
 		return errors.New("only one of --driver-root and --nvml-library can be given")
 	}

@@ -18,6 +18,6 @@ them, and serves both at /metrics.`,
   # With the driver of the fake GPUs that "apportion fake create" made, and a list of
   # fields in DCGM's format:
   apportion-exporter --container-driver-root /var/lib/apportion/fake/root -f fields.csv`,
-		Options: o, TrimMemory: true,
+		Options: o,
 	}
 }

@@ -64,41 +64,41 @@ func defaultOptions() *options {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, ", in which the driver's folder has the socket ownership/ownership.sock.")
+	o.driver.AddFlags(flags, ", in which the driver's directory has the socket ownership/ownership.sock.")
 	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the driver says who holds which device; if empty, the one below --kubelet-plugins-directory-path.")
 	flags.StringVar(&o.nodeName, "node-name", "", "Name of this node, for the label Hostname; the host's own if empty.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
-	flags.StringVarP(&o.collectors, "collectors", "f", "", `File with the fields to export, as lines "NAME, type, help" in DCGM's format; those of DCGM's default list that NVML can give if empty.`)
+	flags.StringVarP(&o.collectors, "collectors", "f", "", `File with the fields to export, as lines "NAME, type, help" in DCGM's format; those of DCGM's default list that NVML provides if empty.`)
 	flags.DurationVar(&o.interval, "collect-interval", o.interval, "How often the GPUs are read; when their owners change they are read at once.")
 	flags.DurationVar(&o.retainEnded, "retain-ended", o.retainEnded, "How long the counters of an owner that has gone are still served, so that their last values are scraped.")
 	flags.DurationVar(&o.retainTotals, "retain-totals", o.retainTotals, "How long the counters of a namespace or workload are still served after its last device was released.")
 	flags.IntVar(&o.maxTotals, "max-totals", o.maxTotals, "Maximum number of namespace and workload counters to serve. Counters that are active or ended in the last few minutes are never dropped.")
 	flags.StringSliceVar(&o.podLabels, "pod-labels", nil, "Labels of pods, separated by commas, that the series of their devices get: app.kubernetes.io/name as label_app_kubernetes_io_name.")
-	flags.BoolVar(&o.lowerHostname, "lower-case-hostname", false, "Give the series of GPUs the label hostname beside Hostname: dcgm-exporter has the former since 4.9 and had the latter before.")
-	flags.StringVar(&o.address, "web.listen-address", o.address, "Where /metrics and /healthz are served.")
+	flags.BoolVar(&o.lowerHostname, "lower-case-hostname", false, "Add the label hostname beside Hostname to the series of GPUs: dcgm-exporter has the former since 4.9 and had the latter before.")
+	flags.StringVar(&o.address, "web.listen-address", o.address, "Where /metrics, /healthz and /livez are served.")
 	flags.StringVar(&o.webConfig, "web.config.file", "", "File with settings for TLS and authentication, in the format of the Prometheus exporter toolkit; plain HTTP for all if empty.")
 }
 
 // Complete checks the flags and works out what depends on them.
 func (o *options) Complete(ctx context.Context) error {
-	errs := []error{o.driver.Check()}
+	errs := []error{o.driver.Complete()}
 	if o.ownershipSocket != "" {
 		errs = append(errs, service.CheckPath("--ownership-socket", o.ownershipSocket))
 	}
 	if o.interval < minInterval {
-		errs = append(errs, fmt.Errorf("--collect-interval %s: give at least %s", o.interval, minInterval))
+		errs = append(errs, fmt.Errorf("--collect-interval %s: specify at least %s", o.interval, minInterval))
 	}
 	if o.retainEnded <= 0 {
-		errs = append(errs, fmt.Errorf("--retain-ended %s: give a duration above zero, longer than Prometheus' scrape interval", o.retainEnded))
+		errs = append(errs, fmt.Errorf("--retain-ended %s: specify a duration above zero, longer than Prometheus' scrape interval", o.retainEnded))
 	}
 	if o.retainTotals < o.retainEnded {
-		errs = append(errs, fmt.Errorf("--retain-totals %s: give at least --retain-ended, which is %s", o.retainTotals, o.retainEnded))
+		errs = append(errs, fmt.Errorf("--retain-totals %s: specify at least --retain-ended, which is %s", o.retainTotals, o.retainEnded))
 	}
 	if o.maxTotals <= 0 {
-		errs = append(errs, fmt.Errorf("--max-totals %d: give a number above zero", o.maxTotals))
+		errs = append(errs, fmt.Errorf("--max-totals %d: specify a number above zero", o.maxTotals))
 	}
 	if _, _, err := net.SplitHostPort(o.address); err != nil {
-		errs = append(errs, fmt.Errorf("--web.listen-address %q: give host:port or :port", o.address))
+		errs = append(errs, fmt.Errorf("--web.listen-address %q: specify host:port or :port", o.address))
 	}
 	for _, key := range o.podLabels {
 		if problems := validation.IsQualifiedName(key); len(problems) > 0 {
@@ -120,7 +120,7 @@ func (o *options) defaultNames() error {
 	}
 	name, err := os.Hostname()
 	if err != nil {
-		return fmt.Errorf("the host's name cannot be read, give --node-name: %w", err)
+		return fmt.Errorf("the host's name cannot be read, specify --node-name: %w", err)
 	}
 	o.nodeName = name
 	return nil
@@ -142,10 +142,10 @@ func (o *options) readFields(ctx context.Context) error {
 		return fmt.Errorf("--collectors %s: %w", o.collectors, err)
 	}
 	if len(unknown) > 0 {
-		klog.FromContext(ctx).Info("Fields that NVML cannot give are left out", "file", o.collectors, "fields", unknown)
+		klog.FromContext(ctx).Info("Fields that NVML does not provide are left out", "file", o.collectors, "fields", unknown)
 	}
 	if len(known) == 0 {
-		return fmt.Errorf("--collectors %s: it has no field that NVML can give; docs/reference/metrics.md lists them", o.collectors)
+		return fmt.Errorf("--collectors %s: it has no field that NVML provides; docs/reference/metrics.md lists them", o.collectors)
 	}
 	o.fields = known
 	return nil
@@ -156,7 +156,7 @@ func (o *options) Run(ctx context.Context) (err error) {
 	library := o.library
 	if library == nil {
 		found := inventory.OpenLibrary(o.nvmlLibrary, o.driver.Root)
-		found.Release = release.In(o.driver.Folder())
+		found.Release, found.FindRoot = release.In(o.driver.Folder()), o.driver.FindRoot
 		library = found
 	}
 	reader, err := gpumetrics.NewReader(library, o.fields)

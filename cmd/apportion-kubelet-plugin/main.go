@@ -18,6 +18,6 @@ the kubelet.`,
   # With the driver of the fake GPUs that "apportion fake create" made:
   apportion-kubelet-plugin --node-name node-a --nvidia-driver-root /var/lib/apportion/fake/root \
     --container-driver-root /var/lib/apportion/fake/root`,
-		Options: o, TrimMemory: true,
+		Options: o,
 	}
 }

@@ -31,9 +31,9 @@ func defaultOptions() *options {
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.config
 	flags.StringVar(&c.DriverName, "driver-name", c.DriverName, "Name of the DRA driver whose parameters are checked.")
-	flags.StringVar(&c.CertificateDir, "certificate-dir", "", "Folder in which somebody else, such as cert-manager, keeps the certificate as tls.crt and tls.key. If empty the webhook makes its own, and needs --namespace, --service-name, --secret-name and --configuration-name.")
+	flags.StringVar(&c.CertificateDir, "certificate-dir", "", "Directory in which another component, such as cert-manager, keeps the certificate as tls.crt and tls.key. If empty the webhook creates its own, and needs --namespace, --service-name, --secret-name and --configuration-name.")
 	flags.StringVar(&c.Namespace, "namespace", "", "Namespace of the Service and the Secret.")
-	flags.StringVar(&c.ServiceName, "service-name", "", "Service by which the API server calls this program.")
+	flags.StringVar(&c.ServiceName, "service-name", "", "Service by which the API server calls the webhook.")
 	flags.StringVar(&c.SecretName, "secret-name", "", "Secret with the certificates; it must exist, and may be empty.")
 	flags.StringVar(&c.ConfigurationName, "configuration-name", "", "ValidatingWebhookConfiguration whose caBundle is kept.")
 	flags.StringVar(&c.Address, "address", c.Address, "Where reviews are answered, over TLS, at "+admission.Path+".")

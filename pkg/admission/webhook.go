@@ -67,7 +67,7 @@ func (c Config) Validate() error {
 		names = append(names, flag{"--namespace", c.Namespace}, flag{"--service-name", c.ServiceName},
 			flag{"--secret-name", c.SecretName}, flag{"--configuration-name", c.ConfigurationName})
 	} else if !filepath.IsAbs(c.CertificateDir) {
-		errs = append(errs, fmt.Errorf("--certificate-dir %q: give an absolute path", c.CertificateDir))
+		errs = append(errs, fmt.Errorf("--certificate-dir %q: specify an absolute path", c.CertificateDir))
 	}
 	for _, name := range names {
 		if name.value == "" {
@@ -78,13 +78,13 @@ func (c Config) Validate() error {
 		}
 	}
 	if _, _, err := net.SplitHostPort(c.Address); err != nil {
-		errs = append(errs, fmt.Errorf("--address %q: give host:port or :port", c.Address))
+		errs = append(errs, fmt.Errorf("--address %q: specify host:port or :port", c.Address))
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsAddress); err != nil && c.MetricsAddress != "" {
-		errs = append(errs, fmt.Errorf("--metrics-address %q: give host:port, :port, or nothing", c.MetricsAddress))
+		errs = append(errs, fmt.Errorf("--metrics-address %q: specify host:port, :port, or nothing", c.MetricsAddress))
 	}
 	if c.CertificateLifetime < MinCertificateLifetime {
-		errs = append(errs, fmt.Errorf("--certificate-lifetime %s: give at least %s", c.CertificateLifetime, MinCertificateLifetime))
+		errs = append(errs, fmt.Errorf("--certificate-lifetime %s: specify at least %s", c.CertificateLifetime, MinCertificateLifetime))
 	}
 	return errors.Join(errs...)
 }

@@ -66,7 +66,7 @@ func Execute(ctx context.Context, cmd *cobra.Command, args []string, stderr io.W
 // NoArguments is a [cobra.PositionalArgs] for programs that take flags alone.
 func NoArguments(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Usagef("unexpected argument %q: everything is given by flags, see --help", args[0])
+		return Usagef("unexpected argument %q: this command takes only flags, see --help", args[0])
 	}
 	return nil
 }

@@ -9,8 +9,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -40,21 +38,14 @@ type Program struct {
 	Options                    Options
 	// Commands are hidden commands with which the program calls itself.
 	Commands []*cobra.Command
-	// TrimMemory is for programs that run on every node, and whose heap is small enough to collect often.
-	TrimMemory bool
 }
 
 // Main runs the program until it ends or is told to by SIGINT or SIGTERM, and exits
 // with its status.
 func (p Program) Main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	var trimming sync.WaitGroup
-	if p.TrimMemory {
-		trimming.Go(func() { trimMemory(ctx) })
-	}
 	code := p.Execute(ctx, os.Args[1:], os.LookupEnv, os.Stderr)
 	stop()
-	trimming.Wait()
 	logs.FlushLogs()
 	os.Exit(code)
 }
@@ -66,7 +57,7 @@ func (p Program) Execute(ctx context.Context, args []string, environment func(st
 		Use: p.Name, Short: p.Short, Example: p.Example, Args: command.NoArguments,
 		Long: p.Long + `
 
-Every flag can also be given as an environment variable: upper case, with "_" for "-"
+Every flag can also be set as an environment variable: upper case, with "_" for "-"
 and for ".", such as DRIVER_NAME for --driver-name.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := command.FromEnvironment(cmd.Flags(), environment); err != nil {
@@ -92,45 +83,7 @@ and for ".", such as DRIVER_NAME for --driver-name.`,
 // checkLogging checks the format, and names the flag in its error.
 func checkLogging(c *logsapi.LoggingConfiguration) error {
 	if c.Format != logsapi.DefaultLogFormat && c.Format != logsapi.JSONLogFormat {
-		return fmt.Errorf("--logging-format %q: known are %s and %s", c.Format, logsapi.DefaultLogFormat, logsapi.JSONLogFormat)
+		return fmt.Errorf("--logging-format %q: valid values are %s and %s", c.Format, logsapi.DefaultLogFormat, logsapi.JSONLogFormat)
 	}
 	return nil
-}
-
-// Driver is where a program finds the driver's data and the NVIDIA driver on its node.
-type Driver struct{ Name, PluginsDir, Root string }
-
-// DefaultDriver is the driver as the chart installs it.
-func DefaultDriver() Driver {
-	// The folder is kubeletplugin.KubeletPluginsDir. Importing that package would make
-	// programs that need nothing else of it 20 MB larger.
-	return Driver{Name: "gpu.apportion.dev", PluginsDir: "/var/lib/kubelet/plugins", Root: "/driver-root"}
-}
-
-// AddFlags adds the driver's flags. use ends the usage of --kubelet-plugins-directory-path:
-// it says what the program does with the driver's folder there.
-func (d *Driver) AddFlags(flags *pflag.FlagSet, use string) {
-	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver, the same as for apportion-kubelet-plugin.")
-	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's folder for plugins' data"+use)
-	flags.StringVar(&d.Root, "container-driver-root", d.Root, "Folder under which this program sees the NVIDIA driver's installation.")
-}
-
-// Check returns all that is wrong with the driver's flags.
-func (d *Driver) Check() error {
-	var nameErr error
-	if d.Name == "" || d.Name != filepath.Base(d.Name) {
-		nameErr = fmt.Errorf("--driver-name %q cannot be the name of a driver: give a DNS name, such as gpu.apportion.dev", d.Name)
-	}
-	return errors.Join(CheckPath("--kubelet-plugins-directory-path", d.PluginsDir), CheckPath("--container-driver-root", d.Root), nameErr)
-}
-
-// Folder is where the driver's kubelet plugin keeps its data.
-func (d *Driver) Folder() string { return filepath.Join(d.PluginsDir, d.Name) }
-
-// CheckPath returns an error if the value of a flag is not an absolute path.
-func CheckPath(flag, value string) error {
-	if filepath.IsAbs(value) {
-		return nil
-	}
-	return fmt.Errorf("%s %q: give an absolute path", flag, value)
 }

@@ -44,7 +44,7 @@ func TestAProgramChecksItsFlagsAndRuns(t *testing.T) {
 		done    string
 	}{
 		{"wrong flag", recorded{wrong: errors.New("no node")}, nil, 2, "p: no node\n", "complete"},
-		{"two mistakes", recorded{wrong: errors.New("no node")}, []string{"--logging-format=xml"}, 2, "p: --logging-format \"xml\": known are text and json; no node\n", "complete"},
+		{"two mistakes", recorded{wrong: errors.New("no node")}, []string{"--logging-format=xml"}, 2, "p: --logging-format \"xml\": valid values are text and json; no node\n", "complete"},
 		{"failure", recorded{failure: errors.New("disk full")}, nil, 1, "p: disk full\n", "complete, run from-variable"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

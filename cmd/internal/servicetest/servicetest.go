@@ -82,6 +82,9 @@ func ManualHasFlags(t *testing.T, file string, o service.Options) {
 	var want strings.Builder
 	want.WriteString("| flag | default | meaning |\n|---|---|---|\n")
 	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
 		name, value := "`--"+f.Name+"`", strings.TrimPrefix(f.DefValue, "[]")
 		if f.Shorthand != "" {
 			name += ", `-" + f.Shorthand + "`"
