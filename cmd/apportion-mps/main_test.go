@@ -24,6 +24,8 @@ func TestABadCallIsOneLineAndStatusTwo(t *testing.T) {
 		servicetest.Bad("argument", []string{"serve"}, nil, `"serve"`, "--help"),
 		servicetest.Bad("driver name", []string{"--driver-name=../a"}, nil, `--driver-name "../a"`),
 		servicetest.Bad("relative paths", []string{"--kubelet-plugins-directory-path=p", "--container-driver-root=r"}, nil, `"p"`, `"r"`, "absolute"),
+		servicetest.Bad("address", []string{"--http-address=8082"}, nil, `--http-address "8082"`, "host:port"),
+		servicetest.Bad("no fake machine", []string{"--fake-machine=/no/such/machine"}, nil, "/no/such/machine", "apportion fake create"),
 		servicetest.Bad("amount", []string{"--shared-memory=much"}, nil, "--shared-memory", `"much"`),
 		servicetest.Bad("small amount", []string{"--shared-memory=1Ki"}, nil, "--shared-memory 1Ki", "1Mi"),
 		servicetest.Bad("log format", []string{"--logging-format=xml"}, nil, "xml", "text", "json"),
@@ -74,6 +76,7 @@ func TestDaemonsRunUntilTheProgramIsToldToEnd(t *testing.T) {
 	go func() {
 		ended <- newProgram(o).Execute(ctx, []string{
 			"--kubelet-plugins-directory-path=" + plugins, "--driver-name=gpu.example.com", "--container-driver-root=" + m.DriverRoot(),
+			"--http-address=127.0.0.1:0",
 		}, servicetest.Environment{}.Lookup, &stderr)
 	}()
 	socket := filepath.Join(folder, mps.SocketName)
@@ -85,6 +88,9 @@ func TestDaemonsRunUntilTheProgramIsToldToEnd(t *testing.T) {
 	}
 	if err := mps.New(socket).Acquire(t.Context(), summary.GPUs[0].UUID, "claim-a"); err != nil {
 		t.Error(err)
+	}
+	if status := probe(t, folder, "/readyz"); status != 200 {
+		t.Errorf("the successor's /readyz has status %d while this supervisor answers, want 200", status)
 	}
 	end()
 	if code := <-ended; code != 0 || stderr.Len() > 0 {

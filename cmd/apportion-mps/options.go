@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 
@@ -23,6 +24,7 @@ type options struct {
 	driver       service.Driver
 	sharedMemory resource.QuantityValue
 	multiUser    bool
+	httpAddress  string
 
 	// isolate is true outside of tests: see [mps.Options].
 	isolate bool
@@ -37,16 +39,20 @@ func defaultOptions() *options {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, `; must be the same path here as on the host. The socket, sockets of daemons and shared memory are below "mps" in the driver's folder there.`)
+	o.driver.AddFlags(flags, `; must be the same path here as on the host. The socket, sockets of daemons and shared memory are below "mps" in the driver's directory there.`)
 	flags.Var(&o.sharedMemory, "shared-memory", "Size of the shared memory of a GPU's clients, which is /dev/shm in their containers.")
 	flags.BoolVar(&o.multiUser, "multi-user", o.multiUser, "Let clients that run as different users use a GPU at the same time; their work is then done as root. Otherwise a user's clients wait until the other user's clients have ended.")
+	flags.StringVar(&o.httpAddress, "http-address", "", "Where /metrics, /healthz and /readyz are served; nowhere if empty.")
 }
 
 // Complete checks the flags.
 func (o *options) Complete(context.Context) error {
-	err := o.driver.Check()
+	err := o.driver.Complete()
 	if o.sharedMemory.Value() < 1<<20 {
-		err = errors.Join(err, fmt.Errorf("--shared-memory %s: give 1Mi or more", &o.sharedMemory))
+		err = errors.Join(err, fmt.Errorf("--shared-memory %s: specify 1Mi or more", &o.sharedMemory))
+	}
+	if _, _, wrong := net.SplitHostPort(o.httpAddress); wrong != nil && o.httpAddress != "" {
+		err = errors.Join(err, fmt.Errorf("--http-address %q: specify host:port or :port", o.httpAddress))
 	}
 	return err
 }
@@ -56,7 +62,7 @@ func (o *options) Run(ctx context.Context) error {
 	settings := mps.Options{
 		Dir:        filepath.Join(o.driver.Folder(), folderName),
 		Requests:   release.In(o.driver.Folder()),
-		DriverRoot: o.driver.Root, MultiUser: o.multiUser,
+		DriverRoot: o.driver.Root, FindDriverRoot: o.driver.FindRoot, MultiUser: o.multiUser,
 		Isolate: o.isolate, SharedMemoryBytes: o.sharedMemory.Value(),
 	}
 	self, err := os.Executable()
@@ -68,5 +74,13 @@ func (o *options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return supervisor.Run(ctx)
+	if o.httpAddress == "" {
+		return supervisor.Run(ctx)
+	}
+	stop, err := serveStatus(ctx, o.httpAddress, supervisor)
+	if err != nil {
+		return err
+	}
+	err = supervisor.Run(ctx)
+	return errors.Join(err, stop())
 }

@@ -241,7 +241,7 @@ func (s *Supervisor) over(ctx context.Context, d *daemon) {
 	defer s.mu.Unlock()
 	if len(d.held) == 0 {
 		if err := s.launcher(d.gpu).folder().remove(); err != nil {
-			klog.FromContext(ctx).Error(err, "Folder of an MPS daemon that ended is left")
+			klog.FromContext(ctx).Error(err, "The directory of an MPS daemon that ended could not be removed")
 		}
 	}
 	delete(s.daemons, d.gpu)

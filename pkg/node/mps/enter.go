@@ -40,7 +40,7 @@ func Enter(description string) error {
 	}
 	if r.Root != "/" {
 		if err := unix.Chroot(r.Root); err != nil {
-			return fmt.Errorf("make %s the root folder: %w", r.Root, err)
+			return fmt.Errorf("change the root directory to %s: %w", r.Root, err)
 		}
 	}
 	if err := os.Chdir("/"); err != nil {
@@ -77,7 +77,7 @@ func (r room) furnish() error {
 		err = unix.Mount("tmpfs", tmp, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=0755,size=1m")
 	}
 	if err != nil {
-		return fmt.Errorf("mount a folder at %s: %w", tmp, err)
+		return fmt.Errorf("mount a directory at %s: %w", tmp, err)
 	}
 	for _, m := range mounts {
 		target, err := securejoin.SecureJoin(r.Root, m.inside)

@@ -33,10 +33,10 @@ func (f folder) prepare() error {
 		{f.path, 0o711}, {f.sub(pipeFolder), 0o777}, {f.sub(logFolder), 0o777}, {f.sub(shmFolder), 0o777 | fs.ModeSticky},
 	} {
 		if err := os.MkdirAll(d.path, 0o711); err != nil {
-			return fmt.Errorf("folder for MPS: %w", err)
+			return fmt.Errorf("MPS directory: %w", err)
 		}
 		if err := os.Chmod(d.path, d.mode); err != nil {
-			return fmt.Errorf("folder for MPS: %w", err)
+			return fmt.Errorf("MPS directory: %w", err)
 		}
 	}
 	if err := f.mountShm(); err != nil {
@@ -64,7 +64,7 @@ func (f folder) mountShm() error {
 	// The host must see it, because containers get it from there.
 	infos, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(shm))
 	if err == nil && (len(infos) != 1 || !strings.Contains(infos[0].Optional, "shared:")) {
-		err = errors.New("the host does not see it: mount the folder of MPS into this container with mountPropagation Bidirectional")
+		err = errors.New("the host does not see it: mount the MPS directory into this container with mountPropagation Bidirectional")
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("mount shared memory for MPS at %s: %w", shm, err), unix.Unmount(shm, unix.MNT_DETACH))
@@ -88,7 +88,7 @@ func (f folder) remove() error {
 		}
 	}
 	if err := os.RemoveAll(f.path); err != nil {
-		return fmt.Errorf("remove folder of MPS: %w", err)
+		return fmt.Errorf("remove the MPS directory: %w", err)
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func (f folder) remove() error {
 func empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("empty folder of MPS: %w", err)
+		return fmt.Errorf("empty the MPS directory: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {

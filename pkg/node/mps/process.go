@@ -54,7 +54,7 @@ func (l launcher) folder() folder {
 
 // command is the daemon's program, with the environment of this GPU.
 func (l launcher) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
-	program, err := driverroot.Find(l.DriverRoot, controlProgram)
+	program, err := l.findControlProgram()
 	if err != nil {
 		return nil, err
 	}

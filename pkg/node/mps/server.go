@@ -48,7 +48,7 @@ const maxSocketPath = 107
 // replaced; the caller knows that no other process listens there.
 func listen(path string) (*net.UnixListener, error) {
 	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("the socket %s has a path of %d bytes, at most %d are possible: choose a shorter folder", path, len(path), maxSocketPath)
+		return nil, fmt.Errorf("the socket %s has a path of %d bytes, at most %d are possible: choose a shorter directory", path, len(path), maxSocketPath)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("socket of MPS: %w", err)

@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/driverfiles"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/release"
 	"apportion.dev/apportion/pkg/node/driverroot"
@@ -27,6 +28,9 @@ type Options struct {
 	// DriverRoot is the folder under which the NVIDIA driver is installed, as this
 	// process sees it.
 	DriverRoot string
+	// FindDriverRoot means that DriverRoot is the node's root directory, below which the
+	// driver is searched for whenever a daemon starts.
+	FindDriverRoot bool
 	// Requests is where an administrator asks for the driver: daemons end while there is a
 	// request, and keep their users.
 	Requests release.Folder
@@ -43,12 +47,16 @@ type Options struct {
 	Self []string
 }
 
+func (o Options) findControlProgram() (driverroot.Program, error) {
+	return driverroot.Find(driverfiles.Search{Dir: o.DriverRoot, Auto: o.FindDriverRoot}.Root(), controlProgram)
+}
+
 func (o Options) validate() error {
 	if !filepath.IsAbs(o.Dir) {
-		return fmt.Errorf("folder of MPS %q: give an absolute path", o.Dir)
+		return fmt.Errorf("MPS directory %q: specify an absolute path", o.Dir)
 	}
 	if o.Isolate && (o.SharedMemoryBytes < 1<<20 || len(o.Self) == 0) {
-		return fmt.Errorf("shared memory of %d bytes: give an isolated daemon 1 MiB or more", o.SharedMemoryBytes)
+		return fmt.Errorf("shared memory of %d bytes: specify 1 MiB or more for an isolated daemon", o.SharedMemoryBytes)
 	}
 	return nil
 }
@@ -87,10 +95,10 @@ func (s *Supervisor) Socket() string { return filepath.Join(s.Dir, SocketName) }
 // Claims keep their use of them for the next process. It may be called once.
 func (s *Supervisor) Run(ctx context.Context) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return fmt.Errorf("folder of MPS: %w", err)
+		return fmt.Errorf("MPS directory: %w", err)
 	}
 	if err := os.Chmod(s.Dir, 0o700); err != nil {
-		return fmt.Errorf("folder of MPS: %w", err)
+		return fmt.Errorf("MPS directory: %w", err)
 	}
 	lock, err := atomicfile.Lock(ctx, filepath.Join(s.Dir, lockName), func() error {
 		klog.FromContext(ctx).Info("Another supervisor runs on this node; this one takes over when it ends")
@@ -104,7 +112,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	}
 	defer lock.Close()
 	if err := atomicfile.Sweep(s.Dir); err != nil {
-		return fmt.Errorf("folder of MPS: %w", err)
+		return fmt.Errorf("MPS directory: %w", err)
 	}
 	kept, err := loadUsers(ctx, s.Dir)
 	if err != nil {
@@ -135,7 +143,7 @@ const lockName = "lock"
 func (s *Supervisor) removeUnused(kept users) error {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
-		return fmt.Errorf("folder of MPS: %w", err)
+		return fmt.Errorf("MPS directory: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {
@@ -173,7 +181,7 @@ func (s *Supervisor) Acquire(ctx context.Context, gpu string, claim types.UID) e
 	if r := s.Requests.Request(); r.Concerns(gpu) {
 		return fmt.Errorf("GPU %s can have no MPS daemon now: %s", gpu, r)
 	}
-	if _, err := driverroot.Find(s.DriverRoot, controlProgram); errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.findControlProgram(); errors.Is(err, fs.ErrNotExist) {
 		return unavailable("%w", err)
 	} else if err != nil {
 		return err
