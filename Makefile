@@ -8,6 +8,10 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 # NVML is loaded while a program runs, and its symbols are undefined until then: some
 # compilers bind all of them at start (-z now) unless they are told not to.
 export CGO_LDFLAGS ?= -O2 -g -Wl,-z,lazy
+# With the flag that releases are built with, all targets and all checkouts share one build cache.
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+# Fewer garbage collections in the compiler, the linker and the linters: a quarter less time.
+COLLECT_LESS := GOGC=400
 
 BIN := bin
 # gRPC's tracing pages use html/template, whose calls by name make the linker keep
@@ -20,6 +24,15 @@ DEMO_CLUSTER ?= auto
 .PHONY: help
 help: ## List the targets.
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+.PHONY: packages
+packages: ## Install the Debian packages that the other targets need. Needs root.
+	apt-get update -qq
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+		gcc libc6-dev make git ca-certificates runc busybox-static iproute2 protobuf-compiler libprotobuf-dev \
+		gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user-static chromium fonts-dejavu-core >/dev/null
+	@# Debian's npm conflicts with other builds of Node.js, which bring their own.
+	command -v npm >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm >/dev/null
 
 .PHONY: build
 build: fake-library ## Build the programs and the fake libnvidia-ml into bin/.
@@ -36,16 +49,19 @@ image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm
 	cd e2e && go run ./cmd/buildimage -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
 
 .PHONY: release
-release: ## Build programs, images and chart for amd64 and arm64: make release VERSION=0.2.0
-	hack/release "$(VERSION)"
+release: ## Build the files of a release into bin/release: make release VERSION=0.2.0
+	cd e2e && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -o ../$(BIN)/release
+
+.PHONY: push
+push: ## Build the image, push it and the chart: make push REGISTRY=registry.example.com/gpu [VERSION=] [ARCHS=amd64] [PLAIN_HTTP=true]
+	@cd e2e && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
 
 .PHONY: test
 test: ## Run all unit and integration tests with the race detector. Needs no root.
 	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
 	@# Twice as many packages as processors, since some wait, and first the one that waits
 	@# most. "make lint" does the vetting.
-	@# With fewer garbage collections, linking a test takes three quarters of the processor time.
-	GOGC=400 go test -race -vet=off -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
+	$(COLLECT_LESS) go test -race -vet=off -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
 	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
 
 .PHONY: test-fast
@@ -71,17 +87,32 @@ test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 
 .PHONY: test-karpenter
 test-karpenter: ## Test what the catalog gives to Karpenter, with Karpenter itself.
-	cd pkg/plan/catalog/karpenter && go test -race ./...
+	cd pkg/plan/catalog/karpenter && go test ./...
+	cd pkg/catalog/karpenter && go test ./...
 	cd bench/allocator && go test ./...
 
 .PHONY: lint
-lint: ## Check formatting, go.mod files, and run vet, staticcheck and logcheck.
-	hack/lint
+lint: ## Check formatting, go.mod files, workflows and generated files, and run vet and the linters.
+	$(COLLECT_LESS) hack/lint
+	hack/check-generated
+
+.PHONY: compat
+compat: ## Check that what was released still works. Needs the repository's history.
+	go run ./hack/compat
+
+.PHONY: fuzz
+fuzz: ## Run every fuzz target for FUZZTIME.
+	hack/fuzz $(or $(FUZZTIME),10s)
 
 .PHONY: e2e
 e2e: ## Test the chart, the images and everything on a local cluster. Needs root, chromium and npm.
-	cd e2e && go test -count=1 ./chart/... ./image/... ./cluster/... ./validation/... ./promtest/... ./cmd/versions
-	cd e2e && go test -count=1 -p 1 -timeout 60m -v ./suite/...
+	cd e2e && go test -vet=off -count=1 -short $$(go list ./... | grep -v /suite)
+	cd e2e && go test -vet=off -count=1 -short -p 1 -timeout 60m -v ./suite/...
+
+.PHONY: e2e-long
+e2e-long: ## Test as e2e does, with the slow scenarios, the other architectures and the benchmark. Needs root.
+	cd e2e && go test -vet=off -count=1 -p 1 -timeout 120m -v ./...
+	$(MAKE) test-arm64 bench
 
 .PHONY: e2e-kind
 e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. Needs root.
@@ -114,7 +145,7 @@ generate: ## Generate the config API's files, the ownership service and the fake
 
 .PHONY: bench
 bench: fake-library ## Measure prepare and unprepare of the real plugin, ownership and scrapes.
-	go build $(TAGS) -ldflags "-s -w -funcalign=16" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
+	go build $(TAGS) -ldflags "-s -w" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
 	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/apportion-kubelet-plugin
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter

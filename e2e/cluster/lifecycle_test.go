@@ -13,8 +13,8 @@ import (
 // TestLifecycle starts a cluster of its own, beside one that may be up, does to it
 // what tests of the driver will do, and checks that nothing is left of it.
 func TestLifecycle(t *testing.T) {
-	if os.Getenv("APPORTION_CLUSTER_TEST") == "" {
-		t.Skip("needs root and minutes; set APPORTION_CLUSTER_TEST=1 to run it")
+	if testing.Short() {
+		t.Skip("needs root and minutes; make e2e-long runs it")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()

@@ -31,8 +31,8 @@ const (
 )
 
 func TestWhatIsOfferedWhereAGateIsOff(t *testing.T) {
-	if os.Getenv("APPORTION_CLUSTER_TEST") == "" {
-		t.Skip("needs root and minutes for two clusters; set APPORTION_CLUSTER_TEST=1 to run it")
+	if testing.Short() {
+		t.Skip("needs root and minutes for two clusters; make e2e-long runs it")
 	}
 	tests := []struct {
 		gate string
