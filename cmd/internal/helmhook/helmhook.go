@@ -53,12 +53,17 @@ type Release struct {
 // NewClient returns a client for [Release.API].
 func NewClient(ctx context.Context, config *rest.Config) (client.Client, error) {
 	log.SetLogger(klog.FromContext(ctx))
-	scheme := runtime.NewScheme()
-	kinds := runtime.NewSchemeBuilder(corev1.AddToScheme, appsv1.AddToScheme, batchv1.AddToScheme, coordinationv1.AddToScheme, resourceapi.AddToScheme, fleet.AddToScheme)
-	if err := kinds.AddToScheme(scheme); err != nil {
+	scheme, err := newScheme()
+	if err != nil {
 		return nil, err
 	}
 	return client.New(config, client.Options{Scheme: scheme, FieldOwner: managerHook})
+}
+
+func newScheme() (*runtime.Scheme, error) {
+	scheme := runtime.NewScheme()
+	kinds := runtime.NewSchemeBuilder(corev1.AddToScheme, appsv1.AddToScheme, batchv1.AddToScheme, coordinationv1.AddToScheme, resourceapi.AddToScheme, fleet.AddToScheme)
+	return scheme, kinds.AddToScheme(scheme)
 }
 
 // installation is what a release has in the cluster now.
