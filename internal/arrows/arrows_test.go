@@ -191,14 +191,14 @@ func TestAnArrowThatIsTurnedIsSeen(t *testing.T) {
 	}
 }
 
-func TestContributingNamesEveryPackage(t *testing.T) {
-	manual, err := os.ReadFile("../../CONTRIBUTING.md")
+func TestTheArchitectureNamesEveryPackage(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/development/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range list(t) {
 		if _, path, _ := room(p.ImportPath); !strings.Contains(string(manual), "`"+path+"`") {
-			t.Errorf("CONTRIBUTING.md does not say what %s is for", path)
+			t.Errorf("docs/development/architecture.md does not say what %s is for", path)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestTheWalksNameFilesThatExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, walks, found := strings.Cut(string(text), "## Three walks")
+	_, walks, found := strings.Cut(string(text), "## Main code paths")
 	if !found {
 		t.Fatal("docs/development/architecture.md has no walks")
 	}
