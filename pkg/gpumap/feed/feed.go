@@ -160,7 +160,8 @@ func (f *Feed) touch(part string) { f.change(func() { f.dirty[part] = true }) }
 // warn shows an error on the map, or clears the last one about the same thing.
 func (f *Feed) warn(about string, err error) {
 	f.change(func() {
-		if delete(f.warnings, about); err != nil {
+		delete(f.warnings, about)
+		if err != nil {
 			f.warnings[about] = about + ": " + err.Error()
 		}
 	})

@@ -101,7 +101,7 @@ func (f *Feed) scrapeAll(ctx context.Context) (model.Vector, error) {
 		}
 	}
 	if len(exporters) > mostExporters {
-		return nil, fmt.Errorf("there are more than %d exporters: give --prometheus", mostExporters)
+		return nil, fmt.Errorf("there are more than %d exporters: specify --prometheus", mostExporters)
 	}
 	samples := make([]model.Vector, len(exporters))
 	var group errgroup.Group
@@ -109,7 +109,7 @@ func (f *Feed) scrapeAll(ctx context.Context) (model.Vector, error) {
 	for i, e := range exporters {
 		group.Go(func() (err error) {
 			if samples[i], err = f.scrape(ctx, e); err != nil {
-				return fmt.Errorf("exporter %s: %w; or give --prometheus", e.name, err)
+				return fmt.Errorf("exporter %s: %w; or specify --prometheus", e.name, err)
 			}
 			return nil
 		})

@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
-	"runtime/debug"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -34,8 +32,6 @@ type Question struct {
 // WhatIf answers as "apportion simulate --cluster" does. It decodes the whole cluster, so callers
 // should ask one question at a time.
 func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpumap.WhatIf, error) {
-	defer debug.FreeOSMemory()
-	defer runtime.GC() // It takes two collections to empty a sync.Pool.
 	o, err := f.cache.Objects(live.Common)
 	if err != nil {
 		return nil, err

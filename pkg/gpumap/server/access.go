@@ -28,7 +28,7 @@ import (
 type Access func(*http.Request) (gpumap.Viewer, error)
 
 // ErrUnknown is for a request without valid credentials.
-var ErrUnknown = errors.New("give a valid bearer token")
+var ErrUnknown = errors.New("specify a valid bearer token")
 
 func bearer(r *http.Request) string {
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {

@@ -37,6 +37,8 @@ const (
 	// streamTime ends a stream of events, so that its viewer's rights are checked again.
 	streamTime = 5 * time.Minute
 	maxStreams = 200
+	// stopTime is for requests in flight when the server stops.
+	stopTime = 3 * time.Second
 
 	contentPolicy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
@@ -61,12 +63,15 @@ type server struct {
 func Handler(source Source, access Access, hosts []string) http.Handler {
 	s := &server{source: source, access: access, questions: rate.NewLimiter(1, 5)}
 	mux := http.NewServeMux()
-	mux.Handle("/", only(http.MethodGet, func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFileFS(w, r, web, "web/"+cmp.Or(r.URL.Path[1:], "index.html"))
-	}))
-	mux.Handle("/api/v1/map", s.api(http.MethodGet, s.getMap))
-	mux.Handle("/api/v1/events", s.api(http.MethodGet, s.getEvents))
-	mux.Handle("/api/v1/what-if", s.api(http.MethodPost, s.postWhatIf))
+	// "GET /" would also match the API's paths, and turn a wrong method there into 404.
+	for _, pattern := range []string{"GET /{$}", "GET /{file}", "GET /third_party/{file}"} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, web, "web/"+cmp.Or(r.URL.Path[1:], "index.html"))
+		})
+	}
+	mux.Handle("GET /api/v1/map", s.api(s.getMap))
+	mux.Handle("GET /api/v1/events", s.api(s.getEvents))
+	mux.Handle("POST /api/v1/what-if", s.api(s.postWhatIf))
 	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{
@@ -82,7 +87,8 @@ func Handler(source Source, access Access, hosts []string) http.Handler {
 	}))
 }
 
-// Serve answers on a listener until the context ends.
+// Serve answers on a listener until the context ends. Then event streams and what-ifs are canceled,
+// and other requests get a few seconds to finish.
 func Serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
 	s := &http.Server{Handler: handler, ReadTimeout: requestTime, WriteTimeout: 3 * requestTime, BaseContext: func(net.Listener) context.Context { return ctx }}
 	ended := make(chan error, 1)
@@ -92,24 +98,18 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler) err
 		return err
 	case <-ctx.Done():
 		defer func() { <-ended }()
-		return s.Close() // No request in flight is worth finishing.
-	}
-}
-
-func only(method string, next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != method {
-			w.Header().Set("Allow", method)
-			http.Error(w, "only "+method+" is allowed here", http.StatusMethodNotAllowed)
-			return
+		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
+		defer cancel()
+		if err := s.Shutdown(stopping); !errors.Is(err, context.DeadlineExceeded) {
+			return err
 		}
-		next(w, r)
+		return s.Close()
 	}
 }
 
-// api checks the verb and the viewer. An error from answer means that writing the response failed.
-func (s *server) api(method string, answer func(http.ResponseWriter, *http.Request, gpumap.Viewer) error) http.Handler {
-	return only(method, func(w http.ResponseWriter, r *http.Request) {
+// api checks the viewer. An error from answer means that writing the response failed.
+func (s *server) api(answer func(http.ResponseWriter, *http.Request, gpumap.Viewer) error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		logger := klog.FromContext(r.Context())
 		switch sees, err := s.access(r); {
 		case errors.Is(err, ErrUnknown):
@@ -117,7 +117,7 @@ func (s *server) api(method string, answer func(http.ResponseWriter, *http.Reque
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 		case err != nil:
 			logger.Error(err, "A viewer could not be identified")
-			http.Error(w, "the API server cannot say who you are: try again", http.StatusServiceUnavailable)
+			http.Error(w, "the API server cannot authenticate you now: try again", http.StatusServiceUnavailable)
 		default:
 			w.Header().Set("Content-Type", "application/json")
 			if err := answer(w, r, sees); err != nil {
@@ -160,6 +160,8 @@ func (s *server) getEvents(w http.ResponseWriter, r *http.Request, sees gpumap.V
 }
 
 // write encodes one node at a time, as a whole large cluster would take megabytes for each viewer.
+// It relies on two things, which TestAMapIsSentAsItsPlainJSON checks: Nodes is omitted when it is nil,
+// and the rest of a change is never an empty object, so it can follow the nodes without its "{".
 func write(w io.Writer, before string, change gpumap.Change, after string) error {
 	out := bufio.NewWriterSize(w, 64<<10) // It keeps its first error for Flush.
 	out.WriteString(before + `{"nodes":[`)
@@ -197,6 +199,8 @@ func (s *server) postWhatIf(w http.ResponseWriter, r *http.Request, sees gpumap.
 		http.Error(w, err.Error(), http.StatusForbidden)
 	case errors.Is(err, context.DeadlineExceeded):
 		http.Error(w, "the plan takes too long: use apportion simulate --cluster", http.StatusServiceUnavailable)
+	case errors.Is(err, context.Canceled):
+		http.Error(w, "the map is stopping: try again", http.StatusServiceUnavailable)
 	default:
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	}

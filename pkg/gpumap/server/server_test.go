@@ -127,10 +127,13 @@ func TestWhatIsRefused(t *testing.T) {
 				t.Errorf("%s has no content policy", test.url)
 			}
 		}
-		for path, allowed := range map[string]string{"map": "GET", "events": "GET", "what-if": "POST", "other": "GET"} {
+		for path, allowed := range map[string]string{"api/v1/map": "GET, HEAD", "api/v1/events": "GET, HEAD", "api/v1/what-if": "POST", "app.mjs": "GET, HEAD"} {
 			for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"} {
-				if method != allowed && ask(h, method, api+path, "", token).Code != 405 {
-					t.Errorf("%s %s is not refused", method, path)
+				if strings.Contains(allowed, method) {
+					continue
+				}
+				if got := ask(h, method, "http://localhost/"+path, "", token); got.Code != 405 || got.Header().Get("Allow") != allowed {
+					t.Errorf("%s %s: %d, allows %q", method, path, got.Code, got.Header().Get("Allow"))
 				}
 			}
 		}

@@ -23,6 +23,8 @@ type View struct {
 	Order string
 	// Filter has words that must all appear in a line, ignoring case.
 	Filter string
+	// Namespace, if set, selects the GPUs on which it has a claim.
+	Namespace string
 }
 
 var header = []string{"NODE", "GPU", "PRODUCT", "STATE", "LAYOUT", "HELD", "UTIL", "MEMORY", "HOLDERS"}
@@ -37,6 +39,9 @@ func (v View) rows(m *gpumap.Map) []row {
 	var rows []row
 	for _, n := range m.Nodes {
 		for _, g := range n.GPUs {
+			if v.Namespace != "" && !slices.ContainsFunc(g.Holds, func(h gpumap.Hold) bool { return h.Namespace == v.Namespace }) {
+				continue
+			}
 			usage, state, util, memory := m.Usage[g.UUID], string(g.State), "-", "-"
 			if g.Health != nil {
 				state += " (" + g.Health.State + ")"

@@ -27,7 +27,7 @@ type screen struct {
 // context ends. newest behaves like [feed.Feed.Map].
 func Run(ctx context.Context, terminal tcell.Screen, newest func() (*gpumap.Map, <-chan struct{}), v View) error {
 	if err := terminal.Init(); err != nil {
-		return fmt.Errorf("use the terminal: %w; give --once for plain text", err)
+		return fmt.Errorf("use the terminal: %w; specify --once for plain text", err)
 	}
 	var reading sync.WaitGroup
 	defer reading.Wait()

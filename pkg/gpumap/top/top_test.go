@@ -50,3 +50,12 @@ func TestKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestANamespaceSelectsTheGPUsThatItHolds(t *testing.T) {
+	if rows := (View{Order: "node", Namespace: "a"}).rows(example); len(rows) != 1 || rows[0].cells[1] != "gpu-1" {
+		t.Errorf("namespace a has %v", rows)
+	}
+	if rows := (View{Order: "node", Namespace: "b"}).rows(example); len(rows) != 0 {
+		t.Errorf("namespace b has %v", rows)
+	}
+}

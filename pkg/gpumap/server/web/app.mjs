@@ -45,7 +45,7 @@ function banners() {
 function body() {
   if (state.needsToken) {
     return html`<main><form class="sign-in" @submit=${event => { event.preventDefault(); signIn(event.target.token.value); }}>
-      <p>Open the whole address that <code>apportion map</code> printed. For a map in the cluster, give a token that the cluster accepts.</p>
+      <p>Open the whole address that <code>apportion map</code> printed. For a map in the cluster, enter a token that the cluster accepts.</p>
       <label>Token <input name="token" type="password" autocomplete="off" required></label><button class="primary">Show the map</button>
     </form></main>`;
   }
