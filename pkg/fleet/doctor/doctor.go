@@ -10,24 +10,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/gpu/health"
-	"apportion.dev/apportion/pkg/gpu/inventory"
-	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/gpunode"
 )
-
-// WithoutPlugin is the status of a node whose plugin does not answer, as far as the hardware tells.
-// onBus is the number of NVIDIA GPUs on its PCI bus.
-func WithoutPlugin(node inventory.Node, onBus int, why error, now time.Time) fleet.GPUNodeStatus {
-	return gpunode.Status(gpunode.Facts{
-		View:   follow.View{Node: node, Health: health.StepAll(nil, node, health.Setting{}, now), Model: devicemodel.Build(node, devicemodel.Policy{})},
-		OnBus:  onBus,
-		Plugin: gpunode.Problem{Reason: fleet.PluginNotRunning, Message: why.Error()},
-		Slices: gpunode.Problem{Reason: fleet.NotPublished, Message: "that needs the plugin"},
-		Probe:  gpunode.Problem{Reason: fleet.NotProbed, Message: "that needs the plugin"},
-	})
-}
 
 // migrationAdvice is the advice for each phase.
 var migrationAdvice = map[string]string{
@@ -41,12 +24,12 @@ var migrationAdvice = map[string]string{
 // Report is a table of nodes, followed by all that is wrong with each. ready is false if a node
 // that has GPUs, or may have, is not ready.
 func Report(nodes []fleet.GPUNode) (text string, ready bool) {
-	rows := [][]string{{"NAME", "GPUS", "PRODUCT", "DRIVER", "STAGE", "HEALTHY", "MIGRATION", "BLOCKED-BY"}}
+	rows := [][]string{{"NAME", "GPUS", "PRODUCT", "DRIVER", "STAGE", "HEALTHY", "MIGRATION", "BLOCKED-BY", "DRIVER-ROOT"}}
 	var advice strings.Builder
 	ready = true
 	for _, node := range nodes {
 		s := node.Status
-		row := []string{node.Name, fmt.Sprint(s.GPUs), s.Product, s.DriverVersion, s.Stage, fmt.Sprint(s.HealthyGPUs), s.Migration, s.BlockedBy}
+		row := []string{node.Name, fmt.Sprint(s.GPUs), s.Product, s.DriverVersion, s.Stage, fmt.Sprint(s.HealthyGPUs), s.Migration, s.BlockedBy, s.DriverRoot}
 		for i := range row {
 			row[i] = display.OrDash(display.Line(row[i]))
 		}

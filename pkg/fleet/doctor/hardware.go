@@ -1,0 +1,26 @@
+//go:build linux && cgo
+
+package doctor
+
+import (
+	"time"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/gpunode"
+)
+
+// WithoutPlugin is the status of a node whose plugin does not answer, as far as the hardware tells.
+// onBus is the number of NVIDIA GPUs on its PCI bus.
+func WithoutPlugin(node inventory.Node, onBus int, why error, now time.Time) fleet.GPUNodeStatus {
+	return gpunode.Status(gpunode.Facts{
+		View:   follow.View{Node: node, Health: health.StepAll(nil, node, health.Setting{}, now), Model: devicemodel.Build(node, devicemodel.Policy{})},
+		OnBus:  onBus,
+		Plugin: gpunode.Problem{Reason: fleet.PluginNotRunning, Message: why.Error()},
+		Slices: gpunode.Problem{Reason: fleet.NotPublished, Message: "that needs the plugin"},
+		Probe:  gpunode.Problem{Reason: fleet.NotProbed, Message: "that needs the plugin"},
+	})
+}
