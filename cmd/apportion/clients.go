@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
@@ -23,6 +24,18 @@ type clients struct {
 	// metadata reads objects without their contents.
 	metadata metadata.Interface
 	gpuNodes gpunode.Client
+	// namespace is the one that kubectl would use without -n.
+	namespace string
+}
+
+// clusterFlags are the flags with which kubectl selects a cluster and a namespace.
+type clusterFlags struct{ kubeconfig, context, namespace string }
+
+// addClusterFlags adds them. What the namespace selects differs between commands.
+func (f *clusterFlags) addClusterFlags(flags *pflag.FlagSet, namespaceUsage string) {
+	flags.StringVar(&f.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file (environment: KUBECONFIG).")
+	flags.StringVar(&f.context, "context", "", "Name of the kubeconfig context to use.")
+	flags.StringVarP(&f.namespace, "namespace", "n", f.namespace, namespaceUsage)
 }
 
 var errNoCluster = errors.New("no cluster is configured")
@@ -33,12 +46,17 @@ func connect(kubeconfig, context string) (*clients, error) {
 	rules := clientcmd.NewDefaultClientConfigLoadingRules()
 	rules.ExplicitPath = kubeconfig
 	rules.WarnIfAllMissing = false // The error below says more.
-	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{CurrentContext: context}).ClientConfig()
+	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{CurrentContext: context})
+	config, err := loader.ClientConfig()
 	if clientcmd.IsEmptyConfig(err) {
-		return nil, fmt.Errorf("%w: give --kubeconfig, or --socket on a node", errNoCluster)
+		return nil, fmt.Errorf("%w: specify --kubeconfig or set KUBECONFIG", errNoCluster)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the kubeconfig: %w", err)
+	}
+	namespace, _, err := loader.Namespace()
+	if err != nil {
+		return nil, fmt.Errorf("read the namespace of the kubeconfig context: %w", err)
 	}
 	// Warnings of the API server would appear in the middle of the table.
 	config.WarningHandler, config.WarningHandlerWithContext = nil, rest.NoWarnings{}
@@ -48,9 +66,9 @@ func connect(kubeconfig, context string) (*clients, error) {
 	typed, typedErr := kubernetes.NewForConfig(config)
 	gpuNodes, gpuNodesErr := gpunode.NewClient(config)
 	if err := errors.Join(err, typedErr, gpuNodesErr); err != nil {
-		return nil, fmt.Errorf("make a client of the cluster: %w", err)
+		return nil, fmt.Errorf("create a client for the cluster: %w", err)
 	}
-	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes}, nil
+	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes, namespace: namespace}, nil
 }
 
 // explainList adds a remedy to an error from reading the cluster.

@@ -28,7 +28,7 @@ apportion convert -f time-slicing-config.yaml
 apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 && len(converter.MIGProfiles) == 0 {
-				return command.Usagef("nothing to convert: give a file with -f, or --mig-profiles")
+				return command.Usagef("nothing to convert: specify a file with -f, or --mig-profiles")
 			}
 			for _, file := range files {
 				read := os.ReadFile

@@ -31,7 +31,7 @@ type releaseOptions struct {
 
 func newDeviceCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "device", Short: "Look after the GPUs of this node",
+		Use: "device", Short: "Maintain the GPUs of this node",
 		Example: `# Before a GPU is reset, or the NVIDIA driver is unloaded
 apportion device release
 
@@ -46,18 +46,18 @@ func newReleaseCommand() *cobra.Command {
 	o := &releaseOptions{driver: service.DefaultDriver(), time: release.Default}
 	cmd := &cobra.Command{
 		Use:   "release [GPU]",
-		Short: "Have this node's programs let go of the NVIDIA driver",
-		Long: `Has Apportion's programs on this node let go of the NVIDIA driver, and returns when they
-have, so that a GPU can be reset or the driver be unloaded. GPUs stay published, but are
-not given out meanwhile. Pods keep theirs: delete those that use the GPU before.
+		Short: "Release the NVIDIA driver for a reset or upgrade",
+		Long: `Tells Apportion's components on this node to release the NVIDIA driver, and waits until
+they have, so that a GPU can be reset or the driver unloaded. GPUs stay published, but are
+not allocated meanwhile. Running pods keep theirs: delete those that use the GPU first.
 
-The programs use the driver again when the time is over, or with --back. MPS daemons end,
-and the work of their clients with them: all of the node, or only that of the GPU whose
-UUID is given.`,
+The components use the driver again when --for expires, or after --back. MPS daemons stop,
+which ends their clients' work: on the whole node, or only on the GPU whose UUID you specify.`,
 		Example: `# Reset a GPU
 apportion device release GPU-4f3a1b2c-8d0e-4c55-9d3b-0f6a7c1e2d34
 nvidia-smi --gpu-reset -i GPU-4f3a1b2c-8d0e-4c55-9d3b-0f6a7c1e2d34
 apportion device release --back`,
+		PreRunE: onNodeOnly,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			said, err := o.run(cmd.Context(), strings.Join(args, ""))
 			if err == nil {
@@ -68,9 +68,9 @@ apportion device release --back`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.driver.Name, "driver-name", o.driver.Name, "Name of the DRA driver.")
-	flags.StringVar(&o.driver.PluginsDir, "kubelet-plugins-directory-path", o.driver.PluginsDir, "The kubelet's folder for plugins' data.")
-	flags.DurationVar(&o.time, "for", o.time, "When the programs use the driver again at the latest.")
-	flags.BoolVar(&o.back, "back", false, "Let the programs use the driver again now.")
+	flags.StringVar(&o.driver.PluginsDir, "kubelet-plugins-directory-path", o.driver.PluginsDir, "The kubelet's directory for plugins' data.")
+	flags.DurationVar(&o.time, "for", o.time, "Maximum time for which the driver stays released.")
+	flags.BoolVar(&o.back, "back", false, "End the release now.")
 	return cmd
 }
 
@@ -79,14 +79,14 @@ func (o *releaseOptions) run(ctx context.Context, gpu string) (said string, err 
 	case gpu != "" && !gpufacts.IsUUID(gpu):
 		return "", command.Usagef("%q is not the UUID of a GPU: nvidia-smi -L shows them", gpu)
 	case o.time <= 0:
-		return "", command.Usagef("--for %s: give a duration above zero, such as 30m", o.time)
+		return "", command.Usagef("--for %s: specify a positive duration, such as 30m", o.time)
 	}
 	if err := o.driver.Check(); err != nil {
 		return "", command.Usage(err)
 	}
 	folder := release.In(o.driver.Folder())
 	if _, err := os.Stat(string(folder)); errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no folder %s: run this on a node with the driver, or in its pod", folder)
+		return "", fmt.Errorf("there is no directory %s: run this on a node with the driver, or in its pod", folder)
 	}
 	if o.back {
 		return "The NVIDIA driver is used again.", folder.End()
@@ -107,5 +107,5 @@ func (o *releaseOptions) run(ctx context.Context, gpu string) (said string, err 
 	if err := release.Free(ctx, append(daemons, string(folder))...); err != nil {
 		return "", fmt.Errorf("the plugin, the exporter or an MPS daemon still uses the NVIDIA driver, see their logs: %w", err)
 	}
-	return fmt.Sprintf("Apportion does not use the NVIDIA driver until %s, or until you say --back.", until.Format(time.TimeOnly)), nil
+	return fmt.Sprintf("Apportion does not use the NVIDIA driver until %s, or until you run this command with --back.", until.Format(time.TimeOnly)), nil
 }

@@ -17,7 +17,7 @@ func TestDeviceReleaseWaitsUntilTheDriverIsFree(t *testing.T) {
 	device := func(args ...string) (code int, stdout, stderr string) {
 		return call(t, append([]string{"device", "release", "--kubelet-plugins-directory-path", plugins}, args...)...)
 	}
-	if code, _, stderr := device(); code != exitFailure || !strings.Contains(stderr, "there is no folder "+data+"/release") {
+	if code, _, stderr := device(); code != exitFailure || !strings.Contains(stderr, "there is no directory "+data+"/release") {
 		t.Errorf("where there is no driver: status %d, %q", code, stderr)
 	}
 	if code, _, stderr := device("gpu0"); code != exitUsage || !strings.Contains(stderr, "nvidia-smi -L") {
@@ -39,13 +39,14 @@ func TestDeviceReleaseWaitsUntilTheDriverIsFree(t *testing.T) {
 		defer close(ended)
 		folder.Follow(ctx, func() {
 			if r := folder.Request(); r.Concerns(gpu) && users != nil {
+				// The command returns as soon as the files are closed, so this comes first.
+				close(asked)
 				for _, user := range users {
 					if err := user.Close(); err != nil {
 						t.Error(err)
 					}
 				}
 				users = nil
-				close(asked)
 			}
 		})
 	}()

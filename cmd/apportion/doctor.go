@@ -1,20 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/fleet/doctor"
-	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
 // errNotReady is the exit status if a node is not ready.
@@ -22,20 +25,22 @@ const errNotReady = command.Status(3)
 
 type doctorOptions struct {
 	surroundings
-	kubeconfig, context string
-	local               bool
-	driver              nodeDriver
-	hardware            inventoryOptions
+	clusterFlags
+	local      bool
+	driver     nodeDriver
+	driverRoot string
 }
 
 func newDoctorCommand(s surroundings) *cobra.Command {
 	o := &doctorOptions{surroundings: s}
 	cmd := &cobra.Command{
 		Use:   "doctor [NODE]",
-		Short: "Show what nodes lack, and what to do",
-		Long: `Prints the cluster's GPUNodes, and for each node all that is wrong with it. With --local it
-asks the driver on this node, or reads the hardware if that does not run, and needs no API
-server. The exit status is 3 if a node with GPUs is not ready.`,
+		Short: "Show each node's readiness, and how to fix it",
+		Long: `Prints the cluster's GPUNodes, and each node's problems. It also checks the plugin's pods,
+because a plugin that has died cannot update its GPUNode. With --local it asks the plugin on
+this node, or reads the hardware if the plugin does not answer, and needs no API server.
+
+The exit status is 3 if a node with GPUs is not ready.`,
 		Example: `# All nodes
 apportion doctor
 # On a node, as root
@@ -45,7 +50,7 @@ apportion doctor --local`,
 			if o.local {
 				read = o.readNode
 			}
-			nodes, err := read(cmd.Context(), args)
+			nodes, err := read(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -57,38 +62,57 @@ apportion doctor --local`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file (environment: KUBECONFIG).")
-	flags.StringVar(&o.context, "context", "", "Context of the kubeconfig file.")
-	flags.BoolVar(&o.local, "local", false, "Look at the node on which this program runs.")
-	flags.StringVar(&o.hardware.driverRoot, "driver-root", "/", "With --local, the folder under which the NVIDIA driver is installed.")
+	o.addClusterFlags(flags, "Namespace in which Apportion is installed; all namespaces are searched by default.")
+	flags.BoolVar(&o.local, "local", false, "Check the node on which this command runs.")
+	flags.StringVar(&o.driverRoot, "driver-root", "/", "With --local, the directory under which the NVIDIA driver is installed.")
 	o.driver.addFlags(flags)
 	return cmd
 }
 
-func (o *doctorOptions) readCluster(ctx context.Context, args []string) ([]fleet.GPUNode, error) {
+func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.GPUNode, error) {
 	c, err := o.connect(o.kubeconfig, o.context)
 	if errors.Is(err, errNoCluster) {
-		return nil, fmt.Errorf("%w: give --kubeconfig, or --local on a node", errNoCluster)
+		return nil, fmt.Errorf("%w: specify --kubeconfig, or --local on a node", errNoCluster)
 	} else if err != nil {
 		return nil, err
 	}
-	var which metav1.ListOptions
+	var byName metav1.ListOptions
+	byNode := metav1.ListOptions{LabelSelector: doctor.PluginSelector}
 	if len(args) > 0 {
-		which.FieldSelector = "metadata.name=" + args[0]
+		byName.FieldSelector = fields.OneTermEqualSelector("metadata.name", args[0]).String()
+		byNode.FieldSelector = fields.OneTermEqualSelector("spec.nodeName", args[0]).String()
 	}
-	list, err := c.gpuNodes.List(ctx, which)
-	if err == nil && len(list.Items) == 0 {
-		err = errors.New("none was found")
-	}
+	list, err := c.gpuNodes.List(cmd.Context(), byName)
 	if err != nil {
-		return nil, fmt.Errorf("read GPUNodes: %w; see whether the driver's pods run, or use --local on the node", err)
+		return nil, fmt.Errorf("read GPUNodes: %w; check that Apportion is installed, or use --local on the node", err)
 	}
-	return list.Items, nil
+	gpuNodes := list.Items
+	pods, podsErr := c.typed.CoreV1().Pods(o.namespace).List(cmd.Context(), byNode)
+	nodes, nodesErr := c.typed.CoreV1().Nodes().List(cmd.Context(), byName)
+	var warnings []string
+	switch err := cmp.Or(podsErr, nodesErr); {
+	case apierrors.IsForbidden(err):
+		warnings = append(warnings, "A node whose plugin is dead may be shown as Ready. To check, you need permission to list nodes and the pods of Apportion's namespace (-n): "+err.Error())
+	case err != nil:
+		return nil, fmt.Errorf("read the plugin's pods and their nodes: %w", err)
+	default:
+		if len(pods.Items) == 0 && o.namespace != "" {
+			warnings = append(warnings, "No plugin pod was found in namespace "+o.namespace+". If Apportion is installed in another namespace, omit -n.")
+		}
+		gpuNodes = doctor.CheckPlugins(gpuNodes, nodes.Items, pods.Items, o.now())
+	}
+	if len(gpuNodes) == 0 {
+		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
+	}
+	return gpuNodes, warn(cmd.ErrOrStderr(), warnings)
 }
 
-func (o *doctorOptions) readNode(ctx context.Context, args []string) ([]fleet.GPUNode, error) {
+func (o *doctorOptions) readNode(cmd *cobra.Command, args []string) ([]fleet.GPUNode, error) {
 	if len(args) > 0 {
-		return nil, command.Usagef("give either a node or --local")
+		return nil, command.Usagef("specify either a node or --local")
+	}
+	if err := needNode(runtime.GOOS, "doctor --local"); err != nil {
+		return nil, err
 	}
 	client, err := o.driver.client()
 	if err != nil {
@@ -98,14 +122,10 @@ func (o *doctorOptions) readNode(ctx context.Context, args []string) ([]fleet.GP
 	if node.Name, err = os.Hostname(); err != nil {
 		return nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
+	asking, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
 	defer cancel()
 	if node.Status, err = client.Status(asking); err != nil {
-		hardware, readErr := o.hardware.read(ctx)
-		if readErr != nil {
-			return nil, readErr
-		}
-		node.Status = doctor.WithoutPlugin(hardware, inventory.GPUsOnBus(inventory.SysFS(o.hardware.driverRoot)), err, o.now())
+		node.Status, err = statusWithoutPlugin(cmd.Context(), o.driverRoot, err, o.now())
 	}
-	return []fleet.GPUNode{node}, nil
+	return []fleet.GPUNode{node}, err
 }

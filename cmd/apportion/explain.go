@@ -2,10 +2,12 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -16,7 +18,7 @@ import (
 func newExplainCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
-		Short: "Say where something fits, and why it does not fit elsewhere",
+		Short: "Explain where something fits, and why it does not fit elsewhere",
 		Example: `# Why is this pod pending?
 apportion explain pod train-0 -n team-a`,
 	}
@@ -31,8 +33,8 @@ func newExplainPodCommand(connect func(kubeconfig, context string) (*clients, er
 	o := &explainOptions{planFlags: newPlanFlags(connect)}
 	cmd := &cobra.Command{
 		Use:   "pod NAME",
-		Short: "Say where a pending pod fits, and why it does not fit elsewhere",
-		Long: `Looks at every node of the cluster and at every instance type for one pending pod, and
+		Short: "Explain where a pending pod fits, and why it does not fit elsewhere",
+		Long: `Checks every node of the cluster and every instance type for one pending pod, and
 says whether its claims, and all else that it requests, could be met there now, and if
 not, the first thing that is missing. Other pending pods do not count.
 
@@ -43,8 +45,8 @@ apportion explain pod train-0 -n team-a
 apportion explain pod train-0 -n team-a --instance-types 'p5*'`,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
-	o.add(cmd)
-	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "default", "Namespace of the pod.")
+	o.namespace = metav1.NamespaceDefault
+	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")
 	return cmd
 }
 
@@ -52,6 +54,13 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	in, warnings, err := o.input(cmd, true)
 	if err != nil {
 		return err
+	}
+	has := func(namespace string) bool {
+		return slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Namespace == namespace && pod.Name == name })
+	}
+	if !cmd.Flags().Changed("namespace") && !has(o.namespace) && has(metav1.NamespaceDefault) {
+		warnings = append(warnings, fmt.Sprintf("Namespace %s has no pod %q; this is the one in namespace default.", o.namespace, name))
+		o.namespace = metav1.NamespaceDefault
 	}
 	pod, err := o.pod(in.Pods, name)
 	if err != nil {
@@ -92,5 +101,5 @@ func (o *explainOptions) pod(pods []*corev1.Pod, name string) (*corev1.Pod, erro
 		}
 		return pod, nil
 	}
-	return nil, fmt.Errorf("there is no pod %q in namespace %s: give its namespace with -n", name, o.namespace)
+	return nil, fmt.Errorf("there is no pod %q in namespace %s: specify its namespace with -n", name, o.namespace)
 }

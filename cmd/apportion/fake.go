@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fake/fakeroot"
 	"apportion.dev/apportion/pkg/fake/report"
 )
 
@@ -32,8 +35,8 @@ func newFakeCommand() *cobra.Command {
 	o := &fakeOptions{}
 	cmd := &cobra.Command{
 		Use:   "fake",
-		Short: "Make and change a machine with fake GPUs",
-		Long: `A fake machine is a folder that looks like a node with NVIDIA GPUs. Its folder "root" is
+		Short: fakeShort,
+		Long: `A fake machine is a directory that looks like a node with NVIDIA GPUs. Its directory "root" is
 the machine's driver root, with an NVML library like NVIDIA's: the node driver publishes
 the GPUs and hands them to pods as it does with real ones. A machine can be changed while
 it is in use. GPUs are named by index, UUID or PCI address.`,
@@ -45,7 +48,7 @@ apportion fake lose-gpu --gpu 3
 apportion fake show`,
 	}
 	cmd.PersistentFlags().StringVar(&o.machine, "machine", os.Getenv(machineEnv),
-		"Folder of the fake machine (environment: "+machineEnv+").")
+		"Directory of the fake machine (environment: "+machineEnv+").")
 	cmd.AddCommand(
 		o.createCommand(), o.showCommand(), o.productsCommand(), o.addCommand(),
 		o.failCommand(), o.healCommand(), o.xidCommand(), o.conditionCommand(), o.driverVersionCommand(), o.symbolsCommand(),
@@ -97,7 +100,7 @@ func (o *fakeOptions) open() (*fakegpu.Machine, error) {
 	return m, err
 }
 
-var errNoMachine = command.Usagef("--machine is missing: the folder of the fake machine (or set %s)", machineEnv)
+var errNoMachine = command.Usagef("--machine is missing: the directory of the fake machine (or set %s)", machineEnv)
 
 // onGPU is onMachine for a command on one GPU, the one that --gpu names.
 func (o *fakeOptions) onGPU(cmd *cobra.Command, do func(m *fakegpu.Machine, args []string) (string, error)) *cobra.Command {
@@ -115,14 +118,14 @@ func (o *fakeOptions) addGPUFlag(cmd *cobra.Command) *cobra.Command {
 }
 
 func (o *fakeOptions) createCommand() *cobra.Command {
-	var node, gpus, version, library string
+	var node, gpus, version, library, layout string
 	cmd := printing(&cobra.Command{
 		Use:   "create",
-		Short: "Make a fake machine, or keep the one that exists",
-		Long: `Makes a fake machine in a folder. --gpus is a list of products with numbers, or a
+		Short: "Create a fake machine, or keep the one that exists",
+		Long: `Creates a fake machine in a directory. --gpus is a list of products with numbers, or a
 table with a list for each node, from which the entry of --node is taken ("*" is for
 the nodes that have none). At most 16 GPUs. "none" is a machine without GPUs.
-The same node gets the same machine every time. If the folder has one already, only its
+The same node gets the same machine every time. If the directory has one already, only its
 NVML library is replaced.`,
 		Example: `apportion fake create --machine /tmp/machine --node node-a --gpus h100-sxm5-80gb:8
 apportion fake create --machine /tmp/machine --node node-a --gpus 'node-a=a100-sxm4-40gb:2;*=t4:1'`,
@@ -143,7 +146,7 @@ apportion fake create --machine /tmp/machine --node node-a --gpus 'node-a=a100-s
 		if err != nil {
 			return "", err
 		}
-		m, err := fakegpu.Create(o.machine, fakegpu.Spec{Node: node, DriverVersion: version, GPUs: list, Library: path})
+		m, err := fakegpu.Create(o.machine, fakegpu.Spec{Node: node, DriverVersion: version, GPUs: list, Library: path, Layout: fakeroot.Layout(layout)})
 		if err != nil {
 			return "", err
 		}
@@ -154,8 +157,10 @@ apportion fake create --machine /tmp/machine --node node-a --gpus 'node-a=a100-s
 	flags.StringVar(&node, "node", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+").")
 	flags.StringVar(&gpus, "gpus", "", "Products with numbers, such as h100-sxm5-80gb:8,l4:2, or a table by node.")
 	flags.StringVar(&version, "driver-version", fakegpu.DefaultDriverVersion, `Version of the NVIDIA driver, or "none".`)
+	flags.StringVar(&layout, "layout", string(fakeroot.LayoutHost),
+		"Platform whose directories the NVIDIA driver is installed in: host, gpu-operator, gke, bottlerocket, talos or ld-cache.")
 	flags.StringVar(&library, "library", os.Getenv(libraryEnv),
-		"The machine's NVML library; looked for beside this program if empty (environment: "+libraryEnv+").")
+		"The machine's NVML library; looked for beside this executable if empty (environment: "+libraryEnv+").")
 	return cmd
 }
 
@@ -167,7 +172,7 @@ func findLibrary(path string) (string, error) {
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find this program (give --library): %w", err)
+		return "", fmt.Errorf("find this executable (specify --library): %w", err)
 	}
 	folder := filepath.Dir(program)
 	candidates := []string{filepath.Join(folder, "libnvidia-ml.so"), filepath.Join(folder, "../lib/apportion/libnvidia-ml.so")}

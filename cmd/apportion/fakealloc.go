@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -24,11 +26,11 @@ func (o *fakeOptions) allocateCommand() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = o.onGPU(&cobra.Command{
 		Use:   "allocate [SIZE...]",
-		Short: "Allocate GPU memory, and compute, as a program in a container does",
+		Short: "Allocate GPU memory, and compute, as a process in a container does",
 		Long: `Allocates amounts of the GPU's memory one after the other, for the cgroup that the
 command runs in, and frees them at its end. It ends with exit status 3 at the first
 amount that is refused: because of the cgroup's limit, or because the GPU is full. In
-a container it needs the machine's folder, writable, and the GPU's device node.
+a container it needs the machine's directory, writable, and the GPU's device node.
 --gpu may also be the UUID of a MIG device, or "visible": the first GPU or MIG device
 whose device nodes are in /dev. With --sm-percent it keeps the device busy as long as
 it runs; then no SIZE is needed.`,
@@ -68,7 +70,7 @@ apportion fake allocate --gpu visible --sm-percent 40 --hold 9Gi`,
 	})
 	flags := cmd.Flags()
 	flags.BoolVar(&checkDevice, "device-check", true, "Refuse to run where the GPU's device node is not in /dev, as CUDA does.")
-	flags.BoolVar(&p.Hold, "hold", false, "Keep what was allocated until the program is told to end.")
+	flags.BoolVar(&p.Hold, "hold", false, "Keep what was allocated until the process is terminated.")
 	flags.Uint32Var(&p.SMPercent, "sm-percent", 0, "Keep the multiprocessors busy for this part of the time.")
 	return cmd
 }

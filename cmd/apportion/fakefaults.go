@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -112,7 +114,7 @@ of the whole GPU for which NVIDIA's Xid catalog asks for a reset, so does the dr
 	}, func(m *fakegpu.Machine, args []string) (string, error) {
 		xid, err := strconv.ParseUint(args[0], 10, 32)
 		if err != nil {
-			return "", command.Usagef("%q is no XID: give a number", args[0])
+			return "", command.Usagef("%q is not an XID: specify a number", args[0])
 		}
 		if instance < 0 {
 			return fmt.Sprintf("XID %d on GPU %s", xid, o.gpu), m.RaiseXID(o.gpu, xid)
@@ -139,7 +141,7 @@ apportion fake condition --gpu 0 --memory-repair pending
 apportion fake condition --gpu 0 --fabric in-progress`,
 	}, func(m *fakegpu.Machine, _ []string) (string, error) {
 		if said == (fakegpu.Condition{}) && !cmd.Flags().Changed("unit-repair") {
-			return "", command.Usagef("nothing to set: give --recovery-action, --memory-repair, --unit-repair or --fabric")
+			return "", command.Usagef("nothing to set: specify --recovery-action, --memory-repair, --unit-repair or --fabric")
 		}
 		return "condition of GPU " + o.gpu + " set", m.UpdateCondition(o.gpu, func(c *fakegpu.Condition) {
 			c.RecoveryAction = cmp.Or(said.RecoveryAction, c.RecoveryAction)
@@ -163,7 +165,7 @@ func (o *fakeOptions) driverVersionCommand() *cobra.Command {
 		Use:   "driver-version VERSION",
 		Short: "Install another NVIDIA driver, or none",
 		Long: `Installs another version of the driver: the libraries and nvidia-smi in the driver
-root follow. "none" unloads the driver, which fails while programs use it, and takes all
+root follow. "none" unloads the driver, which fails while processes use it, and takes all
 partitions.`,
 		Example: `apportion fake driver-version 570.124.06
 apportion fake driver-version none`,

@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -20,8 +22,8 @@ func (o *fakeOptions) setCommand() *cobra.Command {
 	cmd = o.onGPU(&cobra.Command{
 		Use:   "set",
 		Short: "Set utilization, memory in use and processes of a GPU",
-		Long: `Sets what runs on a GPU; what no flag names stays as it is. --process may be given
-several times, and then names all processes; its fields are pid, memory, type (compute
+		Long: `Sets what runs on a GPU; what no flag names stays as it is. --process may be
+repeated, and then names all processes; its fields are pid, memory, type (compute
 or graphics), mig (UUID of a MIG device) and name.`,
 		Example: `apportion fake set --gpu 0 --utilization 80 --memory-used 20Gi
 apportion fake set --gpu 0 --process pid=4711,memory=10Gi,name=train
@@ -29,7 +31,7 @@ apportion fake set --gpu 0 --idle`,
 	}, func(m *fakegpu.Machine, _ []string) (string, error) {
 		given := cmd.Flags().Changed
 		if !slices.ContainsFunc([]string{"idle", "utilization", "memory-utilization", "memory-used", "process"}, given) {
-			return "", command.Usagef("nothing to set: give --utilization, --memory-utilization, --memory-used, --process or --idle")
+			return "", command.Usagef("nothing to set: specify --utilization, --memory-utilization, --memory-used, --process or --idle")
 		}
 		return "load of GPU " + o.gpu + " set", m.UpdateLoad(o.gpu, func(l *fakegpu.Load) error {
 			if idle {
@@ -82,7 +84,7 @@ func parseProcess(text string) (fakegpu.Process, error) {
 		case "pid":
 			pid, err := strconv.ParseUint(value, 10, 32)
 			if err != nil || pid == 0 {
-				return p, fmt.Errorf("%q is no process id", value)
+				return p, fmt.Errorf("%q is not a process ID", value)
 			}
 			p.PID = uint32(pid)
 		case "memory":
@@ -93,7 +95,7 @@ func parseProcess(text string) (fakegpu.Process, error) {
 			p.MemoryBytes = bytes
 		case "type":
 			if value != "compute" && value != "graphics" {
-				return p, fmt.Errorf("unknown type %q; known are: compute, graphics", value)
+				return p, fmt.Errorf("unknown type %q; valid values: compute, graphics", value)
 			}
 			p.Graphics = value == "graphics"
 		case "mig":
@@ -101,7 +103,7 @@ func parseProcess(text string) (fakegpu.Process, error) {
 		case "name":
 			p.Name = value
 		default:
-			return p, fmt.Errorf("unknown field %q; known are: pid, memory, type, mig, name", key)
+			return p, fmt.Errorf("unknown field %q; valid values: pid, memory, type, mig, name", key)
 		}
 	}
 	if p.PID == 0 {

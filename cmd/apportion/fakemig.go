@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -28,7 +30,7 @@ pending while processes use the GPU, until "reset-gpu".`,
 		Example: "apportion fake mig mode on --gpu 0",
 	}, func(m *fakegpu.Machine, args []string) (string, error) {
 		if args[0] != "on" && args[0] != "off" {
-			return "", command.Usagef("unknown mode %q; known are: on, off", args[0])
+			return "", command.Usagef("unknown mode %q; valid values: on, off", args[0])
 		}
 		return "MIG mode of GPU " + o.gpu + ": " + args[0], m.SetMIGMode(o.gpu, args[0] == "on")
 	})
@@ -38,17 +40,17 @@ func (o *fakeOptions) migCreateCommand() *cobra.Command {
 	start := -1
 	cmd := o.onGPU(&cobra.Command{
 		Use:   "create PROFILE",
-		Short: "Make a partition; the MIG mode is turned on if it is off",
-		Long: `Makes a GPU instance with one compute instance that fills it, under the placement
+		Short: "Create a partition; the MIG mode is turned on if it is off",
+		Long: `Creates a GPU instance with one compute instance that fills it, under the placement
 rules of the product. "apportion fake products" lists the profiles.`,
 		Example: `apportion fake mig create 1g.10gb --gpu 0
 apportion fake mig create 3g.40gb --gpu 0 --start 4`,
 	}, func(m *fakegpu.Machine, args []string) (string, error) {
 		if start < -1 {
-			return "", command.Usagef("--start %d: give the number of a memory slice", start)
+			return "", command.Usagef("--start %d: specify the number of a memory slice", start)
 		}
 		uuid, err := m.CreateMIG(o.gpu, args[0], start)
-		return "made " + uuid, err
+		return "created " + uuid, err
 	})
 	cmd.Flags().IntVar(&start, "start", start, "First memory slice; -1 for the last place where it fits.")
 	return cmd

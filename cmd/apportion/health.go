@@ -19,7 +19,7 @@ type nodeDriver struct{ service.Driver }
 func (d *nodeDriver) addFlags(flags *pflag.FlagSet) {
 	d.Driver = service.DefaultDriver()
 	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver.")
-	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's folder for plugins' data.")
+	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's directory for plugins' data.")
 }
 
 func (d *nodeDriver) client() (control.Client, error) {
@@ -31,12 +31,13 @@ func newHealthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Show the health of this node's GPUs, and what to do",
-		Long: `Asks the driver on this node how well each GPU is, why, since when, and what to do about
-it. ACTION is the value of the GPU's health taint.`,
+		Long: `Asks the driver on this node for each GPU's health, its cause, since when, and what to do
+about it. ACTION is the value of the GPU's health taint.`,
 		Example: `# On a node, as root
 apportion health
-# Everything that is known, with errors that are over
+# All details, including resolved faults
 apportion health -o yaml`,
+		PreRunE: onNodeOnly,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := driver.client()
 			if err != nil {
@@ -68,6 +69,7 @@ unless they happen again. Name the GPU by its UUID, its PCI address or its devic
 GPU that has been removed for good is forgotten.`,
 		Example: `# On a node, as root
 apportion device clear GPU-4f3a1b2c-8d0e-4c55-9d3b-0f6a7c1e2d34`,
+		PreRunE: onNodeOnly,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := driver.client()
 			if err != nil {

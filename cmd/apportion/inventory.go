@@ -1,3 +1,5 @@
+//go:build linux && cgo
+
 package main
 
 import (
@@ -12,8 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fleet/doctor"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -36,10 +40,10 @@ func newInventoryCommand() *cobra.Command {
 	o := &inventoryOptions{output: newOutputFlag("table", "json", "yaml", "slices")}
 	cmd := &cobra.Command{
 		Use:   "inventory",
-		Short: "Show what this node would publish, without a cluster",
+		Short: inventoryShort,
 		Long: `Reads the GPUs of this machine, or fake ones, and shows the devices that the node
-driver would publish. -o json and -o yaml give the facts that were read; -o slices
-gives the ResourceSlice objects.`,
+driver would publish. -o json and -o yaml print the facts that were read; -o slices
+prints the ResourceSlice objects.`,
 		Example: `# This machine's GPUs
 apportion inventory
 # The ResourceSlices of a node with eight H100
@@ -50,9 +54,9 @@ apportion inventory --machine /var/lib/apportion/fake`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --driver-root if empty.")
-	flags.StringVar(&o.driverRoot, "driver-root", "/", "Folder under which the NVIDIA driver is installed.")
+	flags.StringVar(&o.driverRoot, "driver-root", "/", "Directory under which the NVIDIA driver is installed.")
 	flags.StringVar(&o.fake, "fake", "", "Fake GPUs in place of this machine's, such as h100-sxm5-80gb:8.")
-	flags.StringVar(&o.machine, "machine", os.Getenv(machineEnv), `Folder of a fake machine made by "fake create" (environment: `+machineEnv+`).`)
+	flags.StringVar(&o.machine, "machine", os.Getenv(machineEnv), `Directory of a fake machine created by "fake create" (environment: `+machineEnv+`).`)
 	flags.StringVar(&o.nodeName, "node-name", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+"); defaults to the fake machine's, or the host's.")
 	flags.StringVar(&o.driverName, "driver-name", "gpu.apportion.dev", "Name of the DRA driver.")
 	flags.StringSliceVar(&o.exclude, "exclude-devices", nil, "GPUs that are not published: UUIDs, PCI addresses or product names, separated by commas.")
@@ -64,7 +68,7 @@ apportion inventory --machine /var/lib/apportion/fake`,
 func (o *inventoryOptions) complete(cmd *cobra.Command) error {
 	switch other := o.fake + o.nvmlLibrary; {
 	case o.fake != "" && o.nvmlLibrary != "", other != "" && cmd.Flags().Changed("machine"):
-		return command.Usagef("give only one of --fake, --machine and --nvml-library")
+		return command.Usagef("specify only one of --fake, --machine and --nvml-library")
 	case other != "":
 		o.machine = "" // The flag that was given wins over the environment.
 	}
@@ -76,7 +80,7 @@ func (o *inventoryOptions) complete(cmd *cobra.Command) error {
 	if o.nodeName == "" && o.machine == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return fmt.Errorf("find this host's name (give --node-name): %w", err)
+			return fmt.Errorf("find this host's name (specify --node-name): %w", err)
 		}
 		o.nodeName = strings.ToLower(host)
 	}
@@ -97,7 +101,7 @@ func (o *inventoryOptions) run(cmd *cobra.Command) (err error) {
 			return err
 		}
 		if o.machine, err = os.MkdirTemp("", "apportion-inventory-"); err != nil {
-			return fmt.Errorf("make a fake machine: %w", err)
+			return fmt.Errorf("create a fake machine: %w", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(o.machine)) }()
 		if _, err := fakegpu.Create(o.machine, fakegpu.Spec{Node: o.nodeName, GPUs: gpus}); err != nil {
@@ -142,4 +146,14 @@ func (o *inventoryOptions) read(ctx context.Context) (node inventory.Node, err e
 	source := inventory.NewNVML(hardware)
 	defer func() { err = errors.Join(err, source.Close()) }()
 	return source.Snapshot(ctx)
+}
+
+// statusWithoutPlugin is what the hardware tells about this node. why is the reason that the plugin does not answer.
+func statusWithoutPlugin(ctx context.Context, driverRoot string, why error, now time.Time) (fleet.GPUNodeStatus, error) {
+	o := inventoryOptions{driverRoot: driverRoot}
+	node, err := o.read(ctx)
+	if err != nil {
+		return fleet.GPUNodeStatus{}, err
+	}
+	return doctor.WithoutPlugin(node, inventory.GPUsOnBus(inventory.SysFS(driverRoot)), why, now), nil
 }

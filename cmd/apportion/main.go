@@ -1,6 +1,6 @@
-// Command apportion is for people at a terminal: what a node would publish, and
-// fake GPUs to try things with. Installed as kubectl-apportion it is a plugin of
-// kubectl.
+// Command apportion inspects, plans and simulates GPU allocation. Installed as
+// kubectl-apportion it is a plugin of kubectl. It builds without cgo for Linux, macOS and
+// Windows; only the commands that load NVML need Linux and cgo.
 package main
 
 import (

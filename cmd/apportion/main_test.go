@@ -107,6 +107,14 @@ func TestFakeCreateTakesTheNodesEntry(t *testing.T) {
 	}
 }
 
+func TestFakeCreateInstallsTheDriverWhereAPlatformDoes(t *testing.T) {
+	dir := t.TempDir()
+	ok(t, "fake", "create", "--machine", dir, "--node", "n", "--gpus", "t4:1", "--layout", "gke")
+	if _, err := os.Stat(filepath.Join(dir, "root/home/kubernetes/bin/nvidia/lib64/libnvidia-ml.so.1")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestFakeCreateKeepsAMachine(t *testing.T) {
 	dir := machine(t, "h100-sxm5-80gb:2")
 	got := ok(t, "fake", "create", "--machine", dir, "--node", "node-b", "--gpus", "t4", "--driver-version", "570.124.06")
@@ -221,41 +229,42 @@ func TestMistakesAreOneLineAndExit2(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"fly"}, `unknown command "fly"; known are: convert, device, doctor, explain, fake, health, inventory`},
-		{[]string{"fake", "fly"}, "known are: add-gpu, allocate, condition, create, driver-version"},
-		{[]string{"fake", "mig", "fly"}, "known are: create, destroy, mode"},
+		{[]string{"fly"}, `unknown command "fly"; valid values: convert, device, doctor, explain, fake, health, inventory`},
+		{[]string{"fake", "fly"}, "valid values: add-gpu, allocate, condition, create, driver-version"},
+		{[]string{"fake", "mig", "fly"}, "valid values: create, destroy, mode"},
 		{[]string{"fake", "show", "--fly"}, "unknown flag: --fly"},
 		{[]string{"fake", "show", "now"}, `unexpected argument "now"`},
-		{[]string{"fake", "show", "-o", "xml"}, "known are: table, json, yaml"},
-		{[]string{"inventory", "-o", "xml"}, "known are: table, json, yaml, slices"},
+		{[]string{"fake", "show", "-o", "xml"}, "valid values: table, json, yaml"},
+		{[]string{"inventory", "-o", "xml"}, "valid values: table, json, yaml, slices"},
 		{[]string{"fake", "create", "--gpus", "t4"}, "--node is missing"},
 		{[]string{"fake", "create", "--node", "n"}, "--gpus is missing"},
-		{[]string{"fake", "create", "--node", "n", "--gpus", "gtx"}, "known are: a100-pcie-80gb"},
+		{[]string{"fake", "create", "--node", "n", "--gpus", "gtx"}, "valid values: a100-pcie-80gb"},
 		{[]string{"fake", "create", "--node", "n", "--gpus", "t4:17"}, "more than 16"},
 		{[]string{"fake", "create", "--node", "n", "--gpus", "t4", "--driver-version", "x"}, "not a driver version"},
+		{[]string{"fake", "create", "--node", "n", "--gpus", "t4", "--layout", "x"}, "valid values: bottlerocket, gke, gpu-operator, host, ld-cache, talos"},
 		{[]string{"fake", "lose-gpu"}, "--gpu is missing"},
 		{[]string{"fake", "lose-gpu", "--gpu", "5"}, "the machine has: 0 (0000:1b:00.0"},
 		{[]string{"fake", "fail", "--gpu", "0"}, "PROPERTY is missing"},
-		{[]string{"fake", "fail", "colour", "--gpu", "0"}, "known are: architecture"},
-		{[]string{"fake", "fail", "name", "--gpu", "0", "--code", "bad"}, "known are: gpu-is-lost"},
-		{[]string{"fake", "xid", "many", "--gpu", "0"}, "no XID"},
+		{[]string{"fake", "fail", "colour", "--gpu", "0"}, "valid values: architecture"},
+		{[]string{"fake", "fail", "name", "--gpu", "0", "--code", "bad"}, "valid values: gpu-is-lost"},
+		{[]string{"fake", "xid", "many", "--gpu", "0"}, "not an XID"},
 		{[]string{"fake", "condition", "--gpu", "0"}, "nothing to set"},
-		{[]string{"fake", "condition", "--gpu", "0", "--recovery-action", "pray"}, "known are: none, gpu-reset"},
+		{[]string{"fake", "condition", "--gpu", "0", "--recovery-action", "pray"}, "valid values: none, gpu-reset"},
 		{[]string{"fake", "condition", "--gpu", "0", "--fabric", "in-progress"}, "no NVSwitch fabric"},
 		{[]string{"fake", "condition", "--gpu", "0", "--memory-repair", "failed"}, "older than Ampere"},
 		{[]string{"fake", "set", "--gpu", "0"}, "nothing to set"},
 		{[]string{"fake", "set", "--gpu", "0", "--utilization", "101"}, "0 to 100"},
 		{[]string{"fake", "set", "--gpu", "0", "--memory-used", "much"}, "not an amount of memory"},
-		{[]string{"fake", "set", "--gpu", "0", "--process", "pid=1,colour=red"}, "known are: pid, memory, type, mig, name"},
+		{[]string{"fake", "set", "--gpu", "0", "--process", "pid=1,colour=red"}, "valid values: pid, memory, type, mig, name"},
 		{[]string{"fake", "set", "--gpu", "0", "--process", "name=x"}, "pid is missing"},
-		{[]string{"fake", "set", "--gpu", "0", "--process", "pid=1,type=art"}, "known are: compute, graphics"},
+		{[]string{"fake", "set", "--gpu", "0", "--process", "pid=1,type=art"}, "valid values: compute, graphics"},
 		{[]string{"fake", "mig", "create", "1g.5gb", "--gpu", "0"}, "a Tesla T4 has no MIG"},
-		{[]string{"fake", "mig", "mode", "maybe", "--gpu", "0"}, "known are: on, off"},
+		{[]string{"fake", "mig", "mode", "maybe", "--gpu", "0"}, "valid values: on, off"},
 		{[]string{"fake", "driver-version", "latest"}, "not a driver version"},
 		{[]string{"fake", "symbols", "hide", "printf"}, "not an NVML function"},
-		{[]string{"fake", "add-gpu", "gtx"}, "known are: a100-pcie-80gb"},
+		{[]string{"fake", "add-gpu", "gtx"}, "valid values: a100-pcie-80gb"},
 		{[]string{"fake", "add-gpu", "--slot", "16"}, "no slot 16"},
-		{[]string{"inventory", "--fake", "gtx"}, "known are: a100-pcie-80gb"},
+		{[]string{"inventory", "--fake", "gtx"}, "valid values: a100-pcie-80gb"},
 		{[]string{"inventory", "--fake", "t4", "--machine", "/tmp"}, "only one of"},
 		{[]string{"inventory", "--nvml-library", "/nowhere/libnvidia-ml.so.1"}, "no such file"},
 		{[]string{"inventory", "--fake", "t4", "--exclude-devices", "0"}, "PCI address"},
@@ -416,7 +425,7 @@ func TestInventoryAsSlices(t *testing.T) {
 		devices += len(slice.Spec.Devices)
 		counters += len(slice.Spec.SharedCounters)
 	}
-	if devices < 2 || counters != 2 {
+	if devices != 52 || counters != 2 {
 		t.Errorf("%d devices and %d counter sets for 2 GPUs", devices, counters)
 	}
 }

@@ -3,18 +3,15 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
-	"os"
-	"os/exec"
-	"runtime"
-	"runtime/debug"
 	"strconv"
-	"syscall"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/gpumap/feed"
@@ -28,9 +25,9 @@ type feedFlags struct {
 	feed feed.Options
 }
 
-func (o *feedFlags) add(cmd *cobra.Command) {
-	o.addCluster(cmd)
-	cmd.Flags().StringVar(&o.feed.Prometheus, "prometheus", "", "URL of a Prometheus with the exporter's metrics; without one, up to 100 exporters are asked.")
+func (o *feedFlags) add(cmd *cobra.Command, namespaceUsage string) {
+	o.addCluster(cmd, namespaceUsage)
+	cmd.Flags().StringVar(&o.feed.Prometheus, "prometheus", "", "URL of a Prometheus with the exporter's metrics; without one, up to 100 exporters are scraped.")
 }
 
 // follow maps the cluster while use runs.
@@ -53,6 +50,7 @@ type mapOptions struct {
 	noBrowser, shared bool
 	hosts, proxies    []string
 	proxy             server.Proxy
+	metricsAddress    string
 }
 
 func newMapCommand(s surroundings) *cobra.Command {
@@ -62,24 +60,25 @@ func newMapCommand(s surroundings) *cobra.Command {
 		Short: "Show the cluster's GPUs in a browser",
 		Long: `Serves a page on this machine that shows every GPU and who holds it, why pods wait, what is
 broken or wasted, and what would happen if manifests were applied or a node was drained.
-It reads the cluster with your kubeconfig, writes nothing, and ends with Ctrl-C.`,
+It reads the cluster with your kubeconfig, writes nothing, and stops on Ctrl-C.`,
 		Example: `# Open the map
 apportion map
 # With prices for what-if, and metrics from Prometheus
 apportion map --instance-types types.yaml --prometheus http://localhost:9090`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
-	o.add(cmd)
+	o.add(cmd, "Open the page filtered to this namespace.")
 	o.addNewNodes(cmd)
 	flags := cmd.Flags()
 	flags.Uint16Var(&o.port, "port", 0, "Port to listen on; a free one by default.")
+	flags.StringVar(&o.metricsAddress, "metrics-address", "", "Address for /healthz, /readyz and /metrics, such as :8081; disabled if empty.")
 	flags.BoolVar(&o.noBrowser, "no-browser", false, "Only print the address.")
 	flags.StringSliceVar(&o.hosts, "hosts", nil, "Names under which the map is reached, beside localhost.")
 	flags.BoolVar(&o.shared, "shared", false, "Listen on all addresses, and show each user of the cluster the names that they may see. The chart sets it.")
-	flags.StringSliceVar(&o.proxies, "trusted-proxies", nil, "With --shared: networks, such as 10.1.2.0/24, whose user and group headers are believed.")
+	flags.StringSliceVar(&o.proxies, "trusted-proxies", nil, "With --shared: networks, such as 10.1.2.0/24, whose user and group headers are trusted.")
 	flags.StringVar(&o.proxy.UserHeader, "user-header", "X-Forwarded-User", "Header in which a trusted proxy names the user.")
 	flags.StringVar(&o.proxy.GroupHeader, "group-header", "X-Forwarded-Groups", "Header in which it names the user's groups.")
-	flags.StringVar(&o.feed.ExporterNamespace, "exporter-namespace", "", "Ask the exporters of this namespace at their own addresses, not through the API server.")
+	flags.StringVar(&o.feed.ExporterNamespace, "exporter-namespace", "", "Scrape the exporters of this namespace at their own addresses, not through the API server.")
 	return cmd
 }
 
@@ -87,15 +86,12 @@ func (o *mapOptions) run(cmd *cobra.Command) (err error) {
 	for _, text := range o.proxies {
 		prefix, err := netip.ParsePrefix(text)
 		if err != nil || !o.shared {
-			return command.Usagef("--trusted-proxies %q: give networks such as 10.1.2.0/24, and --shared", text)
+			return command.Usagef("--trusted-proxies %q: specify networks such as 10.1.2.0/24, and --shared", text)
 		}
 		o.proxy.Addresses = append(o.proxy.Addresses, prefix)
 	}
 	if o.feed.InstanceTypes, err = o.types(&manifests.Objects{}); err != nil {
 		return err
-	}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(25) // Most of the heap is packed objects, which cost the collector little.
 	}
 	host := "127.0.0.1"
 	if o.shared {
@@ -103,37 +99,48 @@ func (o *mapOptions) run(cmd *cobra.Command) (err error) {
 	}
 	listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(int(o.port))))
 	if err != nil {
-		return fmt.Errorf("%w; give another --port", err)
+		return fmt.Errorf("%w; specify another --port", err)
 	}
 	defer listener.Close()
-	return o.follow(cmd.Context(), func(ctx context.Context, f *feed.Feed) error {
-		access, address := server.ByCluster(o.feed.Client, o.proxy), "http://"+listener.Addr().String()+"/"
-		if !o.shared {
-			token := rand.Text()
-			access, address = server.ByToken(token), address+"#token="+token
+	monitor := server.NewMonitor()
+	group, ctx := errgroup.WithContext(cmd.Context())
+	if o.metricsAddress != "" {
+		probes, err := net.Listen("tcp", o.metricsAddress)
+		if err != nil {
+			return fmt.Errorf("--metrics-address: %w", err)
 		}
-		fmt.Fprintln(cmd.OutOrStdout(), "The map is at", address)
-		if !o.shared && !o.noBrowser {
-			if err := openBrowser(address); err != nil {
-				fmt.Fprintln(cmd.ErrOrStderr(), "Open it in a browser, as none could be started:", err)
-			}
+		group.Go(func() error { return server.Serve(ctx, probes, monitor) })
+	}
+	group.Go(func() error {
+		err := o.follow(ctx, func(ctx context.Context, f *feed.Feed) error { return o.serve(ctx, cmd, listener, f, monitor) })
+		if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
+			return nil // It was stopped before it had read the cluster.
 		}
-		return server.Serve(ctx, listener, server.Handler(f, access, o.hosts))
+		return err
 	})
+	return group.Wait()
 }
 
-// openBrowser does nothing without a desktop. It does not wait, as the browser may outlive the map.
-func openBrowser(address string) error {
-	program := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		program = "open"
-	} else if os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
-		return nil
+// serve prints the map's address and answers there until ctx ends.
+func (o *mapOptions) serve(ctx context.Context, cmd *cobra.Command, listener net.Listener, f *feed.Feed, monitor *server.Monitor) error {
+	address := url.URL{Scheme: "http", Host: listener.Addr().String(), Path: "/"}
+	if o.namespace != "" {
+		address.RawQuery = url.Values{"namespace": {o.namespace}}.Encode()
 	}
-	browser := exec.Command(program, address)
-	browser.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of the reach of Ctrl-C
-	if err := browser.Start(); err != nil {
+	access := server.ByCluster(o.feed.Client, o.proxy)
+	if !o.shared {
+		token := rand.Text()
+		access, address.Fragment = server.ByToken(token), "token="+token
+	}
+	if _, err := fmt.Fprintln(cmd.OutOrStdout(), "The map is at", &address); err != nil {
 		return err
 	}
-	return browser.Process.Release()
+	if !o.shared && !o.noBrowser {
+		if err := openBrowser(address.String()); err != nil {
+			if err := warn(cmd.ErrOrStderr(), []string{"No browser could be started, so open the address yourself: " + err.Error()}); err != nil {
+				return err
+			}
+		}
+	}
+	return monitor.Serve(ctx, listener, f, server.Handler(f, access, o.hosts))
 }

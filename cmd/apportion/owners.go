@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,10 +13,10 @@ import (
 
 // ownersOptions are the flags of "owners".
 type ownersOptions struct {
-	shown               report.Options
-	kubeconfig, context string
-	socket              string
-	watch               bool
+	clusterFlags
+	shown                report.Options
+	socket               string
+	watch, allNamespaces bool
 	surroundings
 }
 
@@ -52,17 +54,16 @@ apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/o
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file (environment: KUBECONFIG).")
-	flags.StringVar(&o.context, "context", "", "Context of the kubeconfig file.")
+	o.addClusterFlags(flags, "Only claims in this namespace; all namespaces by default.")
+	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Claims in all namespaces, even with --namespace.")
 	flags.StringVar(&o.shown.Driver, "driver-name", "gpu.apportion.dev", "Name of the DRA driver.")
 	flags.StringVar(&o.socket, "socket", "", "Socket of the node driver's ownership service, in place of the API server.")
 	flags.StringVar(&o.shown.Node, "node", "", "Only the GPUs of this node.")
-	flags.StringVarP(&o.shown.Namespace, "namespace", "n", "", "Only claims in this namespace; all namespaces by default.")
 	flags.StringVar(&o.shown.Pod, "pod", "", "Only what this pod uses, as name or namespace/name.")
 	flags.StringVar(&o.shown.GPU, "gpu", "", "Only this GPU with its partitions and shares, or only this partition: UUID or device name.")
 	flags.Var(by, "by", "Sum up by namespace, workload or node.")
 	flags.VarP(output, "output", "o", "Output format.")
-	flags.BoolVarP(&o.watch, "watch", "w", false, "Show it again whenever something has changed.")
+	flags.BoolVarP(&o.watch, "watch", "w", false, "Print again after every change.")
 	return cmd
 }
 
@@ -70,14 +71,17 @@ apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/o
 func (o *ownersOptions) complete(cmd *cobra.Command) error {
 	for _, name := range []string{"kubeconfig", "context", "node", "driver-name"} {
 		if o.socket != "" && cmd.Flags().Changed(name) {
-			return command.Usagef("give only one of --socket and --%s", name)
+			return command.Usagef("specify only one of --socket and --%s", name)
 		}
 	}
 	// An unset shell variable must not widen what is shown.
 	for _, name := range []string{"socket", "node", "namespace", "pod", "gpu", "driver-name"} {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
-			return command.Usagef("--%s is empty: give a value, or leave it out", name)
+			return command.Usagef("--%s is empty: specify a value, or omit the flag", name)
 		}
+	}
+	if !o.allNamespaces {
+		o.shown.Namespace = o.namespace
 	}
 	if o.shown.By != "" && (o.shown.Pod != "" || o.shown.GPU != "") {
 		return command.Usagef("--by cannot be combined with --pod and --gpu, as what they leave out would be missing from the sums")
@@ -112,7 +116,9 @@ func (o *ownersOptions) source() (report.Source, error) {
 		return &report.Node{Client: client, Socket: o.socket, Namespace: o.shown.Namespace}, err
 	}
 	clients, err := o.connect(o.kubeconfig, o.context)
-	if err != nil {
+	if errors.Is(err, errNoCluster) {
+		return nil, fmt.Errorf("%w: specify --kubeconfig, or --socket on a node", errNoCluster)
+	} else if err != nil {
 		return nil, err
 	}
 	return &report.Cluster{Typed: clients.typed, Metadata: clients.metadata, Options: &o.shown}, nil

@@ -129,7 +129,7 @@ func TestOwnersFromAServer(t *testing.T) {
 		{"forbidden watch", []string{"-w", "--kubeconfig", kubeconfig(t, denying.URL)}, "in all namespaces: give --namespace for one in which you may, or ask for that right (no; to \\x1b[2Jall)"},
 		{"unreachable", []string{"--kubeconfig", kubeconfig(t, closed.URL)}, "the API server cannot be reached: check --kubeconfig and --context"},
 		{"unreachable watch", []string{"-w", "--kubeconfig", kubeconfig(t, closed.URL)}, "the API server cannot be reached: check --kubeconfig and --context"},
-		{"no kubeconfig", nil, "no cluster is configured: give --kubeconfig"},
+		{"no kubeconfig", nil, "no cluster is configured: specify --kubeconfig"},
 		{"no such kubeconfig", []string{"--kubeconfig", "/nowhere/config"}, "read the kubeconfig: stat /nowhere/config: no such file"},
 		{"no such context", []string{"--kubeconfig", kubeconfig(t, closed.URL), "--context", "z"}, `read the kubeconfig: context "z" does not exist`},
 		{"no socket", []string{"--socket", "/nowhere/ownership.sock"}, "there is no socket /nowhere/ownership.sock: is the node driver running here, with --ownership?"},

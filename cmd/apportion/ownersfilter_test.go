@@ -107,8 +107,8 @@ func TestMistakesWithOwners(t *testing.T) {
 		want string
 	}{
 		{[]string{"now"}, `unexpected argument "now"`},
-		{[]string{"-o", "slices"}, "known are: table, wide, json, yaml"},
-		{[]string{"--by", "pod"}, "known are: namespace, workload, node"},
+		{[]string{"-o", "slices"}, "valid values: table, wide, json, yaml"},
+		{[]string{"--by", "pod"}, "valid values: namespace, workload, node"},
 		{[]string{"--pod", "a/b/c"}, `--pod "a/b/c" is neither a name nor namespace/name`},
 		{[]string{"--pod", "/b"}, `--pod "/b" is neither a name nor namespace/name`},
 		{[]string{"--pod", "a/"}, `--pod "a/" is neither a name nor namespace/name`},
@@ -119,9 +119,9 @@ func TestMistakesWithOwners(t *testing.T) {
 		{[]string{"--node", ""}, "--node is empty"},
 		{[]string{"--by", "node", "--gpu", "gpu-0"}, "--by cannot be combined with --pod and --gpu"},
 		{[]string{"--by", "node", "--pod", "x"}, "--by cannot be combined with --pod and --gpu"},
-		{[]string{"--socket", "/x", "--node", "n"}, "give only one of --socket and --node"},
-		{[]string{"--socket", "/x", "--kubeconfig", "n"}, "give only one of --socket and --kubeconfig"},
-		{[]string{"--socket", "/x", "--context", "n"}, "give only one of --socket and --context"},
+		{[]string{"--socket", "/x", "--node", "n"}, "specify only one of --socket and --node"},
+		{[]string{"--socket", "/x", "--kubeconfig", "n"}, "specify only one of --socket and --kubeconfig"},
+		{[]string{"--socket", "/x", "--context", "n"}, "specify only one of --socket and --context"},
 	} {
 		code, stdout, stderr := call(t, append([]string{"owners"}, test.args...)...)
 		if code != 2 || stdout != "" || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, test.want) {

@@ -24,7 +24,7 @@ func (f *outputFlag) Type() string   { return strings.Join(f.allowed, "|") }
 
 func (f *outputFlag) Set(value string) error {
 	if !slices.Contains(f.allowed, value) {
-		return fmt.Errorf("known are: %s", strings.Join(f.allowed, ", "))
+		return fmt.Errorf("valid values: %s", strings.Join(f.allowed, ", "))
 	}
 	f.value = value
 	return nil

@@ -47,7 +47,7 @@ func terminalSize(out io.Writer) (width, height int, ok bool) {
 
 // displayName is how the program is called: "kubectl apportion" for a plugin.
 func displayName(program string) string {
-	if plugin, ok := strings.CutPrefix(filepath.Base(program), "kubectl-"); ok {
+	if plugin, ok := strings.CutPrefix(strings.TrimSuffix(strings.ToLower(filepath.Base(program)), ".exe"), "kubectl-"); ok {
 		return "kubectl " + plugin
 	}
 	return "apportion"
@@ -56,14 +56,16 @@ func displayName(program string) string {
 func newRootCommand(name string, s surroundings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apportion",
-		Short: "Look at GPUs and at who holds them, and make fake ones",
-		Long: `Apportion is a Dynamic Resource Allocation driver for NVIDIA GPUs. This program shows
+		Short: "Inspect, plan and simulate GPU allocation",
+		Long: `Apportion is a Dynamic Resource Allocation driver for NVIDIA GPUs. This command shows
 what a node would publish, without a cluster; who holds the GPUs of a cluster; and which
-nodes pods need. It also makes fake GPUs.`,
+nodes pods need. It also creates fake GPUs.`,
 		Example: `# What would this node publish?
 apportion inventory
-# How well are this node's GPUs?
+# Check the health of this node's GPUs
 apportion health
+# Are the GPU nodes ready?
+apportion doctor
 # Who holds the cluster's GPUs?
 apportion owners
 # The same and more, in a browser
@@ -82,7 +84,7 @@ apportion inventory --fake h100-sxm5-80gb:8`,
 	return cmd
 }
 
-// complete writes the program's name into the examples of a command and those below it, and
+// complete writes the program's name into the help of a command and those below it, and
 // makes them reject arguments that their usage does not name. A command that only holds others
 // shows its help.
 func complete(cmd *cobra.Command, name string) {
@@ -90,6 +92,7 @@ func complete(cmd *cobra.Command, name string) {
 		complete(c, name)
 	}
 	cmd.Example = strings.NewReplacer("\napportion ", "\n  "+name+" ", "\n", "\n  ").Replace("\n" + cmd.Example)[1:]
+	cmd.Long = strings.ReplaceAll(cmd.Long, `"apportion `, `"`+name+" ")
 	cmd.Args = checkArguments
 	if !cmd.Runnable() {
 		cmd.Args = unknownCommand
@@ -107,7 +110,7 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 			known = append(known, c.Name())
 		}
 	}
-	return command.Usagef("unknown command %q; known are: %s", args[0], strings.Join(known, ", "))
+	return command.Usagef("unknown command %q; valid values: %s", args[0], strings.Join(known, ", "))
 }
 
 // checkArguments is a [cobra.PositionalArgs] that follows the usage, such as "NAME",

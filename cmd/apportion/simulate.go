@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/internal/display"
@@ -25,9 +27,7 @@ const errNotPlaced = command.Status(3)
 
 // planFlags are the flags that "simulate" and "explain" have in common.
 type planFlags struct {
-	kubeconfig    string
-	context       string
-	namespace     string
+	clusterFlags
 	files         []string
 	recursive     bool
 	instanceTypes []string
@@ -50,27 +50,26 @@ func newPlanFlags(connect func(kubeconfig, context string) (*clients, error)) pl
 	}
 }
 
-func (o *planFlags) add(cmd *cobra.Command) {
-	o.addCluster(cmd)
+func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
+	o.addCluster(cmd, namespaceUsage)
 	o.addNewNodes(cmd)
 	flags := cmd.Flags()
-	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or folder of manifests, - for standard input. May be given several times.")
-	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subfolders too.")
+	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
+	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
 	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
 	flags.VarP(o.output, "output", "o", "Output format.")
 }
 
-func (o *planFlags) addCluster(cmd *cobra.Command) {
+func (o *planFlags) addCluster(cmd *cobra.Command, namespaceUsage string) {
 	flags := cmd.Flags()
-	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file (environment: KUBECONFIG).")
-	flags.StringVar(&o.context, "context", "", "Context of the kubeconfig file.")
+	o.addClusterFlags(flags, namespaceUsage)
 	flags.StringVar(&o.driverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
 }
 
 func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&o.instanceTypes, "instance-types", nil, `What new nodes may become: names or patterns of the catalog ("p5*"), and files of instance types; all of the catalog by default.`)
-	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes can be had, for instance types whose zones no file gives.")
+	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes are available, for instance types whose zones no file lists.")
 	flags.StringVar(&o.driverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
 	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")
 	flags.BoolVar(&o.migMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode on new nodes.")
@@ -93,12 +92,8 @@ func (o *planFlags) types(files *manifests.Objects) ([]*simulate.InstanceType, e
 
 // read loads the files.
 func (o *planFlags) read(cmd *cobra.Command, known []*schedulingv1.PriorityClass) (*manifests.Objects, error) {
-	namespace := o.namespace
-	if namespace == "" {
-		namespace = "default"
-	}
 	files, err := manifests.Load(o.files, manifests.Options{
-		Stdin: cmd.InOrStdin(), Recursive: o.recursive, Namespace: namespace, PriorityClasses: known,
+		Stdin: cmd.InOrStdin(), Recursive: o.recursive, Namespace: cmp.Or(o.namespace, metav1.NamespaceDefault), PriorityClasses: known,
 	})
 	if err != nil {
 		return nil, command.Usage(err)
@@ -115,6 +110,9 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*simulate.Input, []
 		c, err := o.connect(o.kubeconfig, o.context)
 		if err != nil {
 			return nil, nil, err
+		}
+		if !cmd.Flags().Changed("namespace") || o.namespace == "" {
+			o.namespace = cmp.Or(c.namespace, metav1.NamespaceDefault)
 		}
 		objects, err := live.Read(cmd.Context(), c.typed)
 		if err != nil {
@@ -156,7 +154,7 @@ func newSimulateCommand(connect func(kubeconfig, context string) (*clients, erro
 exist and on new ones, and shows the new nodes: what they may become, the pods on them,
 their devices, and what stays unused. For a pod without a place it shows why.
 
-Deployments, StatefulSets, ReplicaSets and Jobs count as the pods that they make. Without
+Deployments, StatefulSets, ReplicaSets and Jobs count as the pods that they create. Without
 --cluster, the DeviceClasses of the driver need not be among the files.
 
 With policy predict, devices are those that kube-scheduler will choose. With best-fit, pods
@@ -169,22 +167,21 @@ apportion simulate -f manifests/ --instance-types 'p5*,g6*'
 apportion simulate -f manifests/ --instance-types types.yaml --policy best-fit
 # What does the cluster need for its pending pods, and for this one beside them?
 apportion simulate --cluster -f pod.yaml
-# Where would the pods of this node go? Which nodes can go?
+# Where would the pods of this node go? Which nodes can be removed?
 apportion simulate --cluster --drain node-7
 apportion simulate --cluster --consolidate`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
-	o.add(cmd)
+	o.add(cmd, `Namespace of objects in files that name none; with --cluster the context's, otherwise "default".`)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from what the cluster has now.")
-	cmd.Flags().StringSliceVar(&o.drain, "drain", nil, "Nodes to do without: their pods are placed, too.")
-	cmd.Flags().BoolVar(&o.consolidate, "consolidate", false, "Show which nodes with devices can go because their pods fit on others.")
-	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", "Namespace of objects in files that name none (default: default).")
+	cmd.Flags().StringSliceVar(&o.drain, "drain", nil, "Nodes to drain: their pods are placed elsewhere.")
+	cmd.Flags().BoolVar(&o.consolidate, "consolidate", false, "Show which nodes with devices can be removed because their pods fit on others.")
 	return cmd
 }
 
 func (o *simulateOptions) run(cmd *cobra.Command) error {
 	if len(o.files) == 0 && !o.cluster {
-		return command.Usagef("nothing to simulate: give manifests with -f, or --cluster")
+		return command.Usagef("nothing to simulate: specify manifests with -f, or --cluster")
 	}
 	in, warnings, err := o.input(cmd, o.cluster)
 	if err != nil {

@@ -184,18 +184,18 @@ func TestSimulateWrongly(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, exitUsage, "nothing to simulate: give manifests with -f, or --cluster"},
-		{[]string{"-f", "nowhere"}, exitUsage, "there is no file or folder nowhere"},
+		{nil, exitUsage, "nothing to simulate: specify manifests with -f, or --cluster"},
+		{[]string{"-f", "nowhere"}, exitUsage, "there is no file or directory nowhere"},
 		{[]string{"-f", bad}, exitUsage, bad + `, document 1 (line 1): Pod a\x1b: unknown field "spec.nodes": correct or remove what is named`},
-		{[]string{"-f", demos + "packing", "--instance-types", "p5.49xlarge"}, exitUsage, `unknown instance type "p5.49xlarge"; known are: p5.4`},
+		{[]string{"-f", demos + "packing", "--instance-types", "p5.49xlarge"}, exitUsage, `unknown instance type "p5.49xlarge"; similar names: p5.4`},
 		{[]string{"-f", demos + "packing", "--instance-types", "z*"}, exitUsage, `instance types "z*": no type has such a name`},
 		{[]string{"-f", demos + "packing", "--instance-types", "none.yaml"}, exitUsage, "instance types in none.yaml: there is no such file"},
 		{[]string{"-f", demos + "packing", "--instance-types", plugin}, exitUsage, "instance type p5.48xlarge: its allocatable names nvidia.com/gpu, which comes from devices of DeviceClass gpu.apportion.dev: leave it out"},
 		{[]string{"-f", demos + "packing", "--driver-version", "new"}, exitUsage, `driver version "new" is not a version`},
-		{[]string{"-f", demos + "packing", "--policy", "worst-fit"}, exitUsage, "known are: predict, best-fit"},
-		{[]string{"-f", demos + "packing", "-o", "table"}, exitUsage, "known are: text, json, yaml"},
+		{[]string{"-f", demos + "packing", "--policy", "worst-fit"}, exitUsage, "valid values: predict, best-fit"},
+		{[]string{"-f", demos + "packing", "-o", "table"}, exitUsage, "valid values: text, json, yaml"},
 		{[]string{"-f", demos + "packing", "more"}, exitUsage, `unexpected argument "more"`},
-		{[]string{"--cluster"}, exitFailure, "no cluster is configured: give --kubeconfig"},
+		{[]string{"--cluster"}, exitFailure, "no cluster is configured: specify --kubeconfig"},
 	} {
 		code, stdout, stderr := call(t, append([]string{"simulate"}, test.args...)...)
 		if code != test.code || stdout != "" || !strings.Contains(stderr, test.want) || strings.Count(stderr, "\n") != 1 || strings.Contains(stderr, "\x1b") {
@@ -303,7 +303,7 @@ metadata: {name: settings}
 		t.Fatal(err)
 	}
 	stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
-	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, along with any pods they create (give those as Pods): ConfigMap settings\n" {
+	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, along with any pods they create (specify those as Pods): ConfigMap settings\n" {
 		t.Fatalf("%v, %s", err, stderr)
 	}
 	check(t, withoutReasons(stdout), `
@@ -398,8 +398,8 @@ func TestExplainWrongly(t *testing.T) {
 		args, want string
 	}{
 		{"explain pod", "NAME is missing"},
-		{"explain pods", `unknown command "pods"; known are: pod`},
-		{"explain pod lost --instance-types g6.xlarge", `there is no pod "lost" in namespace default: give its namespace with -n`},
+		{"explain pods", `unknown command "pods"; valid values: pod`},
+		{"explain pod lost --instance-types g6.xlarge", `there is no pod "lost" in namespace default: specify its namespace with -n`},
 		{"explain pod running -n team-a --instance-types g6.xlarge", "pod team-a/running is not pending: it is on node node-a"},
 	} {
 		_, _, err := planCommand(t, fakeCluster(t, planObjects()...), strings.Fields(test.args)...)

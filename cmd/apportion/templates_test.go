@@ -235,17 +235,17 @@ func TestTemplatesMistakesAreOneLineAndExit2(t *testing.T) {
 		want string
 	}{
 		{[]string{"p5.48xlarge"}, `unexpected argument "p5.48xlarge"`},
-		{[]string{"--instance-type", "p5.48xlrge"}, `unknown instance type "p5.48xlrge"; known are: p5.48xlarge`},
+		{[]string{"--instance-type", "p5.48xlrge"}, `unknown instance type "p5.48xlrge"; similar names: p5.48xlarge`},
 		{[]string{"--instance-type", "m7.huge"}, "with a file of instance types (--types)"},
 		{[]string{"--instance-type", "p5.48xlarge", "-o", "table"}, "-o table is for the list"},
-		{[]string{"--instance-type", "p5.48xlarge", "-o", "xml"}, "known are: table, json, yaml"},
+		{[]string{"--instance-type", "p5.48xlarge", "-o", "xml"}, "valid values: table, json, yaml"},
 		{[]string{"--instance-type", "p5.48xlarge", "--driver-version", "new"}, `driver version "new" is not a version`},
 		{[]string{"--instance-type", "p5.48xlarge", "--driver-name", "GPU"}, `driver name "GPU"`},
 		{[]string{"--instance-type", "p5.48xlarge", "--sharing-min-memory", "much"}, `--sharing-min-memory "much" is not an amount`},
 		{[]string{"--instance-type", "p5.48xlarge", "--sharing-reserved-memory", "much"}, `--sharing-reserved-memory "much" is not an amount`},
 		{[]string{"--instance-type", "p5.48xlarge", "--sharing-max-shares", "-1"}, "number of shares -1 is negative"},
 		{[]string{"--types", "/nowhere/types.yaml"}, "/nowhere/types.yaml: no such file"},
-		{[]string{"--types", bad}, `instance type "a": unknown GPU product "gtx"; known are: a100-pcie-80gb`},
+		{[]string{"--types", bad}, `instance type "a": unknown GPU product "gtx"; valid values: a100-pcie-80gb`},
 	} {
 		code, stdout, stderr := call(t, append([]string{"templates"}, test.args...)...)
 		if code != 2 || stdout != "" || strings.Count(stderr, "\n") != 1 ||

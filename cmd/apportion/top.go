@@ -28,7 +28,7 @@ apportion top --sort util
 # What does one team hold, as plain text?
 apportion top --once --filter team-a/`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			view.Order = order.value
+			view.Order, view.Namespace = order.value, o.namespace
 			// Lines of the log would tear the screen, which itself says when it is stale.
 			return o.follow(klog.NewContext(cmd.Context(), logr.Discard()), func(ctx context.Context, f *feed.Feed) error {
 				if _, _, isTerminal := s.terminal(cmd.OutOrStdout()); once || !isTerminal {
@@ -36,15 +36,15 @@ apportion top --once --filter team-a/`,
 				}
 				screen, err := tcell.NewScreen()
 				if err != nil {
-					return fmt.Errorf("use the terminal: %w; give --once for plain text", err)
+					return fmt.Errorf("use the terminal: %w; specify --once for plain text", err)
 				}
 				return top.Run(ctx, screen, f.Map, view)
 			})
 		},
 	}
-	o.add(cmd)
+	o.add(cmd, "Only GPUs with a claim in this namespace; all GPUs by default.")
 	cmd.Flags().Var(order, "sort", "Order of the lines.")
 	cmd.Flags().StringVar(&view.Filter, "filter", "", "Words that lines must all contain.")
-	cmd.Flags().BoolVar(&once, "once", false, "Print the table and end, as without a terminal.")
+	cmd.Flags().BoolVar(&once, "once", false, "Print the table and exit, as without a terminal.")
 	return cmd
 }

@@ -21,7 +21,7 @@ func Config(kubeconfig, userAgent string) (*rest.Config, error) {
 		config, err = clientcmd.BuildConfigFromFlags("", kubeconfig)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find the API server: %w; run in a pod or give --kubeconfig", err)
+		return nil, fmt.Errorf("find the API server: %w; run in a pod or specify --kubeconfig", err)
 	}
 	config.UserAgent = userAgent
 	return config, nil

@@ -71,7 +71,7 @@ func (v gpuView) createMIG(profileName string, start int) (string, error) {
 		return "", fmt.Errorf("the profile %s has no compute instance that fills it", p.Name)
 	}
 	if _, ret := v.addCompute(gi, migrules.ComputeProfiles(p)[i], nil); ret != nvml.SUCCESS {
-		return "", fmt.Errorf("make the compute instance of a %s: %w", p.Name, ret)
+		return "", fmt.Errorf("create the compute instance of a %s: %w", p.Name, ret)
 	}
 	return migUUID(v.uuid, *gi, gi.Compute[0]), nil
 }

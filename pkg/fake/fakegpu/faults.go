@@ -238,7 +238,7 @@ func (m *Machine) SetDriverVersion(version string) (err error) {
 	if version == "" {
 		release, err := m.holdDriver(unix.LOCK_EX | unix.LOCK_NB)
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return errors.New("the driver cannot be unloaded: first stop the programs that use NVML or allocate memory")
+			return errors.New("the driver cannot be unloaded: first stop the processes that use NVML or allocate memory")
 		}
 		if err != nil {
 			return err

@@ -50,7 +50,7 @@ type Machine struct {
 func machineAt(dir string) (*Machine, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, fmt.Errorf("the folder of the fake machine: %w", err)
+		return nil, fmt.Errorf("the directory of the fake machine: %w", err)
 	}
 	m := &Machine{store: &store{dir: dir}, root: fakeroot.Root{Dir: filepath.Join(dir, "root")}}
 	m.library = newLibrary(m)
@@ -71,7 +71,7 @@ func Create(dir string, spec Spec) (machine *Machine, err error) {
 	}
 	st.dir = m.store.dir
 	if err := os.MkdirAll(m.store.dir, 0o755); err != nil {
-		return nil, fmt.Errorf("make the folder of the fake machine: %w", err)
+		return nil, fmt.Errorf("create the directory of the fake machine: %w", err)
 	}
 	unlock, err := m.store.lock()
 	if err != nil {
@@ -147,7 +147,7 @@ func Open(dir string) (*Machine, error) {
 	}
 	if _, err := m.store.read(); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("no fake machine in %s; make one with `apportion fake create`: %w", m.store.dir, fs.ErrNotExist)
+			return nil, fmt.Errorf("no fake machine in %s; create one with the command `fake create`: %w", m.store.dir, fs.ErrNotExist)
 		}
 		return nil, err
 	}

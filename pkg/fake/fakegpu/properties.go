@@ -81,14 +81,14 @@ func FailureCodes() []string { return slices.Sorted(maps.Keys(failureCodes)) }
 
 func checkProperty(name string) error {
 	if _, ok := properties[name]; !ok {
-		return inputErrorf("unknown property %q; known are: %s", name, strings.Join(Properties(), ", "))
+		return inputErrorf("unknown property %q; valid values: %s", name, strings.Join(Properties(), ", "))
 	}
 	return nil
 }
 
 func checkFailureCode(name string) error {
 	if _, ok := failureCodes[name]; !ok {
-		return inputErrorf("unknown code %q; known are: %s", name, strings.Join(FailureCodes(), ", "))
+		return inputErrorf("unknown code %q; valid values: %s", name, strings.Join(FailureCodes(), ", "))
 	}
 	return nil
 }

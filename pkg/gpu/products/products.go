@@ -68,5 +68,5 @@ func Lookup(name string) (Product, error) {
 		}
 		known = append(known, p.Name)
 	}
-	return Product{}, fmt.Errorf("unknown GPU product %q; known are: %s", name, strings.Join(known, ", "))
+	return Product{}, fmt.Errorf("unknown GPU product %q; valid values: %s", name, strings.Join(known, ", "))
 }

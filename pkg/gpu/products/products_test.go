@@ -19,7 +19,7 @@ func TestAllIsSortedAndLookupFindsEach(t *testing.T) {
 			t.Errorf("lookup of %s: %v, %v", p.Name, got.ProductName, err)
 		}
 	}
-	if _, err := Lookup("gtx"); err == nil || !strings.Contains(err.Error(), `unknown GPU product "gtx"; known are: a100-pcie-80gb, a100-sxm4-40gb,`) {
+	if _, err := Lookup("gtx"); err == nil || !strings.Contains(err.Error(), `unknown GPU product "gtx"; valid values: a100-pcie-80gb, a100-sxm4-40gb,`) {
 		t.Errorf("error %v does not list the products", err)
 	}
 }

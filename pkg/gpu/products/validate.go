@@ -33,25 +33,25 @@ func (p *Product) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !productName.MatchString(p.Name) {
-		bad("name %q: give one of lower-case letters, digits and dashes, such as h100-sxm5-80gb", p.Name)
+		bad("name %q: specify one of lower-case letters, digits and dashes, such as h100-sxm5-80gb", p.Name)
 	}
 	if strings.TrimSpace(p.ProductName) == "" {
 		bad("productName is missing: the name that nvidia-smi -L shows")
 	}
 	if !slices.Contains(Brands, p.Brand) {
-		bad("brand %q is unknown; known are: %s", p.Brand, strings.Join(Brands, ", "))
+		bad("brand %q is unknown; valid values: %s", p.Brand, strings.Join(Brands, ", "))
 	}
 	if !slices.Contains(Architectures, p.Architecture) {
-		bad("architecture %q is unknown; known are: %s", p.Architecture, strings.Join(Architectures, ", "))
+		bad("architecture %q is unknown; valid values: %s", p.Architecture, strings.Join(Architectures, ", "))
 	}
 	if !capability.MatchString(p.ComputeCapability) {
 		bad("computeCapability %q is not of the form \"9.0\"", p.ComputeCapability)
 	}
 	if p.Memory.TotalMiB < 1 || p.Memory.TotalMiB > maxMiB {
-		bad("memory.totalMiB is %d: give the total memory that nvidia-smi shows", p.Memory.TotalMiB)
+		bad("memory.totalMiB is %d: specify the total memory that nvidia-smi shows", p.Memory.TotalMiB)
 	}
 	if !slices.Contains(Topologies, p.NVLink.Topology) {
-		bad("nvlink.topology %q is unknown; known are: none, bridge, mesh, switch", p.NVLink.Topology)
+		bad("nvlink.topology %q is unknown; valid values: none, bridge, mesh, switch", p.NVLink.Topology)
 	}
 	if p.MIG != nil {
 		errs = append(errs, p.MIG.validate(p.Architecture))
@@ -66,7 +66,7 @@ func (m *MIG) validate(architecture string) error {
 		errs = append(errs, fmt.Errorf("mig.modeNeedsReset is %t: it is true for Ampere and for no other", m.ModeNeedsReset))
 	}
 	if m.MemorySlices < 1 || m.MemorySlices > maxMemorySlices {
-		errs = append(errs, fmt.Errorf("mig.memorySlices is %d: give 1 to %d", m.MemorySlices, maxMemorySlices))
+		errs = append(errs, fmt.Errorf("mig.memorySlices is %d: specify 1 to %d", m.MemorySlices, maxMemorySlices))
 	}
 	if len(m.Profiles) == 0 {
 		errs = append(errs, errors.New("mig.profiles is empty: leave mig out for a product without"))
@@ -89,7 +89,7 @@ func (q *Profile) validate(memorySlices int) error {
 		return errors.New("its name is not of the form 1g.10gb or 1g.10gb+me")
 	}
 	if q.MemoryMiB < 1 || q.MemoryMiB > maxMiB {
-		return fmt.Errorf("memoryMiB is %d: give the memory that nvidia-smi mig -lgip shows", q.MemoryMiB)
+		return fmt.Errorf("memoryMiB is %d: specify the memory that nvidia-smi mig -lgip shows", q.MemoryMiB)
 	}
 	e := q.Engines
 	for _, n := range []int{q.Slices, q.Multiprocessors, q.MaxInstances} {

@@ -67,7 +67,7 @@ func (c Condition) Normal() (Condition, error) {
 		case *w.word == w.inOrder:
 			*w.word = ""
 		case *w.word != "" && !slices.Contains(w.known, *w.word):
-			return c, fmt.Errorf("unknown %s %q; known are: %s", w.what, *w.word, strings.Join(w.known, ", "))
+			return c, fmt.Errorf("unknown %s %q; valid values: %s", w.what, *w.word, strings.Join(w.known, ", "))
 		}
 	}
 	return c, nil
