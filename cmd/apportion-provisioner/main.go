@@ -51,7 +51,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "How old a node must be for that.")
 	flags.StringVar(&c.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; if empty, this must be the only provisioner.")
 	flags.StringVar(&c.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
-	flags.StringVar(&c.HealthAddress, "health-address", ":8081", "Where /healthz is served; 0 for nowhere.")
+	flags.StringVar(&c.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 for nowhere.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 

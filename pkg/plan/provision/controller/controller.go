@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,15 +15,16 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
-	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
+	"apportion.dev/apportion/internal/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -42,7 +45,7 @@ type Options struct {
 	provision.Options
 	// LeaseNamespace is where the leader is elected; empty to run without an election.
 	LeaseNamespace string
-	// MetricsAddress and HealthAddress are where /metrics and /healthz are served; "0" for nowhere.
+	// MetricsAddress is where /metrics is served, and HealthAddress /healthz and /readyz; "0" for nowhere.
 	MetricsAddress, HealthAddress string
 }
 
@@ -51,8 +54,11 @@ type controller struct {
 	cache       *live.Cache
 	typed       kubernetes.Interface
 	dynamic     dynamic.Interface
-	events      events.EventRecorder
+	events      record.EventRecorder
 	metrics     *metrics
+	watchdog    watchdog.Watchdog
+	// blind is true while a leader does not know the state of the cluster.
+	blind atomic.Bool
 	// settled says that the last round went well, so that no reserved NodeClaim is unknown.
 	settled bool
 }
@@ -77,15 +83,24 @@ func Run(ctx context.Context, config *rest.Config, o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	c.events = m.GetEventRecorder(Name)
+	c.events = newRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: c.typed.CoreV1().Events("")})
 	c.metrics, err = newMetrics()
-	if err := errors.Join(err, m.AddHealthzCheck("ping", healthz.Ping), m.Add(manager.RunnableFunc(c.lead))); err != nil {
+	if err := errors.Join(err, m.AddHealthzCheck("rounds", c.watchdog.Check), m.AddReadyzCheck("cluster", c.ready), m.Add(manager.RunnableFunc(c.lead))); err != nil {
 		return err
 	}
 	return m.Start(ctx)
 }
 
+// ready is the readiness check. One that stands by passes it, or an update would wait for ever.
+func (c *controller) ready(*http.Request) error {
+	if c.blind.Load() {
+		return errors.New("the cluster has not been read yet, or cannot be watched")
+	}
+	return nil
+}
+
 func (c *controller) lead(ctx context.Context) (err error) {
+	c.blind.Store(true)
 	queue := workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[struct{}](gatherTime, 10*time.Second))
 	defer queue.ShutDown()
 	defer context.AfterFunc(ctx, queue.ShutDown)()
@@ -100,6 +115,10 @@ func (c *controller) lead(ctx context.Context) (err error) {
 				return nil
 			}
 			next, err := c.round(ctx)
+			if ctx.Err() != nil {
+				// Writes fail because the provisioner is stopping. The next one repeats them.
+				return nil
+			}
 			if c.settled = err == nil; err != nil {
 				klog.FromContext(ctx).Error(err, "A round failed and is tried again")
 				c.metrics.errors.Inc()
@@ -114,7 +133,10 @@ func (c *controller) lead(ctx context.Context) (err error) {
 
 // round does what is due, and says when to run again if nothing changes.
 func (c *controller) round(ctx context.Context) (next time.Time, _ error) {
-	if since := c.cache.StaleSince(); !since.IsZero() {
+	defer c.watchdog.Begin()()
+	since := c.cache.StaleSince()
+	c.blind.Store(!since.IsZero())
+	if !since.IsZero() {
 		return next, fmt.Errorf("the cluster cannot be watched since %s", since.Format(time.RFC3339))
 	}
 	// One NodeClaim that cannot be followed must not keep other pods from getting theirs.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/pkg/plan/provision"
@@ -111,6 +111,14 @@ func (c *controller) patch(ctx context.Context, resource schema.GroupVersionReso
 	return nil
 }
 
+// newRecorder records Events until ctx ends. The recorder of events.k8s.io would not do: it merges
+// Events that differ only in their message, such as two reasons why a pod gets no node.
+func newRecorder(ctx context.Context, sink record.EventSink) record.EventRecorder {
+	broadcaster := record.NewBroadcaster(record.WithContext(ctx))
+	broadcaster.StartRecordingToSink(sink)
+	return broadcaster.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: Name})
+}
+
 func (c *controller) tell(ctx context.Context, e provision.Event) {
 	if e.Reason == "" {
 		return
@@ -122,9 +130,7 @@ func (c *controller) tell(ctx context.Context, e provision.Event) {
 	var about []klog.ObjectRef
 	for _, object := range e.About {
 		about = append(about, klog.KRef(object.Namespace, object.Name))
-		// The recorder merges Events that differ only in their note, but not if their actions differ.
-		action := fmt.Sprintf("Provision-%08x", crc32.ChecksumIEEE([]byte(e.Message)))
-		c.events.Eventf(&object, nil, kind, string(e.Reason), action, "%s", strings.ToValidUTF8(e.Message[:min(len(e.Message), maxNote)], ""))
+		c.events.Event(&object, kind, string(e.Reason), strings.ToValidUTF8(e.Message[:min(len(e.Message), maxNote)], ""))
 	}
 	c.metrics.events.WithLabelValues(string(e.Reason)).Inc()
 	klog.FromContext(ctx).Info("Provisioning", "reason", e.Reason, "message", e.Message, "about", about)
