@@ -67,7 +67,7 @@ type GPUNodeStatus struct {
 	Product string `json:"product,omitempty"`
 	// The version of the NVIDIA driver that the plugin uses.
 	DriverVersion string `json:"driverVersion,omitempty"`
-	// InstalledThe version of both the loaded kernel module and the installed
+	// The version of both the loaded kernel module and the installed
 	// libraries. It is also known while the plugin has released the driver.
 	InstalledDriverVersion string `json:"installedDriverVersion,omitempty"`
 	// The directory on the node in which the plugin found the NVIDIA driver.

@@ -21,10 +21,11 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 )
 
-// noProfile is the profile of nodes that match none.
-const noProfile = "none"
+// NoProfile is the profile of nodes that match none.
+const NoProfile = "none"
 
 // Templates are the chart's DaemonSets. The first container of each is its program.
 type Templates struct {
@@ -65,12 +66,17 @@ func (t Templates) For(spec fleet.GPUFleetSpec) Templates {
 }
 
 // Build returns all DaemonSets of a fleet: the plugin's, one more for each profile, and the
-// exporter's. It fails for settings with which the plugin would not start.
+// exporter's. It fails for settings with which the plugin would not start, or would be replaced without end.
 func (t Templates) Build(spec fleet.GPUFleetSpec) ([]*appsv1.DaemonSet, error) {
 	if err := validate(fleet.NodeConfig{Health: spec.Health}); err != nil {
 		return nil, err
 	}
 	t = t.For(spec)
+	if !slices.Contains(t.Plugin.Spec.Template.Spec.Containers[0].Args, "--node-labels=false") {
+		if err := checkSelectors(spec.Profiles); err != nil {
+			return nil, err
+		}
+	}
 	sets := []*appsv1.DaemonSet{t.Plugin}
 	for _, profile := range spec.Profiles {
 		if err := validate(profile.Config); err != nil {
@@ -86,7 +92,7 @@ func (t Templates) Build(spec fleet.GPUFleetSpec) ([]*appsv1.DaemonSet, error) {
 	}
 	if pod := &t.Plugin.Spec.Template.Spec; len(spec.Profiles) > 0 {
 		// A new node waits for its label, so that it never offers GPUs with the wrong settings.
-		pod.NodeSelector = labels.Merge(pod.NodeSelector, labels.Set{fleet.LabelProfile: noProfile})
+		pod.NodeSelector = labels.Merge(pod.NodeSelector, labels.Set{fleet.LabelProfile: NoProfile})
 	}
 	if t.Exporter != nil {
 		sets = append(sets, t.Exporter)
@@ -101,7 +107,22 @@ func ProfileOf(profiles []fleet.Profile, node labels.Set) string {
 			return profile.Name
 		}
 	}
-	return noProfile
+	return NoProfile
+}
+
+// checkSelectors refuses profiles that a node would enter and leave without end: the plugin does
+// not count excluded GPUs in its labels.
+func checkSelectors(profiles []fleet.Profile) error {
+	for i, profile := range profiles {
+		excluding := slices.IndexFunc(profiles[i:], func(p fleet.Profile) bool { return len(p.Config.Exclude) > 0 })
+		for _, key := range slices.Sorted(maps.Keys(profile.NodeSelector)) {
+			if excluding >= 0 && (key == nodelabels.Products || strings.HasPrefix(key, "nvidia.com/") && strings.HasSuffix(key, ".count")) {
+				return fmt.Errorf("profile %s selects the label %s, which changes when profile %s excludes a GPU; select another label, such as %s",
+					profile.Name, key, profiles[i+excluding].Name, corev1.LabelInstanceTypeStable)
+			}
+		}
+	}
+	return nil
 }
 
 func validate(c fleet.NodeConfig) error {
@@ -117,10 +138,12 @@ func placed(template *appsv1.DaemonSet, spec fleet.GPUFleetSpec) *appsv1.DaemonS
 	set := template.DeepCopy()
 	pod := &set.Spec.Template.Spec
 	if len(spec.NodeSelector) > 0 {
-		pod.NodeSelector = spec.NodeSelector
+		maps.DeleteFunc(pod.NodeSelector, func(key, _ string) bool { return key != corev1.LabelOSStable })
+		pod.NodeSelector = labels.Merge(pod.NodeSelector, spec.NodeSelector)
 	}
 	if len(spec.Tolerations) > 0 {
-		pod.Tolerations = spec.Tolerations
+		kept := slices.DeleteFunc(pod.Tolerations, func(t corev1.Toleration) bool { return !essential(t) })
+		pod.Tolerations = slices.Concat(spec.Tolerations, kept)
 	}
 	if spec.Image != "" {
 		for _, containers := range [][]corev1.Container{pod.InitContainers, pod.Containers} {
@@ -135,6 +158,11 @@ func placed(template *appsv1.DaemonSet, spec fleet.GPUFleetSpec) *appsv1.DaemonS
 	return set
 }
 
+// essential reports whether a toleration keeps the plugin on nodes that may have claims.
+func essential(t corev1.Toleration) bool {
+	return strings.HasPrefix(t.Key, "apportion.dev/") || t.Key == "" && t.Effect == corev1.TaintEffectNoExecute
+}
+
 // setDriverRoot does what the chart does for its value nvidiaDriverRoot: the root's parent folder
 // is mounted.
 func setDriverRoot(pod *corev1.PodSpec, root string) {
@@ -144,7 +172,9 @@ func setDriverRoot(pod *corev1.PodSpec, root string) {
 		}
 	}
 	values := map[string]string{"--nvidia-driver-root": root, "--container-driver-root": path.Join("/driver-root", path.Base(root))}
-	for _, container := range pod.Containers {
+	for c := range pod.Containers {
+		container := &pod.Containers[c]
+		container.Args = slices.DeleteFunc(container.Args, func(argument string) bool { return strings.HasPrefix(argument, "--find-driver-root") })
 		for i, argument := range container.Args {
 			if flag, _, _ := strings.Cut(argument, "="); values[flag] != "" {
 				container.Args[i] = flag + "=" + values[flag]
@@ -160,12 +190,25 @@ func addFlag(set *appsv1.DaemonSet, name string, value any) {
 	program.Args = append(program.Args, fmt.Sprintf("--%s=%v", name, value))
 }
 
+// extendFlag adds to a list that the chart may have begun in the flag's environment variable.
+func extendFlag(set *appsv1.DaemonSet, name string, value any) {
+	program := &set.Spec.Template.Spec.Containers[0]
+	if !slices.ContainsFunc(program.Args, func(argument string) bool { return strings.HasPrefix(argument, "--"+name+"=") }) {
+		for _, variable := range program.Env {
+			if variable.Name == strings.ToUpper(strings.ReplaceAll(name, "-", "_")) && variable.Value != "" {
+				addFlag(set, name, variable.Value)
+			}
+		}
+	}
+	addFlag(set, name, value)
+}
+
 func addHealth(set *appsv1.DaemonSet, h fleet.Health) {
 	for _, action := range slices.Sorted(maps.Keys(h.Effects)) {
-		addFlag(set, "health-effects", action+"="+string(h.Effects[action]))
+		extendFlag(set, "health-effects", action+"="+string(h.Effects[action]))
 	}
 	for _, xid := range h.IgnoreXIDs {
-		addFlag(set, "ignore-xids", xid)
+		extendFlag(set, "ignore-xids", xid)
 	}
 }
 

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -16,31 +13,26 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
-	scheduling "k8s.io/component-helpers/scheduling/corev1"
-	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/fleet/daemonsets"
+	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/fleet/internal/update"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 
-// advanceNodes writes the GPUNodes and Nodes, and returns the fleet's nodes. Nodes keep their
-// profiles while the spec is not valid, as the DaemonSets of new profiles would be missing.
-func (r *reconciler) advanceNodes(ctx context.Context, spec fleet.GPUFleetSpec, valid bool, s *snapshot, f *failures) ([]*rollout.Node, rollout.Progress) {
-	templates := r.options.Templates.For(spec)
-	plugins, exporters := programOf(templates.Plugin, s.pods.Items), programOf(templates.Exporter, s.pods.Items)
+// observeNodes writes the GPUNodes. It returns editable copies of all nodes, and of those the fleet's.
+func (r *reconciler) observeNodes(ctx context.Context, plugins, exporters *program, s *snapshot, f *failures) (all, members []*rollout.Node) {
 	gpuNodes := map[string]*fleet.GPUNode{}
 	for i := range s.gpuNodes.Items {
 		gpuNodes[s.gpuNodes.Items[i].Name] = &s.gpuNodes.Items[i]
 	}
-	var all, members []*rollout.Node
 	for i := range s.nodes.Items {
 		node := &s.nodes.Items[i]
 		n := editable(node)
 		all = append(all, n)
-		if !plugins.belongsOn(ctx, node) {
+		if !plugins.belongsOn(node) {
 			n.CancelUpgrade()
 			if gpuNode := gpuNodes[node.Name]; gpuNode != nil {
 				f.ok(r.delete(ctx, gpuNode), "delete GPUNode", node.Name)
@@ -48,16 +40,9 @@ func (r *reconciler) advanceNodes(ctx context.Context, spec fleet.GPUFleetSpec, 
 			continue
 		}
 		n.Status = r.writeGPUNode(ctx, node, gpuNodes[node.Name], plugins, exporters, f)
-		if valid && len(spec.Profiles) > 0 {
-			metav1.SetMetaDataLabel(&n.Object.ObjectMeta, fleet.LabelProfile, daemonsets.ProfileOf(spec.Profiles, node.Labels))
-		}
 		members = append(members, n)
 	}
-	progress := rollout.Step(spec, members, time.Now())
-	for i, n := range all {
-		r.writeNode(ctx, &s.nodes.Items[i], n, f)
-	}
-	return members, progress
+	return all, members
 }
 
 // editable is a copy of a node whose labels, annotations and cordon may be changed.
@@ -77,7 +62,7 @@ func (r *reconciler) writeNode(ctx context.Context, before *corev1.Node, n *roll
 		r.record(before, nil, e)
 	}
 	for _, pod := range n.Evict {
-		f.ok(r.evict(ctx, before, pod), "evict pod", pod.String())
+		f.ok(r.evict(ctx, before, pod, n.UIDs[pod]), "evict pod", pod.String())
 	}
 }
 
@@ -86,10 +71,10 @@ func (r *reconciler) record(node *corev1.Node, related client.Object, e rollout.
 }
 
 // evict evicts a pod if it is on the node: a GPUNode is written by its node, which must not be able
-// to have any pod of the cluster evicted.
-func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.NamespacedName) error {
+// to have any pod of the cluster evicted. uid is empty if it is not known.
+func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.NamespacedName, uid types.UID) error {
 	var pod corev1.Pod
-	if err := r.api.Get(ctx, name, &pod); err != nil || pod.Spec.NodeName != node.Name || pod.DeletionTimestamp != nil {
+	if err := r.api.Get(ctx, name, &pod); err != nil || pod.Spec.NodeName != node.Name || pod.DeletionTimestamp != nil || uid != "" && uid != pod.UID {
 		return client.IgnoreNotFound(err)
 	}
 	err := r.evictions.Post().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).SubResource("eviction").
@@ -118,13 +103,7 @@ func (r *reconciler) writeGPUNode(ctx context.Context, node *corev1.Node, before
 		object = before.DeepCopy()
 	}
 	conditions := &object.Status.Conditions
-	plugin := fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, "")
-	if why := plugins.whyNotRunning(node); why != "" {
-		plugin = fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why)
-	} else if meta.FindStatusCondition(*conditions, fleet.StageHardware) == nil {
-		plugin = fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the plugin runs but has not reported; if that lasts, see its log")
-	}
-	changed := meta.SetStatusCondition(conditions, plugin)
+	changed := meta.SetStatusCondition(conditions, pluginCondition(*conditions, plugins.whyNotRunning(node)))
 	if exporters == nil {
 		changed = meta.RemoveStatusCondition(conditions, fleet.StageExporter) || changed
 	} else {
@@ -144,11 +123,26 @@ func (r *reconciler) writeGPUNode(ctx context.Context, node *corev1.Node, before
 	return object.Status
 }
 
+// pluginCondition is the stage Plugin, given why the plugin's pod does not run. What a plugin has said
+// as it ended stands until its successor reports: a pod is ready before it has taken over.
+func pluginCondition(conditions []metav1.Condition, why string) metav1.Condition {
+	said := meta.FindStatusCondition(conditions, fleet.StagePlugin)
+	switch {
+	case said != nil && (said.Reason == string(fleet.PluginStopped) || said.Reason == string(fleet.PluginFailed)):
+		return *said
+	case why != "":
+		return fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why)
+	case meta.FindStatusCondition(conditions, fleet.StageHardware) == nil:
+		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the plugin runs but has not reported; if that lasts, see its log")
+	}
+	return fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, "")
+}
+
 // program is the pods of a DaemonSet and of the DaemonSets derived from it.
 type program struct {
-	spec     *corev1.PodSpec
-	affinity nodeaffinity.RequiredNodeAffinity
-	onNode   map[string][]*corev1.Pod
+	container string
+	placement update.Placement
+	onNode    map[string][]*corev1.Pod
 }
 
 // programOf returns nil without a DaemonSet.
@@ -157,7 +151,7 @@ func programOf(set *appsv1.DaemonSet, pods []corev1.Pod) *program {
 		return nil
 	}
 	spec := &set.Spec.Template.Spec
-	p := &program{spec: spec, affinity: nodeaffinity.GetRequiredNodeAffinity(&corev1.Pod{Spec: *spec}), onNode: map[string][]*corev1.Pod{}}
+	p := &program{container: spec.Containers[0].Name, placement: update.PlacementOf(spec), onNode: map[string][]*corev1.Pod{}}
 	for i := range pods {
 		if pod := &pods[i]; labels.ValidatedSetSelector(set.Spec.Selector.MatchLabels).Matches(labels.Set(pod.Labels)) {
 			p.onNode[pod.Spec.NodeName] = append(p.onNode[pod.Spec.NodeName], pod)
@@ -167,40 +161,11 @@ func programOf(set *appsv1.DaemonSet, pods []corev1.Pod) *program {
 }
 
 // belongsOn says whether the program is on a node, or should be.
-func (p *program) belongsOn(ctx context.Context, node *corev1.Node) bool {
-	if len(p.onNode[node.Name]) > 0 {
-		return true
-	}
-	// An affinity that cannot be parsed matches no node, and applying the DaemonSet says why.
-	matches, _ := p.affinity.Match(node)
-	_, repelled := scheduling.FindMatchingUntoleratedTaint(klog.FromContext(ctx), node.Spec.Taints, p.spec.Tolerations, func(t *corev1.Taint) bool {
-		// Kubernetes' own taints mark transient states of a node.
-		return t.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(t.Key, "node.kubernetes.io/")
-	}, true)
-	return matches && !repelled
+func (p *program) belongsOn(node *corev1.Node) bool {
+	return len(p.onNode[node.Name]) > 0 || p.placement.Includes(node)
 }
 
 // whyNotRunning is empty if the program runs on the node.
 func (p *program) whyNotRunning(node *corev1.Node) string {
-	if len(node.Status.Conditions) == 0 || node.Status.Conditions[0].Status != corev1.ConditionTrue {
-		return "the Node is not ready; see whether its kubelet runs and reaches the API server"
-	}
-	var reasons []string
-	for _, pod := range p.onNode[node.Name] {
-		state := "not ready"
-		for _, c := range pod.Status.ContainerStatuses {
-			switch {
-			case c.Name != p.spec.Containers[0].Name:
-			case c.Ready:
-				return ""
-			case c.State.Waiting != nil:
-				state = "in " + c.State.Waiting.Reason
-			}
-		}
-		reasons = append(reasons, fmt.Sprintf("its pod is %s; see kubectl describe pod -n %s %s", state, pod.Namespace, pod.Name))
-	}
-	if len(reasons) == 0 {
-		return "it has no pod on the node; see the Events of its DaemonSet and of pending pods"
-	}
-	return slices.Min(reasons)
+	return daemon.WhyNotRunning(node, p.onNode[node.Name], p.container)
 }

@@ -1,12 +1,14 @@
 // Package operator keeps a cluster as its GPUFleet says. It reads from caches, asks the packages
-// daemonsets and rollout what should be, and writes what differs.
+// daemonsets, update and rollout what should be, and writes what differs.
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"slices"
 	"time"
 
@@ -14,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -29,17 +31,18 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/metrics"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/source"
-	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/crds"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 
-// name is the operator's name as a field manager and in Events.
+// name is the operator's name as a field manager and in Events, and the name of its Lease.
 const name = "apportion-operator"
 
 var fleetKey = types.NamespacedName{Name: fleet.FleetName}
@@ -49,7 +52,8 @@ type Options struct {
 	// DriverName is the DRA driver's name, as it appears in claims.
 	DriverName string
 	Templates  daemonsets.Templates
-	// CRDs has a CustomResourceDefinition in each file. They are applied at the start.
+	// CRDs has a CustomResourceDefinition in each file. They are applied at the start, unless the
+	// cluster has a later revision.
 	CRDs fs.FS
 	// LeaseNamespace is where the leader is elected; empty for the namespace of the templates.
 	LeaseNamespace string
@@ -67,19 +71,22 @@ func newClient(ctx context.Context, config *rest.Config) (client.Client, error) 
 	return client.New(config, client.Options{Scheme: scheme, FieldOwner: name})
 }
 
-// Run reconciles until ctx ends. A cluster must have one operator at a time: it holds no lease, so
-// that an idle one costs the API server nothing.
+// Run reconciles until ctx ends, or until it is no longer the leader, which is an error.
 func Run(ctx context.Context, config *rest.Config, o Options) error {
 	api, err := newClient(ctx, config)
 	if err != nil {
 		return err
 	}
-	if err := applyCRDs(ctx, api, o.CRDs); err != nil {
-		return fmt.Errorf("apply the CustomResourceDefinitions: %w; if they are missing, apply the chart's folder crds", err)
+	if err := crds.Apply(ctx, api, o.CRDs); err != nil {
+		return fmt.Errorf("apply the CustomResourceDefinitions: %w; if they are missing, apply the chart's directory crds", err)
 	}
 	m, err := manager.New(config, manager.Options{
 		Scheme: api.Scheme(), Metrics: metricsserver.Options{BindAddress: o.MetricsAddress}, HealthProbeBindAddress: o.HealthAddress,
 		Cache: cache.Options{DefaultNamespaces: map[string]cache.Config{o.Templates.Plugin.Namespace: {}}, DefaultTransform: prune},
+
+		LeaderElection: true, LeaderElectionID: name, LeaderElectionNamespace: cmp.Or(o.LeaseNamespace, o.Templates.Plugin.Namespace), LeaderElectionReleaseOnCancel: true,
+		// Twice the defaults: no pod waits for a failover, and renewals are all that an idle operator sends.
+		LeaseDuration: new(30 * time.Second), RenewDeadline: new(20 * time.Second), RetryPeriod: new(4 * time.Second),
 	})
 	if err != nil {
 		return err
@@ -88,11 +95,12 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	if err != nil {
 		return err
 	}
+	r := &reconciler{
+		options: o, api: api, evictions: core.RESTClient(), cache: m.GetCache(), events: m.GetEventRecorder(name),
+		applied: map[string]appliedSet{}, replaced: map[types.UID]string{},
+	}
 	c, err := controller.New("gpufleet", m, controller.Options{
-		Reconciler: &reconciler{
-			options: o, api: api, evictions: core.RESTClient(), cache: m.GetCache(), events: m.GetEventRecorder(name),
-			applied: map[string]appliedSet{}, replaced: map[types.UID]string{},
-		},
+		Reconciler: r,
 		// One write that keeps failing must not delay the deadlines of other nodes for long.
 		RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](100*time.Millisecond, 30*time.Second),
 	})
@@ -102,9 +110,11 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	toFleet := handler.EnqueueRequestsFromMapFunc(func(context.Context, client.Object) []reconcile.Request {
 		return []reconcile.Request{{NamespacedName: fleetKey}}
 	})
-	errs := []error{m.AddHealthzCheck("ping", healthz.Ping)}
+	errs := []error{m.AddHealthzCheck("rounds", r.watchdog.Check), m.AddReadyzCheck("cache", synced(m.GetCache())), metrics.Registry.Register(&r.metrics)}
 	for _, kind := range []client.Object{&fleet.GPUFleet{}, &fleet.GPUNode{}, &corev1.Node{}, &corev1.Pod{}, &appsv1.DaemonSet{}} {
-		errs = append(errs, c.Watch(source.Kind[client.Object](m.GetCache(), kind, toFleet, predicate.Funcs{UpdateFunc: matters})))
+		// A watch alone would leave the cache empty until this operator leads.
+		_, err := m.GetCache().GetInformer(ctx, kind)
+		errs = append(errs, err, c.Watch(source.Kind[client.Object](m.GetCache(), kind, toFleet, predicate.Funcs{UpdateFunc: matters})))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -112,29 +122,30 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	return m.Start(ctx)
 }
 
-func applyCRDs(ctx context.Context, api client.Client, files fs.FS) error {
-	return fs.WalkDir(files, ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
+// synced is a readiness check: the operator has read the cluster, whether it leads or stands by.
+func synced(c cache.Cache) healthz.Checker {
+	return func(request *http.Request) error {
+		ctx, cancel := context.WithTimeout(request.Context(), time.Second)
+		defer cancel()
+		if !c.WaitForCacheSync(ctx) {
+			return errors.New("the cluster has not been read yet")
 		}
-		data, err := fs.ReadFile(files, path)
-		if err != nil {
-			return err
-		}
-		var crd unstructured.Unstructured
-		if err := yaml.Unmarshal(data, &crd); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		return api.Apply(ctx, client.ApplyConfigurationFromUnstructured(&crd), client.ForceOwnership)
-	})
+		return nil
+	}
 }
 
 // prune drops what the operator does not read, before an object goes into the cache.
 func prune(object any) (any, error) {
+	var managers []metav1.ManagedFieldsEntry
 	if o, ok := object.(client.Object); ok {
+		managers = o.GetManagedFields()
 		o.SetManagedFields(nil)
 	}
 	switch o := object.(type) {
+	case *appsv1.DaemonSet:
+		for _, entry := range managers {
+			o.ManagedFields = append(o.ManagedFields, metav1.ManagedFieldsEntry{Manager: entry.Manager})
+		}
 	case *corev1.Node:
 		conditions := o.Status.Conditions
 		o.Status = corev1.NodeStatus{Allocatable: o.Status.Allocatable}
@@ -145,7 +156,7 @@ func prune(object any) (any, error) {
 		o.Annotations, o.Spec = nil, corev1.PodSpec{NodeName: o.Spec.NodeName}
 		statuses := o.Status.ContainerStatuses
 		for i, s := range statuses {
-			statuses[i] = corev1.ContainerStatus{Name: s.Name, Ready: s.Ready, State: corev1.ContainerState{Waiting: s.State.Waiting}}
+			statuses[i] = corev1.ContainerStatus{Name: s.Name, Ready: s.Ready, RestartCount: s.RestartCount, State: s.State}
 		}
 		o.Status = corev1.PodStatus{ContainerStatuses: statuses}
 	}

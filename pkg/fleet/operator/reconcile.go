@@ -1,10 +1,10 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -25,11 +25,17 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/watchdog"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 
-// behind is how long to wait for a cache that has an older object than the API server.
-const behind = 200 * time.Millisecond
+const (
+	// behind is how long to wait for a cache that has an older object than the API server.
+	behind = 200 * time.Millisecond
+	// lookAgain is the time between checks of what no watch reports: that a plugin has run for long
+	// enough, or that claims have ended. Watching all claims would cost memory all the time.
+	lookAgain = 5 * time.Second
+)
 
 var fleetKind = fleet.GroupVersion.WithKind("GPUFleet")
 
@@ -39,6 +45,8 @@ type reconciler struct {
 	evictions rest.Interface
 	cache     client.Reader
 	events    events.EventRecorder
+	watchdog  watchdog.Watchdog
+	metrics   fleetMetrics
 	// applied holds what was last applied for each DaemonSet, by name.
 	applied map[string]appliedSet
 	// replaced has the resource versions that the last round wrote over. While the cache has one of
@@ -80,8 +88,10 @@ func (f *failures) ok(err error, doing, name string) bool {
 
 // Reconcile takes the whole fleet one step further. It waits for nothing.
 func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
+	defer r.watchdog.Begin()()
 	var object fleet.GPUFleet
 	if err := r.cache.Get(ctx, fleetKey, &object); err != nil {
+		r.metrics.status.Store(nil)
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	var s snapshot
@@ -90,7 +100,7 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 			return reconcile.Result{}, err
 		}
 	}
-	if r.stale(&object.ObjectMeta) ||
+	if r.stale(&object.ObjectMeta) || slices.ContainsFunc(s.sets.Items, r.staleSet) ||
 		slices.ContainsFunc(s.nodes.Items, func(n corev1.Node) bool { return r.stale(&n.ObjectMeta) }) ||
 		slices.ContainsFunc(s.gpuNodes.Items, func(n fleet.GPUNode) bool { return r.stale(&n.ObjectMeta) }) {
 		return reconcile.Result{RequeueAfter: behind}, nil
@@ -103,7 +113,12 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 	if object.DeletionTimestamp != nil {
 		again = r.finalize(ctx, &object, &s, &f)
 	} else {
-		again = r.advance(ctx, &object, &s, &f)
+		r.editFinalizers(ctx, &object, controllerutil.AddFinalizer, &f)
+		again = r.advance(ctx, &object, object.Spec, &s, &f)
+	}
+	if ctx.Err() != nil {
+		// Writes fail because the operator is stopping. The next one repeats them.
+		return reconcile.Result{}, nil
 	}
 	if len(f.errs) > 0 {
 		return reconcile.Result{}, errors.Join(f.errs...)
@@ -114,21 +129,26 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 	return reconcile.Result{RequeueAfter: again}, nil
 }
 
-// advance returns the time until the next deadline, 0 if there is none.
-func (r *reconciler) advance(ctx context.Context, object *fleet.GPUFleet, s *snapshot, f *failures) time.Duration {
-	r.editFinalizers(ctx, object, controllerutil.AddFinalizer, f)
-	sets, invalid := r.options.Templates.Build(object.Spec)
-	nodes, progress := r.advanceNodes(ctx, object.Spec, invalid == nil, s, f)
-	var updating []string
-	if invalid == nil {
-		updating = r.applySets(ctx, object, sets, s.sets.Items, f)
-	} else {
-		progress.Stuck = slices.Insert(progress.Stuck, 0, rollout.Event{Reason: fleet.InvalidSpec, Message: "the DaemonSets stay as they are: " + invalid.Error()})
+// advance works towards spec, and reports problems before any other. It returns the time until the
+// next deadline, 0 if there is none.
+func (r *reconciler) advance(ctx context.Context, object *fleet.GPUFleet, spec fleet.GPUFleetSpec, s *snapshot, f *failures, problems ...rollout.Event) time.Duration {
+	templates := r.options.Templates.For(spec)
+	plugins := programOf(templates.Plugin, s.pods.Items)
+	all, members := r.observeNodes(ctx, plugins, programOf(templates.Exporter, s.pods.Items), s, f)
+	plan := r.planSets(ctx, spec, members, plugins, s, f)
+	progress := rollout.Step(spec, members, time.Now())
+	for i, n := range all {
+		r.writeNode(ctx, &s.nodes.Items[i], n, f)
 	}
+	updating := r.applySets(ctx, plan, s.sets.Items, f)
 	if len(f.errs) > 0 {
-		progress.Stuck = slices.Insert(progress.Stuck, 0, rollout.Event{Reason: fleet.WriteFailed, Message: f.errs[0].Error()})
+		problems = append(problems, rollout.Event{Reason: fleet.WriteFailed, Message: f.errs[0].Error()})
 	}
-	f.ok(r.writeStatus(ctx, object, rollout.Status(nodes, progress, updating)), "write the status of GPUFleet", object.Name)
+	progress.Stuck, progress.Profiles = slices.Concat(problems, plan.Problems, progress.Stuck), plan.Profiles
+	f.ok(r.writeStatus(ctx, object, rollout.Status(members, progress, updating)), "write the status of GPUFleet", object.Name)
+	if plan.Unsettled {
+		return min(cmp.Or(progress.Again, lookAgain), lookAgain)
+	}
 	return progress.Again
 }
 
@@ -157,51 +177,9 @@ func (r *reconciler) stale(cached *metav1.ObjectMeta) bool {
 	return r.replaced[cached.UID] == cached.ResourceVersion
 }
 
-// applySets applies the DaemonSets that the fleet or somebody else has changed, and deletes the
-// fleet's other ones. It returns the names of those whose pods are being replaced.
-func (r *reconciler) applySets(ctx context.Context, owner *fleet.GPUFleet, wanted []*appsv1.DaemonSet, present []appsv1.DaemonSet, f *failures) (updating []string) {
-	unwanted := map[string]*appsv1.DaemonSet{}
-	for i := range present {
-		unwanted[present[i].Name] = &present[i]
-	}
-	for _, set := range wanted {
-		set.OwnerReferences = []metav1.OwnerReference{{APIVersion: fleet.GroupVersion.String(), Kind: fleetKind.Kind, Name: owner.Name, UID: owner.UID, Controller: new(true)}}
-		is, last := unwanted[set.Name], r.applied[set.Name]
-		delete(unwanted, set.Name)
-		changed := is == nil || is.UID != last.uid || is.Generation > last.generation || !reflect.DeepEqual(set, last.set)
-		if changed {
-			f.ok(r.applySet(ctx, set), "apply DaemonSet", set.Name)
-		}
-		if is == nil || is.Status.ObservedGeneration < r.applied[set.Name].generation || is.Status.UpdatedNumberScheduled < is.Status.DesiredNumberScheduled {
-			updating = append(updating, set.Name)
-		}
-	}
-	for name, set := range unwanted {
-		if metav1.IsControlledBy(set, owner) && set.DeletionTimestamp == nil {
-			f.ok(r.delete(ctx, set), "delete DaemonSet", name)
-			delete(r.applied, name)
-		}
-	}
-	return updating
-}
-
 // delete deletes an object, but not a different one with the same name.
 func (r *reconciler) delete(ctx context.Context, object client.Object) error {
 	return client.IgnoreNotFound(r.api.Delete(ctx, object.DeepCopyObject().(client.Object), client.Preconditions{UID: new(object.GetUID())}))
-}
-
-func (r *reconciler) applySet(ctx context.Context, set *appsv1.DaemonSet) error {
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(set)
-	if err != nil {
-		return err
-	}
-	delete(content, "status")
-	object := &unstructured.Unstructured{Object: content}
-	if err := r.api.Apply(ctx, client.ApplyConfigurationFromUnstructured(object), client.ForceOwnership); err != nil {
-		return err
-	}
-	r.applied[set.Name] = appliedSet{set, object.GetUID(), object.GetGeneration()}
-	return nil
 }
 
 // writeStatus applies a status if it differs from the fleet's. Conditions that it leaves out stay.
@@ -212,6 +190,7 @@ func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, st
 		meta.SetStatusCondition(&conditions, condition)
 	}
 	status.Conditions = conditions
+	r.metrics.status.Store(&status)
 	if equality.Semantic.DeepEqual(status, object.Status) {
 		return nil
 	}

@@ -2,12 +2,12 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	resourceapi "k8s.io/api/resource/v1"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -16,62 +16,46 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/stranded"
+	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 
-const (
-	// finalizer keeps the GPUFleet, and with it the DaemonSets, while claims have devices: without
-	// the driver their pods could not end.
-	finalizer = "fleet.apportion.dev/claims"
-	// claimsAgain is the time between checks of the claims. Watching all claims for this one
-	// occasion would cost memory all the time.
-	claimsAgain = 5 * time.Second
-)
-
-// claimsRemain says which pods have devices of the driver; empty if none has.
-func claimsRemain(ctx context.Context, api client.Reader, driver string) (string, error) {
-	var pods []string
-	for next := ""; ; {
-		var claims resourceapi.ResourceClaimList
-		if err := api.List(ctx, &claims, client.Limit(500), client.Continue(next)); err != nil {
-			return "", err
-		}
-		for _, claim := range claims.Items {
-			if a := claim.Status.Allocation; a != nil && slices.ContainsFunc(a.Devices.Results, func(r resourceapi.DeviceRequestAllocationResult) bool { return r.Driver == driver }) {
-				for _, pod := range claim.Status.ReservedFor {
-					pods = append(pods, claim.Namespace+"/"+pod.Name)
-				}
-			}
-		}
-		if next = claims.Continue; next == "" {
-			break
-		}
-	}
-	if len(pods) == 0 {
-		return "", nil
-	}
-	slices.Sort(pods)
-	return "these pods hold GPUs and could not end without the driver; delete them first: " + display.Some(slices.Compact(pods), 10), nil
-}
+// finalizer keeps the GPUFleet until the operator has deleted the DaemonSets, which it does only when
+// no claim has a device: without the driver their pods could not end.
+const finalizer = "fleet.apportion.dev/claims"
 
 // finalize lets a deleted fleet go when no pod needs the driver. It returns when to look again.
 func (r *reconciler) finalize(ctx context.Context, object *fleet.GPUFleet, s *snapshot, f *failures) time.Duration {
-	remain, err := claimsRemain(ctx, r.api, r.options.DriverName)
-	if !f.ok(err, "list the claims of driver", r.options.DriverName) {
+	if !controllerutil.ContainsFinalizer(object, finalizer) {
 		return 0
+	}
+	holders, err := stranded.List(ctx, r.api, r.options.DriverName)
+	if !f.ok(err, "find the pods of driver", r.options.DriverName) {
+		return 0
+	}
+	if refusal := stranded.Refusal(holders); refusal != nil {
+		// The plugins are still looked after, but nothing is begun that would need an operator later.
+		spec := object.Spec
+		spec.Driver.Version, spec.Migration.Pause = "", true
+		r.advance(ctx, object, spec, s, f, rollout.Event{Reason: fleet.ClaimsRemain, Message: refusal.Error()})
+		return lookAgain
+	}
+	for i := range s.sets.Items {
+		// A rollback to a release without the operator has Helm take a DaemonSet back.
+		if set := &s.sets.Items[i]; !managedBy(set, "helm") {
+			r.deleteSet(ctx, set, f)
+		}
+	}
+	if r.pluginsAreStopping(s) {
+		return lookAgain
 	}
 	for i := range s.nodes.Items {
 		n := editable(&s.nodes.Items[i])
-		if n.CancelUpgrade(); remain == "" {
-			delete(n.Object.Labels, fleet.LabelProfile)
-		}
+		n.CancelUpgrade()
+		delete(n.Object.Labels, fleet.LabelProfile)
+		delete(n.Object.Annotations, fleet.AnnotationProfileChange)
 		r.writeNode(ctx, &s.nodes.Items[i], n, f)
-	}
-	if remain != "" {
-		status := object.Status
-		status.Conditions = []metav1.Condition{fleet.ClaimsRemain.Condition(fleet.ConditionDegraded, metav1.ConditionTrue, remain)}
-		f.ok(r.writeStatus(ctx, object, status), "write the status of GPUFleet", object.Name)
-		return claimsAgain
 	}
 	for i := range s.gpuNodes.Items {
 		f.ok(r.delete(ctx, &s.gpuNodes.Items[i]), "delete GPUNode", s.gpuNodes.Items[i].Name)
@@ -82,6 +66,19 @@ func (r *reconciler) finalize(ctx context.Context, object *fleet.GPUFleet, s *sn
 	return 0
 }
 
+// pluginsAreStopping reports whether a plugin of a deleted DaemonSet may still write its GPUNode.
+func (r *reconciler) pluginsAreStopping(s *snapshot) bool {
+	plugins := programOf(r.options.Templates.Plugin, s.pods.Items)
+	stopping := func(pod *corev1.Pod) bool {
+		return metav1.GetControllerOf(pod) != nil && !slices.ContainsFunc(s.sets.Items, func(set appsv1.DaemonSet) bool {
+			return metav1.IsControlledBy(pod, &set) && (!managedBy(&set, name) || managedBy(&set, "helm"))
+		})
+	}
+	return slices.ContainsFunc(s.nodes.Items, func(node corev1.Node) bool {
+		return daemon.NodeReady(&node) && slices.ContainsFunc(plugins.onNode[node.Name], stopping)
+	})
+}
+
 // Uninstall deletes the GPUFleet and waits until the operator has let it go. If pods hold devices of
 // the driver, it names them in its error and changes nothing.
 func Uninstall(ctx context.Context, config *rest.Config, driver string) error {
@@ -89,12 +86,12 @@ func Uninstall(ctx context.Context, config *rest.Config, driver string) error {
 	if err != nil {
 		return err
 	}
-	remain, err := claimsRemain(ctx, api, driver)
+	holders, err := stranded.List(ctx, api, driver)
 	if err != nil {
-		return fmt.Errorf("list claims: %w", err)
+		return err
 	}
-	if remain != "" {
-		return errors.New(remain)
+	if err := stranded.Refusal(holders); err != nil {
+		return err
 	}
 	err = wait.PollUntilContextTimeout(ctx, time.Second, 4*time.Minute, true, func(ctx context.Context) (bool, error) {
 		err := api.Delete(ctx, &fleet.GPUFleet{ObjectMeta: metav1.ObjectMeta{Name: fleet.FleetName}})

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -24,12 +25,15 @@ const pluginPatience = 5 * time.Minute
 
 func (n *Node) staysWithPlugin() bool { return n.Object.Labels[fleet.LabelMigrate] == "false" }
 
+func (at note) pluginKey() string { return cmp.Or(at.PluginKey, fleet.LabelDevicePlugin) }
+
 // startMigration takes the device plugin off a node, if it is the node's turn.
 func (r *round) startMigration(n *Node) {
 	m := r.spec.Migration
 	if m.Mode != fleet.ModeReplace || n.Status.Migration != fleet.MigrationFenced || n.staysWithPlugin() || n.note(fleet.AnnotationMigration).Step != "" {
 		return
 	}
+	off := cmp.Or(m.DevicePluginOffLabel, &fleet.NodeLabel{Key: fleet.LabelDevicePlugin, Value: "false"})
 	// While NVIDIA's operator has paused the plugin, it is going to write the label itself.
 	label := n.Object.Labels[fleet.LabelDevicePlugin]
 	busy := label != "" && label != "true" || n.note(fleet.AnnotationUpgrade).Step != ""
@@ -37,8 +41,12 @@ func (r *round) startMigration(n *Node) {
 		r.WaitingToMove = append(r.WaitingToMove, n.Object.Name)
 		return
 	}
-	r.enter(n, fleet.AnnotationMigration, note{PluginLabel: label}, switching)
-	metav1.SetMetaDataLabel(&n.Object.ObjectMeta, fleet.LabelDevicePlugin, "false")
+	at := note{PluginLabel: n.Object.Labels[off.Key]}
+	if off.Key != fleet.LabelDevicePlugin {
+		at.PluginKey = off.Key
+	}
+	r.enter(n, fleet.AnnotationMigration, at, switching)
+	metav1.SetMetaDataLabel(&n.Object.ObjectMeta, off.Key, off.Value)
 	n.event(fleet.MigrationStarted, "The device plugin is taken off the node; its pods keep running")
 	r.migrate(n)
 }
@@ -83,7 +91,8 @@ func (r *round) switchOver(n *Node, at note) {
 	default:
 		waits = "waits for the device plugin to leave"
 		if r.overdue(at, pluginPatience) {
-			r.stuck(n, fleet.DevicePluginStuck, "still has the device plugin; give its DaemonSet the node affinity "+fleet.LabelDevicePlugin+" NotIn false")
+			r.stuck(n, fleet.DevicePluginStuck, "still has the device plugin; give its DaemonSet the node affinity "+at.pluginKey()+" NotIn "+n.Object.Labels[at.pluginKey()]+
+				", or set migration.devicePluginOffLabel to a label that it honors")
 		}
 	}
 	r.switching++
@@ -98,8 +107,8 @@ func (r *round) giveBack(n *Node, at note) {
 		r.switching++
 	case n.Status.Migration == fleet.MigrationReturning && n.empty():
 		r.enter(n, fleet.AnnotationMigration, at, returned)
-		if n.Object.Labels[fleet.LabelDevicePlugin] = at.PluginLabel; at.PluginLabel == "" {
-			delete(n.Object.Labels, fleet.LabelDevicePlugin)
+		if n.Object.Labels[at.pluginKey()] = at.PluginLabel; at.PluginLabel == "" {
+			delete(n.Object.Labels, at.pluginKey())
 		}
 	}
 	r.Moving = append(r.Moving, n.says(n.waitsForBlockers()))

@@ -33,6 +33,8 @@ type Node struct {
 	Events []Event
 	// Evict are pods to evict, if they are on this node.
 	Evict []types.NamespacedName
+	// UIDs has those of the pods in Evict that the plugin knows. Another pod with the name must stay.
+	UIDs map[types.NamespacedName]types.UID
 }
 
 // Event is a reason with its message.
@@ -47,6 +49,8 @@ type Progress struct {
 	Moving, Upgrading []string
 	// Waiting are the nodes that have yet to be migrated or upgraded.
 	WaitingToMove, WaitingToUpgrade []string
+	// Profiles says which nodes are changing their profile; empty if none is.
+	Profiles string
 	// Stuck are nodes that need an administrator.
 	Stuck []Event
 	// Again is the time until the next deadline; 0 if there is none.
@@ -81,20 +85,26 @@ type round struct {
 
 // note is the value of one of the operator's annotations.
 type note struct {
-	Step  string      `json:"step"`
-	Since metav1.Time `json:"since"`
-	// PluginLabel is what [fleet.LabelDevicePlugin] was before the migration; empty if it was absent.
+	// Version is that of the format. A note without one has the first.
+	Version int         `json:"version"`
+	Step    string      `json:"step"`
+	Since   metav1.Time `json:"since"`
+	// PluginKey is the label that has removed the device plugin; empty for [fleet.LabelDevicePlugin].
+	PluginKey string `json:"pluginKey,omitempty"`
+	// PluginLabel is the value of that label before the migration; empty if it was absent.
 	PluginLabel string `json:"pluginLabel,omitempty"`
 	// Cordoned is true if the cordon is the operator's own.
 	Cordoned bool `json:"cordoned,omitempty"`
 }
 
-// unreadable is the step of a note that somebody has damaged.
+const noteVersion = 1
+
+// unreadable is the step of a note that is damaged, or has a later format.
 const unreadable = "unreadable"
 
 // note returns a note of the node; its step is empty if there is none.
 func (n *Node) note(annotation string) (read note) {
-	if text, ok := n.Object.Annotations[annotation]; ok && (json.Unmarshal([]byte(text), &read) != nil || read.Step == "") {
+	if text, ok := n.Object.Annotations[annotation]; ok && (json.Unmarshal([]byte(text), &read) != nil || read.Step == "" || read.Version > noteVersion) {
 		return note{Step: unreadable}
 	}
 	return read
@@ -102,8 +112,8 @@ func (n *Node) note(annotation string) (read note) {
 
 // enter records that the node has begun a step.
 func (r *round) enter(n *Node, annotation string, at note, step string) {
-	at.Step, at.Since = step, metav1.NewTime(r.now)
-	text, _ := json.Marshal(at) // Strings, a time and a bool cannot fail.
+	at.Version, at.Step, at.Since = noteVersion, step, metav1.NewTime(r.now)
+	text, _ := json.Marshal(at) // None of its fields can fail.
 	metav1.SetMetaDataAnnotation(&n.Object.ObjectMeta, annotation, string(text))
 }
 
@@ -132,13 +142,27 @@ func (r *round) evict(n *Node) {
 	if !n.reports() {
 		return
 	}
-	for _, blocker := range n.Status.Blockers {
-		pod, err := cache.ParseObjectName(blocker)
-		if err == nil && len(validation.IsDNS1123Label(pod.Namespace))+len(validation.IsDNS1123Subdomain(pod.Name)) == 0 {
-			n.Evict = append(n.Evict, pod.AsNamespacedName())
+	n.UIDs = map[types.NamespacedName]types.UID{}
+	for _, pod := range n.blockingPods() {
+		name := types.NamespacedName{Namespace: pod.Namespace, Name: pod.Name}
+		if len(validation.IsDNS1123Label(pod.Namespace))+len(validation.IsDNS1123Subdomain(pod.Name)) == 0 {
+			n.Evict, n.UIDs[name] = append(n.Evict, name), pod.UID
 			r.lookAgain(evictAgain)
 		}
 	}
+}
+
+// blockingPods falls back on the blockers, which are all that an older plugin reports.
+func (n *Node) blockingPods() (pods []fleet.PodReference) {
+	if len(n.Status.BlockingPods) > 0 {
+		return n.Status.BlockingPods
+	}
+	for _, blocker := range n.Status.Blockers {
+		if pod, err := cache.ParseObjectName(blocker); err == nil {
+			pods = append(pods, fleet.PodReference{Namespace: pod.Namespace, Name: pod.Name})
+		}
+	}
+	return pods
 }
 
 func (n *Node) says(what string) string { return n.Object.Name + " " + what }

@@ -181,3 +181,44 @@ func TestStatusNamesTheWorstNode(t *testing.T) {
 	w.is([]any{s.Nodes, s.Stages, len(s.WorstNodes), s.WorstNodes[:2]}, "[25 map[Driver:1 Probe:23 Ready:1] 20 [{n7 Driver DriverMismatch} {n0 Probe DiskNotWritable}]]")
 	w.is(meta.FindStatusCondition(s.Conditions, "Degraded").Message, "n7: DriverMismatch: why")
 }
+
+func TestBlockingPodsAreEvictedInsteadOfBlockers(t *testing.T) {
+	w := newWorld(t, fleet.GPUFleetSpec{Driver: fleet.Driver{Version: "590"}, Upgrade: fleet.Upgrade{Evict: true}})
+	w.step("a UpgradeStarted")
+	w.a.Status.Blockers, w.now = []string{"looks/like-a-pod", "team/job"}, w.now.Add(time.Hour)
+	w.a.Status.BlockingPods = []fleet.PodReference{{Namespace: "team", Name: "job", UID: "u1"}, {Namespace: "team", Name: "no/name"}}
+	w.step("evict team/job, DeadlinePassed")
+	w.is(w.a.UIDs, "map[team/job:u1]")
+}
+
+func TestAnotherLabelRemovesTheDevicePlugin(t *testing.T) {
+	off := &fleet.NodeLabel{Key: "example.com/no-plugin", Value: "true"}
+	w := newWorld(t, fleet.GPUFleetSpec{Migration: fleet.Migration{Mode: "Replace", DevicePluginOffLabel: off}})
+	labels := w.a.Object.Labels
+	labels[off.Key], w.b.Status.Migration = "false", "Migrated"
+	w.step("a MigrationStarted")
+	w.is(labels, "map[example.com/no-plugin:true]")
+	w.now = w.now.Add(5 * time.Minute)
+	w.step("DevicePluginStuck")
+	w.is(strings.Contains(w.last.Stuck[0].Message, "example.com/no-plugin NotIn true"), "true")
+
+	// The way back undoes what was done, whatever the setting is by then.
+	w.spec.Migration.DevicePluginOffLabel, labels[fleet.LabelMigrate] = nil, "false"
+	w.step("a ReturnStarted")
+	w.a.Status.Migration, w.a.Status.ListsClaims = "Returning", true
+	w.step("")
+	w.is(labels, "map[apportion.dev/migrate:false example.com/no-plugin:false]")
+}
+
+func TestNotesHaveAFormatVersion(t *testing.T) {
+	w := newWorld(t, fleet.GPUFleetSpec{Driver: fleet.Driver{Version: "590"}})
+	w.step("a UpgradeStarted")
+	notes := w.a.Object.Annotations
+	written := notes[fleet.AnnotationUpgrade]
+	w.is(written, `{"version":1,"step":"Draining","since":"2001-09-09T01:46:40Z","cordoned":true}`)
+	w.a.Status.ListsClaims = true
+	notes[fleet.AnnotationUpgrade] = strings.Replace(written, `"version":1`, `"version":2`, 1)
+	w.step("NodeNotReady")
+	notes[fleet.AnnotationUpgrade] = strings.Replace(written, `"version":1,`, "", 1)
+	w.step("a UpgradeInstalling")
+}

@@ -51,7 +51,8 @@ func Status(nodes []*Node, p Progress, updating []string) fleet.GPUFleetStatus {
 	}
 	const yes, no = metav1.ConditionTrue, metav1.ConditionFalse
 	add(fleet.ConditionReady, yes, no, notReady)
-	add(fleet.ConditionProgressing, no, yes, first(fleet.UpgradingDriver, p.Upgrading), Event{fleet.UpdatingPods, display.Some(updating, 3)}, waiting(p.WaitingToUpgrade))
+	add(fleet.ConditionProgressing, no, yes, first(fleet.UpgradingDriver, p.Upgrading), Event{fleet.ChangingProfiles, p.Profiles},
+		Event{fleet.UpdatingPods, display.Some(updating, 3)}, waiting(p.WaitingToUpgrade))
 	add(fleet.ConditionDegraded, no, yes, append(slices.Clone(p.Stuck), broken)...)
 	add(fleet.ConditionMigrating, no, yes, first(fleet.MovingNodes, p.Moving), waiting(p.WaitingToMove))
 	return s

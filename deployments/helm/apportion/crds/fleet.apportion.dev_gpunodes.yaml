@@ -185,7 +185,7 @@ spec:
                 type: integer
               installedDriverVersion:
                 description: |-
-                  InstalledThe version of both the loaded kernel module and the installed
+                  The version of both the loaded kernel module and the installed
                   libraries. It is also known while the plugin has released the driver.
                 type: string
               listsClaims:

@@ -19,7 +19,7 @@ metadata:
 rules:
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets]
-    verbs: [list, watch, patch, delete]
+    verbs: [list, watch, patch]
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets/status]
     verbs: [patch]
@@ -41,7 +41,7 @@ rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [gpufleets.fleet.apportion.dev, gpunodes.fleet.apportion.dev]
-    verbs: [patch]
+    verbs: [get, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -75,6 +75,16 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [apportion-operator]
+    verbs: [get, update]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

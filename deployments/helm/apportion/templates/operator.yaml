@@ -23,7 +23,7 @@ metadata:
   labels:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 spec:
-  # One at a time. No pod waits for it.
+  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
   strategy:
     type: Recreate
@@ -38,10 +38,55 @@ spec:
         # The file is read at start.
         checksum/templates: {{ sha256sum $templates }}
     spec:
-      {{- include "apportion.operatorPod" . | nindent 6 }}
+      serviceAccountName: {{ include "apportion.operator" . }}
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.operator.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      nodeSelector:
+        {{- include "apportion.linuxSelector" .Values.operator.nodeSelector | nindent 8 }}
+      tolerations:
+        # It has to come back even if the only node for it is one that it has cordoned.
+        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        {{- with .Values.operator.tolerations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      securityContext:
+        {{- include "apportion.nonRootPod" . | nindent 8 }}
+      containers:
+        - name: operator
+          image: {{ include "apportion.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- with .Values.operator.resources }}
+          resources:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          securityContext:
+            privileged: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+          command: [/usr/bin/apportion-operator]
+          args:
+            - --driver-name={{ .Values.driverName }}
+            - --logging-format={{ .Values.logging.format }}
+            - -v={{ .Values.logging.verbosity }}
           ports:
             - name: metrics
               containerPort: 8080
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: 8081
+            periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
             httpGet:
               path: /healthz
@@ -65,27 +110,4 @@ metadata:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 spec:
   {{- toYaml .Values.operator.fleet | nindent 2 }}
----
-# Stops "helm uninstall" while pods hold GPUs, and else removes the GPUFleet while there is still
-# an operator to let it go.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ include "apportion.fullname" . }}-uninstall
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "apportion.operatorLabels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-delete
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: 0
-  template:
-    spec:
-      restartPolicy: Never
-      {{- include "apportion.operatorPod" . | nindent 6 }}
-            - --uninstall
-            # Helm prints the log, in which the refusal must stand out.
-            - -v=0
 {{- end }}

@@ -1,0 +1,88 @@
+package daemonsets
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+)
+
+const chart = `
+plugin:
+  spec:
+    selector: {}
+    template:
+      spec:
+        nodeSelector: {kubernetes.io/os: linux, pool: old}
+        tolerations: [{operator: Exists}, {key: apportion.dev/dra-only, operator: Exists}, {operator: Exists, effect: NoExecute}]
+        containers:
+        - args: [--nvidia-driver-root=/, --find-driver-root]
+          env: [{name: HEALTH_EFFECTS, value: lost=NoExecute}, {name: IGNORE_XIDS, value: "13,31"}]
+`
+
+func build(t *testing.T, text string) ([]*appsv1.DaemonSet, error) {
+	t.Helper()
+	var spec fleet.GPUFleetSpec
+	if err := yaml.UnmarshalStrict([]byte(text), &spec); err != nil {
+		t.Fatal(err)
+	}
+	templates, err := Parse([]byte(chart))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return templates.Build(spec)
+}
+
+func TestArgumentsOfTheLastDaemonSet(t *testing.T) {
+	const auto = "--nvidia-driver-root=/ --find-driver-root"
+	for spec, want := range map[string]string{
+		"{}":                          auto,
+		"driver: {root: /opt/nvidia}": "--nvidia-driver-root=/opt/nvidia",
+
+		"health: {effects: {degraded: NoSchedule}}": auto + " --health-effects=lost=NoExecute --health-effects=degraded=NoSchedule",
+
+		"{health: {ignoreXIDs: [48]}, profiles: [{name: a, config: {health: {ignoreXIDs: [63]}}}]}": auto + " --ignore-xids=13,31 --ignore-xids=48 --ignore-xids=63",
+	} {
+		sets, err := build(t, spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(sets[len(sets)-1].Spec.Template.Spec.Containers[0].Args, " "); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", spec, got, want)
+		}
+	}
+}
+
+func TestAFleetCannotDropWhatKeepsThePluginOnItsNodes(t *testing.T) {
+	sets, err := build(t, "{nodeSelector: {use: gpu}, tolerations: [{key: own, operator: Exists}]}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := sets[0].Spec.Template.Spec
+	want := corev1.PodSpec{
+		Containers: got.Containers, NodeSelector: map[string]string{"kubernetes.io/os": "linux", "use": "gpu"},
+		Tolerations: []corev1.Toleration{{Key: "own", Operator: "Exists"}, {Key: "apportion.dev/dra-only", Operator: "Exists"}, {Operator: "Exists", Effect: "NoExecute"}},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestAProfileThatWouldFlapIsRefused(t *testing.T) {
+	const eight, excludes = `nodeSelector: {nvidia.com/gpu.count: "8"}`, `config: {exclude: ["0000:07:00.0"]}`
+	for spec, refused := range map[string]bool{
+		"profiles: [{name: a, " + eight + ", " + excludes + "}]":                  true,
+		"profiles: [{name: a, " + eight + "}, {name: b, " + excludes + "}]":       true,
+		"profiles: [{name: b, " + excludes + "}, {name: a, " + eight + "}]":       false,
+		"{labels: false, profiles: [{name: a, " + eight + ", " + excludes + "}]}": false,
+	} {
+		if _, err := build(t, spec); (err != nil) != refused || refused && !strings.Contains(err.Error(), "profile a selects the label nvidia.com/gpu.count") {
+			t.Errorf("%s: %v, want refused = %t", spec, err, refused)
+		}
+	}
+}
