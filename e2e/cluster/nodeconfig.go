@@ -26,6 +26,9 @@ func (n *Node) containerdConfig() string {
 disabled_plugins = ['io.containerd.internal.v1.opt', 'io.containerd.nri.v1.nri', 'io.containerd.tracing.processor.v1.otlp']
 [plugins.'io.containerd.cri.v1.images']
   snapshotter = %[1]q
+  use_local_image_pull = true
+  [plugins.'io.containerd.cri.v1.images'.registry]
+    config_path = %[5]q
   [plugins.'io.containerd.cri.v1.images'.pinned_images]
     sandbox = %[2]q
 [plugins.'io.containerd.cri.v1.runtime']
@@ -44,7 +47,7 @@ disabled_plugins = ['io.containerd.internal.v1.opt', 'io.containerd.nri.v1.nri',
       runtime_type = 'io.containerd.runc.v2'
       [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
         SystemdCgroup = false
-`, n.cluster.snapshotter, PauseImage, n.cluster.state.BinDir, n.config("cni"))
+`, n.cluster.snapshotter, PauseImage, n.cluster.state.BinDir, n.config("cni"), n.config(registriesFolder))
 }
 
 // networkConfig joins each pod with its node by a pair of interfaces; the pod's

@@ -18,12 +18,16 @@ func Busybox(ctx context.Context, program string) ([]File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the applets of %s: %w", program, err)
 	}
+	return busyboxFiles(program, strings.Fields(string(output))), nil
+}
+
+func busyboxFiles(program string, applets []string) []File {
 	target := path.Join(busyboxFolder, "busybox")
 	files := []File{{Path: target, Source: program, Mode: 0o755}}
-	for _, applet := range strings.Fields(string(output)) {
+	for _, applet := range applets {
 		if link := path.Join(busyboxFolder, applet); link != target {
 			files = append(files, File{Path: link, Link: target})
 		}
 	}
-	return files, nil
+	return files
 }

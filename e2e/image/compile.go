@@ -45,9 +45,13 @@ var (
 // every package with C code again, and all that imports one.
 var cgoEnv = []string{"CGO_ENABLED=1", "CGO_CFLAGS=-O2 -g -Wno-deprecated-declarations", "CGO_LDFLAGS=-O2 -g -Wl,-z,lazy"}
 
-// compileDriver compiles the programs into the directory bin, and returns them as files of
-// the image.
-func compileDriver(ctx context.Context, repoRoot, bin string, progress io.Writer, options Options) ([]File, error) {
+// compileDriver compiles the programs into the directory bin of outDir, and returns them as
+// files of the image.
+func compileDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options) ([]File, error) {
+	bin := filepath.Join(outDir, "bin")
+	if err := os.MkdirAll(bin, 0o755); err != nil {
+		return nil, err
+	}
 	start := time.Now()
 	var files []File
 	for _, build := range []goBuild{ownPrograms, toolkitHook} {
@@ -67,6 +71,13 @@ func compileDriver(ctx context.Context, repoRoot, bin string, progress io.Writer
 	}
 	report(progress, "compiled in %s", time.Since(start).Round(time.Second))
 	return append(files, File{Path: "/usr/lib/apportion/libnvidia-ml.so", Source: library, Mode: 0o755}), nil
+}
+
+// BuildCLI compiles the program apportion without cgo for an operating system and
+// options.Arch, both in Go's words.
+func BuildCLI(ctx context.Context, repoRoot, output, system string, options Options) error {
+	cli := goBuild{what: "apportion for " + system + "/" + options.Arch, packages: []string{"./cmd/apportion"}}
+	return cli.runWith(ctx, repoRoot, output, options, []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + options.Arch})
 }
 
 // run compiles to output: a file, or a directory if it ends with a slash.

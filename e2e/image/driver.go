@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 )
 
 // DriverName is the reference of the driver's image that BuildDriver makes and
@@ -35,66 +38,110 @@ func (o Options) foreign() bool { return o.Arch != "" && o.Arch != runtime.GOARC
 // they run, from the driver root of the host, and it finds these in the image.
 var nvmlLibraries = []string{"libc.so.6", "libdl.so.2", "libm.so.6", "libpthread.so.0", "librt.so.1"}
 
-// BuildDriver compiles the programs of the driver's image from the repository
-// at repoRoot into the folder bin of outDir, which it makes if it is missing, and writes
-// the image to apportion.tar there. The image is DriverName, or has the version as its tag.
-// It reports each step on progress. It needs the Go tool and a C compiler; for another
-// architecture a cross compiler, and apt-get for its C library.
-func BuildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options) (tarPath string, err error) {
-	spec := Spec{Env: []string{"PATH=/usr/bin"}}
-	return buildDriver(ctx, repoRoot, outDir, progress, spec, options)
+// SBOMFile is the name of the image's software bill of materials, in CycloneDX's format: in
+// the image's /usr/share/sbom, and beside the tar that BuildDriver writes.
+const SBOMFile = "apportion.cdx.json"
+
+// Check says whether this machine has what BuildDriver needs for the options.
+func (o Options) Check() error {
+	arch, ok := architectures[cmp.Or(o.Arch, runtime.GOARCH)]
+	if !ok {
+		return fmt.Errorf("architecture %q is unknown; valid values are amd64 and arm64", cmp.Or(o.Arch, runtime.GOARCH))
+	}
+	if _, err := exec.LookPath("apt-get"); err != nil {
+		return fmt.Errorf("the image is made of Debian's packages; build it on Debian, or in the repository's dev container: %w", err)
+	}
+	if !o.foreign() {
+		return nil
+	}
+	if _, err := exec.LookPath(arch.triplet + "-gcc"); err != nil {
+		return fmt.Errorf("the cross compiler for %s is missing; install the packages gcc-%s and libc6-dev-%[1]s-cross: %[3]w",
+			o.Arch, strings.ReplaceAll(arch.triplet, "_", "-"), err)
+	}
+	return nil
 }
 
-// BuildFakeDriver is BuildDriver with this machine's busybox and its applets added: the
-// programs of a fake machine's driver are shell scripts.
+// BuildDriver compiles the programs of the driver's image from the repository
+// at repoRoot into the directory bin of outDir, which it creates if it is missing, and writes
+// the image to apportion.tar there. The image is DriverName, or has the version as its tag.
+// Beside the programs it has Debian's C library, CA certificates, the shell that fake GPUs
+// need, and [SBOMFile]. It reports each step on progress. It needs the Go tool, a C compiler
+// for the architecture, and apt-get.
+func BuildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options) (tarPath string, err error) {
+	defer wrapBuildError(&err)
+	if err := options.Check(); err != nil {
+		return "", err
+	}
+	if outDir, err = filepath.Abs(outDir); err != nil {
+		return "", err
+	}
+	arch := cmp.Or(options.Arch, runtime.GOARCH)
+	report(progress, "downloading Debian's packages for %s", arch)
+	system, err := downloadSystem(ctx, arch, filepath.Join(outDir, "debian"))
+	if err != nil {
+		return "", err
+	}
+	programs, err := compileDriver(ctx, repoRoot, outDir, progress, options)
+	if err != nil {
+		return "", err
+	}
+	sbom := filepath.Join(outDir, SBOMFile)
+	if err := writeSBOM(sbom, options.tag(), system, programs); err != nil {
+		return "", err
+	}
+	spec := driverSpec(options, slices.Concat(system.files, programs, []File{
+		{Path: "/usr/share/sbom/" + SBOMFile, Source: sbom, Mode: 0o644},
+		{Path: "/usr/share/doc/apportion/LICENSE", Source: filepath.Join(repoRoot, "LICENSE"), Mode: 0o644},
+	}))
+	return writeDriver(spec, outDir, progress)
+}
+
+// BuildFakeDriver is BuildDriver for a cluster on this machine. It downloads nothing: the
+// same programs get this machine's C library, and its busybox with all applets.
 func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer) (tarPath string, err error) {
+	defer wrapBuildError(&err)
 	busybox, err := exec.LookPath("busybox")
 	if err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
+		return "", err
 	}
-	spec := Spec{Env: []string{"PATH=/usr/bin:" + busyboxFolder}, Uncompressed: true}
-	if spec.Files, err = Busybox(ctx, busybox); err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
+	shell, err := Busybox(ctx, busybox)
+	if err != nil {
+		return "", err
 	}
-	return buildDriver(ctx, repoRoot, outDir, progress, spec, Options{})
+	if outDir, err = filepath.Abs(outDir); err != nil {
+		return "", err
+	}
+	programs, err := compileDriver(ctx, repoRoot, outDir, progress, Options{})
+	if err != nil {
+		return "", err
+	}
+	spec := driverSpec(Options{}, slices.Concat(shell, programs))
+	spec.Libraries, spec.ExtraLibraries, spec.Uncompressed = true, nvmlLibraries, true
+	return writeDriver(spec, outDir, progress)
 }
 
-// buildDriver adds the driver to what the spec has, and writes the image.
-func buildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, spec Spec, options Options) (tarPath string, err error) {
-	if _, ok := architectures[options.Arch]; !ok && options.Arch != "" {
-		return "", fmt.Errorf("build the driver's image: architecture %q is unknown; known are amd64 and arm64", options.Arch)
+func wrapBuildError(err *error) {
+	if *err != nil {
+		*err = fmt.Errorf("build the driver's image: %w", *err)
 	}
-	outDir, err = filepath.Abs(outDir)
-	if err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
+}
+
+func (o Options) tag() string { return cmp.Or(o.Version, "dev") }
+
+func driverSpec(options Options, files []File) Spec {
+	return Spec{
+		Name:       driverRepository + ":" + options.tag(),
+		Arch:       options.Arch,
+		Files:      files,
+		Entrypoint: []string{"/usr/bin/apportion-kubelet-plugin"},
+		Env:        []string{"PATH=/usr/bin:" + busyboxFolder},
 	}
-	bin := filepath.Join(outDir, "bin")
-	if err := os.MkdirAll(bin, 0o755); err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
-	}
-	spec.Name = DriverName
-	if options.Version != "" {
-		spec.Name = driverRepository + ":" + options.Version
-	}
-	spec.Entrypoint = []string{"/usr/bin/apportion-kubelet-plugin"}
-	if options.foreign() {
-		report(progress, "downloading Debian's C library for %s", options.Arch)
-		files, err := cLibrary(ctx, options.Arch, outDir)
-		if err != nil {
-			return "", fmt.Errorf("build the driver's image: %w", err)
-		}
-		spec.Arch, spec.Files = options.Arch, append(spec.Files, files...)
-	} else {
-		spec.Libraries, spec.ExtraLibraries = true, nvmlLibraries
-	}
-	programs, err := compileDriver(ctx, repoRoot, bin, progress, options)
-	if err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
-	}
-	spec.Files = append(spec.Files, programs...)
-	tarPath = filepath.Join(outDir, "apportion.tar")
+}
+
+func writeDriver(spec Spec, outDir string, progress io.Writer) (string, error) {
+	tarPath := filepath.Join(outDir, "apportion.tar")
 	if err := Write(spec, tarPath); err != nil {
-		return "", fmt.Errorf("build the driver's image: %w", err)
+		return "", err
 	}
 	report(progress, "wrote image %s to %s", spec.Name, tarPath)
 	return tarPath, nil

@@ -3,157 +3,145 @@ package image
 import (
 	"archive/tar"
 	"bytes"
+	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"apportion.dev/apportion/e2e/internal/standin"
 )
 
-// fakeGo puts a "go" into PATH that runs the shell lines of body, in which
-// $output is the file after -o.
-func fakeGo(t *testing.T, body string) {
+// buildWithStandIns returns the repository that was built, and the image.
+func buildWithStandIns(t *testing.T, options Options) (repo, tarPath string) {
 	t.Helper()
-	dir := t.TempDir()
-	script := "#!/bin/sh\nall=\"$*\"\nwhile [ \"$1\" != -o ]; do shift; done\noutput=$2\n" + body + "\n"
-	if err := os.WriteFile(filepath.Join(dir, "go"), []byte(script), 0o755); err != nil {
+	standin.Tools(t)
+	repo = t.TempDir()
+	writeFile(t, filepath.Join(repo, "LICENSE"), "the license", 0o644)
+	tarPath, err := BuildDriver(t.Context(), repo, filepath.Join(t.TempDir(), "not", "there", "yet"), io.Discard, options)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return repo, tarPath
 }
 
-func TestBuildDriver(t *testing.T) {
-	repo, out := t.TempDir(), filepath.Join(t.TempDir(), "not", "there", "yet")
-	fakeGo(t, `echo "$all" >> calls; echo "$CGO_LDFLAGS" >> flags; echo "program of $(basename "$output")" > "$output"`)
-	var progress bytes.Buffer
-	tarPath, err := BuildDriver(t.Context(), repo, out, &progress, Options{Tags: []string{"one", "two"}})
+func readText(t *testing.T, path ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(path...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := filepath.Join(out, "apportion.tar"); tarPath != want {
-		t.Errorf("image at %s, want %s", tarPath, want)
-	}
-	calls, err := os.ReadFile(filepath.Join(repo, "calls"))
-	if err != nil {
-		t.Fatalf("not compiled in the repository: %v", err)
-	}
-	want := "build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-kubelet-plugin -tags=grpcnotrace,one,two ./cmd/apportion-kubelet-plugin\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-cdi-hook -tags=grpcnotrace,one,two ./cmd/apportion-cdi-hook\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-mps -tags=grpcnotrace,one,two ./cmd/apportion-mps\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-exporter -tags=grpcnotrace,one,two ./cmd/apportion-exporter\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-webhook -tags=grpcnotrace,one,two ./cmd/apportion-webhook\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-operator -tags=grpcnotrace,one,two ./cmd/apportion-operator\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion-provisioner -tags=grpcnotrace,one,two ./cmd/apportion-provisioner\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -o " + out + "/bin/apportion -tags=grpcnotrace,one,two ./cmd/apportion\n" +
-		"build -buildvcs=false -buildmode=c-shared -ldflags=-s -w -funcalign=16 -extldflags=-Wl,-soname,libnvidia-ml.so.1 -o " + out + "/bin/libnvidia-ml.so -tags=grpcnotrace,one,two ./pkg/fake/libnvidia-ml\n" +
-		"build -buildvcs=false -ldflags=-s -w -funcalign=16 -linkmode=external -extldflags=-static -o " + out + "/bin/nvidia-cdi-hook -tags=grpcnotrace,one,two github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook\n"
-	if diff := cmp.Diff(want, string(calls)); diff != "" {
+	return string(text)
+}
+
+func TestProgramsAreCompiledInThreeCallsWithTheMakefilesSettings(t *testing.T) {
+	repo, tarPath := buildWithStandIns(t, Options{Version: "1.2.3", Tags: []string{"one", "two"}})
+	readImage(t, tarPath, "apportion.dev/apportion:1.2.3")
+	rest := "-X apportion.dev/apportion/cmd/internal/command.version=1.2.3 -o " + filepath.Dir(tarPath) + "/bin/"
+	want := "build -buildvcs=false -trimpath -ldflags=-s -w " + rest + " -tags=grpcnotrace,one,two ./cmd/apportion-kubelet-plugin ./cmd/apportion-cdi-hook " +
+		"./cmd/apportion-mps ./cmd/apportion-exporter ./cmd/apportion-webhook ./cmd/apportion-operator ./cmd/apportion-provisioner ./cmd/apportion\n" +
+		"build -buildvcs=false -trimpath -ldflags=-s -w -linkmode=external -extldflags=-static " + rest + " -tags=grpcnotrace,one,two github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook\n" +
+		"build -buildvcs=false -trimpath -buildmode=c-shared -ldflags=-s -w -extldflags=-Wl,-soname,libnvidia-ml.so.1 " + rest + "libnvidia-ml.so -tags=grpcnotrace,one,two ./pkg/fake/libnvidia-ml\n"
+	if diff := cmp.Diff(want, readText(t, repo, "calls")); diff != "" {
 		t.Errorf("calls of go (-want +got):\n%s", diff)
 	}
-
-	flags, err := os.ReadFile(filepath.Join(repo, "flags"))
-	if err != nil {
-		t.Fatal(err)
+	settings := "/ CC= 1"
+	for _, variable := range []string{"CGO_CFLAGS", "CGO_LDFLAGS"} {
+		_, after, _ := strings.Cut(readText(t, "../../Makefile"), "export "+variable+" ?=")
+		value, _, _ := strings.Cut(after, "\n")
+		settings += value
 	}
-	if lazy := strings.Count(string(flags), "-Wl,-z,lazy\n"); lazy != 10 {
-		t.Errorf("%d of 10 programs bind NVML's functions when they are called: %s", lazy, flags)
-	}
-
-	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
-	found, order := readContents(t, img)
-	for _, name := range []string{"apportion-kubelet-plugin", "apportion-cdi-hook", "apportion-mps", "apportion-exporter", "apportion-webhook", "apportion-operator", "apportion-provisioner", "apportion", "nvidia-cdi-hook"} {
-		got := found["/usr/bin/"+name]
-		if got.Content != "program of "+name+"\n" || got.Mode != 0o755 {
-			t.Errorf("/usr/bin/%s: %+v", name, got)
-		}
-	}
-	at, after := slices.Index(order, "/usr/bin"), slices.Index(order, "/usr/lib")
-	if after-at != 10 {
-		t.Errorf("/usr/bin has other files than the eight programs: %v", order[at:])
-	}
-	if got := found["/usr/lib/apportion/libnvidia-ml.so"].Content; got != "program of libnvidia-ml.so\n" {
-		t.Errorf("the fake library is %q", got)
-	}
-	if _, ok := found["/bin/sh"]; ok {
-		t.Error("there is a shell in the image")
-	}
-	config, err := img.ConfigFile()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff([]string{"/usr/bin/apportion-kubelet-plugin"}, config.Config.Entrypoint); diff != "" {
-		t.Errorf("entry point (-want +got):\n%s", diff)
-	}
-	for _, line := range []string{"compiling nvidia-cdi-hook (10 of 10)", "wrote image apportion.dev/apportion:dev to " + tarPath} {
-		if !strings.Contains(progress.String(), line+"\n") {
-			t.Errorf("progress has no line %q:\n%s", line, progress.String())
-		}
+	if diff := cmp.Diff(strings.Repeat(settings+"\n", 3), readText(t, repo, "settings")); diff != "" {
+		t.Errorf("settings (-want +got):\n%s", diff)
 	}
 }
 
-// TestADriverForOtherProcessorsHasTheirCLibrary: this machine's cannot run there.
-func TestADriverForOtherProcessorsHasTheirCLibrary(t *testing.T) {
-	arch, compiler, triplet, loader := "arm64", "aarch64-linux-gnu-gcc", "aarch64-linux-gnu", "/lib/ld-linux-aarch64.so.1"
-	if runtime.GOARCH == arch {
-		arch, compiler, triplet, loader = "amd64", "x86_64-linux-gnu-gcc", "x86_64-linux-gnu", "/lib64/ld-linux-x86-64.so.2"
-	}
-	repo, out := t.TempDir(), t.TempDir()
-	fakeGo(t, `echo "$GOARCH $CC" >> target; echo program > "$output"`)
-	tools := t.TempDir()
-	library := "debian/usr/lib/" + triplet
-	for name, lines := range map[string]string{
-		"apt-get":  `case "$*" in *" APT::Architecture=` + arch + ` "*download*) echo package > libc6_2.36_` + arch + `.deb;; esac`,
-		"dpkg-deb": `mkdir -p ` + library + ` && cp "$2" ` + library + `/libc.so.6 && echo loader > ` + library + `/` + filepath.Base(loader),
+func TestTheImageOfEachArchitectureHasItsProgramsAndSystem(t *testing.T) {
+	for _, c := range []struct{ arch, triplet, loader string }{
+		{"amd64", "x86_64-linux-gnu", "/lib64/ld-linux-x86-64.so.2"},
+		{"arm64", "aarch64-linux-gnu", "/lib/ld-linux-aarch64.so.1"},
 	} {
-		writeFile(t, filepath.Join(tools, name), "#!/bin/sh\n"+lines+"\n", 0o755)
-	}
-	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
-	tarPath, err := BuildDriver(t.Context(), repo, out, &bytes.Buffer{}, Options{Arch: arch})
-	if err != nil {
-		t.Fatal(err)
-	}
-	targets, err := os.ReadFile(filepath.Join(repo, "target"))
-	if want := strings.Repeat(arch+" "+compiler+"\n", 10); err != nil || string(targets) != want {
-		t.Errorf("compiled for %q, %v; want %q", targets, err, want)
-	}
-	img := readImage(t, tarPath, "apportion.dev/apportion:dev")
-	found, _ := readContents(t, img)
-	if got := found["/lib/"+triplet+"/libc.so.6"].Content; got != "package\n" {
-		t.Errorf("the C library is %q", got)
-	}
-	if got := found[loader].Content; got != "loader\n" {
-		t.Errorf("the loader is %q", got)
-	}
-	if config, err := img.ConfigFile(); err != nil || config.Architecture != arch {
-		t.Errorf("config %+v, %v", config, err)
+		t.Run(c.arch, func(t *testing.T) {
+			repo, tarPath := buildWithStandIns(t, Options{Arch: c.arch})
+			if cross := strings.Count(readText(t, repo, "settings"), "/"+c.arch+" CC="+c.triplet+"-gcc "); c.arch != runtime.GOARCH && cross != 3 {
+				t.Errorf("%d of 3 calls have the cross compiler", cross)
+			}
+			img := readImage(t, tarPath, DriverName)
+			found, _ := readContents(t, img)
+			want := map[string]string{
+				"/lib/" + c.triplet + "/libc.so.6":        "libc for " + c.arch,
+				c.loader:                                  "loader for " + c.arch,
+				"/bin/busybox":                            "busybox for " + c.arch,
+				"/etc/ssl/certs/ca-certificates.crt":      "first\nsecond\n",
+				"/etc/os-release":                         "ID=debian",
+				"/var/lib/dpkg/status.d/libc6":            " of two lines\nStatus: install ok installed\n",
+				"/usr/share/doc/busybox-static/copyright": "license of busybox-static",
+				"/usr/share/doc/apportion/LICENSE":        "the license",
+				"/usr/lib/apportion/libnvidia-ml.so":      "\nlibnvidia-ml for ",
+			}
+			for _, name := range []string{"apportion-kubelet-plugin", "apportion-cdi-hook", "apportion-mps", "apportion-exporter", "apportion-webhook", "apportion-operator", "apportion-provisioner", "apportion", "nvidia-cdi-hook"} {
+				want["/usr/bin/"+name] = "\n" + name + " for "
+				if mode := found["/usr/bin/"+name].Mode; mode != 0o755 {
+					t.Errorf("%s has the mode %o", name, mode)
+				}
+			}
+			for path, part := range want {
+				if !strings.Contains(found[path].Content, part) {
+					t.Errorf("%s is %q, want it to have %q", path, found[path].Content, part)
+				}
+			}
+			for _, applet := range []string{"sh", "cat", "chmod", "mkdir", "mkfifo", "mv", "rm"} {
+				if found["/bin/"+applet].Link != "/bin/busybox" {
+					t.Errorf("the fake driver's scripts lack %s", applet)
+				}
+			}
+			config, err := img.ConfigFile()
+			if err != nil || config.Architecture != c.arch || !cmp.Equal(config.Config.Entrypoint, []string{"/usr/bin/apportion-kubelet-plugin"}) {
+				t.Errorf("config %+v, %v", config, err)
+			}
+		})
 	}
 }
 
-func TestAReleaseSaysItsVersionAndNotWhereItWasBuilt(t *testing.T) {
-	repo := t.TempDir()
-	fakeGo(t, `echo "$all" >> calls; echo program > "$output"`)
-	tarPath, err := BuildDriver(t.Context(), repo, t.TempDir(), &bytes.Buffer{}, Options{Version: "1.2.3"})
-	if err != nil {
+func TestTheSBOMListsPackagesAndModules(t *testing.T) {
+	_, tarPath := buildWithStandIns(t, Options{Arch: "arm64", Version: "1.2.3"})
+	found, _ := readContents(t, readImage(t, tarPath, "apportion.dev/apportion:1.2.3"))
+	text := readText(t, filepath.Dir(tarPath), "apportion.cdx.json")
+	if found["/usr/share/sbom/apportion.cdx.json"].Content != text {
+		t.Error("the image has another SBOM than the one beside it")
+	}
+	var sbom struct {
+		Components []struct{ Name, Version, PURL string }
+	}
+	if err := json.Unmarshal([]byte(text), &sbom); err != nil {
 		t.Fatal(err)
 	}
-	readImage(t, tarPath, "apportion.dev/apportion:1.2.3")
-	calls, err := os.ReadFile(filepath.Join(repo, "calls"))
-	if err != nil {
-		t.Fatal(err)
+	var got []string
+	for _, c := range sbom.Components {
+		got = append(got, c.Name+" "+c.Version+" "+c.PURL)
 	}
-	for _, flag := range []string{" -trimpath ", " -X apportion.dev/apportion/cmd/internal/command.version=1.2.3 "} {
-		if got := strings.Count(string(calls), flag); got != 10 {
-			t.Errorf("%d of 10 programs are compiled with %q:\n%s", got, flag, calls)
-		}
+	want := []string{
+		"debian 12 ",
+		"base-files 12.4 pkg:deb/debian/base-files@12.4?arch=arm64&distro=debian-12",
+		"busybox-static 1:1.35.0-4+b1 pkg:deb/debian/busybox-static@1%3A1.35.0-4%2Bb1?arch=arm64&distro=debian-12&upstream=busybox",
+		"ca-certificates 20230311 pkg:deb/debian/ca-certificates@20230311?arch=arm64&distro=debian-12",
+		"libc6 2.36-9+deb12u1 pkg:deb/debian/libc6@2.36-9%2Bdeb12u1?arch=arm64&distro=debian-12&upstream=glibc",
+		"example.com/library v1.2.3+incompatible pkg:golang/example.com/library@v1.2.3%2Bincompatible",
+		"example.com/program 1.2.3 pkg:golang/example.com/program@1.2.3",
+		"stdlib 1.26.1 pkg:golang/stdlib@1.26.1",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("components (-want +got):\n%s", diff)
 	}
 }
 
 func TestAnUnknownArchitectureIsRefused(t *testing.T) {
 	_, err := BuildDriver(t.Context(), t.TempDir(), t.TempDir(), &bytes.Buffer{}, Options{Arch: "aarch64"})
-	if want := `architecture "aarch64" is unknown; known are amd64 and arm64`; err == nil || !strings.Contains(err.Error(), want) {
+	if want := `architecture "aarch64" is unknown; valid values are amd64 and arm64`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error %v, want one with %q", err, want)
 	}
 }
@@ -161,7 +149,7 @@ func TestAnUnknownArchitectureIsRefused(t *testing.T) {
 // TestBuildFakeDriverHasAShell: the programs of a fake machine's driver begin with
 // "#!/bin/sh" and run mkfifo, mv, rm, mkdir, chmod and cat.
 func TestBuildFakeDriverHasAShell(t *testing.T) {
-	fakeGo(t, `echo "program of $(basename "$output")" > "$output"`)
+	standin.Tools(t)
 	busybox := filepath.Join(t.TempDir(), "busybox")
 	script := "#!/bin/sh\n[ \"$1\" = --list ] && printf 'busybox\\nsh\\nmkfifo\\n'\n"
 	if err := os.WriteFile(busybox, []byte(script), 0o700); err != nil {
@@ -188,7 +176,7 @@ func TestBuildFakeDriverHasAShell(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("/bin (-want +got):\n%s", diff)
 	}
-	if got := found["/usr/bin/apportion-mps"].Content; got != "program of apportion-mps\n" {
+	if got := found["/usr/bin/apportion-mps"].Content; !strings.HasSuffix(got, "\napportion-mps for /\n") {
 		t.Errorf("/usr/bin/apportion-mps: %q", got)
 	}
 	config, err := img.ConfigFile()
@@ -209,10 +197,11 @@ func TestBuildFakeDriverWithoutBusybox(t *testing.T) {
 }
 
 func TestBuildDriverShowsWhatTheCompilerSaid(t *testing.T) {
-	fakeGo(t, "echo main.go:1: undefined: x >&2; exit 1")
+	standin.Tools(t)
+	standin.Script(t, "go", "echo main.go:1: undefined: x >&2; exit 1")
 	out := t.TempDir()
 	_, err := BuildDriver(t.Context(), t.TempDir(), out, &bytes.Buffer{}, Options{})
-	if err == nil || !strings.Contains(err.Error(), "compile apportion-kubelet-plugin") || !strings.Contains(err.Error(), "main.go:1: undefined: x") {
+	if err == nil || !strings.Contains(err.Error(), "compile the driver's programs") || !strings.Contains(err.Error(), "main.go:1: undefined: x") {
 		t.Errorf("error %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(out, "apportion.tar")); !os.IsNotExist(err) {

@@ -1,0 +1,56 @@
+package release
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+)
+
+func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
+	makefile, err := os.ReadFile("../../../Makefile")
+	must(t, err)
+	files, err := filepath.Glob("../../../.github/workflows/*")
+	must(t, err)
+	call := regexp.MustCompile(`^make (\S+)( [A-Z]+="[^"]*")*$`)
+	var targets []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		var workflow struct {
+			Jobs map[string]struct {
+				Strategy struct{ Matrix struct{ Target []string } }
+				Steps    []struct{ Run string }
+			}
+		}
+		must(t, yaml.Unmarshal(text, &workflow))
+		for _, job := range workflow.Jobs {
+			for _, step := range job.Steps {
+				switch match := call.FindStringSubmatch(step.Run); {
+				case step.Run == "":
+				case match == nil:
+					t.Errorf("%s runs %q, which is not one make target", file, step.Run)
+				case match[1] == `"$TARGET"`:
+					targets = append(targets, job.Strategy.Matrix.Target...)
+				default:
+					targets = append(targets, match[1])
+				}
+			}
+		}
+	}
+	slices.Sort(targets)
+	for _, target := range slices.Compact(slices.Clone(targets)) {
+		if !strings.Contains(string(makefile), "\n"+target+":") {
+			t.Errorf("the Makefile has no target %s", target)
+		}
+	}
+	for _, target := range []string{"lint", "compat", "test", "e2e", "e2e-long", "release", "push"} {
+		if !slices.Contains(targets, target) {
+			t.Errorf("no workflow runs make %s", target)
+		}
+	}
+}

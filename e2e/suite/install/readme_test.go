@@ -1,0 +1,175 @@
+package install
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"k8s.io/client-go/util/cert"
+
+	"apportion.dev/apportion/e2e/cluster"
+)
+
+const repository = "../../.."
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readmeCommands are the README's install commands for a registry, with the flag that the
+// README gives for a cluster without GPUs.
+func readmeCommands(t *testing.T, prefix string) string {
+	t.Helper()
+	readme, err := os.ReadFile(filepath.Join(repository, "README.md"))
+	must(t, err)
+	const fake = "--set fake.enabled=true"
+	block := regexp.MustCompile("(?s)<!-- install -->\n```sh\nREGISTRY=\\S+([^`]*\nhelm install [^\n#]*)\n```").FindSubmatch(readme)
+	if block == nil || !strings.Contains(string(readme), "`"+fake+"`") {
+		t.Fatalf("README.md must have, after <!-- install -->, a block that sets REGISTRY first and ends with helm install, and must name `%s`", fake)
+	}
+	return "REGISTRY=" + prefix + string(block[1]) + " " + fake + "\n"
+}
+
+// startRegistry serves a registry with TLS in the cluster's network. The nodes trust it, and
+// so does a program with the returned directory in SSL_CERT_DIR.
+func startRegistry(t *testing.T, c *cluster.Cluster) (server *httptest.Server, certificates string) {
+	t.Helper()
+	server = httptest.NewUnstartedServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	must(t, server.Listener.Close())
+	var err error
+	server.Listener, err = c.Listen()
+	must(t, err)
+	address := server.Listener.Addr().(*net.TCPAddr)
+	certificate, key, err := cert.GenerateSelfSignedCertKey(address.IP.String(), nil, nil)
+	must(t, err)
+	pair, err := tls.X509KeyPair(certificate, key)
+	must(t, err)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	must(t, c.TrustRegistry(address.String(), certificate))
+	certificates = t.TempDir()
+	must(t, os.WriteFile(filepath.Join(certificates, "registry.crt"), certificate, 0o644))
+	return server, certificates
+}
+
+// userEnvironment has helm and kubectl for the cluster, and nobody's credentials.
+func userEnvironment(t *testing.T, c *cluster.Cluster, certificates string) []string {
+	t.Helper()
+	helm, err := c.HelmProgram(t.Context())
+	must(t, err)
+	helm, err = filepath.Abs(helm)
+	must(t, err)
+	home := t.TempDir()
+	must(t, os.Symlink(helm, filepath.Join(home, "helm")))
+	must(t, os.WriteFile(filepath.Join(home, "config.json"), []byte("{}"), 0o600))
+	direct := "198.18.0.0/15," + os.Getenv("NO_PROXY") + "," + os.Getenv("no_proxy")
+	return append(os.Environ(),
+		"PATH="+home+":"+filepath.Dir(c.Kubectl())+":"+os.Getenv("PATH"), "KUBECONFIG="+c.Kubeconfig(),
+		"HELM_CONFIG_HOME="+home, "HELM_CACHE_HOME="+home, "HELM_DATA_HOME="+home, "DOCKER_CONFIG="+home,
+		"SSL_CERT_DIR="+certificates+":/etc/ssl/certs", "NO_PROXY="+direct, "no_proxy="+direct,
+		"MAKEFLAGS=", "VERSION=", "ARCHS=", "PLAIN_HTTP=", "REGISTRY_USERNAME=", "REGISTRY_PASSWORD=")
+}
+
+func TestTheReadmesCommandsGivePodsAGPU(t *testing.T) {
+	ctx := t.Context()
+	c, err := cluster.Up(ctx, cluster.Options{Dir: "/var/lib/apportion-e2e-install", Nodes: []cluster.NodeSpec{{Name: "node-a"}}, Log: t.Output()})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(ctx))) })
+	server, certificates := startRegistry(t, c)
+	prefix := server.Listener.Addr().String() + "/team"
+	kubectl := func(t *testing.T, arguments ...string) string {
+		t.Helper()
+		output, err := c.RunKubectl(ctx, nil, arguments...)
+		must(t, err)
+		return string(output)
+	}
+	defer func() {
+		if t.Failed() {
+			t.Log(kubectl(t, "get", "pods,events", "--all-namespaces"))
+		}
+	}()
+
+	shell := exec.CommandContext(ctx, "bash", "-euxc", readmeCommands(t, prefix))
+	shell.Dir, shell.Env, shell.Stdout, shell.Stderr = repository, userEnvironment(t, c, certificates), t.Output(), t.Output()
+	archs := []string{"amd64", "arm64"}
+	if testing.Short() {
+		archs = []string{runtime.GOARCH}
+		shell.Env = append(shell.Env, "ARCHS="+runtime.GOARCH)
+	}
+	must(t, shell.Run())
+
+	images := strings.Fields(kubectl(t, "get", "pods", "--namespace", cluster.DriverNamespace, "-o", "jsonpath={..spec..image}"))
+	if images = slices.Compact(images); len(images) != 1 || !strings.HasPrefix(images[0], prefix+"/apportion:") {
+		t.Fatalf("the driver's pods have the images %q, want one from %s", images, prefix)
+	}
+	if got := architecturesOf(t, server, images[0]); !slices.Equal(got, archs) {
+		t.Errorf("the image is for %q, want %q", got, archs)
+	}
+
+	for _, pod := range []string{"one-gpu", "extended-resource"} {
+		kubectl(t, "apply", "-f", filepath.Join(absolute(t, repository), "demo", pod+".yaml"))
+		must(t, cluster.Eventually(ctx, "nvidia-smi lists one GPU in the pod "+pod, func(ctx context.Context) (bool, error) {
+			output, err := c.RunKubectl(ctx, nil, "logs", pod)
+			if err != nil {
+				return false, err
+			}
+			return strings.Count(string(output), "(UUID: GPU-") == 1, fmt.Errorf("its log is %q", output)
+		}))
+	}
+
+	// Time slices and MPS run the fake driver's shell scripts in the image.
+	said := kubectl(t, "exec", "--namespace", cluster.DriverNamespace, pluginPod(t, c), "--", "sh", "-c", "mkfifo /dev/shm/fifo && cat /etc/os-release")
+	if !strings.Contains(said, "VERSION_ID=") {
+		t.Errorf("the image's shell says %q", said)
+	}
+}
+
+func pluginPod(t *testing.T, c *cluster.Cluster) string {
+	t.Helper()
+	client, err := c.Client()
+	must(t, err)
+	pod, err := c.Nodes()[0].PluginPod(t.Context(), client)
+	must(t, err)
+	return pod.Name
+}
+
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	must(t, err)
+	return path
+}
+
+func architecturesOf(t *testing.T, server *httptest.Server, image string) []string {
+	t.Helper()
+	reference, err := name.ParseReference(image)
+	must(t, err)
+	index, err := remote.Index(reference, remote.WithContext(t.Context()), remote.WithTransport(server.Client().Transport))
+	must(t, err)
+	manifest, err := index.IndexManifest()
+	must(t, err)
+	var archs []string
+	for _, entry := range manifest.Manifests {
+		archs = append(archs, entry.Platform.Architecture)
+	}
+	return archs
+}
