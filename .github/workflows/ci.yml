@@ -1,0 +1,80 @@
+# Every command here is a make target, so a failure can be repeated in a checkout.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  # The checkout belongs to the runner's user, and the container runs as root.
+  GIT_CONFIG_COUNT: "1"
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
+jobs:
+  check:
+    name: ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [lint, compat, test]
+    runs-on: ubuntu-24.04
+    container: golang:1.26-bookworm
+    timeout-minutes: 60
+    steps:
+      - &checkout
+        uses: actions/checkout@v5
+        with:
+          # Compatibility and upgrades are checked against earlier commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - &cache
+        uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            e2e/.bin
+          key: ${{ env.TARGET }}-${{ hashFiles('**/go.sum') }}
+          restore-keys: ${{ env.TARGET }}-
+      - run: make packages
+      - run: make "$TARGET"
+    env:
+      TARGET: ${{ matrix.target }}
+
+  e2e:
+    runs-on: ubuntu-24.04
+    container: &cluster
+      image: golang:1.26-bookworm
+      # The local cluster creates namespaces, mounts and cgroups.
+      options: --privileged --cgroupns=host --init
+    timeout-minutes: 120
+    env:
+      TARGET: e2e
+    steps:
+      - *checkout
+      - *cache
+      - run: make packages
+      - run: make e2e
+
+  e2e-long:
+    if: github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    container: *cluster
+    timeout-minutes: 300
+    steps:
+      - *checkout
+      - run: make packages
+      - run: make e2e-long

@@ -1,0 +1,58 @@
+# A tag such as v0.2.0 runs all checks, pushes the image and the chart, and publishes the files.
+# The repository needs the variable REGISTRY and the secrets REGISTRY_USERNAME and REGISTRY_PASSWORD.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+
+permissions:
+  contents: read
+
+jobs:
+  checks:
+    uses: ./.github/workflows/ci.yml
+
+  build:
+    needs: checks
+    runs-on: ubuntu-24.04
+    # The image is built from Debian's packages. No cache: a release is compiled from its sources.
+    container: golang:1.26-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make packages
+      - run: make release VERSION="${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: bin/release
+          if-no-files-found: error
+          overwrite: true
+      # Last, since a version can be pushed only once.
+      - run: make push VERSION="${GITHUB_REF_NAME#v}"
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          REGISTRY_USERNAME: ${{ secrets.REGISTRY_USERNAME }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+          path: release
+      - uses: softprops/action-gh-release@v2
+        with:
+          files: release/*
+          fail_on_unmatched_files: true
+          prerelease: ${{ contains(github.ref_name, '-') }}
+          body: |
+            The chart is `oci://${{ vars.REGISTRY }}/charts/apportion`. See the [changelog](${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/CHANGELOG.md).
