@@ -132,7 +132,8 @@ func prunePod(spec *corev1.PodSpec) {
 	}
 }
 
-// unpacker lets devices share equal maps, which make up most of their memory.
+// unpacker lets devices share equal maps, which make up most of their memory: the slices of a node
+// with eight H100 take 0.2 MiB in place of 1.2 (BenchmarkDecodedSlices).
 type unpacker struct {
 	buffer []byte
 	// recent are devices of earlier slices, keyed by the suffix of their names.
@@ -165,6 +166,8 @@ func (u *unpacker) share(devices []resourceapi.Device) {
 		if i > 0 {
 			share(&d.Attributes, devices[i-1].Attributes, equalAttributes)
 		}
+		// What follows the GPU's name is the profile and placement. Other names only lose the
+		// saving, as maps are compared before they are shared.
 		key := d.Name[min(len(d.Name), len("gpu-01234567")):]
 		if like := u.recent[key]; like != nil {
 			share(&d.Capacity, like.Capacity, equalCapacities)
