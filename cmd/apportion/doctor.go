@@ -64,7 +64,7 @@ apportion doctor --local`,
 	flags := cmd.Flags()
 	o.addClusterFlags(flags, "Namespace in which Apportion is installed; all namespaces are searched by default.")
 	flags.BoolVar(&o.local, "local", false, "Check the node on which this command runs.")
-	flags.StringVar(&o.driverRoot, "driver-root", "/", "With --local, the directory under which the NVIDIA driver is installed.")
+	flags.StringVar(&o.driverRoot, "driver-root", "/", "With --local, the root directory of the node or of the NVIDIA driver, below which the driver is searched for.")
 	o.driver.addFlags(flags)
 	return cmd
 }

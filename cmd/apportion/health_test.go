@@ -57,6 +57,18 @@ func TestTheDoctorOnANodeWithoutAPluginOrADriver(t *testing.T) {
 	}
 }
 
+// The library is an empty file, so the attempt to load it shows that it was found.
+func TestTheDoctorFindsTheDriverWhereThePluginWould(t *testing.T) {
+	for layout, want := range map[string]string{"gpu-operator": "/run/nvidia/driver", "gke": "/home/kubernetes/bin/nvidia", "talos": ""} {
+		dir := t.TempDir()
+		ok(t, "fake", "create", "--machine", dir, "--node", "n", "--gpus", "t4:1", "--layout", layout)
+		root := filepath.Join(dir, "root")
+		for _, says := range []string{"DriverUnusable " + root + want + " ", "the NVIDIA library cannot be loaded"} {
+			wantDoctor(t, says, "--driver-root="+root, "--kubelet-plugins-directory-path="+dir)
+		}
+	}
+}
+
 func (d *sickDriver) ClearGPU(_ context.Context, gpu string) error {
 	if gpu == "GPU-3" {
 		return errors.New("this node has no such GPU")

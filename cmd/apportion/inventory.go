@@ -16,6 +16,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/driverfiles"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/fleet/doctor"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -54,7 +55,7 @@ apportion inventory --machine /var/lib/apportion/fake`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --driver-root if empty.")
-	flags.StringVar(&o.driverRoot, "driver-root", "/", "Directory under which the NVIDIA driver is installed.")
+	flags.StringVar(&o.driverRoot, "driver-root", "/", "Root directory of the node or of the NVIDIA driver, below which the driver is searched for.")
 	flags.StringVar(&o.fake, "fake", "", "Fake GPUs in place of this machine's, such as h100-sxm5-80gb:8.")
 	flags.StringVar(&o.machine, "machine", os.Getenv(machineEnv), `Directory of a fake machine created by "fake create" (environment: `+machineEnv+`).`)
 	flags.StringVar(&o.nodeName, "node-name", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+"); defaults to the fake machine's, or the host's.")
@@ -130,7 +131,9 @@ func (o *inventoryOptions) run(cmd *cobra.Command) (err error) {
 // read reads the node once, through the NVML and sysfs that the flags name. A fake
 // machine names the node unless a flag does.
 func (o *inventoryOptions) read(ctx context.Context) (node inventory.Node, err error) {
-	hardware := inventory.Options{Library: inventory.OpenLibrary(o.nvmlLibrary, o.driverRoot), SysFS: inventory.SysFS(o.driverRoot)}
+	library := inventory.OpenLibrary(o.nvmlLibrary, o.driverRoot)
+	library.FindRoot = true
+	hardware := inventory.Options{Library: library, SysFS: inventory.SysFS(o.driverRoot)}
 	if o.machine != "" {
 		m, err := fakegpu.Open(o.machine)
 		if err != nil {
@@ -155,5 +158,10 @@ func statusWithoutPlugin(ctx context.Context, driverRoot string, why error, now 
 	if err != nil {
 		return fleet.GPUNodeStatus{}, err
 	}
-	return doctor.WithoutPlugin(node, inventory.GPUsOnBus(inventory.SysFS(driverRoot)), why, now), nil
+	status := doctor.WithoutPlugin(node, inventory.GPUsOnBus(inventory.SysFS(driverRoot)), why, now)
+	// The Driver condition already says why there is none.
+	if found, err := (driverfiles.Search{Dir: driverRoot, Auto: true}).Find(); err == nil {
+		status.DriverRoot = found.Root
+	}
+	return status, nil
 }

@@ -17,6 +17,9 @@ const (
 
 // inPluginPod is how to run a command on a node from any machine.
 func inPluginPod(command string) string {
+	if command == "inventory" {
+		command += " --driver-root=/driver-root" // where the chart mounts it
+	}
 	return "run it in the plugin's pod on the node: kubectl exec -n NAMESPACE POD -c plugin -- apportion " + command
 }
 
