@@ -67,7 +67,7 @@ document again. Needs root.`,
 		},
 	}
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.Flags().StringVar(&flags, "test-flags", "", `flags for "go test" that choose tests, such as "-run=Pods -skip=Killed"; the document has them`)
+	root.Flags().StringVar(&flags, "test-flags", "", `flags for "go test" that choose tests, such as "-run=Pods -skip=Killed"; the document says that only some ran`)
 	root.Flags().StringVar(&results, "results", "", `output of "go test -json", of tests that have run already`)
 	return root
 }

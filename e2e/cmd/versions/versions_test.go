@@ -59,14 +59,12 @@ func TestTheDocumentHasAColumnForEachVersion(t *testing.T) {
 	on := run{Kubernetes: "v1.34.4", GatesOn: "DRAConsumableCapacity=true,DRADeviceTaints=true", Date: "2026-01-02", Passed: 40, Gates: map[string]bool{"DRAConsumableCapacity": true}}
 	got := render([]run{older, on, newer})
 	for _, want := range []string{
-		"| feature (feature gate) | 1.34.4 | 1.37.2 |\n|---|---|---|\n",
-		"| Administrators' access (`DRAAdminAccess`) | on | on |\n",
+		"| Feature (feature gate) | 1.34.4 | 1.37.2 |\n|---|---|---|\n",
+		"| Admin access (`DRAAdminAccess`) | on | on |\n",
 		"| Shares of GPUs (`DRAConsumableCapacity`) | off | on |\n",
 		"(`DRAResourceClaimGranularStatusAuthorization`) | absent | on |\n",
 		"| Shares of GPUs | 1.34.4 | A whole GPU. |\n",
-		"| 1.34.4 | as they come | 2026-01-02 | 1 | 1 | 1 |\n| 1.34.4 | `DRAConsumableCapacity=true`, `DRADeviceTaints=true` | 2026-01-02 | 40 | 0 | 0 |\n| 1.37.2 | as they come | 2026-01-03 | 44 | 0 | 0 |\n",
-		"- 1.34.4: `TestWhatUsersSee` failed.\n",
-		"- 1.34.4: skipped, as the gate is off: `TestSharesAreLimits`.\n",
+		"| 1.34.4 | all | 1 | 1 | `TestWhatUsersSee` |\n| 1.34.4 with feature gates on | all | 40 | 0 | none |\n| 1.37.2 | all | 44 | 0 | none |\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the document lacks %q:\n%s", want, got)
@@ -91,7 +89,7 @@ func TestTheDocumentIsThatOfTheResults(t *testing.T) {
 func TestARunOfSomeTestsHidesNoFailure(t *testing.T) {
 	all := run{Kubernetes: "v1.36.3", Passed: 40, Failed: []string{"TestA", "TestB"}}
 	got := testTable(keep([]run{all}, run{Kubernetes: "v1.36.3", Flags: "-run=TestA", Passed: 1, Passing: []string{"TestA"}}))
-	for _, want := range []string{"| 40 | 0 | 2 |", "`TestA` failed, and passed when it was run again.", "`TestB` failed."} {
+	for _, want := range []string{"| 1.36.3 | all | 40 | 0 |", "| `TestA` (passed on retry), `TestB` |"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nlacks %q", got, want)
 		}

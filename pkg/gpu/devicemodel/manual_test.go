@@ -21,14 +21,14 @@ import (
 // attributeMeanings are what the manual says of attributes, in its order.
 var attributeMeanings = [][2]string{
 	{AttributeType, "`gpu` for a whole GPU, `mig` for a partition"},
-	{AttributeUUID, "NVML's identifier. A partition that is made on demand gets a new one each time; it is in the claim's status and in the pod's metadata file"},
+	{AttributeUUID, "NVML's identifier. An on-demand partition's is not known in advance, and may change when it is recreated; it is in the claim's status and in the pod's metadata file"},
 	{AttributeParentUUID, "UUID of the partition's GPU"},
 	{AttributeProfile, "MIG profile, as `nvidia-smi` shows it"},
 	{AttributeProductName, "NVML's name of the GPU"},
 	{AttributeBrand, "NVML's name of the line, such as `Nvidia` or `Tesla`"},
 	{AttributeArchitecture, "such as `Turing`, `Ampere`, `Ada`, `Hopper`, `Blackwell`"},
 	{AttributeCUDAComputeCapability, "compute capability"},
-	{AttributeDriverVersion, "of the NVIDIA driver; 580.95.05 is written `580.95.5`, as semantic versions have no leading zeros"},
+	{AttributeDriverVersion, "version of the NVIDIA driver; 580.95.05 is written `580.95.5`, as semantic versions have no leading zeros"},
 	{AttributeCUDADriverVersion, "highest CUDA version that the driver supports"},
 	{AttributeNVLinkDomain, "equal for the GPUs of a node that NVLink connects; absent for a GPU without"},
 	{AttributeMIGCapable, "whether the GPU can be partitioned"},
@@ -63,23 +63,18 @@ var counterMeanings = [][2]string{
 	{"instances-PROFILE", "instances of a profile, where nothing else limits them to what the hardware allows"},
 }
 
-// taintMeanings are by key and value, the least severe first.
+// taintMeanings are by key and value. The values of the health taint, which health.md explains, share
+// a row for each effect.
 var taintMeanings = [][2]string{
-	{"health=degraded", "it can be used, but waits for a reset that repairs its memory, or its board needs a look"},
-	{"health=probation", "it was reset or has come back; the taint ends after a minute in which it stays well"},
-	{"health=fabric", "it is not registered with the machine's NVSwitch fabric yet"},
-	{"health=drain-p2p", "its traffic with other GPUs must end; then the driver says what else it needs"},
-	{"health=imex", "its IMEX domain must be recovered"},
-	{"health=drain-reset", "it must be reset after its users have ended"},
-	{"health=reset", "it must be reset"},
-	{"health=bus-reset", "its PCI bus must be reset"},
-	{"health=reboot", "the node must be rebooted"},
-	{"health=lost", "it fell off the bus or does not answer"},
-	{"health=replace", "its memory cannot be repaired, three resets within a week did not help, or NVIDIA's support is to be asked"},
-	{"missing=destroyed", "somebody else destroyed the partition while a claim had it"},
-	{"device-plugin=active", "a device plugin may hand the GPU out, see [migration.md](migration.md)"},
+	{"health=degraded", "the GPU is usable, but needs a reset or an inspection"},
+	{"health=" + otherValues, "the device is unhealthy or on probation; see [GPU health](../guides/health.md#states)"},
+	{"driver-changing=", "the NVIDIA driver is released, or its module and libraries differ; see [driver upgrades](../guides/driver-upgrades.md)"},
+	{"missing=destroyed", "the partition was destroyed outside Apportion while a claim held it"},
+	{"device-plugin=active", "a device plugin may allocate the GPU; see [Migration](../guides/migration.md#the-fence)"},
 	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
 }
+
+const otherValues = "any other"
 
 // manualDevices are devices that between them have all that can be published.
 func manualDevices(t *testing.T) []Device {
@@ -94,6 +89,9 @@ func manualDevices(t *testing.T) []Device {
 	fenced := policy
 	fenced.Fenced = map[string]string{n.GPUs[0].UUID: TaintValueActive, n.GPUs[1].UUID: TaintValueHeld}
 	devices = append(devices, Build(n, fenced).Devices...)
+	changing := n
+	changing.Changing = "the NVIDIA driver is released"
+	devices = append(devices, Build(changing, policy).Devices...)
 	for _, action := range health.Actions() {
 		policy.Health = needs(action)
 		devices = append(devices, Build(node(l4(uuidA, "0000:01:00.0")), policy).Devices...)
@@ -176,7 +174,7 @@ func attributesTable(t *testing.T, devices []Device) string {
 			have.note(d, string(name), form, value)
 		}
 	}
-	return "| attribute | type | of | is | such as |\n|---|---|---|---|---|\n" +
+	return "| Attribute | Type | Devices | Meaning | Example |\n|---|---|---|---|---|\n" +
 		rows(t, have, attributeMeanings, func(name, meaning string, f *found) string {
 			return fmt.Sprintf("| `%s` | %s | %s | %s | `%s` |", name, joined(f.forms), f.of(), meaning, f.examples[0])
 		})
@@ -212,7 +210,7 @@ func capacitiesTable(t *testing.T, devices []Device) string {
 			have.note(d, string(name), unasked+" | "+step, c.Value.String())
 		}
 	}
-	return "| capacity | of | is | a claim that asks for none gets | in steps of | such as |\n|---|---|---|---|---|---|\n" +
+	return "| Capacity | Devices | Meaning | Default request | Step | Example |\n|---|---|---|---|---|---|\n" +
 		rows(t, have, capacityMeanings, func(name, meaning string, f *found) string {
 			return fmt.Sprintf("| `%s` | %s | %s | %s | `%s` |", name, f.of(), meaning, joined(f.forms), f.examples[0])
 		})
@@ -232,7 +230,7 @@ func countersTable(t *testing.T, devices []Device) string {
 			have.note(d, instancesOf.ReplaceAllString(name, "instances-PROFILE"), "", c.Value.String())
 		}
 	}
-	return "| counter | counts |\n|---|---|\n" +
+	return "| Counter | Meaning |\n|---|---|\n" +
 		rows(t, have, counterMeanings, func(name, meaning string, _ *found) string {
 			return fmt.Sprintf("| `%s` | %s |", name, meaning)
 		})
@@ -246,13 +244,19 @@ func taintsTable(t *testing.T, devices []Device) string {
 			if !ok {
 				t.Errorf("%s has the taint %v", d.API.Name, taint)
 			}
+			if key == TaintHealth && taint.Value != string(health.Degraded) {
+				taint.Value = otherValues
+			}
 			have.note(d, key+"="+taint.Value, string(taint.Effect), "")
 		}
 	}
-	return "| key | value | effect | of | means |\n|---|---|---|---|---|\n" +
+	return "| Key | Value | Effect | Devices | Meaning |\n|---|---|---|---|---|\n" +
 		rows(t, have, taintMeanings, func(name, meaning string, f *found) string {
 			key, value, _ := strings.Cut(name, "=")
-			return fmt.Sprintf("| `%s/%s` | `%s` | `%s` | %s | %s |", testDriver, key, value, joined(f.forms), f.of(), meaning)
+			if value != "" && value != otherValues {
+				value = "`" + value + "`"
+			}
+			return fmt.Sprintf("| `%s/%s` | %s | `%s` | %s | %s |", testDriver, key, value, joined(f.forms), f.of(), meaning)
 		})
 }
 

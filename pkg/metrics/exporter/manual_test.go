@@ -77,10 +77,10 @@ func quoted(names []string) string {
 	return "`" + strings.Join(names, "`, `") + "`"
 }
 
-// own lists this package's metrics: those about devices and owners, or its own state.
-func own(t *testing.T, families []*dto.MetricFamily, state bool) string {
+// own lists this package's metrics.
+func own(t *testing.T, families []*dto.MetricFamily) string {
 	var rows strings.Builder
-	rows.WriteString("| metric | type | is | labels |\n|---|---|---|---|\n")
+	rows.WriteString("| Metric | Type | Meaning | Labels |\n|---|---|---|---|\n")
 	for _, m := range []metric{
 		shareMemoryUsed, shareMemoryLimit, shareSMUtil, ownerInfo, allocatedTime, unallocatedTime, energy,
 		namespaceTime, namespaceEnergy, workloadTime, workloadEnergy, deviceUp, xidErrors,
@@ -91,17 +91,14 @@ func own(t *testing.T, families []*dto.MetricFamily, state bool) string {
 			t.Errorf("no scrape has %s", m.name)
 			continue
 		}
-		names := labelsOf(families[i])
-		if (len(names) == 0 || m == nvmlProblem) == state {
-			fmt.Fprintf(&rows, "| `%s` | %s | %s | %s |\n", m.name, typeOf(m.kind), m.help, quoted(names))
-		}
+		fmt.Fprintf(&rows, "| `%s` | %s | %s | %s |\n", m.name, typeOf(m.kind), m.help, quoted(labelsOf(families[i])))
 	}
 	return rows.String()
 }
 
 func fieldsTable() string {
 	var rows strings.Builder
-	rows.WriteString("| metric | type | is | of partitions | by default |\n|---|---|---|---|---|\n")
+	rows.WriteString("| Metric | Type | Meaning | Per partition | Default |\n|---|---|---|---|---|\n")
 	yes := map[bool]string{true: "yes"}
 	for _, f := range gpumetrics.Fields() {
 		fmt.Fprintf(&rows, "| `%s` | %s | %s | %s | %s |\n", f.Name, f.Type, f.Help, yes[f.PerInstance], yes[slices.Contains(gpumetrics.Default(), f.Name)])
@@ -118,9 +115,8 @@ func TestManual(t *testing.T) {
 		}
 	}
 	manual.Check(t, "../../../docs/reference/metrics.md", template.FuncMap{
-		"fields": fieldsTable,
-		"owners": func() string { return own(t, families, false) },
-		"state":  func() string { return own(t, families, true) },
+		"fields":   fieldsTable,
+		"exporter": func() string { return own(t, families) },
 		"labels": func() string {
 			i := slices.IndexFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "FIELD" })
 			return quoted(labelsOf(families[i]))

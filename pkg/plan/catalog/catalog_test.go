@@ -253,14 +253,15 @@ func TestNodeIsWhatTheInventorySays(t *testing.T) {
 }
 
 func TestTheManualsExampleLoads(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/catalog.md")
+	manual, err := os.ReadFile("../../../docs/guides/simulate.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, _ := strings.Cut(string(manual), "```yaml\n")
+	_, section, _ := strings.Cut(string(manual), "### Custom instance types\n")
+	_, after, _ := strings.Cut(section, "```yaml\n")
 	example, _, found := strings.Cut(after, "```")
 	if !found {
-		t.Fatal("docs/reference/catalog.md has no example")
+		t.Fatal("docs/guides/simulate.md has no example")
 	}
 	types, err := Load(strings.NewReader(example))
 	if err != nil {
