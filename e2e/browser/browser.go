@@ -37,6 +37,7 @@ func StartMap(ctx context.Context, source, dir string, flags ...string) (m Map, 
 	}
 	cmd := exec.Command(m.Program, append([]string{"map", "--no-browser"}, flags...)...)
 	cmd.Env = append(os.Environ(), "NO_PROXY=*", "no_proxy=*") // the cluster is on this machine
+	cmd.Env = append(cmd.Env, "GOGC=25")                       // as the chart sets it
 	if m.Process, err = child.Start(cmd, m.Program+".log"); err != nil {
 		return m, err
 	}

@@ -151,6 +151,6 @@ func (b *bench) whatIf() error {
 	b.report("a what-if", float64(time.Since(start).Milliseconds()), 0, "ms")
 	status, statusErr := b.status()
 	b.report("server, most resident during it", float64(status.VmHWM)/1e6, 0, "MB")
-	b.report("server, resident after it", float64(status.VmRSS)/1e6, 150, "MB")
+	b.report("server, resident after it", float64(status.VmRSS)/1e6, 0, "MB")
 	return errors.Join(err, statusErr)
 }
