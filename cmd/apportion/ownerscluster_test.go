@@ -40,10 +40,10 @@ func TestClusterErrorsAreOneLineWithTheWayOut(t *testing.T) {
 		args     string
 		want     string
 	}{
-		{"resourceclaims", forbidden("resourceclaims"), "", "you may not list resourceclaims.resource.k8s.io in all namespaces: give --namespace for one in which you may, or ask for that right (resourceclaims is forbidden"},
-		{"resourceclaims", forbidden("resourceclaims"), "-n team-a", "you may not list resourceclaims.resource.k8s.io in namespace team-a: ask for that right (resourceclaims is forbidden"},
-		{"pods", forbidden("pods"), "", "you may not list pods in all namespaces: give --namespace for one in which you may, or ask for that right"},
-		{"resourceclaims", apierrors.NewUnauthorized("expired"), "", "the API server does not know you: log in again, or give another --context (expired)"},
+		{"resourceclaims", forbidden("resourceclaims"), "", "you may not list resourceclaims.resource.k8s.io in all namespaces: specify --namespace for one in which you may, or ask for that permission (resourceclaims is forbidden"},
+		{"resourceclaims", forbidden("resourceclaims"), "-n team-a", "you may not list resourceclaims.resource.k8s.io in namespace team-a: ask for that permission (resourceclaims is forbidden"},
+		{"pods", forbidden("pods"), "", "you may not list pods in all namespaces: specify --namespace for one in which you may, or ask for that permission"},
+		{"resourceclaims", apierrors.NewUnauthorized("expired"), "", "the API server does not know you: log in again, or specify another --context (expired)"},
 		{"resourceclaims", apierrors.NewNotFound(schema.GroupResource{}, ""), "", "Dynamic Resource Allocation needs Kubernetes 1.34 or newer"},
 		{"resourceslices", apierrors.NewInternalError(errors.New("etcd is ill")), "", "list resourceslices.resource.k8s.io: "},
 		{"pods", apierrors.NewTimeoutError("slow", 1), "-n team-a", "list pods in namespace team-a: "},
@@ -125,8 +125,8 @@ func TestOwnersFromAServer(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"forbidden", []string{"--kubeconfig", kubeconfig(t, denying.URL)}, "in all namespaces: give --namespace for one in which you may, or ask for that right (no; to \\x1b[2Jall)"},
-		{"forbidden watch", []string{"-w", "--kubeconfig", kubeconfig(t, denying.URL)}, "in all namespaces: give --namespace for one in which you may, or ask for that right (no; to \\x1b[2Jall)"},
+		{"forbidden", []string{"--kubeconfig", kubeconfig(t, denying.URL)}, "in all namespaces: specify --namespace for one in which you may, or ask for that permission (no; to \\x1b[2Jall)"},
+		{"forbidden watch", []string{"-w", "--kubeconfig", kubeconfig(t, denying.URL)}, "in all namespaces: specify --namespace for one in which you may, or ask for that permission (no; to \\x1b[2Jall)"},
 		{"unreachable", []string{"--kubeconfig", kubeconfig(t, closed.URL)}, "the API server cannot be reached: check --kubeconfig and --context"},
 		{"unreachable watch", []string{"-w", "--kubeconfig", kubeconfig(t, closed.URL)}, "the API server cannot be reached: check --kubeconfig and --context"},
 		{"no kubeconfig", nil, "no cluster is configured: specify --kubeconfig"},

@@ -87,7 +87,7 @@ func TestNothingIsHeld(t *testing.T) {
 func TestNamesThatAreNotThere(t *testing.T) {
 	s := around(fakeCluster(t, testObjects()...))
 	for _, test := range []struct{ args, want string }{
-		{"--gpu gpu-4f3a1b2d", `the cluster has no GPU or partition "gpu-4f3a1b2d": give a UUID as nvidia-smi shows it, or a device name; "apportion owners -o wide" lists what is in use`},
+		{"--gpu gpu-4f3a1b2d", `the cluster has no GPU or partition "gpu-4f3a1b2d": specify a UUID as nvidia-smi shows it, or a device name; "apportion owners -o wide" lists what is in use`},
 		{"--gpu gpu-4f3a1b2c --node node-b", `node node-b has no GPU or partition "gpu-4f3a1b2c"`},
 		{"--pod wep", `there is no pod "wep" in any namespace`},
 		{"--pod team-a/web", `there is no pod "web" in namespace team-a`},

@@ -415,8 +415,8 @@ func TestPlanningWithoutRights(t *testing.T) {
 		err      error
 		want     string
 	}{
-		{"pods", forbidden("pods"), "you may not list pods in all namespaces: ask for that right"},
-		{"nodes", apierrors.NewUnauthorized("expired"), "the API server does not know you: log in again, or give another --context (expired)"},
+		{"pods", forbidden("pods"), "you may not list pods in all namespaces: ask for that permission"},
+		{"nodes", apierrors.NewUnauthorized("expired"), "the API server does not know you: log in again, or specify another --context (expired)"},
 		{"deviceclasses", apierrors.NewNotFound(schema.GroupResource{}, ""), "the cluster has no deviceclasses.resource.k8s.io in version v1"},
 		{"resourceslices", apierrors.NewInternalError(errors.New("etcd is ill")), "list resourceslices.resource.k8s.io: "},
 	} {

@@ -184,7 +184,7 @@ func TestAGPUThatIsGoneIsNotOutOfMemory(t *testing.T) {
 func TestTheDriverCannotBeUnloadedWhileAProgramAllocates(t *testing.T) {
 	m, _ := newLimitsMachine(t)
 	a := allocator(t, m, t.TempDir())
-	if err := m.SetDriverVersion("none"); err == nil || !strings.Contains(err.Error(), "first stop the programs") {
+	if err := m.SetDriverVersion("none"); err == nil || !strings.Contains(err.Error(), "first stop the processes") {
 		t.Errorf("unloaded under a program: %v", err)
 	}
 	must(t, m.SetDriverVersion("590.44.01"))

@@ -147,7 +147,7 @@ func Open(dir string) (*Machine, error) {
 	}
 	if _, err := m.store.read(); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("no fake machine in %s; create one with the command `fake create`: %w", m.store.dir, fs.ErrNotExist)
+			return nil, fmt.Errorf("no fake machine in %s; create one with `apportion fake create`: %w", m.store.dir, fs.ErrNotExist)
 		}
 		return nil, err
 	}

@@ -155,9 +155,9 @@ func (s *Cluster) explain(err error, verb, resource string) error {
 	case s.Options.Namespace != "":
 		where = " in namespace " + s.Options.Namespace
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("you may not %s %s%s: give --namespace for one in which you may, or ask for that right (%w)", verb, resource, where, err)
+		return fmt.Errorf("you may not %s %s%s: specify --namespace for one in which you may, or ask for that permission (%w)", verb, resource, where, err)
 	}
-	return Explain(err, verb, resource, where, ", or give --socket on a node")
+	return Explain(err, verb, resource, where, ", or specify --socket on a node")
 }
 
 // Explain says in one line what went wrong with a call to the API server, and what to do
@@ -172,9 +172,9 @@ func Explain(err error, verb, resource, where, otherwise string) error {
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("%s %s: %w", verb, resource, err)
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("you may not %s %s%s: ask for that right (%w)", verb, resource, where, err)
+		return fmt.Errorf("you may not %s %s%s: ask for that permission (%w)", verb, resource, where, err)
 	case apierrors.IsUnauthorized(err):
-		return fmt.Errorf("the API server does not know you: log in again, or give another --context (%w)", err)
+		return fmt.Errorf("the API server does not know you: log in again, or specify another --context (%w)", err)
 	case apierrors.IsNotFound(err) && resource != podsResource:
 		return fmt.Errorf("the cluster has no %s in version v1: Dynamic Resource Allocation needs Kubernetes 1.34 or newer (%w)", resource, err)
 	case errors.As(err, &unreachable) || errors.As(err, &network):

@@ -39,7 +39,7 @@ func (o *Options) checkNames(v View) error {
 		if o.Node != "" {
 			where = "node " + o.Node
 		}
-		return fmt.Errorf("%s has no GPU or partition %q: give a UUID as nvidia-smi shows it, or a device name; %q lists what is in use", where, o.GPU,
+		return fmt.Errorf("%s has no GPU or partition %q: specify a UUID as nvidia-smi shows it, or a device name; %q lists what is in use", where, o.GPU,
 			o.Program+" owners -o wide")
 	case o.Pod != "" && v.hasPod != nil && !v.hasPod(o.Namespace, o.podName()):
 		where := "any namespace"

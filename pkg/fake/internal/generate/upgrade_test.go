@@ -57,7 +57,7 @@ func TestADriverInUseCannotBeUnloadedAndAnOldLibraryDoesNotFitANewDriver(t *test
 		"init: <nil>",
 		"init again: <nil>",
 		"shutdown: <nil>",
-		"unload: the driver cannot be unloaded: first stop the programs that use NVML or allocate memory",
+		"unload: the driver cannot be unloaded: first stop the processes that use NVML or allocate memory",
 		"upgrade: <nil>",
 		"init while in use: <nil>",
 		"shutdown: <nil>",
