@@ -29,7 +29,7 @@ var attributeMeanings = [][2]string{
 	{AttributeArchitecture, "such as `Turing`, `Ampere`, `Ada`, `Hopper`, `Blackwell`"},
 	{AttributeCUDAComputeCapability, "compute capability"},
 	{AttributeDriverVersion, "version of the NVIDIA driver; 580.95.05 is written `580.95.5`, as semantic versions have no leading zeros"},
-	{AttributeCUDADriverVersion, "highest CUDA version that the driver supports"},
+	{AttributeCUDADriverVersion, "highest CUDA version that the NVIDIA driver supports"},
 	{AttributeNVLinkDomain, "equal for the GPUs of a node that NVLink connects; absent for a GPU without"},
 	{AttributeMIGCapable, "whether the GPU can be partitioned"},
 	{AttributeMemoryEnforcement, "`nvml` where a share's memory is limited, `none` where it is only counted"},
@@ -94,7 +94,7 @@ func manualDevices(t *testing.T) []Device {
 	devices = append(devices, Build(changing, policy).Devices...)
 	for _, action := range health.Actions() {
 		policy.Health = needs(action)
-		devices = append(devices, Build(node(l4(uuidA, "0000:01:00.0")), policy).Devices...)
+		devices = append(devices, Build(node(halves()), policy).Devices...)
 	}
 	faulty := node(halves())
 	last := &faulty.GPUs[0]
