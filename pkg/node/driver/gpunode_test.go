@@ -41,7 +41,7 @@ func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
 	const ready = "Ready 2 "
 	lines := map[string]string{
 		"plugin killed": ready, "record damaged": ready, "kubelet restarted": ready,
-		"API away": "Slices 3 NotPublished", "NVML hangs": "Driver 2 NVMLNotAnswering", "one GPU lost": "Hardware 1 GPUUnhealthy",
+		"API down": "Slices 3 NotPublished", "NVML hangs": "Driver 2 NVMLNotAnswering", "one GPU lost": "Hardware 1 GPUUnhealthy",
 		"disk full": "Probe 2 DiskNotWritable", "clock back": "Hardware 1 GPUOnProbation", "driver swapped": "Driver 2 DriverReleased",
 		"MPS hung": "Probe 2 MPSNotAnswering", "a device node is gone": "Probe 2 CDISpecFailed",
 	}
@@ -67,7 +67,7 @@ func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
 			f.strike(s)
 			late.Store(f.name == "NVML hangs")
 			after := ready
-			if f.name == "API away" {
+			if f.name == "API down" {
 				_, err := s.machine.AddGPU("t4", 2)
 				s.must(err)
 				after = "Ready 3 "
