@@ -449,6 +449,8 @@ func TestRefusedValues(t *testing.T) {
 		{"driver name without a dot", "driverName: gpu", "/driverName"},
 		{"driver name of the other class", "driverName: mig.example.com", "/driverName"},
 		{"relative folder", "cdiRoot: run/cdi", "/cdiRoot"},
+		{"relative driver root", "nvidiaDriverRoot: automatic", "/nvidiaDriverRoot"},
+		{"unknown layout", "fake: {layout: cos}", "/fake/layout"},
 		{"log format", "logging: {format: xml}", "/logging/format"},
 		{"port", "healthcheckPort: 0", "/healthcheckPort"},
 		{"comma in a device", "excludeDevices: ['a,b']", "/excludeDevices/0"},

@@ -204,3 +204,20 @@ func TestMPSProcessorsCanBeChanged(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestAllDaemonsSearchForTheDriverUnlessItsRootIsGiven(t *testing.T) {
+	for values, want := range map[string]bool{
+		"":                                     true,
+		"nvidiaDriverRoot: /":                  false,
+		"nvidiaDriverRoot: /run/nvidia/driver": false,
+		"{nvidiaDriverRoot: /, fake: {enabled: true, layout: gke}}": true,
+	} {
+		for _, set := range every[*appsv1.DaemonSet](decode(t, mustRender(t, release, values))) {
+			for _, c := range set.Spec.Template.Spec.Containers {
+				if slices.Contains(c.Args, "--find-driver-root") != want {
+					t.Errorf("values %q: %s has the arguments %q", values, c.Name, c.Args)
+				}
+			}
+		}
+	}
+}

@@ -139,6 +139,7 @@ deviceClasses:
 func TestANewDriverContainerIsSeen(t *testing.T) {
 	for _, test := range []struct{ values, volume, flag string }{
 		{"", "/", "/driver-root"},
+		{"nvidiaDriverRoot: /", "/", "/driver-root"},
 		{"nvidiaDriverRoot: /run/nvidia/driver", "/run/nvidia", "/driver-root/driver"},
 		{"nvidiaDriverRoot: /run/nvidia/driver/", "/run/nvidia", "/driver-root/driver"},
 	} {

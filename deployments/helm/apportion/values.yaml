@@ -87,9 +87,9 @@ fence:
 kubeletRootDir: /var/lib/kubelet
 # Directory on the nodes for CDI specs; the container runtime must read it.
 cdiRoot: /var/run/cdi
-# Folder on the nodes in which the NVIDIA driver is installed: / for packages of the distribution, /run/nvidia/driver for the driver container of the GPU operator.
-nvidiaDriverRoot: /
-# Path of libnvidia-ml.so.1 as the plugin sees it: / of the nodes is /driver-root there, and another nvidiaDriverRoot, such as /run/nvidia/driver, is /driver-root/driver; empty means to search there.
+# Directory on the nodes in which the NVIDIA driver is installed, such as /run/nvidia/driver. With auto, each node searches the places of the GPU Operator, of GKE and of distributions; see docs/install.md.
+nvidiaDriverRoot: auto
+# Path of libnvidia-ml.so.1 as the plugin sees it; empty means to search the driver root. With nvidiaDriverRoot auto or /, the node's / is at /driver-root; another root, such as /run/nvidia/driver, is at /driver-root/driver.
 nvmlLibrary: ""
 
 # Fake GPUs, for clusters without any. Never on nodes with real ones.
@@ -100,6 +100,8 @@ fake:
   gpus: h100-sxm5-80gb:8
   # Version of the fake NVIDIA driver.
   driverVersion: 580.95.05
+  # Platform whose directories the fake NVIDIA driver is installed in: host, gpu-operator, gke, bottlerocket, talos or ld-cache. A fake machine that a node already has is kept.
+  layout: host
 
 # What the plugin logs.
 logging:

@@ -82,24 +82,34 @@ of 107 bytes, and a longer one would fail only on the node. */}}
 /var/lib/apportion/fake
 {{- end }}
 
-{{/* The folder on the host under which the NVIDIA driver is installed: a fake machine has
-one of its own. */}}
+{{/* The directory on the host in which the NVIDIA driver is installed, or below which it is
+searched for. A fake machine has one of its own. */}}
 {{- define "apportion.hostDriverRoot" -}}
-{{- if .Values.fake.enabled }}{{ include "apportion.fakeMachine" . }}/root{{ else }}{{ .Values.nvidiaDriverRoot }}{{ end }}
+{{- if .Values.fake.enabled }}{{ include "apportion.fakeMachine" . }}/root
+{{- else if eq .Values.nvidiaDriverRoot "auto" }}/
+{{- else }}{{ .Values.nvidiaDriverRoot }}{{ end }}
 {{- end }}
 
 {{/* The same folder as containers see it. A fake machine is at the same path as on the
 host, as its NVML library reads and writes the machine. */}}
 {{- define "apportion.driverRoot" -}}
 {{- if .Values.fake.enabled }}{{ include "apportion.hostDriverRoot" . }}
-{{- else }}{{ clean (printf "/driver-root/%s" (base .Values.nvidiaDriverRoot)) }}{{ end }}
+{{- else }}{{ clean (printf "/driver-root/%s" (base (include "apportion.hostDriverRoot" .))) }}{{ end }}
+{{- end }}
+
+{{/* The arguments by which a container finds the driver. */}}
+{{- define "apportion.driverRootArgs" -}}
+- --container-driver-root={{ include "apportion.driverRoot" . }}
+{{- if or .Values.fake.enabled (eq .Values.nvidiaDriverRoot "auto") }}
+- --find-driver-root
+{{- end }}
 {{- end }}
 
 {{/* The folder on the host that is mounted for it: the one around the driver root, in which a
 driver container mounts its root anew whenever it starts. A mount of the root itself would
 show the old driver for ever. */}}
 {{- define "apportion.driverRootVolume" -}}
-{{- if .Values.fake.enabled }}{{ include "apportion.fakeMachine" . }}{{ else }}{{ dir (clean .Values.nvidiaDriverRoot) }}{{ end }}
+{{- if .Values.fake.enabled }}{{ include "apportion.fakeMachine" . }}{{ else }}{{ dir (clean (include "apportion.hostDriverRoot" .)) }}{{ end }}
 {{- end }}
 
 {{/* The mounts of the driver root and of the GPUs' device nodes: a list of the root context
@@ -155,6 +165,7 @@ time wait for each other, and all but the first leave it as it is. */}}
     - --node=$(NODE_NAME)
     - {{ printf "--gpus=%s" .Values.fake.gpus | quote }}
     - --driver-version={{ .Values.fake.driverVersion }}
+    - --layout={{ .Values.fake.layout | default "host" }}
   env:
     - name: NODE_NAME
       valueFrom:

@@ -76,7 +76,7 @@ spec:
             - --kubelet-registrar-directory-path={{ $registry }}
             - --cdi-root={{ .Values.cdiRoot }}
             - --nvidia-driver-root={{ include "apportion.hostDriverRoot" . }}
-            - --container-driver-root={{ include "apportion.driverRoot" . }}
+            {{- include "apportion.driverRootArgs" . | nindent 12 }}
             {{- with .Values.nvmlLibrary }}
             - --nvml-library={{ . }}
             {{- end }}
@@ -195,7 +195,7 @@ spec:
           args:
             - --driver-name={{ .Values.driverName }}
             - --kubelet-plugins-directory-path={{ dir $data }}
-            - --container-driver-root={{ include "apportion.driverRoot" . }}
+            {{- include "apportion.driverRootArgs" . | nindent 12 }}
             - --shared-memory={{ .Values.mps.sharedMemory }}
             - --multi-user={{ .Values.mps.multiUser }}
             - --logging-format={{ .Values.logging.format }}

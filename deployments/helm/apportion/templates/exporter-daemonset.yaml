@@ -76,7 +76,7 @@ spec:
           args:
             - --driver-name={{ .Values.driverName }}
             - --kubelet-plugins-directory-path={{ dir $data }}
-            - --container-driver-root={{ include "apportion.driverRoot" . }}
+            {{- include "apportion.driverRootArgs" . | nindent 12 }}
             {{- with .Values.nvmlLibrary }}
             - --nvml-library={{ . }}
             {{- end }}
