@@ -468,6 +468,8 @@ func TestRefusedValues(t *testing.T) {
 		{"failure policy", "webhook: {failurePolicy: ignore}", "/webhook/failurePolicy"},
 		{"one port for two", "webhook: {port: 8080}", "are both 8080"},
 		{"the kubelet's port", "webhook: {port: 10250, hostNetwork: true}", "is the kubelet's"},
+		{"the port of MPS for metrics", "metrics: {port: 8082}", "mps.port: the plugin in the same pod uses port 8082"},
+		{"the port of MPS for the owners", "ownership: {httpAddress: ':8082'}", "mps.port: the plugin in the same pod uses port 8082"},
 		{"a port for root", "webhook: {port: 443}", "/webhook/port"},
 		{"no replica", "webhook: {replicas: 0}", "/webhook/replicas"},
 		{"lifetime without a unit", "webhook: {certificateLifetime: '90'}", "/webhook/certificateLifetime"},

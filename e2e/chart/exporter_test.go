@@ -211,7 +211,7 @@ func TestPrometheusShowsOwnersNotTheExporter(t *testing.T) {
 func TestExporterWithTLSIsProbed(t *testing.T) {
 	for values, http := range map[string]bool{"": true, "exporter: {webConfigSecret: exporter-web}": false} {
 		c := only[*appsv1.DaemonSet](t, exporterObjects(t, release, values)).Spec.Template.Spec.Containers[0]
-		for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe} {
+		for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
 			if probe == nil || (probe.HTTPGet != nil) != http || (probe.TCPSocket != nil) == http {
 				t.Errorf("values %q: probe %+v", values, probe)
 			}

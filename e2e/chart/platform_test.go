@@ -185,7 +185,7 @@ openshift: null
 priorityClassQuota: null
 minReadySeconds: null
 hooks: null
-mps: {extraEnv: null}
+mps: {extraEnv: null, port: null}
 webhook: {port: null, metricsPort: null, hostNetwork: null}
 `
 	for _, test := range []struct{ present, absent string }{

@@ -57,6 +57,8 @@ mps:
   multiUser: true
   # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers.
   sharedMemory: 1Gi
+  # Port of the mps container's /metrics and probes.
+  port: 8082
   # Resources of the mps container. The MPS servers of all GPUs run in it.
   resources:
     requests:
@@ -349,7 +351,7 @@ map:
   userHeader: "X-Forwarded-User"
   # Header in which a trusted proxy names the user's groups.
   groupHeader: "X-Forwarded-Groups"
-  # Peers that may reach the map, enforced by a NetworkPolicy; if empty, there is no policy.
+  # Peers that may reach the map, enforced by a NetworkPolicy; if empty, there is no policy. Its metrics on port 8081 stay open to all.
   allowFrom: []
   # Resources of the map's container.
   resources:

@@ -148,6 +148,12 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 3
+          readinessProbe:
+            grpc:
+              port: {{ .Values.healthcheckPort }}
+              service: readiness
+            periodSeconds: 5
+            timeoutSeconds: 5
           {{- end }}
           {{- with .Values.resources }}
           resources:
@@ -186,6 +192,11 @@ spec:
               readOnly: true
             {{- end }}
         {{- if .Values.mps.enabled }}
+        {{- $mpsPort := .Values.mps.port | default 8082 | int }}
+        {{- $ownershipPort := $http | default "" | regexFind "[0-9]+$" | int }}
+        {{- if has $mpsPort (list (int .Values.healthcheckPort) (.Values.metrics.enabled | ternary (int .Values.metrics.port) 0) $ownershipPort) }}
+        {{- fail (printf "mps.port: the plugin in the same pod uses port %d; specify another" $mpsPort) }}
+        {{- end }}
         # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
         # restart of the plugin must not end it.
         - name: mps
@@ -198,10 +209,24 @@ spec:
             {{- include "apportion.driverRootArgs" . | nindent 12 }}
             - --shared-memory={{ .Values.mps.sharedMemory }}
             - --multi-user={{ .Values.mps.multiUser }}
+            - --http-address=:{{ $mpsPort }}
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
           env:
             {{- include "apportion.daemonEnv" .Values.mps.extraEnv | nindent 12 }}
+          ports:
+            - name: mps-metrics
+              containerPort: {{ $mpsPort }}
+          # A restart ends all work under MPS, so this probe is patient.
+          livenessProbe:
+            httpGet: {path: /healthz, port: mps-metrics}
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: mps-metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
           {{- with .Values.mps.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

@@ -112,6 +112,10 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 3
+          readinessProbe:
+            {{- include "apportion.exporterProbe" . | nindent 12 }}
+            periodSeconds: 5
+            timeoutSeconds: 5
           {{- with .Values.exporter.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

@@ -8,6 +8,7 @@
 {{ include "apportion.plannerDeployment" $it }}
             - --shared
             - --port=8080
+            - --metrics-address=:8081
             - --hosts={{ concat (list $name $service (print $service ".svc") (print $service ".svc.cluster.local")) .Values.map.hosts | join "," }}
             - --trusted-proxies={{ join "," .Values.map.trustedProxies }}
             - --user-header={{ .Values.map.userHeader }}
@@ -24,11 +25,13 @@
               sleep: {seconds: 5}
           ports:
             - {name: http, containerPort: 8080}
+            - {name: metrics, containerPort: 8081}
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            periodSeconds: 30
+            timeoutSeconds: 10
           readinessProbe:
-            httpGet:
-              path: /
-              port: http
-              httpHeaders: [{name: Host, value: localhost}]
+            httpGet: {path: /readyz, port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
 ---
@@ -59,5 +62,7 @@ spec:
   ingress:
     - from: {{ toJson . }}
       ports: [{port: 8080}]
+    # Metrics and probes, which name nobody.
+    - ports: [{port: 8081}]
 {{- end }}
 {{- end }}
