@@ -1,4 +1,28 @@
 ---
+# Source: apportion/templates/resourcequota.yaml
+# GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: apportion-critical-pods
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: quota
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  hard:
+    pods: 1G
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: ["system-node-critical"]
+
+---
 # Source: apportion/templates/webhook-deployment.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -114,6 +138,7 @@ rules:
     verbs: [list, watch]
   # The status of prepared devices. From Kubernetes 1.36 on it also takes the
   # permission for the driver's own entries, on claims allocated on its node.
+  # An admission policy keeps it to those in every version.
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims/status]
     verbs: [patch]
@@ -157,7 +182,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: apportion-0.1.0
 rules:
-  # Its certificates, in its own configuration.
+  # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [apportion-webhook]
@@ -321,6 +346,7 @@ spec:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
+  minReadySeconds: 10
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -342,8 +368,30 @@ spec:
       hostPID: true
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 60
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: eks.amazonaws.com/compute-type
+                operator: NotIn
+                values:
+                - fargate
+              - key: type
+                operator: NotIn
+                values:
+                - virtual-kubelet
       tolerations:
-        - key: nvidia.com/gpu
+        - operator: Exists
+        - key: apportion.dev/slices-pending
+          operator: Exists
+        - key: apportion.dev/reserved
+          operator: Exists
+        - key: apportion.dev/dra-only
+          operator: Exists
+        - effect: NoExecute
           operator: Exists
       securityContext:
         # The kubelet's folders and sockets are root's.
@@ -362,6 +410,7 @@ spec:
             - --cdi-root=/var/run/cdi
             - --nvidia-driver-root=/
             - --container-driver-root=/driver-root
+            - --find-driver-root
             - --healthcheck-port=51515
             - --metrics-address=:8080
             - --logging-format=text
@@ -394,6 +443,12 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 3
+          readinessProbe:
+            grpc:
+              port: 51515
+              service: readiness
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 50m
@@ -439,13 +494,28 @@ spec:
             - --driver-name=gpu.apportion.dev
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
+            - --find-driver-root
             - --shared-memory=1Gi
             - --multi-user=true
+            - --http-address=:8082
             - --logging-format=text
             - -v=2
           env:
             - name: GOMAXPROCS
               value: "2"
+          ports:
+            - name: mps-metrics
+              containerPort: 8082
+          # A restart ends all work under MPS, so this probe is patient.
+          livenessProbe:
+            httpGet: {path: /healthz, port: mps-metrics}
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: mps-metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 10m
@@ -531,6 +601,7 @@ spec:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: exporter
+  minReadySeconds: 10
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 10%
@@ -550,8 +621,30 @@ spec:
       # container each is in.
       hostPID: true
       priorityClassName: system-node-critical
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: eks.amazonaws.com/compute-type
+                operator: NotIn
+                values:
+                - fargate
+              - key: type
+                operator: NotIn
+                values:
+                - virtual-kubelet
       tolerations:
-        - key: nvidia.com/gpu
+        - operator: Exists
+        - key: apportion.dev/slices-pending
+          operator: Exists
+        - key: apportion.dev/reserved
+          operator: Exists
+        - key: apportion.dev/dra-only
+          operator: Exists
+        - effect: NoExecute
           operator: Exists
       securityContext:
         # The plugin's socket is for root alone.
@@ -568,6 +661,7 @@ spec:
             - --driver-name=gpu.apportion.dev
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
+            - --find-driver-root
             - --collect-interval=1s
             - --web.listen-address=:9400
             - --logging-format=text
@@ -596,6 +690,12 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 3
+          readinessProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 20m
@@ -672,6 +772,8 @@ spec:
       serviceAccountName: apportion-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/os: linux
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -855,6 +957,58 @@ spec:
         expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "mig"
 
 ---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+# RBAC lets the plugin patch the status of every claim, and before Kubernetes 1.36 nothing else
+# limits that. This keeps it to the entries of its own devices in status.devices.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # A node's pool has the node's name.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: now
+      expression: dyn(object).?status.orValue({})
+    - name: old
+      expression: dyn(oldObject).?status.orValue({})
+  validations:
+    - expression: >-
+        variables.old.?allocation.?devices.?results.orValue([]).exists(d,
+        d.driver == "gpu.apportion.dev" && d.pool == variables.node)
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a claim that has none of its devices"'
+    - expression: >-
+        [variables.now, variables.old].all(status, status.all(field,
+        field == "devices" || variables.now[?field] == variables.old[?field]))
+      reason: Forbidden
+      message: of a claim's status the GPU driver may change only devices
+    - expression: >-
+        variables.now.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node) ==
+        variables.old.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node)
+      reason: Forbidden
+      message: the GPU driver may change the status of its own devices only
+
+---
 # Source: apportion/templates/admissionpolicy-node.yaml
 # RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
 # accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
@@ -968,6 +1122,71 @@ spec:
     - expression: variables.slice.spec.driver == "gpu.apportion.dev"
       reason: Forbidden
       messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+    # A device is known by its pool's name. With another node's, a node could have that node's
+    # devices counted as allocated.
+    - expression: request.operation == "DELETE" || variables.slice.spec.pool.name == variables.sliceNode
+      reason: Forbidden
+      messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+# RBAC lets the webhook patch all of its configuration. With other rules or a URL it would be sent
+# every Secret that is written, or could block all writes. This keeps it to caBundle.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [validatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-webhook
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook"
+  variables:
+    - name: now
+      expression: dyn(object).?webhooks.orValue([])
+    - name: old
+      expression: dyn(oldObject).?webhooks.orValue([])
+  validations:
+    - expression: >-
+        ["labels", "annotations", "finalizers", "ownerReferences"].all(field,
+        dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]) &&
+        variables.now.map(w, w.name) == variables.old.map(w, w.name) &&
+        variables.now.all(now, variables.old.all(old, now.name != old.name ||
+        [now, old].all(w, w.all(field, field == "clientConfig" || now[?field] == old[?field]) &&
+        w.clientConfig.all(field, field == "caBundle" || now.clientConfig[?field] == old.clientConfig[?field]))))
+      reason: Forbidden
+      message: of its configuration the webhook may change only caBundle
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-devices
+  validationActions: [Deny]
 
 ---
 # Source: apportion/templates/admissionpolicy-node.yaml
@@ -1001,5 +1220,22 @@ metadata:
     helm.sh/chart: apportion-0.1.0
 spec:
   policyName: apportion-kubelet-plugin
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-webhook
   validationActions: [Deny]
 

@@ -1,4 +1,28 @@
 ---
+# Source: apportion/templates/resourcequota.yaml
+# GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: apportion-critical-pods
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: quota
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  hard:
+    pods: 1G
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: ["system-node-critical"]
+
+---
 # Source: apportion/templates/webhook-deployment.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -122,343 +146,406 @@ metadata:
     helm.sh/chart: apportion-0.1.0
 data:
   templates.yaml: |
+    exporter:
+      apiVersion: apps/v1
+      kind: DaemonSet
+      metadata:
+        annotations:
+          helm.sh/resource-policy: keep
+          meta.helm.sh/release-name: apportion
+          meta.helm.sh/release-namespace: apportion-system
+        labels:
+          app.kubernetes.io/component: exporter
+          app.kubernetes.io/instance: apportion
+          app.kubernetes.io/managed-by: Helm
+          app.kubernetes.io/name: apportion
+          app.kubernetes.io/version: dev
+          helm.sh/chart: apportion-0.1.0
+        name: apportion-exporter
+        namespace: apportion-system
+      spec:
+        minReadySeconds: 10
+        selector:
+          matchLabels:
+            app.kubernetes.io/component: exporter
+            app.kubernetes.io/instance: apportion
+            app.kubernetes.io/name: apportion
+        template:
+          metadata:
+            labels:
+              app.kubernetes.io/component: exporter
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/name: apportion
+          spec:
+            affinity:
+              nodeAffinity:
+                requiredDuringSchedulingIgnoredDuringExecution:
+                  nodeSelectorTerms:
+                  - matchExpressions:
+                    - key: eks.amazonaws.com/compute-type
+                      operator: NotIn
+                      values:
+                      - fargate
+                    - key: type
+                      operator: NotIn
+                      values:
+                      - virtual-kubelet
+            automountServiceAccountToken: false
+            containers:
+            - args:
+              - --driver-name=gpu.apportion.dev
+              - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+              - --container-driver-root=/driver-root
+              - --find-driver-root
+              - --collect-interval=1s
+              - --web.listen-address=:9400
+              - --logging-format=text
+              - -v=2
+              command:
+              - /usr/bin/apportion-exporter
+              env:
+              - name: NODE_NAME
+                valueFrom:
+                  fieldRef:
+                    fieldPath: spec.nodeName
+              - name: GOMAXPROCS
+                value: "2"
+              image: apportion.dev/apportion:dev
+              imagePullPolicy: IfNotPresent
+              livenessProbe:
+                failureThreshold: 3
+                httpGet:
+                  path: /livez
+                  port: metrics
+                periodSeconds: 30
+                timeoutSeconds: 10
+              name: exporter
+              ports:
+              - containerPort: 9400
+                name: metrics
+              readinessProbe:
+                httpGet:
+                  path: /livez
+                  port: metrics
+                periodSeconds: 5
+                timeoutSeconds: 5
+              resources:
+                requests:
+                  cpu: 20m
+                  memory: 32Mi
+              securityContext:
+                privileged: true
+                readOnlyRootFilesystem: true
+              startupProbe:
+                failureThreshold: 60
+                httpGet:
+                  path: /livez
+                  port: metrics
+                periodSeconds: 2
+                timeoutSeconds: 5
+              terminationMessagePath: /tmp/termination-log
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+              - mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+                name: ownership
+                readOnly: true
+              - mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                name: release
+                readOnly: true
+              - mountPath: /driver-root
+                mountPropagation: HostToContainer
+                name: driver-root
+                readOnly: true
+              - mountPath: /dev
+                name: dev
+            enableServiceLinks: false
+            hostPID: true
+            nodeSelector:
+              kubernetes.io/os: linux
+            priorityClassName: system-node-critical
+            securityContext:
+              runAsGroup: 0
+              runAsUser: 0
+              seccompProfile:
+                type: RuntimeDefault
+            serviceAccountName: apportion-exporter
+            tolerations:
+            - operator: Exists
+            - key: apportion.dev/slices-pending
+              operator: Exists
+            - key: apportion.dev/reserved
+              operator: Exists
+            - key: apportion.dev/dra-only
+              operator: Exists
+            - effect: NoExecute
+              operator: Exists
+            volumes:
+            - hostPath:
+                path: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+                type: DirectoryOrCreate
+              name: ownership
+            - hostPath:
+                path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                type: DirectoryOrCreate
+              name: release
+            - hostPath:
+                path: /
+                type: DirectoryOrCreate
+              name: driver-root
+            - hostPath:
+                path: /dev
+                type: Directory
+              name: dev
+        updateStrategy:
+          rollingUpdate:
+            maxUnavailable: 10%
+          type: RollingUpdate
     plugin:
       apiVersion: apps/v1
       kind: DaemonSet
       metadata:
+        annotations:
+          helm.sh/resource-policy: keep
+          meta.helm.sh/release-name: apportion
+          meta.helm.sh/release-namespace: apportion-system
+        labels:
+          app.kubernetes.io/component: kubelet-plugin
+          app.kubernetes.io/instance: apportion
+          app.kubernetes.io/managed-by: Helm
+          app.kubernetes.io/name: apportion
+          app.kubernetes.io/version: dev
+          helm.sh/chart: apportion-0.1.0
         name: apportion-kubelet-plugin
         namespace: apportion-system
-        labels:
-          app.kubernetes.io/name: apportion
-          app.kubernetes.io/instance: apportion
-          app.kubernetes.io/component: kubelet-plugin
-          app.kubernetes.io/version: "dev"
-          app.kubernetes.io/managed-by: Helm
-          helm.sh/chart: apportion-0.1.0
       spec:
+        minReadySeconds: 10
         selector:
           matchLabels:
-            app.kubernetes.io/name: apportion
-            app.kubernetes.io/instance: apportion
             app.kubernetes.io/component: kubelet-plugin
+            app.kubernetes.io/instance: apportion
+            app.kubernetes.io/name: apportion
+        template:
+          metadata:
+            annotations:
+              kubectl.kubernetes.io/default-container: plugin
+            labels:
+              app.kubernetes.io/component: kubelet-plugin
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/name: apportion
+          spec:
+            affinity:
+              nodeAffinity:
+                requiredDuringSchedulingIgnoredDuringExecution:
+                  nodeSelectorTerms:
+                  - matchExpressions:
+                    - key: eks.amazonaws.com/compute-type
+                      operator: NotIn
+                      values:
+                      - fargate
+                    - key: type
+                      operator: NotIn
+                      values:
+                      - virtual-kubelet
+            automountServiceAccountToken: true
+            containers:
+            - args:
+              - --driver-name=gpu.apportion.dev
+              - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+              - --kubelet-registrar-directory-path=/var/lib/kubelet/plugins_registry
+              - --cdi-root=/var/run/cdi
+              - --nvidia-driver-root=/
+              - --container-driver-root=/driver-root
+              - --find-driver-root
+              - --extended-resource-name=nvidia.com/gpu
+              - --healthcheck-port=51515
+              - --metrics-address=:8080
+              - --logging-format=text
+              - -v=2
+              env:
+              - name: NODE_NAME
+                valueFrom:
+                  fieldRef:
+                    fieldPath: spec.nodeName
+              - name: POD_UID
+                valueFrom:
+                  fieldRef:
+                    fieldPath: metadata.uid
+              - name: GOMAXPROCS
+                value: "2"
+              image: apportion.dev/apportion:dev
+              imagePullPolicy: IfNotPresent
+              livenessProbe:
+                failureThreshold: 3
+                grpc:
+                  port: 51515
+                  service: liveness
+                periodSeconds: 30
+                timeoutSeconds: 10
+              name: plugin
+              ports:
+              - containerPort: 8080
+                name: metrics
+              readinessProbe:
+                grpc:
+                  port: 51515
+                  service: readiness
+                periodSeconds: 5
+                timeoutSeconds: 5
+              resources:
+                requests:
+                  cpu: 50m
+                  memory: 64Mi
+              securityContext:
+                privileged: true
+                readOnlyRootFilesystem: true
+              startupProbe:
+                failureThreshold: 60
+                grpc:
+                  port: 51515
+                  service: liveness
+                periodSeconds: 2
+                timeoutSeconds: 5
+              terminationMessagePath: /tmp/termination-log
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+              - mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev
+                name: data
+              - mountPath: /var/lib/kubelet/plugins_registry
+                name: registry
+              - mountPath: /var/run/cdi
+                name: cdi
+              - mountPath: /driver-root
+                mountPropagation: HostToContainer
+                name: driver-root
+                readOnly: true
+              - mountPath: /dev
+                name: dev
+              - mountPath: /var/lib/kubelet/device-plugins
+                name: device-plugins
+                readOnly: true
+              - mountPath: /var/lib/kubelet/pod-resources
+                name: pod-resources
+                readOnly: true
+            - args:
+              - --driver-name=gpu.apportion.dev
+              - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+              - --container-driver-root=/driver-root
+              - --find-driver-root
+              - --shared-memory=1Gi
+              - --multi-user=true
+              - --http-address=:8082
+              - --logging-format=text
+              - -v=2
+              command:
+              - /usr/bin/apportion-mps
+              env:
+              - name: GOMAXPROCS
+                value: "2"
+              image: apportion.dev/apportion:dev
+              imagePullPolicy: IfNotPresent
+              livenessProbe:
+                failureThreshold: 6
+                httpGet:
+                  path: /healthz
+                  port: mps-metrics
+                periodSeconds: 30
+                timeoutSeconds: 10
+              name: mps
+              ports:
+              - containerPort: 8082
+                name: mps-metrics
+              readinessProbe:
+                httpGet:
+                  path: /readyz
+                  port: mps-metrics
+                periodSeconds: 5
+                timeoutSeconds: 5
+              resources:
+                requests:
+                  cpu: 10m
+                  memory: 32Mi
+              securityContext:
+                privileged: true
+                readOnlyRootFilesystem: true
+              terminationMessagePath: /tmp/termination-log
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+              - mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+                mountPropagation: Bidirectional
+                name: mps
+              - mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                name: release
+                readOnly: true
+              - mountPath: /driver-root
+                mountPropagation: HostToContainer
+                name: driver-root
+                readOnly: true
+              - mountPath: /dev
+                name: dev
+            enableServiceLinks: false
+            hostPID: true
+            nodeSelector:
+              kubernetes.io/os: linux
+            priorityClassName: system-node-critical
+            securityContext:
+              runAsGroup: 0
+              runAsUser: 0
+              seccompProfile:
+                type: RuntimeDefault
+            serviceAccountName: apportion-kubelet-plugin
+            terminationGracePeriodSeconds: 60
+            tolerations:
+            - operator: Exists
+            - key: apportion.dev/slices-pending
+              operator: Exists
+            - key: apportion.dev/reserved
+              operator: Exists
+            - key: apportion.dev/dra-only
+              operator: Exists
+            - effect: NoExecute
+              operator: Exists
+            volumes:
+            - hostPath:
+                path: /var/lib/kubelet/plugins/gpu.apportion.dev
+                type: DirectoryOrCreate
+              name: data
+            - hostPath:
+                path: /var/lib/kubelet/plugins_registry
+                type: Directory
+              name: registry
+            - hostPath:
+                path: /var/run/cdi
+                type: DirectoryOrCreate
+              name: cdi
+            - hostPath:
+                path: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+                type: DirectoryOrCreate
+              name: mps
+            - hostPath:
+                path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+                type: DirectoryOrCreate
+              name: release
+            - hostPath:
+                path: /
+                type: DirectoryOrCreate
+              name: driver-root
+            - hostPath:
+                path: /dev
+                type: Directory
+              name: dev
+            - hostPath:
+                path: /var/lib/kubelet/device-plugins
+                type: Directory
+              name: device-plugins
+            - hostPath:
+                path: /var/lib/kubelet/pod-resources
+                type: Directory
+              name: pod-resources
         updateStrategy:
           rollingUpdate:
             maxSurge: 10%
             maxUnavailable: 0
           type: RollingUpdate
-        template:
-          metadata:
-            labels:
-              app.kubernetes.io/name: apportion
-              app.kubernetes.io/instance: apportion
-              app.kubernetes.io/component: kubelet-plugin
-            annotations:
-              kubectl.kubernetes.io/default-container: plugin
-          spec:
-            serviceAccountName: apportion-kubelet-plugin
-            automountServiceAccountToken: true
-            enableServiceLinks: false
-            # MPS knows its clients by their process ids.
-            hostPID: true
-            priorityClassName: system-node-critical
-            terminationGracePeriodSeconds: 60
-            tolerations:
-              - key: nvidia.com/gpu
-                operator: Exists
-            securityContext:
-              # The kubelet's folders and sockets are root's.
-              runAsUser: 0
-              runAsGroup: 0
-              seccompProfile:
-                type: RuntimeDefault
-            containers:
-              - name: plugin
-                image: "apportion.dev/apportion:dev"
-                imagePullPolicy: IfNotPresent
-                args:
-                  - --driver-name=gpu.apportion.dev
-                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
-                  - --kubelet-registrar-directory-path=/var/lib/kubelet/plugins_registry
-                  - --cdi-root=/var/run/cdi
-                  - --nvidia-driver-root=/
-                  - --container-driver-root=/driver-root
-                  - --extended-resource-name=nvidia.com/gpu
-                  - --healthcheck-port=51515
-                  - --metrics-address=:8080
-                  - --logging-format=text
-                  - -v=2
-                env:
-                  - name: NODE_NAME
-                    valueFrom:
-                      fieldRef:
-                        fieldPath: spec.nodeName
-                  - name: POD_UID
-                    valueFrom:
-                      fieldRef:
-                        fieldPath: metadata.uid
-                  - name: GOMAXPROCS
-                    value: "2"
-                ports:
-                  - name: metrics
-                    containerPort: 8080
-                startupProbe:
-                  grpc:
-                    port: 51515
-                    service: liveness
-                  periodSeconds: 2
-                  timeoutSeconds: 5
-                  failureThreshold: 60
-                livenessProbe:
-                  grpc:
-                    port: 51515
-                    service: liveness
-                  periodSeconds: 30
-                  timeoutSeconds: 10
-                  failureThreshold: 3
-                resources:
-                  requests:
-                    cpu: 50m
-                    memory: 64Mi
-                securityContext:
-                  # NVML opens the GPUs' device nodes, also those that appear later.
-                  privileged: true
-                  readOnlyRootFilesystem: true
-                # The default is below /dev, which may be the host's.
-                terminationMessagePath: /tmp/termination-log
-                terminationMessagePolicy: FallbackToLogsOnError
-                volumeMounts:
-                  # Each has the same path as on the host: the kubelet, the container
-                  # runtime and the CDI specs use these paths too.
-                  - name: data
-                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev
-                  - name: registry
-                    mountPath: /var/lib/kubelet/plugins_registry
-                  - name: cdi
-                    mountPath: /var/run/cdi
-                  - name: driver-root
-                    mountPath: /driver-root
-                    readOnly: true
-                    # A driver that is mounted there later is seen.
-                    mountPropagation: HostToContainer
-                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
-                  - name: dev
-                    mountPath: /dev
-                  # Folders, as the kubelet replaces the files and sockets in them.
-                  - name: device-plugins
-                    mountPath: /var/lib/kubelet/device-plugins
-                    readOnly: true
-                  - name: pod-resources
-                    mountPath: /var/lib/kubelet/pod-resources
-                    readOnly: true
-              # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
-              # restart of the plugin must not end it.
-              - name: mps
-                image: "apportion.dev/apportion:dev"
-                imagePullPolicy: IfNotPresent
-                command: [/usr/bin/apportion-mps]
-                args:
-                  - --driver-name=gpu.apportion.dev
-                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
-                  - --container-driver-root=/driver-root
-                  - --shared-memory=1Gi
-                  - --multi-user=true
-                  - --logging-format=text
-                  - -v=2
-                env:
-                  - name: GOMAXPROCS
-                    value: "2"
-                resources:
-                  requests:
-                    cpu: 10m
-                    memory: 32Mi
-                securityContext:
-                  # It mounts folders for the daemons, which open the GPUs' device nodes.
-                  privileged: true
-                  readOnlyRootFilesystem: true
-                terminationMessagePath: /tmp/termination-log
-                terminationMessagePolicy: FallbackToLogsOnError
-                volumeMounts:
-                  # The same path as on the host, from where containers get what is in it.
-                  - name: mps
-                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
-                    # The host sees the shared memory that is mounted there.
-                    mountPropagation: Bidirectional
-                  - name: release
-                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
-                    readOnly: true
-                  - name: driver-root
-                    mountPath: /driver-root
-                    readOnly: true
-                    # A driver that is mounted there later is seen.
-                    mountPropagation: HostToContainer
-                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
-                  - name: dev
-                    mountPath: /dev
-            volumes:
-              - name: data
-                hostPath:
-                  path: /var/lib/kubelet/plugins/gpu.apportion.dev
-                  type: DirectoryOrCreate
-              - name: registry
-                hostPath:
-                  path: /var/lib/kubelet/plugins_registry
-                  type: Directory
-              - name: cdi
-                hostPath:
-                  path: /var/run/cdi
-                  type: DirectoryOrCreate
-              - name: mps
-                hostPath:
-                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
-                  type: DirectoryOrCreate
-              - name: release
-                hostPath:
-                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
-                  type: DirectoryOrCreate
-              - name: driver-root
-                hostPath:
-                  path: /
-                  type: DirectoryOrCreate
-              - name: dev
-                hostPath:
-                  path: /dev
-                  type: Directory
-              - name: device-plugins
-                hostPath:
-                  path: /var/lib/kubelet/device-plugins
-                  type: Directory
-              - name: pod-resources
-                hostPath:
-                  path: /var/lib/kubelet/pod-resources
-                  type: Directory
-    exporter:
-      apiVersion: apps/v1
-      kind: DaemonSet
-      metadata:
-        name: apportion-exporter
-        namespace: apportion-system
-        labels:
-          app.kubernetes.io/name: apportion
-          app.kubernetes.io/instance: apportion
-          app.kubernetes.io/component: exporter
-          app.kubernetes.io/version: "dev"
-          app.kubernetes.io/managed-by: Helm
-          helm.sh/chart: apportion-0.1.0
-      spec:
-        selector:
-          matchLabels:
-            app.kubernetes.io/name: apportion
-            app.kubernetes.io/instance: apportion
-            app.kubernetes.io/component: exporter
-        updateStrategy:
-          rollingUpdate:
-            maxUnavailable: 10%
-          type: RollingUpdate
-        template:
-          metadata:
-            labels:
-              app.kubernetes.io/name: apportion
-              app.kubernetes.io/instance: apportion
-              app.kubernetes.io/component: exporter
-          spec:
-            serviceAccountName: apportion-exporter
-            # It asks the plugin on its node, and never the API server.
-            automountServiceAccountToken: false
-            enableServiceLinks: false
-            # NVML gives the host's ids of the processes that use a GPU, and /proc says which
-            # container each is in.
-            hostPID: true
-            priorityClassName: system-node-critical
-            tolerations:
-              - key: nvidia.com/gpu
-                operator: Exists
-            securityContext:
-              # The plugin's socket is for root alone.
-              runAsUser: 0
-              runAsGroup: 0
-              seccompProfile:
-                type: RuntimeDefault
-            containers:
-              - name: exporter
-                image: "apportion.dev/apportion:dev"
-                imagePullPolicy: IfNotPresent
-                command: [/usr/bin/apportion-exporter]
-                args:
-                  - --driver-name=gpu.apportion.dev
-                  - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
-                  - --container-driver-root=/driver-root
-                  - --collect-interval=1s
-                  - --web.listen-address=:9400
-                  - --logging-format=text
-                  - -v=2
-                env:
-                  - name: NODE_NAME
-                    valueFrom:
-                      fieldRef:
-                        fieldPath: spec.nodeName
-                  - name: GOMAXPROCS
-                    value: "2"
-                ports:
-                  - name: metrics
-                    containerPort: 9400
-                startupProbe:
-                  httpGet:
-                    path: /livez
-                    port: metrics
-                  periodSeconds: 2
-                  timeoutSeconds: 5
-                  failureThreshold: 60
-                livenessProbe:
-                  httpGet:
-                    path: /livez
-                    port: metrics
-                  periodSeconds: 30
-                  timeoutSeconds: 10
-                  failureThreshold: 3
-                resources:
-                  requests:
-                    cpu: 20m
-                    memory: 32Mi
-                securityContext:
-                  # NVML opens the GPUs' device nodes, also those that appear later.
-                  privileged: true
-                  readOnlyRootFilesystem: true
-                # The default is below /dev, which may be the host's.
-                terminationMessagePath: /tmp/termination-log
-                terminationMessagePolicy: FallbackToLogsOnError
-                volumeMounts:
-                  # The folder, as the plugin makes its socket anew when it starts.
-                  - name: ownership
-                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
-                    readOnly: true
-                  - name: release
-                    mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
-                    readOnly: true
-                  - name: driver-root
-                    mountPath: /driver-root
-                    readOnly: true
-                    # A driver that is mounted there later is seen.
-                    mountPropagation: HostToContainer
-                  # Not read-only: the container runtime may have to make /dev/mqueue in it.
-                  - name: dev
-                    mountPath: /dev
-            volumes:
-              - name: ownership
-                hostPath:
-                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
-                  type: DirectoryOrCreate
-              - name: release
-                hostPath:
-                  path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
-                  type: DirectoryOrCreate
-              - name: driver-root
-                hostPath:
-                  path: /
-                  type: DirectoryOrCreate
-              - name: dev
-                hostPath:
-                  path: /dev
-                  type: Directory
 
 ---
 # Source: apportion/templates/operator-rbac.yaml
@@ -476,7 +563,7 @@ metadata:
 rules:
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets]
-    verbs: [list, watch, patch, delete]
+    verbs: [list, watch, patch]
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets/status]
     verbs: [patch]
@@ -498,7 +585,7 @@ rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [gpufleets.fleet.apportion.dev, gpunodes.fleet.apportion.dev]
-    verbs: [patch]
+    verbs: [get, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -528,6 +615,7 @@ rules:
     verbs: [list, watch]
   # The status of prepared devices. From Kubernetes 1.36 on it also takes the
   # permission for the driver's own entries, on claims allocated on its node.
+  # An admission policy keeps it to those in every version.
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims/status]
     verbs: [patch]
@@ -576,7 +664,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: apportion-0.1.0
 rules:
-  # Its certificates, in its own configuration.
+  # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [apportion-webhook]
@@ -669,6 +757,16 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [apportion-operator]
+    verbs: [get, update]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 
 ---
 # Source: apportion/templates/webhook-rbac.yaml
@@ -802,7 +900,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: apportion-0.1.0
 spec:
-  # One at a time. No pod waits for it.
+  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
   strategy:
     type: Recreate
@@ -819,11 +917,13 @@ spec:
         app.kubernetes.io/component: operator
       annotations:
         # The file is read at start.
-        checksum/templates: 7ccf0c4b00e0ee0b2489bb90862016cc303b04d5858d235dc0ed1902037862a7
+        checksum/templates: b03a595009ee50679f25a1480bcbfa336e2a1d1889aa27cb4f40b20bcf8e3ece
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/os: linux
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
@@ -856,6 +956,12 @@ spec:
           ports:
             - name: metrics
               containerPort: 8080
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: 8081
+            periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
             httpGet:
               path: /healthz
@@ -902,6 +1008,8 @@ spec:
       serviceAccountName: apportion-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/os: linux
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -1103,6 +1211,58 @@ spec:
     mode: Replace
 
 ---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+# RBAC lets the plugin patch the status of every claim, and before Kubernetes 1.36 nothing else
+# limits that. This keeps it to the entries of its own devices in status.devices.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # A node's pool has the node's name.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: now
+      expression: dyn(object).?status.orValue({})
+    - name: old
+      expression: dyn(oldObject).?status.orValue({})
+  validations:
+    - expression: >-
+        variables.old.?allocation.?devices.?results.orValue([]).exists(d,
+        d.driver == "gpu.apportion.dev" && d.pool == variables.node)
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a claim that has none of its devices"'
+    - expression: >-
+        [variables.now, variables.old].all(status, status.all(field,
+        field == "devices" || variables.now[?field] == variables.old[?field]))
+      reason: Forbidden
+      message: of a claim's status the GPU driver may change only devices
+    - expression: >-
+        variables.now.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node) ==
+        variables.old.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node)
+      reason: Forbidden
+      message: the GPU driver may change the status of its own devices only
+
+---
 # Source: apportion/templates/admissionpolicy-node.yaml
 # RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
 # accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
@@ -1216,6 +1376,71 @@ spec:
     - expression: variables.slice.spec.driver == "gpu.apportion.dev"
       reason: Forbidden
       messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+    # A device is known by its pool's name. With another node's, a node could have that node's
+    # devices counted as allocated.
+    - expression: request.operation == "DELETE" || variables.slice.spec.pool.name == variables.sliceNode
+      reason: Forbidden
+      messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+# RBAC lets the webhook patch all of its configuration. With other rules or a URL it would be sent
+# every Secret that is written, or could block all writes. This keeps it to caBundle.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [validatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-webhook
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook"
+  variables:
+    - name: now
+      expression: dyn(object).?webhooks.orValue([])
+    - name: old
+      expression: dyn(oldObject).?webhooks.orValue([])
+  validations:
+    - expression: >-
+        ["labels", "annotations", "finalizers", "ownerReferences"].all(field,
+        dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]) &&
+        variables.now.map(w, w.name) == variables.old.map(w, w.name) &&
+        variables.now.all(now, variables.old.all(old, now.name != old.name ||
+        [now, old].all(w, w.all(field, field == "clientConfig" || now[?field] == old[?field]) &&
+        w.clientConfig.all(field, field == "caBundle" || now.clientConfig[?field] == old.clientConfig[?field]))))
+      reason: Forbidden
+      message: of its configuration the webhook may change only caBundle
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-devices
+  validationActions: [Deny]
 
 ---
 # Source: apportion/templates/admissionpolicy-node.yaml
@@ -1249,5 +1474,22 @@ metadata:
     helm.sh/chart: apportion-0.1.0
 spec:
   policyName: apportion-kubelet-plugin
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-webhook
   validationActions: [Deny]
 

@@ -1,4 +1,28 @@
 ---
+# Source: apportion/templates/resourcequota.yaml
+# GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: apportion-critical-pods
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: quota
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  hard:
+    pods: 1G
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: ["system-node-critical"]
+
+---
 # Source: apportion/templates/provisioner.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -73,7 +97,7 @@ rules:
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
-  - {apiGroups: ["", events.k8s.io], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
 
 ---
 # Source: apportion/templates/rbac.yaml
@@ -100,6 +124,7 @@ rules:
     verbs: [list, watch]
   # The status of prepared devices. From Kubernetes 1.36 on it also takes the
   # permission for the driver's own entries, on claims allocated on its node.
+  # An admission policy keeps it to those in every version.
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims/status]
     verbs: [patch]
@@ -229,6 +254,7 @@ spec:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
+  minReadySeconds: 10
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -250,14 +276,30 @@ spec:
       hostPID: true
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 60
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: eks.amazonaws.com/compute-type
+                operator: NotIn
+                values:
+                - fargate
+              - key: type
+                operator: NotIn
+                values:
+                - virtual-kubelet
       tolerations:
-        - key: nvidia.com/gpu
-          operator: Exists
+        - operator: Exists
         - key: apportion.dev/slices-pending
           operator: Exists
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - effect: NoExecute
           operator: Exists
       securityContext:
         # The kubelet's folders and sockets are root's.
@@ -276,6 +318,7 @@ spec:
             - --cdi-root=/var/run/cdi
             - --nvidia-driver-root=/
             - --container-driver-root=/driver-root
+            - --find-driver-root
             - --extended-resource-name=nvidia.com/gpu
             - --healthcheck-port=51515
             - --metrics-address=:8080
@@ -311,6 +354,12 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 3
+          readinessProbe:
+            grpc:
+              port: 51515
+              service: readiness
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 50m
@@ -356,13 +405,28 @@ spec:
             - --driver-name=gpu.apportion.dev
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
+            - --find-driver-root
             - --shared-memory=1Gi
             - --multi-user=true
+            - --http-address=:8082
             - --logging-format=text
             - -v=2
           env:
             - name: GOMAXPROCS
               value: "2"
+          ports:
+            - name: mps-metrics
+              containerPort: 8082
+          # A restart ends all work under MPS, so this probe is patient.
+          livenessProbe:
+            httpGet: {path: /healthz, port: mps-metrics}
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: mps-metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 10m
@@ -463,7 +527,8 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       imagePullSecrets: []
-      nodeSelector: {}
+      nodeSelector:
+        kubernetes.io/os: linux
       tolerations: []
       securityContext:
         runAsNonRoot: true
@@ -507,6 +572,10 @@ spec:
               value: "4"
           ports:
             - {name: metrics, containerPort: 8080}
+          readinessProbe:
+            httpGet: {path: /readyz, port: 8081}
+            periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
             httpGet: {path: /healthz, port: 8081}
             periodSeconds: 30
@@ -548,6 +617,58 @@ spec:
   selectors:
     - cel:
         expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "mig"
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+# RBAC lets the plugin patch the status of every claim, and before Kubernetes 1.36 nothing else
+# limits that. This keeps it to the entries of its own devices in status.devices.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # A node's pool has the node's name.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: now
+      expression: dyn(object).?status.orValue({})
+    - name: old
+      expression: dyn(oldObject).?status.orValue({})
+  validations:
+    - expression: >-
+        variables.old.?allocation.?devices.?results.orValue([]).exists(d,
+        d.driver == "gpu.apportion.dev" && d.pool == variables.node)
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a claim that has none of its devices"'
+    - expression: >-
+        [variables.now, variables.old].all(status, status.all(field,
+        field == "devices" || variables.now[?field] == variables.old[?field]))
+      reason: Forbidden
+      message: of a claim's status the GPU driver may change only devices
+    - expression: >-
+        variables.now.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node) ==
+        variables.old.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node)
+      reason: Forbidden
+      message: the GPU driver may change the status of its own devices only
 
 ---
 # Source: apportion/templates/admissionpolicy-node.yaml
@@ -663,6 +784,11 @@ spec:
     - expression: variables.slice.spec.driver == "gpu.apportion.dev"
       reason: Forbidden
       messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+    # A device is known by its pool's name. With another node's, a node could have that node's
+    # devices counted as allocated.
+    - expression: request.operation == "DELETE" || variables.slice.spec.pool.name == variables.sliceNode
+      reason: Forbidden
+      messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
 
 ---
 # Source: apportion/templates/provisioner.yaml
@@ -713,6 +839,23 @@ spec:
         variables.old.spec[?field].orValue([]).filter(t, !t.?key.orValue("").startsWith("apportion.dev/")))
       reason: Forbidden
       message: the provisioner may change only tolerations and taints of apportion.dev
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-devices
+  validationActions: [Deny]
 
 ---
 # Source: apportion/templates/admissionpolicy-node.yaml
