@@ -15,6 +15,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
+	helmrelease "helm.sh/helm/v4/pkg/release/v1"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 )
 
@@ -45,38 +46,7 @@ func Render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 }
 
 func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
-	chart, err := loader.LoadDir(chartDir)
-	if err != nil {
-		return nil, err
-	}
-	version, err := common.ParseKubeVersion(cmp.Or(r.KubeVersion, kubeVersion))
-	if err != nil {
-		return nil, err
-	}
-	if wants := chart.Metadata.KubeVersion; wants != "" && !chartutil.IsCompatibleRange(wants, version.String()) {
-		return nil, fmt.Errorf("the chart wants Kubernetes %s, which %s is not", wants, version)
-	}
-	capabilities := common.DefaultCapabilities.Copy()
-	capabilities.KubeVersion = *version
-	if len(r.APIVersions) > 0 {
-		capabilities.APIVersions = r.APIVersions
-	}
-
-	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsInstall: true}
-	all, err := util.ToRenderValues(chart, values, options, capabilities)
-	if err != nil {
-		return nil, err
-	}
-	files, err := engine.Render(chart, all)
-	if err != nil {
-		return nil, err
-	}
-	for name := range files {
-		if path.Base(name) == "NOTES.txt" {
-			delete(files, name)
-		}
-	}
-	hooks, manifests, err := releaseutil.SortManifests(files, capabilities.APIVersions, releaseutil.InstallOrder)
+	hooks, manifests, err := renderAll(chartDir, r, values)
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +60,41 @@ func render(chartDir string, r Release, values map[string]any) ([]byte, error) {
 		fmt.Fprintf(&stream, "---\n# Source: %s\n%s\n", manifest.Name, manifest.Content)
 	}
 	return stream.Bytes(), nil
+}
+
+func renderAll(chartDir string, r Release, values map[string]any) ([]*helmrelease.Hook, []releaseutil.Manifest, error) {
+	chart, err := loader.LoadDir(chartDir)
+	if err != nil {
+		return nil, nil, err
+	}
+	version, err := common.ParseKubeVersion(cmp.Or(r.KubeVersion, kubeVersion))
+	if err != nil {
+		return nil, nil, err
+	}
+	if wants := chart.Metadata.KubeVersion; wants != "" && !chartutil.IsCompatibleRange(wants, version.String()) {
+		return nil, nil, fmt.Errorf("the chart wants Kubernetes %s, which %s is not", wants, version)
+	}
+	capabilities := common.DefaultCapabilities.Copy()
+	capabilities.KubeVersion = *version
+	if len(r.APIVersions) > 0 {
+		capabilities.APIVersions = r.APIVersions
+	}
+
+	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsInstall: true}
+	all, err := util.ToRenderValues(chart, values, options, capabilities)
+	if err != nil {
+		return nil, nil, err
+	}
+	files, err := engine.Render(chart, all)
+	if err != nil {
+		return nil, nil, err
+	}
+	for name := range files {
+		if path.Base(name) == "NOTES.txt" {
+			delete(files, name)
+		}
+	}
+	return releaseutil.SortManifests(files, capabilities.APIVersions, releaseutil.InstallOrder)
 }
 
 // CRDs returns the chart's CustomResourceDefinitions as one YAML stream.

@@ -39,7 +39,7 @@ func (c *Cluster) InstallDriver(ctx context.Context, values map[string]any) erro
 // InstallDriverFrom is InstallDriver for the driver and chart of another copy of the
 // repository, such as one with fault points.
 func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values map[string]any) error {
-	tar, err := image.BuildFakeDriver(ctx, source, filepath.Join(c.state.BinDir, "driver", groupName(c.dir)), c.log)
+	tar, err := c.BuildDriver(ctx, source, groupName(c.dir))
 	if err != nil {
 		return err
 	}
@@ -69,6 +69,12 @@ func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values m
 		driver = defaultDriver
 	}
 	return c.waitDriver(ctx, driver)
+}
+
+// BuildDriver builds the image of the repository at source and returns its tar. Programs that
+// have not changed since the last build with this name are not linked again.
+func (c *Cluster) BuildDriver(ctx context.Context, source, name string) (string, error) {
+	return image.BuildFakeDriver(ctx, source, filepath.Join(c.state.BinDir, "driver", name), c.log)
 }
 
 // Helm has the program helm "install" or "uninstall" the chart. It takes over what

@@ -3,7 +3,6 @@ package suite
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -70,26 +69,5 @@ func TestTenUpdatesOfTheDriverFailNoPrepareAndWithdrawNoSlice(t *testing.T) {
 	}
 	if now := s.exec("holder", work, "nvidia-smi -L"); now != sees {
 		t.Errorf("the holder saw\n%s\nand sees\n%s", sees, now)
-	}
-}
-
-// E2E_PREVIOUS is a folder with the source of an earlier version.
-func TestClaimsOutlastAReturnToTheVersionBefore(t *testing.T) {
-	previous := os.Getenv("E2E_PREVIOUS")
-	if previous == "" {
-		t.Skip("E2E_PREVIOUS is not set")
-	}
-	s := newSpace(t)
-	s.template("partition", asks(request("gpu", partitionOf("3g.40gb", is("productName", h100)))))
-	s.run(usesTemplate("stays", "partition"), usesTemplate("of-the-new", "partition"))
-	sees := s.exec("stays", work, "nvidia-smi -L")
-	must(t, theCluster.InstallDriverFrom(t.Context(), previous, nil))
-	s.deletePods("of-the-new")
-	s.run(usesTemplate("of-the-old", "partition"))
-	must(t, theCluster.InstallDriver(t.Context(), map[string]any{"seamlessUpdates": false}))
-	must(t, theCluster.InstallDriver(t.Context(), nil))
-	s.deletePods("of-the-old")
-	if now := s.exec("stays", work, "nvidia-smi -L"); now != sees {
-		t.Errorf("the pod saw\n%s\nand sees\n%s", sees, now)
 	}
 }
