@@ -44,7 +44,7 @@ func (n *NVML) readOrGiveBack(ctx context.Context, whole bool) Node {
 	if ctx.Err() != nil {
 		return node // which is not used
 	}
-	node.Halves = Halves(n.lib)
+	node.Halves, node.DriverRoot = installed(n.lib)
 	if node.Problem == "" && node.Changing == "" {
 		n.last = node
 		node.Changing = node.Halves.Problem()

@@ -206,20 +206,25 @@ func (l *Library) Replaced() bool {
 // Halves are the versions of the driver that is loaded and installed now. They are only known
 // for a [Library].
 func Halves(lib nvml.Interface) DriverHalves {
-	var halves DriverHalves
+	halves, _ := installed(lib)
+	return halves
+}
+
+// installed returns [Halves] and the root directory of the driver, empty if none is found.
+func installed(lib nvml.Interface) (halves DriverHalves, root string) {
 	l, ok := lib.(*Library)
 	if !ok {
-		return halves
+		return halves, ""
 	}
 	if module, err := fs.ReadFile(SysFS(l.driverRoot), kernelModule+"/version"); err == nil {
 		halves.Module = strings.TrimSpace(string(module))
 	}
 	found, err := findDriver(l.explicit, l.search())
 	if err != nil {
-		return halves
+		return halves, ""
 	}
 	halves.Library = found.Version()
-	return halves
+	return halves, found.Root
 }
 
 // Symbols remembers which functions a library has. Calling one that is missing would

@@ -137,7 +137,7 @@ func TestTheNVMLLibraryIsAnotherLibrary(t *testing.T) {
 		t.Skip("there is no C library to take for NVML")
 	}
 	n := NewNVML(Options{Library: OpenLibrary(libc[0], ""), SysFS: sysFS()})
-	want := libc[0] + " is not NVIDIA's management library: give the path of libnvidia-ml.so.1, or none to have it searched for"
+	want := libc[0] + " is not NVIDIA's management library: specify the path of libnvidia-ml.so.1, or none to have it searched for"
 	for range 2 { // The process goes on.
 		if got := snapshot(t, n).Problem; got != want {
 			t.Errorf("problem is %q, want %q", got, want)

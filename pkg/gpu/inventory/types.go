@@ -37,6 +37,9 @@ type Node struct {
 	DriverUnloaded bool `json:"driverUnloaded,omitempty"`
 	// Halves are the driver's versions on the machine, where they are known.
 	Halves DriverHalves `json:"driver,omitzero"`
+	// DriverRoot is the root directory of the installed driver as this process sees it, where that
+	// is known. It means nothing to another process.
+	DriverRoot string `json:"-"`
 	// Changing says in words why the GPUs cannot be used for now: an administrator has the
 	// driver, or its halves do not match. The GPUs are then reported as last read.
 	Changing string `json:"changing,omitempty"`

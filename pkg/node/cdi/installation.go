@@ -20,7 +20,7 @@ import (
 )
 
 // installation is one state of the installed driver, and what nvcdi said about it. The
-// state is the same for as long as the version is, and nothing is added, removed or
+// state is the same for as long as the version and the root are, and nothing is added, removed or
 // renamed in any folder that the answers name.
 type installation struct {
 	options Options
@@ -49,9 +49,13 @@ type gpuEdits struct {
 	folders folders
 }
 
+func (o Options) search() driverfiles.Search {
+	return driverfiles.Search{Dir: o.DriverRoot, Auto: o.FindDriverRoot}
+}
+
 // newInstallation asks nvcdi about the driver's files.
 func newInstallation(ctx context.Context, o Options, version string) (*installation, error) {
-	search := driverfiles.Search{Dir: o.DriverRoot, Auto: o.FindDriverRoot}
+	search := o.search()
 	i := &installation{options: o, root: search.Root(), version: version, gpus: map[string]*gpuEdits{}}
 	i.devRoot = search.DevRoot(i.root)
 	asked := time.Now()

@@ -158,14 +158,14 @@ func (s State) end(err error) (State, []Effect) {
 }
 
 // takeOver shows a reading and publishes it. It has the claims repaired if the NVIDIA driver
-// changed or came back, or if GPUs have different device nodes.
+// changed, came back or has another root, or if GPUs have different device nodes.
 func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, room roomTiming) (State, []Effect) {
 	if node.RestartNeeded {
 		return s.end(ErrReplaced)
 	}
 	before, after := s.view.Node.DriverVersion.Raw, node.DriverVersion.Raw
 	back := s.view.Node.Changing != "" && node.Changing == ""
-	moved := slices.ContainsFunc(node.GPUs, s.view.movedTo)
+	moved := slices.ContainsFunc(node.GPUs, s.view.movedTo) || node.DriverRoot != "" && node.DriverRoot != s.view.Node.DriverRoot
 	s, show := s.show(node, s.examine(s.view.Health, node, now), owned)
 	s, effects := s.publish([]Effect{show}, room)
 	s, effects = s.keepHealth(effects)
