@@ -83,7 +83,7 @@ func parseBytes(name, value string) (int64, error) {
 	}
 	q, err := resource.ParseQuantity(value)
 	if err != nil {
-		return 0, fmt.Errorf("%s %q: %w; give an amount such as 2Gi", name, value, err)
+		return 0, fmt.Errorf("%s %q: %w; specify an amount such as 2Gi", name, value, err)
 	}
 	return q.Value(), nil
 }

@@ -112,11 +112,11 @@ func (r Root) Put(files Files) error {
 		return strings.Compare(a, b)
 	})
 	if err := os.MkdirAll(r.Dir, 0o755); err != nil {
-		return fmt.Errorf("make the driver root: %w", err)
+		return fmt.Errorf("create the driver root: %w", err)
 	}
 	for _, path := range paths {
 		if err := r.putOne(path, files[path]); err != nil {
-			return fmt.Errorf("make /%s in the driver root: %w", path, err)
+			return fmt.Errorf("create /%s in the driver root: %w", path, err)
 		}
 	}
 	return nil

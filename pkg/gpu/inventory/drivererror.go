@@ -36,7 +36,7 @@ func InitError(lib nvml.Interface, ret nvml.Return) *DriverError {
 	e := &DriverError{Code: ret, Unloaded: ret == nvml.ERROR_DRIVER_NOT_LOADED}
 	switch ret {
 	case givenBack:
-		e.Problem = "the NVIDIA driver is in use by somebody else"
+		e.Problem = "the NVIDIA driver is in use by another process"
 		if l == nil {
 			break
 		}

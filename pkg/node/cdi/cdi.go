@@ -155,7 +155,7 @@ func (w *Writer) Sweep(keep func(claim types.UID) bool) (removed []string, err e
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("CDI folder: %w", err)
+		return nil, fmt.Errorf("CDI directory: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {

@@ -72,7 +72,7 @@ func foldersOf(edits *specs.ContainerEdits, asked time.Time, known folders) (fol
 func (f folders) add(folder string, asked time.Time) error {
 	stamp, err := stampOf(folder)
 	if err != nil {
-		return fmt.Errorf("look at the folder %s of the driver's files: %w", folder, err)
+		return fmt.Errorf("inspect the directory %s of the driver's files: %w", folder, err)
 	}
 	// It may have changed after it was read, or change again within one tick of the
 	// clock: what was found there is not used a second time.

@@ -38,7 +38,7 @@ var needsDriver = fmt.Sprintf("this NVIDIA driver cannot limit memory, it takes 
 func (l Limit) Validate() error {
 	switch {
 	case l.Hard == 0:
-		return errors.New("the hard limit is 0: give the bytes that the container may use")
+		return errors.New("the hard limit is 0: specify the bytes that the container may use")
 	case l.Hard == none.Hard:
 		return fmt.Errorf("the hard limit %d means no limit to NVML", l.Hard)
 	case l.Soft == 0 || l.Soft > l.Hard:

@@ -113,7 +113,7 @@ func (g *gpu) whyNot(place nvml.GpuInstancePlacement, ret nvml.Return) error {
 		return !placement(i.info.Placement).Overlaps(placement(place))
 	})
 	if len(overlapping) > 0 {
-		return fmt.Errorf("%w: its place is taken by %s, which the driver did not make; %s", err, names(overlapping), g.destroyThem(overlapping))
+		return fmt.Errorf("%w: its place is taken by %s, which the driver did not create; %s", err, names(overlapping), g.destroyThem(overlapping))
 	}
 	if len(instances) == 0 {
 		return fmt.Errorf("%w: no other instance is there, so the GPU may need a reset (nvidia-smi -i %s --gpu-reset)", err, g.uuid)
@@ -247,7 +247,7 @@ func (gi *gpuInstance) createCompute(gpu string, profile nvml.ComputeInstancePro
 	switch ret {
 	case nvml.SUCCESS:
 	case nvml.ERROR_INSUFFICIENT_RESOURCES:
-		return 0, fmt.Errorf("create the compute instance: %w: somebody divided %s among smaller ones; destroy those (nvidia-smi mig -i %s -gi %d -dci)", ret, gi, gpu, gi.info.Id)
+		return 0, fmt.Errorf("create the compute instance: %w: %s is divided among smaller ones; destroy those (nvidia-smi mig -i %s -gi %d -dci)", ret, gi, gpu, gi.info.Id)
 	default:
 		return 0, fmt.Errorf("create the compute instance: %w", inventory.Advise(ret))
 	}

@@ -47,7 +47,7 @@ func (m *Manager) Ensure(ctx context.Context, p inventory.Partition) (instance I
 		return err
 	})
 	if err != nil {
-		return Instance{}, fmt.Errorf("make partition %s: %w", p, err)
+		return Instance{}, fmt.Errorf("create partition %s: %w", p, err)
 	}
 	return instance, nil
 }
@@ -129,7 +129,7 @@ func (m *Manager) EnsureWhole(ctx context.Context, uuid string) error {
 			return err
 		}
 		if len(instances) > 0 {
-			return fmt.Errorf("it is in MIG mode with instances that somebody made: %s; %s", names(instances), g.destroyThem(instances))
+			return fmt.Errorf("it is in MIG mode with instances that the driver did not create: %s; %s", names(instances), g.destroyThem(instances))
 		}
 		reset, err := inventory.ModeNeedsReset(g.lib, g.device)
 		if err != nil {

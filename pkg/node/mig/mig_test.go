@@ -292,7 +292,7 @@ func TestADividedInstanceIsNoPartition(t *testing.T) {
 		t.Errorf("found a divided partition: %v %v", found, err)
 	}
 	_, err := manager.Ensure(t.Context(), p)
-	wantError(t, err, "somebody divided the 3g.40gb at 4")
+	wantError(t, err, "is divided among smaller ones")
 	wantLayout(t, m, p.GPU, "after Ensure", "on 3g.40gb@4")
 	must(t, manager.Remove(t.Context(), p))
 	wantLayout(t, m, p.GPU, "after Remove", "off")

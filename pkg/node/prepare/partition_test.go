@@ -94,7 +94,7 @@ func TestPartitionOfAFailedPrepareIsDestroyed(t *testing.T) {
 	wantError(t, err, "disk is full")
 	n.specs.failure, n.mig.failEnsure = nil, errors.New("insufficient resources")
 	_, err = n.Prepare(t.Context(), claim("1", result("gpu-a-mig-3g-20gb-4")))
-	wantError(t, err, "make the partition", "insufficient resources")
+	wantError(t, err, "create the partition", "insufficient resources")
 	if got := n.mig.list(); len(got) != 0 {
 		t.Errorf("left partitions %q", got)
 	}

@@ -129,7 +129,7 @@ func sameDevices(before, now []Device) bool {
 func stillGiven(before, now []Device) error {
 	for i, d := range before {
 		if d.given() && !now[i].given() {
-			return fmt.Errorf("partition %s (%s), which an administrator made, does not exist any more; delete the pod so that it is scheduled again", d.Device, d.MIG.UUID)
+			return fmt.Errorf("partition %s (%s), which an administrator created, no longer exists; delete the pod so that it is scheduled again", d.Device, d.MIG.UUID)
 		}
 	}
 	return nil

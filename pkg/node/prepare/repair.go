@@ -169,7 +169,7 @@ func (p *Preparer) stale(ctx context.Context, r *Record) (string, error) {
 		case !found:
 			return "somebody destroyed its partition " + d.Device, nil
 		case d.MIG == nil || *d.MIG != instance:
-			return fmt.Sprintf("its partition %s was destroyed and made again", d.Device), nil
+			return fmt.Sprintf("its partition %s was destroyed and recreated", d.Device), nil
 		}
 	}
 	// The machine may have changed in other ways too: device nodes, libraries.

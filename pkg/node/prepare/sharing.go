@@ -102,7 +102,7 @@ func limitMemory(d *Device, settings v1alpha1.MemorySettings, claim *resourceapi
 	soft := hard
 	if settings.SoftLimit != nil {
 		if soft = settings.SoftLimit.Value(); soft > hard {
-			return fmt.Errorf("request %s: memory.softLimit %s is above the share's memory %s; give at most that", result.Request, settings.SoftLimit, &memory)
+			return fmt.Errorf("request %s: memory.softLimit %s is above the share's memory %s; specify at most that", result.Request, settings.SoftLimit, &memory)
 		}
 	}
 	d.MemoryLimit = &MemoryLimit{Soft: soft, Hard: hard}
@@ -207,7 +207,7 @@ func (p *Preparer) releaseCompute(ctx context.Context, uid types.UID, devices []
 			continue
 		}
 		if err := p.Compute.Release(ctx, d.GPU, uid); err != nil && !errors.Is(err, mps.ErrUnavailable) {
-			return fmt.Errorf("give up MPS of GPU %s: %w", d.GPU, err)
+			return fmt.Errorf("release MPS of GPU %s: %w", d.GPU, err)
 		}
 	}
 	return nil

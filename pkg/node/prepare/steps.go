@@ -79,7 +79,7 @@ func (p *Preparer) formSteps(d *Device, unlessUsed func(func(Device) bool, func(
 	switch {
 	case d.onDemand():
 		return []step{{
-			Name: "make the partition",
+			Name: "create the partition",
 			Do: func(ctx context.Context) error {
 				instance, err := p.Partitions.Ensure(ctx, d.partition())
 				if err == nil {

@@ -51,7 +51,7 @@ func New(driverRoot string) *Setter { return &Setter{driverRoot: driverRoot, tim
 func (s *Setter) Set(ctx context.Context, gpu, interval string) error {
 	number, ok := intervals[interval]
 	if !ok {
-		return fmt.Errorf("time slice %q is not known: give Default, Short, Medium or Long", interval)
+		return fmt.Errorf("unknown time slice %q; valid values: Default, Short, Medium, Long", interval)
 	}
 	if !gpufacts.IsUUID(gpu) && !address.MatchString(gpu) {
 		return fmt.Errorf("%q is neither the PCI address nor the UUID of a GPU, and nothing else has a time slice", gpu)

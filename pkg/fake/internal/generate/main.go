@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	dir := flag.String("dir", "pkg/fake", "the folder of the packages whose files are generated")
+	dir := flag.String("dir", "pkg/fake", "the directory of the packages whose files are generated")
 	flag.Parse()
 	if err := run(*dir); err != nil {
 		fmt.Fprintln(os.Stderr, "generate:", err)
