@@ -15,7 +15,7 @@ the kubelet.`,
 		Example: `  # On a node, as the chart runs it:
   apportion-kubelet-plugin --node-name "$(hostname)" --container-driver-root /driver-root
 
-  # With the driver of the fake GPUs that "apportion fake create" made:
+  # With the driver of the fake GPUs that "apportion fake create" created:
   apportion-kubelet-plugin --node-name node-a --nvidia-driver-root /var/lib/apportion/fake/root \
     --container-driver-root /var/lib/apportion/fake/root`,
 		Options: o,

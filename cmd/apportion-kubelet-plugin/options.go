@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strings"
 	"time"
 
@@ -37,6 +36,10 @@ type options struct {
 	ignoreXIDs   []int
 	effects      map[string]string
 	pollInterval time.Duration
+
+	// Deprecated flags. The kubelet's Pods API is not used, so podsSocket is only checked.
+	fakeMachine command.FakeMachine
+	podsSocket  string
 }
 
 func defaultOptions() *options {
@@ -58,41 +61,44 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.config
 	flags.StringVar(&c.NodeName, "node-name", c.NodeName, "Name of this node, and of its pool of devices. Required.")
 	flags.StringVar(&c.DriverName, "driver-name", c.DriverName, "Name of the DRA driver in ResourceSlices and claims.")
-	flags.StringVar(&c.CDIRoot, "cdi-root", c.CDIRoot, "Folder for CDI specs; the container runtime must read it.")
-	flags.StringVar(&c.PluginsDir, "kubelet-plugins-directory-path", c.PluginsDir, "The kubelet's folder for plugins' data; must be the same path here as on the host.")
-	flags.StringVar(&c.RegistrarDir, "kubelet-registrar-directory-path", c.RegistrarDir, "The kubelet's folder for plugins' registration sockets.")
-	flags.StringVar(&c.HostDriverRoot, "nvidia-driver-root", c.HostDriverRoot, "Folder on the host under which the NVIDIA driver is installed.")
-	flags.StringVar(&c.DriverRoot, "container-driver-root", c.DriverRoot, "The folder of --nvidia-driver-root as this program sees it.")
+	flags.StringVar(&c.CDIRoot, "cdi-root", c.CDIRoot, "Directory for CDI specs; the container runtime must read it.")
+	flags.StringVar(&c.PluginsDir, "kubelet-plugins-directory-path", c.PluginsDir, "The kubelet's directory for plugin data; must be the same path here as on the host.")
+	flags.StringVar(&c.RegistrarDir, "kubelet-registrar-directory-path", c.RegistrarDir, "The kubelet's directory for plugin registration sockets.")
+	flags.StringVar(&c.HostDriverRoot, "nvidia-driver-root", c.HostDriverRoot, "Directory on the host under which the NVIDIA driver is installed.")
+	flags.StringVar(&c.DriverRoot, "container-driver-root", c.DriverRoot, "The directory of --nvidia-driver-root as this process sees it.")
 	flags.BoolVar(&c.FindDriverRoot, "find-driver-root", false, "Treat --nvidia-driver-root as the node's root directory and search for the driver below it, at startup and again later.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
 	flags.StringSliceVar(&o.exclude, "exclude-devices", nil, "GPUs that are not published: UUIDs, PCI addresses or product names, separated by commas.")
 	flags.StringVar(&c.HookPath, "cdi-hook-path", c.HookPath, "The nvidia-cdi-hook program to install on the host; empty to use the one that is installed.")
 	flags.StringVar(&c.LimitHookPath, "limit-hook-path", c.LimitHookPath, "The apportion-cdi-hook program to install on the host; empty to use the one that is installed.")
 	flags.IntVar(&c.HealthcheckPort, "healthcheck-port", c.HealthcheckPort, "TCP port of the gRPC health service; -1 for none.")
-	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty for nowhere.")
+	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty to disable.")
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")
 	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClass, such as "nvidia.com/gpu"; an Event says so if the cluster does not serve it.`)
-	flags.StringVar(&c.PodUID, "pod-uid", "", "UID of this program's pod. With it, the kubelet is served while the pod that is being replaced still runs.")
-	flags.BoolVar(&c.Fence, "fence", c.Fence, "Give claims no GPU while a device plugin is on the node, and none that a pod holds without a claim.")
-	flags.StringVar(&c.DevicePluginsDir, "kubelet-device-plugins-directory-path", c.DevicePluginsDir, "The kubelet's folder for device plugins, which the fence reads.")
-	flags.StringVar(&c.PodResourcesSocket, "kubelet-pod-resources-socket", c.PodResourcesSocket, "The kubelet's socket of the PodResources API, which the fence asks.")
+	flags.StringVar(&c.PodUID, "pod-uid", "", "UID of the plugin's pod. With it, the kubelet is served while the pod that is being replaced still runs.")
+	flags.BoolVar(&c.Fence, "fence", c.Fence, "Withhold all GPUs from claims while a device plugin is on the node, and any GPU that a pod holds without a claim.")
+	flags.StringVar(&c.DevicePluginsDir, "kubelet-device-plugins-directory-path", c.DevicePluginsDir, "The kubelet's directory for device plugins, which the fence reads.")
+	flags.StringVar(&c.PodResourcesSocket, "kubelet-pod-resources-socket", c.PodResourcesSocket, "The kubelet's socket of the PodResources API, which the fence queries.")
 	flags.BoolVar(&c.NodeLabels, "node-labels", c.NodeLabels, "Describe the GPUs with the Node labels of GPU Feature Discovery, such as nvidia.com/gpu.product.")
 	flags.BoolVar(&c.LabelOptions.Shared, "node-labels-shared-suffix", false, "End product names in those labels with -SHARED, for selectors that were written for time-slicing.")
 	flags.BoolVar(&c.NodeCondition, "node-condition", false, "Set the Node's condition AcceleratedHardwareReady, by which autoscalers and clouds replace nodes.")
-	flags.BoolVar(&c.Ownership, "ownership", c.Ownership, "Serve who holds which device on the socket ownership/ownership.sock in the driver's folder.")
-	flags.StringVar(&c.OwnershipHTTPAddress, "ownership-http-address", "", `Address at which GET /ownership serves that too, such as "localhost:8081", to everybody who can connect; empty for none.`)
-	flags.StringVar(&c.DCGMJobMappingDir, "dcgm-job-mapping-dir", "", "Folder in which a dcgm-exporter finds the owners of GPUs (its DCGM_HPC_JOB_MAPPING_DIR); empty for none.")
+	flags.BoolVar(&c.Ownership, "ownership", c.Ownership, "Serve who holds which device on the socket ownership/ownership.sock in the plugin's data directory.")
+	flags.StringVar(&c.OwnershipHTTPAddress, "ownership-http-address", "", `Address at which GET /ownership serves that too, such as "localhost:8081", without authentication; empty for none.`)
+	flags.StringVar(&c.DCGMJobMappingDir, "dcgm-job-mapping-dir", "", "Directory in which a dcgm-exporter finds the owners of GPUs (its DCGM_HPC_JOB_MAPPING_DIR); empty for none.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 	o.sharing.Add(flags)
-	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", false, "Publish partitions also while they cannot be made, as claims hold their place on the GPU.")
+	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", false, "Publish partitions also while they cannot be created because claims occupy their place on the GPU.")
 	flags.IntSliceVar(&o.ignoreXIDs, "ignore-xids", nil, "Xid errors after which a GPU is still used, in addition to those that are an application's own fault.")
 	flags.StringToStringVar(&o.effects, "health-effects", nil, "Effects of the health taint that differ from the defaults, by its value, such as lost=NoExecute,degraded=NoSchedule.")
 	flags.DurationVar(&o.pollInterval, "poll-interval", o.pollInterval, "How often the hardware is read again when it sends no events.")
+	o.fakeMachine.AddFlag(flags, "--nvidia-driver-root and --container-driver-root")
+	command.AddDeprecated(flags, &o.podsSocket, "kubelet-pods-socket", "it has no effect, because pods are read from the API server")
 }
 
 // Complete checks the flags and works out what depends on them.
 func (o *options) Complete(context.Context) error {
-	errs := []error{
+	errs := []error{o.fakeMachine.Override(&o.config.DriverRoot, &o.config.HostDriverRoot)}
+	errs = append(errs,
 		service.CheckPath("--cdi-root", o.config.CDIRoot),
 		service.CheckPath("--kubelet-plugins-directory-path", o.config.PluginsDir),
 		service.CheckPath("--kubelet-registrar-directory-path", o.config.RegistrarDir),
@@ -100,12 +106,15 @@ func (o *options) Complete(context.Context) error {
 		service.CheckPath("--kubelet-pod-resources-socket", o.config.PodResourcesSocket),
 		service.CheckPath("--nvidia-driver-root", o.config.HostDriverRoot),
 		service.CheckPath("--container-driver-root", o.config.DriverRoot),
+	)
+	if o.podsSocket != "" {
+		errs = append(errs, service.CheckPath("--kubelet-pods-socket", o.podsSocket))
 	}
 	if o.config.DCGMJobMappingDir != "" {
 		errs = append(errs, service.CheckPath("--dcgm-job-mapping-dir", o.config.DCGMJobMappingDir))
 	}
 	if o.pollInterval <= 0 {
-		errs = append(errs, fmt.Errorf("--poll-interval %s: give a duration above zero, such as 10s", o.pollInterval))
+		errs = append(errs, fmt.Errorf("--poll-interval %s: specify a duration above zero, such as 10s", o.pollInterval))
 	}
 	o.config.Policy = devicemodel.Policy{Exclude: o.exclude, MemoryEnforcement: devicemodel.MemoryEnforcementNVML, IgnoreXIDs: o.ignoreXIDs}
 	o.config.Policy.HealthEffects = map[health.Action]resourceapi.DeviceTaintEffect{}
@@ -118,9 +127,6 @@ func (o *options) Complete(context.Context) error {
 
 // Run wires the driver and serves until ctx ends.
 func (o *options) Run(ctx context.Context) error {
-	if !o.config.Pprof {
-		runtime.MemProfileRate = 0 // Nobody could read the samples.
-	}
 	bootID, err := os.ReadFile(bootIDFile)
 	if err != nil {
 		return fmt.Errorf("identify this boot: %w", err)
@@ -137,7 +143,10 @@ func (o *options) Run(ctx context.Context) error {
 	source := inventory.NewNVML(inventory.Options{
 		Library: library, SysFS: inventory.SysFS(o.config.DriverRoot), PollInterval: o.pollInterval,
 	})
-	providers := driver.Providers{Source: source, Library: library, Client: client, Metrics: metrics, Processes: source.Processes, WriteGPUNode: gpuNodes.Write}
+	providers := driver.Providers{
+		Source: source, Library: library, Client: client, Metrics: metrics, Processes: source.Processes,
+		WriteGPUNode: gpuNodes.Write, ReportEnd: gpuNodes.ReportEnd,
+	}
 	// In a process namespace of its own this program is the first process.
 	if os.Getpid() != 1 {
 		providers.HostProc = os.DirFS("/proc")

@@ -87,13 +87,12 @@ func (c Config) driverSearch() driverfiles.Search {
 	return driverfiles.Search{Dir: c.DriverRoot, Auto: c.FindDriverRoot}
 }
 
-// foundDriverRoot is the node's path of the driver root, empty while no driver is found.
-func (c Config) foundDriverRoot() string {
-	found, err := c.driverSearch().Find()
-	if err != nil {
+// onHost is the node's path of a driver root that this process has found, empty for none.
+func (c Config) onHost(root string) string {
+	if root == "" {
 		return ""
 	}
-	return c.driverSearch().OnHost(found.Root, c.HostDriverRoot)
+	return c.driverSearch().OnHost(root, c.HostDriverRoot)
 }
 
 // HookOnHost and LimitHookOnHost are where the container runtime finds the hooks.
@@ -148,11 +147,11 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("the node's name is not known: set --node-name or NODE_NAME"))
 	}
 	if c.NodeName != "" && len(validation.IsDNS1123Subdomain(c.NodeName)) > 0 {
-		errs = append(errs, fmt.Errorf("--node-name %q is not the name of a node: give the name of the Node object", c.NodeName))
+		errs = append(errs, fmt.Errorf("--node-name %q is not the name of a node: specify the name of the Node object", c.NodeName))
 	}
 	// The name is also the vendor of CDI specs, which starts with a letter.
 	if len(c.DriverName) > maxDriverName || len(validation.IsDNS1123Subdomain(c.DriverName)) > 0 || parser.ValidateVendorName(c.DriverName) != nil {
-		errs = append(errs, fmt.Errorf("--driver-name %q cannot be the name of a driver: give a DNS name of at most %d characters in lower case that starts with a letter, such as gpu.apportion.dev", c.DriverName, maxDriverName))
+		errs = append(errs, fmt.Errorf("--driver-name %q cannot be the name of a driver: specify a DNS name of at most %d characters in lower case that starts with a letter, such as gpu.apportion.dev", c.DriverName, maxDriverName))
 	}
 	type socket struct{ flag, path string }
 	sockets := []socket{
@@ -168,13 +167,13 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.HealthcheckPort > 65535 {
-		errs = append(errs, fmt.Errorf("--healthcheck-port %d is not a port: give 0 to 65535, or -1 for none", c.HealthcheckPort))
+		errs = append(errs, fmt.Errorf("--healthcheck-port %d is not a port: specify 0 to 65535, or -1 for none", c.HealthcheckPort))
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsAddress); c.MetricsAddress != "" && err != nil {
-		errs = append(errs, fmt.Errorf("--metrics-address %q is not an address to listen on: give host:port, such as :8080, or nothing", c.MetricsAddress))
+		errs = append(errs, fmt.Errorf("--metrics-address %q is not an address to listen on: specify host:port, such as :8080, or nothing", c.MetricsAddress))
 	}
 	if _, _, err := net.SplitHostPort(c.OwnershipHTTPAddress); c.OwnershipHTTPAddress != "" && err != nil {
-		errs = append(errs, fmt.Errorf("--ownership-http-address %q is not an address to listen on: give host:port, such as localhost:8081, or nothing", c.OwnershipHTTPAddress))
+		errs = append(errs, fmt.Errorf("--ownership-http-address %q is not an address to listen on: specify host:port, such as localhost:8081, or nothing", c.OwnershipHTTPAddress))
 	}
 	if !c.Ownership && (c.OwnershipHTTPAddress != "" || c.DCGMJobMappingDir != "") {
 		errs = append(errs, errors.New("--ownership-http-address and --dcgm-job-mapping-dir need --ownership"))

@@ -35,6 +35,7 @@ import (
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/fence"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/mig"
 	"apportion.dev/apportion/pkg/node/mps"
 	"apportion.dev/apportion/pkg/node/prepare"
@@ -54,6 +55,9 @@ type Providers struct {
 	HostProc  fs.FS
 	// WriteGPUNode gives the node's GPUNode a status; nil for a node without one.
 	WriteGPUNode func(context.Context, *corev1.Node, fleet.GPUNodeStatus) error
+	// ReportEnd says in the GPUNode of a node that its plugin has ended, as
+	// [gpunode.Client.ReportEnd] does; nil for a node without one.
+	ReportEnd func(ctx context.Context, node string, why gpunode.Problem) error
 }
 
 // Driver is one node's driver. New has no side effects; Run does the work.
@@ -79,6 +83,8 @@ type Driver struct {
 	// active is closed when this driver prepares claims itself, and preparing counts those under way.
 	active    chan struct{}
 	preparing atomic.Int32
+	// ready is true while the driver stands by to take over, and while it serves.
+	ready atomic.Bool
 	// probed is the last result of the probe, and probeDue has a value when the next is due.
 	probed   atomic.Pointer[probed]
 	probeDue chan struct{}
@@ -127,26 +133,33 @@ func (d *Driver) Run(ctx context.Context) error {
 	ctx, d.fail = context.WithCancelCause(ctx)
 	defer d.fail(nil)
 	if err := os.MkdirAll(d.config.Dir(), 0o750); err != nil {
-		return fmt.Errorf("driver's folder: %w", err)
+		return fmt.Errorf("create the plugin's data directory: %w", err)
 	}
 	if err := os.MkdirAll(string(d.config.Release()), 0o755); err != nil {
-		return fmt.Errorf("driver's folder: %w", err)
+		return fmt.Errorf("create the plugin's data directory: %w", err)
 	}
 	err := d.run(ctx)
-	switch {
-	case errors.Is(err, context.Canceled):
-		// Being told to stop is not an error, even at startup.
-		return nil
-	case errors.Is(err, follow.ErrReplaced), errors.Is(err, errNewNode):
-		// Nor are these, which a new process fixes.
-		klog.FromContext(ctx).Info("The driver is exiting so that it is restarted", "reason", err)
-		return nil
+	if isFailure(err) {
+		return err
 	}
-	return err
+	if needsRestart(err) {
+		klog.FromContext(ctx).Info("The driver is exiting so that it is restarted", "reason", err)
+	}
+	return nil
+}
+
+// needsRestart is true for the reasons to end that a new process fixes.
+func needsRestart(end error) bool {
+	return errors.Is(end, follow.ErrReplaced) || errors.Is(end, errNewNode)
+}
+
+// isFailure is false for a driver that was told to stop, even at startup, or that needs a restart.
+func isFailure(end error) bool {
+	return end != nil && !errors.Is(end, context.Canceled) && !needsRestart(end)
 }
 
 // run takes the node over from the previous driver, and serves until ctx ends.
-func (d *Driver) run(ctx context.Context) error {
+func (d *Driver) run(ctx context.Context) (end error) {
 	// Calls in progress must be able to finish after ctx ends.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -164,8 +177,10 @@ func (d *Driver) run(ctx context.Context) error {
 		return err
 	}
 	defer lock.Close()
+	// The lock is still held then, so that this cannot overwrite what the next driver reports.
+	defer func() { d.reportEnd(ctx, end) }()
 	if err := atomicfile.Sweep(d.config.Dir()); err != nil {
-		return fmt.Errorf("driver's folder: %w", err)
+		return fmt.Errorf("clean the plugin's data directory: %w", err)
 	}
 	if err := d.installHooks(); err != nil {
 		return err
@@ -314,6 +329,8 @@ func (d *Driver) serve(ctx context.Context) error {
 		workers.Go(func() { d.writeNodeCondition(ctx) })
 	}
 	workers.Go(func() { d.Source.Watch(ctx, func(node inventory.Node) { send(ctx, d.found, node) }) })
+	d.ready.Store(true)
+	defer d.ready.Store(false)
 	return d.loop(ctx)
 }
 
@@ -321,7 +338,7 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 	return []kubeletplugin.Option{
 		kubeletplugin.DriverName(d.config.DriverName),
 		kubeletplugin.NodeName(d.config.NodeName),
-		kubeletplugin.KubeClient(transformingClient{d.Client, d.deduplicate}),
+		kubeletplugin.KubeClient(d.Client),
 		kubeletplugin.PluginDataDirectoryPath(d.config.Dir()),
 		kubeletplugin.RegistrarDirectoryPath(d.config.RegistrarDir),
 		kubeletplugin.Serialize(false),

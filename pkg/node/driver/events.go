@@ -56,9 +56,9 @@ func (d *Driver) recordDamaged(ctx context.Context) func(types.UID, string, erro
 	return func(uid types.UID, path string, reason error, restored bool) {
 		klog.FromContext(ctx).Error(reason, "The record of a claim could not be read and was set aside", "uid", uid, "path", path, "restored", restored)
 		d.Metrics.repairs.WithLabelValues(kindDamagedRecord).Inc()
-		then := "it was made again from the claim's CDI spec"
+		then := "it was restored from the claim's CDI spec"
 		if !restored {
-			then = "the claim has no CDI spec to make it from, and is prepared again when its pod needs it"
+			then = "the claim has no CDI spec to restore it from, and is prepared again when its pod needs it"
 		}
 		d.events.node("RecordSetAside", "The record of claim %s could not be read (%v) and was kept as %s; %s", uid, reason, path, then)
 	}

@@ -51,7 +51,7 @@ func (d *Driver) readHealth(ctx context.Context) map[string]health.Record {
 		records[record.GPU] = record
 	}
 	if err != nil {
-		klog.FromContext(ctx).Error(err, "What was known of the health of some GPUs is lost", "folder", dir)
+		klog.FromContext(ctx).Error(err, "What was known of the health of some GPUs is lost", "directory", dir)
 	}
 	return records
 }
@@ -146,5 +146,5 @@ func (d *Driver) ClearGPU(ctx context.Context, name string) error {
 			return ctx.Err()
 		}
 	}
-	return fmt.Errorf("this node has no GPU %q: give a UUID, a PCI address or a device's name, as \"apportion health\" shows them", name)
+	return fmt.Errorf("this node has no GPU %q: specify a UUID, a PCI address or a device's name, as \"apportion health\" shows them", name)
 }

@@ -19,14 +19,17 @@ const (
 	reportInterval = time.Second
 	// reportAgain is how often an unchanged GPUNode is read, in case somebody has deleted it.
 	reportAgain = 10 * time.Minute
+	// reportEndTimeout is how long an unreachable API server can delay the next driver's takeover.
+	reportEndTimeout = 2 * time.Second
 )
 
 // Status implements [control.Driver].
 func (d *Driver) Status() fleet.GPUNodeStatus {
-	probed := d.probed.Load()
+	probed, view := d.probed.Load(), d.seen.Load().View
+	pods, _ := d.owners.Pods() // Pods that may be out of date are still the best that is known.
 	facts := gpunode.Facts{
-		View: d.seen.Load().View, OnBus: probed.onBus, Hangs: !d.Source.Current(), Probe: probed.problem,
-		Version: d.config.Version, DriverRoot: probed.driverRoot, Object: d.node.Load(), Claimants: d.claimants,
+		View: view, OnBus: probed.onBus, Hangs: !d.Source.Current(), Probe: probed.problem,
+		Version: d.config.Version, DriverRoot: d.config.onHost(view.Node.DriverRoot), Object: d.node.Load(), Claimants: d.claimants, Pods: pods,
 	}
 	if why := d.unpublished.Load(); why != nil {
 		facts.Slices = gpunode.Problem{Reason: fleet.NotPublished, Message: *why}
@@ -64,6 +67,25 @@ func (d *Driver) claimants() []string {
 	return names
 }
 
+// reportEnd keeps the GPUNode from saying Ready after the active driver has ended.
+func (d *Driver) reportEnd(ctx context.Context, end error) {
+	if d.ReportEnd == nil {
+		return
+	}
+	why := gpunode.Problem{Reason: fleet.PluginStopped, Message: "the plugin was stopped; if no other replaces it, check its DaemonSet"}
+	switch {
+	case isFailure(end):
+		why = gpunode.Problem{Reason: fleet.PluginFailed, Message: end.Error()}
+	case needsRestart(end):
+		why.Message = "the plugin exited to be restarted: " + end.Error()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportEndTimeout)
+	defer cancel()
+	if err := d.ReportEnd(ctx, d.config.NodeName, why); err != nil {
+		klog.FromContext(ctx).Error(err, "The GPUNode could not be updated to say that the plugin has ended")
+	}
+}
+
 // writeGPUNode keeps the node's GPUNode up to date until ctx ends.
 func (d *Driver) writeGPUNode(ctx context.Context) {
 	tick := time.NewTicker(reportInterval)
@@ -85,7 +107,7 @@ func (d *Driver) writeGPUNode(ctx context.Context) {
 		if err := d.WriteGPUNode(ctx, node, status); err == nil {
 			due, retry = time.Now().Add(reportAgain), reportInterval
 		} else if ctx.Err() == nil {
-			klog.FromContext(ctx).Error(err, "The GPUNode could not be written and will be tried again; if its kind is unknown, apply the chart's folder crds")
+			klog.FromContext(ctx).Error(err, "The GPUNode could not be written and will be tried again; if its kind is unknown, apply the chart's crds directory")
 			due, retry = time.Now().Add(retry), min(2*retry, time.Minute)
 		}
 	}

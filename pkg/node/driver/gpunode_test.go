@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -103,4 +104,20 @@ func TestANodeWithoutGPUsAndOneWithoutADriver(t *testing.T) {
 	}
 	r.start()
 	r.wantLine("Driver 0 DriverUnusable")
+}
+
+func TestAPluginReportsThatItWasStoppedOrHasFailed(t *testing.T) {
+	r := newRig(t, "t4")
+	r.published(1)
+	r.stop()
+	if why := r.reported.Load(); why == nil || why.Reason != "PluginStopped" {
+		t.Errorf("after a stop the report is %v", why)
+	}
+	r.config.LimitHookPath = r.config.CDIRoot + "/missing"
+	if err := New(r.config, Providers{ReportEnd: r.reportEnd}).Run(t.Context()); err == nil {
+		t.Error("the driver runs without its hook")
+	}
+	if why := r.reported.Load(); why == nil || why.Reason != "PluginFailed" || !strings.Contains(why.Message, "--limit-hook-path") {
+		t.Errorf("after a failure the report is %v", why)
+	}
 }

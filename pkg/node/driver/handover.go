@@ -29,15 +29,21 @@ import (
 func (c Config) lockFile() string { return filepath.Join(c.Dir(), "active.lock") }
 
 // takeOver returns when this driver is the node's active one, which it is until the file is closed.
-// If it has to wait, it calls listen first.
+// If it has to wait, it first checks that it could take over, and calls listen.
 func (d *Driver) takeOver(ctx context.Context, listen func() error) (*os.File, error) {
 	lock, err := atomicfile.Lock(ctx, d.config.lockFile(), func() error {
 		klog.FromContext(ctx).Info("Another driver is active on this node; this one takes over when it ends")
 		if d.config.PodUID == "" {
 			return nil // Its sockets may have the same names as the other driver's.
 		}
+		if err := d.preflight(ctx); err != nil {
+			return fmt.Errorf("not replacing the plugin that is active on this node: %w; correct the settings, or delete that plugin's pod to replace it anyway", err)
+		}
+		// The other driver's pod is not deleted until this one is ready.
+		d.ready.Store(true)
 		return listen()
 	})
+	d.ready.Store(false)
 	if err != nil {
 		return nil, err
 	}

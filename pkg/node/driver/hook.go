@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"time"
 
@@ -17,14 +18,25 @@ import (
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 
+// hookProgram is a program that CDI specs name. It is copied from the path that a flag sets, unless
+// that is empty.
+type hookProgram struct{ flag, from, to string }
+
+func (c Config) hooks() []hookProgram {
+	return []hookProgram{{"--cdi-hook-path", c.HookPath, c.HookOnHost()}, {"--limit-hook-path", c.LimitHookPath, c.LimitHookOnHost()}}
+}
+
+func (h hookProgram) failed(err error) error {
+	return fmt.Errorf("install %s: %w; %s must name it", filepath.Base(h.to), err, h.flag)
+}
+
 // installHooks puts the programs that CDI specs name where the container runtime finds
 // them, so that the node needs no container toolkit.
 func (d *Driver) installHooks() error {
-	if err := installHook(d.config.HookPath, d.config.HookOnHost()); err != nil {
-		return fmt.Errorf("install nvidia-cdi-hook: %w; --cdi-hook-path must name it", err)
-	}
-	if err := installHook(d.config.LimitHookPath, d.config.LimitHookOnHost()); err != nil {
-		return fmt.Errorf("install apportion-cdi-hook: %w; --limit-hook-path must name it", err)
+	for _, hook := range d.config.hooks() {
+		if err := installHook(hook.from, hook.to); err != nil {
+			return hook.failed(err)
+		}
 	}
 	return nil
 }
@@ -57,7 +69,7 @@ func (c Config) limitHook(gpu string, limit prepare.MemoryLimit) *specs.Hook {
 	return &specs.Hook{HookName: "createRuntime", Path: c.LimitHookOnHost(), Timeout: &seconds, Args: []string{
 		"apportion-cdi-hook", "limit-memory", "--gpu", gpu,
 		"--soft", strconv.FormatInt(limit.Soft, 10), "--hard", strconv.FormatInt(limit.Hard, 10),
-		"--driver-root", c.driverSearch().OnHost(c.driverSearch().Root(), c.HostDriverRoot),
+		"--driver-root", c.onHost(c.driverSearch().Root()),
 	}}
 }
 

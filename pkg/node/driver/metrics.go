@@ -77,7 +77,8 @@ func NewMetrics() *Metrics {
 		}, []string{"kind"}),
 		throttled: metrics.NewHistogram(&metrics.HistogramOpts{
 			Name: "apportion_client_throttle_duration_seconds", Buckets: durationBuckets,
-			Help: "Time that requests to the API server waited in the client's own rate limiter.",
+			// DeprecatedVersion would compare with Kubernetes' version, and might hide the metric.
+			Help: "(Deprecated) Time that requests to the API server waited in the client's own rate limiter, which is disabled.",
 		}),
 	}
 	m.Registry.MustRegister(m.operations, m.phases, m.devices, m.nvidiaDriver, m.health, m.fence, m.publishErrors, m.repairs, m.throttled)

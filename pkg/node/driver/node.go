@@ -17,7 +17,7 @@ import (
 
 // errNewNode ends a driver that is to be started again. The helper reads the UID of the slices'
 // owner once, and the garbage collector would delete every slice that it writes from now on.
-var errNewNode = errors.New("the Node was deleted and made again")
+var errNewNode = errors.New("the Node was deleted and recreated")
 
 // followNode keeps the metadata of the node's object and acts on its requests, until ctx ends.
 func (d *Driver) followNode(ctx context.Context) {

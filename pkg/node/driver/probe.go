@@ -30,17 +30,15 @@ const (
 
 // probed is what the last probe found.
 type probed struct {
-	onBus      int
-	driverRoot string
-	problem    gpunode.Problem
+	onBus   int
+	problem gpunode.Problem
 }
 
 // notProbed is the result before the first probe of a driver.
 func (d *Driver) notProbed() *probed {
 	return &probed{
-		onBus:      inventory.GPUsOnBus(inventory.SysFS(d.config.DriverRoot)),
-		driverRoot: d.config.foundDriverRoot(),
-		problem:    gpunode.Problem{Reason: fleet.NotProbed, Message: "the node has not been probed with this NVIDIA driver yet"},
+		onBus:   inventory.GPUsOnBus(inventory.SysFS(d.config.DriverRoot)),
+		problem: gpunode.Problem{Reason: fleet.NotProbed, Message: "the node has not been probed with this NVIDIA driver yet"},
 	}
 }
 
@@ -74,7 +72,7 @@ func (d *Driver) probe(ctx context.Context, specs *cdi.Writer, node inventory.No
 		if cause, ok := errors.AsType[*os.PathError](err); ok {
 			err = cause.Err
 		}
-		return gpunode.Problem{Reason: fleet.DiskNotWritable, Message: fmt.Sprintf("no claim can be recorded in %s: %v; make room on its disk, or repair it", d.config.Dir(), err)}
+		return gpunode.Problem{Reason: fleet.DiskNotWritable, Message: fmt.Sprintf("no claim can be recorded in %s: %v; free space on its disk, or repair it", d.config.Dir(), err)}
 	}
 	used, model := d.used(), d.seen.Load().Model
 	for _, gpu := range node.GPUs {

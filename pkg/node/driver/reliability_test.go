@@ -240,10 +240,3 @@ func (s *scene) takeBack(claim *drapb.Claim) error {
 	}
 	return nil
 }
-
-func (s *scene) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}

@@ -33,6 +33,7 @@ import (
 	"apportion.dev/apportion/internal/clocktest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
 // rig is a driver on a fake machine with two A100s, a fake API server, and real
@@ -53,6 +54,8 @@ type rig struct {
 	podWatches podWatches
 	// clock is how far the machine's clock was moved, in nanoseconds.
 	clock atomic.Int64
+	// reported is why a driver last said that it ended.
+	reported atomic.Pointer[gpunode.Problem]
 	// library is the driver's NVML at the next start, the machine's if nil.
 	library func() nvml.Interface
 	// wrap changes the driver's source of facts at the next start.
@@ -211,7 +214,7 @@ func (r *rig) start() {
 	if r.wrap != nil {
 		source = r.wrap(source)
 	}
-	d := New(r.config, Providers{Source: source, Library: library, Client: r.client, Metrics: r.metrics})
+	d := New(r.config, Providers{Source: source, Library: library, Client: r.client, Metrics: r.metrics, ReportEnd: r.reportEnd})
 	d.now = func() time.Time { return clocktest.Set(time.Now(), time.Duration(r.clock.Load())) }
 	r.driver, r.ended = d, make(chan error, 1)
 	go func() { r.ended <- d.Run(ctx) }()
@@ -245,6 +248,13 @@ func (r *rig) connect(socket string) *grpc.ClientConn {
 	}
 	r.t.Cleanup(func() { _ = conn.Close() })
 	return conn
+}
+
+func (r *rig) reportEnd(ctx context.Context, _ string, why gpunode.Problem) error {
+	if ctx.Err() == nil {
+		r.reported.Store(&why)
+	}
+	return ctx.Err()
 }
 
 func (r *rig) wantEnd() {

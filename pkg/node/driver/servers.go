@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,7 +44,7 @@ func (d *Driver) podServers() []server {
 	servers := []server{httpServer("metrics", c.MetricsAddress, "--metrics-address", httpHandler(c, d.Metrics))}
 	if c.HealthcheckPort >= 0 {
 		s := grpc.NewServer()
-		healthpb.RegisterHealthServer(s, &liveness{config: c})
+		healthpb.RegisterHealthServer(s, &healthService{liveness: liveness{c}, ready: &d.ready})
 		servers = append(servers, server{"health service", fmt.Sprintf(":%d", c.HealthcheckPort), "--healthcheck-port", s.Serve, s.Stop})
 	}
 	return servers
@@ -114,20 +115,30 @@ func httpHandler(c Config, m *Metrics) http.Handler {
 
 // liveness answers the kubelet's probe by calling both of the driver's sockets as the
 // kubelet does.
-type liveness struct {
+type liveness struct{ config Config }
+
+// healthService is the gRPC health service. A driver is ready if it is alive and [Driver.ready].
+type healthService struct {
 	healthpb.UnimplementedHealthServer
-	config Config
+	liveness
+	ready *atomic.Bool
 }
 
 // probeTimeout is below timeoutSeconds of the chart's probes, so that the probe
 // says why it failed.
 const probeTimeout = 4 * time.Second
 
-func (l *liveness) Check(ctx context.Context, r *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
-	if r.Service != "" && r.Service != "liveness" {
-		return nil, status.Errorf(codes.NotFound, "unknown service %q, known are \"\" and \"liveness\"", r.Service)
+func (h *healthService) Check(ctx context.Context, r *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+	switch r.Service {
+	case "", "liveness":
+	case "readiness":
+		if !h.ready.Load() {
+			return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
+		}
+	default:
+		return nil, status.Errorf(codes.NotFound, `unknown service %q; valid values: "", "liveness", "readiness"`, r.Service)
 	}
-	if err := l.probe(ctx); err != nil {
+	if err := h.probe(ctx); err != nil {
 		klog.FromContext(ctx).Error(err, "The driver does not answer on its own sockets")
 		return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
 	}

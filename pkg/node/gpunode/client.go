@@ -35,7 +35,7 @@ func NewClient(config *rest.Config) (Client, error) {
 	config.ContentConfig = rest.ContentConfig{GroupVersion: &fleet.GroupVersion, NegotiatedSerializer: serializer.NewCodecFactory(scheme).WithoutConversion()}
 	client, err := rest.RESTClientFor(config)
 	if err != nil {
-		return Client{}, fmt.Errorf("make a client for GPUNodes: %w", err)
+		return Client{}, fmt.Errorf("create a client for GPUNodes: %w", err)
 	}
 	return Client{gentype.NewClientWithList("gpunodes", client, runtime.NewParameterCodec(scheme), "",
 		func() *fleet.GPUNode { return &fleet.GPUNode{} }, func() *fleet.GPUNodeList { return &fleet.GPUNodeList{} })}, nil
@@ -68,4 +68,25 @@ func (c Client) Write(ctx context.Context, node *corev1.Node, status fleet.GPUNo
 		}
 		return err
 	})
+}
+
+// ReportEnd says in the GPUNode of a node why its plugin no longer runs, which makes the stage
+// Unknown. It creates no GPUNode: a missing one may have been deleted by an uninstall.
+func (c Client) ReportEnd(ctx context.Context, node string, why Problem) error {
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		object, err := c.Get(ctx, node, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if !meta.SetStatusCondition(&object.Status.Conditions, why.Reason.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why.Message)) {
+			return nil
+		}
+		object.Status.Summarize()
+		_, err = c.Update(ctx, object, metav1.UpdateOptions{})
+		return err
+	})
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
 }

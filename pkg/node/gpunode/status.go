@@ -19,12 +19,6 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
-// Problem is why a stage is not OK. The zero value means no problem.
-type Problem struct {
-	Reason  fleet.Reason
-	Message string
-}
-
 // Facts are what a plugin knows about its node.
 type Facts struct {
 	follow.View
@@ -42,6 +36,8 @@ type Facts struct {
 	Fence  *fence.State
 	// Claimants returns who holds GPUs by a claim. It is called only while the node is being emptied.
 	Claimants func() []string
+	// Pods are the node's pods, as far as they are known.
+	Pods []*corev1.Pod
 }
 
 // Status is the status of a node, without the times of its conditions.
@@ -151,4 +147,25 @@ func (f Facts) migration(s *fleet.GPUNodeStatus) {
 	slices.Sort(s.Blockers)
 	s.Blockers = slices.Compact(s.Blockers)
 	s.Blockers = s.Blockers[:min(len(s.Blockers), fleet.MaxBlockers)]
+	for _, blocker := range s.Blockers {
+		if pod, ok := f.podOf(blocker); ok {
+			s.BlockingPods = append(s.BlockingPods, pod)
+		}
+	}
+}
+
+// podOf returns the pod that a blocker is, if it is one.
+func (f Facts) podOf(blocker string) (fleet.PodReference, bool) {
+	namespace, name, named := strings.Cut(blocker, "/")
+	for _, pod := range f.Pods {
+		if pod.Namespace == namespace && pod.Name == name {
+			return fleet.PodReference{Namespace: namespace, Name: name, UID: pod.UID}, true
+		}
+	}
+	if f.Fence == nil {
+		return fleet.PodReference{}, false
+	}
+	// The kubelet names its pods also where the API server's are not followed.
+	_, holds := f.Fence.Holders[blocker]
+	return fleet.PodReference{Namespace: namespace, Name: name}, holds && named
 }

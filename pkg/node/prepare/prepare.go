@@ -132,10 +132,10 @@ type Preparer struct {
 
 // New makes the driver's folders for records and locks and returns a Preparer.
 func New(o Options) (*Preparer, error) {
-	records, lockDir := filepath.Join(o.Dir, "claims"), filepath.Join(o.Dir, "locks")
+	records, lockDir := filepath.Join(o.Dir, recordsDir), filepath.Join(o.Dir, "locks")
 	for _, dir := range []string{records, lockDir, filepath.Join(o.Dir, timeSlicesDir)} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("folder for claims: %w", err)
+			return nil, fmt.Errorf("create the directory for claims: %w", err)
 		}
 	}
 	p := &Preparer{Options: o, store: &store{dir: records, damaged: o.Damaged, copied: o.Specs.Note}}
@@ -428,7 +428,7 @@ func (p *Preparer) Record(uid types.UID) (*Record, error) {
 func checkUID(uid types.UID) error {
 	s := string(uid)
 	if s == "" || s[0] == '.' || len(s) > 128 || strings.ContainsAny(s, "/\\_\x00") {
-		return fmt.Errorf("claim UID %q is not one that the API server makes", s)
+		return fmt.Errorf("claim UID %q is not one that the API server generates", s)
 	}
 	return nil
 }

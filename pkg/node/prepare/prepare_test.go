@@ -398,7 +398,7 @@ func TestErrorsSayWhichDeviceAndWhatToDo(t *testing.T) {
 		{"config on the base name of a subrequest", config, []string{"gpu/large", "config of the claim"}},
 		{"not allocated", unallocated, []string{"not allocated"}},
 		{"nothing of ours", claim("1"), []string{"no device of driver gpu.apportion.dev"}},
-		{"UID that is a path", claim("../1", result("gpu-a")), []string{"not one that the API server makes"}},
+		{"UID that is a path", claim("../1", result("gpu-a")), []string{"not one that the API server generates"}},
 		{"share of no memory", claim("1", share("gpu-a", "s1", "0")), []string{"request gpu", "gpu-a", "with 0 of memory is too small", "at least 1Mi"}},
 		{"GPU with a problem", claim("1", result("gpu-b")), []string{"gpu-b", "GPU is lost"}},
 	}

@@ -1,0 +1,64 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/klog/v2"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/node/cdi"
+	"apportion.dev/apportion/pkg/node/control"
+	"apportion.dev/apportion/pkg/node/prepare"
+)
+
+// preflight checks what needs no lock, and changes nothing. It runs while another driver is
+// active, whose pod is deleted as soon as this one is ready. A driver that is alone on its node
+// skips it: whatever is broken, it can still let pods end.
+func (d *Driver) preflight(ctx context.Context) error {
+	for _, hook := range d.config.hooks() {
+		if hook.from == "" {
+			continue
+		}
+		if _, err := os.ReadFile(hook.from); err != nil {
+			return hook.failed(err)
+		}
+	}
+	specs, err := d.newSpecs()
+	if err != nil {
+		return err
+	}
+	if err := prepare.CheckRecords(d.config.Dir(), specs); err != nil {
+		return err
+	}
+	return d.checkNVIDIADriver(ctx, specs)
+}
+
+// checkNVIDIADriver fails if the active driver can use the NVIDIA driver and this one cannot. Only
+// the comparison tells a wrong setting from a node that has no GPU or no NVIDIA driver yet.
+func (d *Driver) checkNVIDIADriver(ctx context.Context, specs *cdi.Writer) error {
+	asking, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	active, err := control.Client{Socket: d.config.controlSocket()}.Status(asking)
+	if err != nil {
+		// A driver that hangs must be replaceable.
+		klog.FromContext(ctx).Info("The active driver does not report its status, so the NVIDIA driver is not checked before the takeover", "reason", err)
+		return nil
+	}
+	if !servesGPUs(active) {
+		return nil
+	}
+	// Without a GPU, the probe covers NVML and the files that every container gets.
+	if err := specs.Probe(ctx, ""); err != nil {
+		return fmt.Errorf("the active plugin can use the NVIDIA driver and this one cannot: %w", err)
+	}
+	return nil
+}
+
+func servesGPUs(s fleet.GPUNodeStatus) bool {
+	probe := meta.FindStatusCondition(s.Conditions, fleet.StageProbe)
+	return s.HealthyGPUs > 0 && meta.IsStatusConditionTrue(s.Conditions, fleet.StageDriver) &&
+		(probe == nil || probe.Reason != string(fleet.CDISpecFailed))
+}

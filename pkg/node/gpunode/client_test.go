@@ -1,0 +1,70 @@
+package gpunode
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+)
+
+// newTestClient is a client of a server that stores one GPUNode.
+func newTestClient(t *testing.T) Client {
+	t.Helper()
+	var mu sync.Mutex
+	var stored *fleet.GPUNode
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		if stored == nil && r.Method != http.MethodPost {
+			http.NotFound(w, r)
+			return
+		}
+		if r.Method != http.MethodGet {
+			stored = &fleet.GPUNode{}
+			if err := json.NewDecoder(r.Body).Decode(stored); err != nil {
+				t.Error(err)
+			}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(stored); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(server.Close)
+	client, err := NewClient(&rest.Config{Host: server.URL, QPS: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
+}
+
+func TestAGPUNodeIsNotReadyFromOnePluginsEndToTheNextOnesReport(t *testing.T) {
+	client, ctx := newTestClient(t), t.Context()
+	want := func(err error, line string) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := "missing"
+		if object, err := client.Get(ctx, "a", metav1.GetOptions{}); err == nil {
+			got = object.Status.Stage + " " + object.Status.BlockedBy + " " + object.Status.Product
+		}
+		if got != line {
+			t.Errorf("the GPUNode is %q, want %q", got, line)
+		}
+	}
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
+	healthy := fleet.GPUNodeStatus{Product: "T4", Conditions: []metav1.Condition{fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, "")}}
+	want(client.ReportEnd(ctx, "a", Problem{Reason: fleet.PluginStopped}), "missing")
+	want(client.Write(ctx, node, healthy), "Ready  T4")
+	want(client.ReportEnd(ctx, "a", Problem{Reason: fleet.PluginStopped}), "Unknown PluginStopped T4")
+	want(client.ReportEnd(ctx, "a", Problem{Reason: fleet.PluginFailed}), "Unknown PluginFailed T4")
+	want(client.Write(ctx, node, healthy), "Ready  T4")
+}
