@@ -3,7 +3,6 @@ package driver
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,7 +41,7 @@ func (d *Driver) readHealth(ctx context.Context) map[string]health.Record {
 		var record health.Record
 		data, readErr := os.ReadFile(filepath.Join(dir, file.Name()))
 		if readErr == nil {
-			readErr = json.Unmarshal(data, &record)
+			record, readErr = health.Decode(data)
 		}
 		if readErr != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", file.Name(), readErr))
@@ -60,7 +59,7 @@ func (d *Driver) readHealth(ctx context.Context) map[string]health.Record {
 func (d *Driver) saveHealth(changed follow.SaveHealth) error {
 	var errs []error
 	for uuid, record := range changed.Records {
-		data, err := json.MarshalIndent(record, "", "  ")
+		data, err := health.Encode(record)
 		if err == nil {
 			err = atomicfile.Write(d.config.healthFile(uuid), data, 0o600)
 		}
