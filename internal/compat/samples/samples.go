@@ -1,0 +1,64 @@
+// Package samples gives tests a frozen sample of everything that a release stores. A sample is
+// never changed: a new format gets a new directory beside "first".
+package samples
+
+import (
+	"embed"
+	"encoding/json"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+//go:embed first
+var files embed.FS
+
+// Read returns a sample, such as "first/fence.json".
+func Read(t testing.TB, name string) []byte {
+	t.Helper()
+	data, err := files.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// Whole fails unless loaded, written as JSON, has every field of the sample with the same value.
+// It may have more fields.
+func Whole(t testing.TB, sample []byte, loaded any) {
+	t.Helper()
+	written, err := json.Marshal(loaded)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want, got any
+	if err := json.Unmarshal(sample, &want); err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(written, &got); err != nil {
+		t.Fatal(err)
+	}
+	dropAdded(want, got)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("what an earlier release stored is not loaded whole (-stored +loaded):\n%s", diff)
+	}
+}
+
+// dropAdded deletes the fields of now that old lacks.
+func dropAdded(old, now any) {
+	switch now := now.(type) {
+	case map[string]any:
+		fields, _ := old.(map[string]any)
+		for key, value := range now {
+			if _, had := fields[key]; !had {
+				delete(now, key)
+			}
+			dropAdded(fields[key], value)
+		}
+	case []any:
+		items, _ := old.([]any)
+		for i := range min(len(items), len(now)) {
+			dropAdded(items[i], now[i])
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package samples
+
+import (
+	"encoding/json"
+	"io/fs"
+	"testing"
+
+	"k8s.io/kube-openapi/pkg/validation/spec"
+	"k8s.io/kube-openapi/pkg/validation/strfmt"
+	"k8s.io/kube-openapi/pkg/validation/validate"
+	"sigs.k8s.io/yaml"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/deployments/helm"
+)
+
+type failures struct {
+	testing.TB
+	count int
+}
+
+func (f *failures) Errorf(string, ...any) { f.count++ }
+
+func TestWhole(t *testing.T) {
+	for loaded, want := range map[string]int{
+		`{"a": [{"b": 1}]}`:                 0,
+		`{"a": [{"b": 1, "c": 2}], "d": 3}`: 0,
+		`{"a": [{"b": 2}]}`:                 1,
+		`{"a": [{"renamed": 1}]}`:           1,
+		`{"a": []}`:                         1,
+		`null`:                              1,
+	} {
+		f := &failures{TB: t}
+		Whole(f, []byte(`{"a": [{"b": 1}]}`), json.RawMessage(loaded))
+		if f.count != want {
+			t.Errorf("%s: %d failures, want %d", loaded, f.count, want)
+		}
+	}
+}
+
+func TestReleasedObjectsLoadWholeAndFitTheCRDs(t *testing.T) {
+	for kind, typed := range map[string]any{"gpufleet": &fleet.GPUFleet{}, "gpunode": &fleet.GPUNode{}} {
+		sample := Read(t, "first/"+kind+".json")
+		var object any
+		for _, into := range []any{typed, &object} {
+			if err := json.Unmarshal(sample, into); err != nil {
+				t.Fatal(err)
+			}
+		}
+		Whole(t, sample, typed)
+
+		schema := servedSchema(t, "apportion/crds/fleet.apportion.dev_"+kind+"s.yaml", "v1alpha1")
+		forbidUnknown(schema)
+		if err := validate.AgainstSchema(schema, object, strfmt.Default); err != nil {
+			t.Errorf("%s: %v", kind, err)
+		}
+	}
+}
+
+func servedSchema(t *testing.T, file, version string) *spec.Schema {
+	t.Helper()
+	data, err := fs.ReadFile(helm.CRDs, file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var crd struct {
+		Spec struct {
+			Versions []struct {
+				Name   string
+				Served bool
+				Schema struct{ OpenAPIV3Schema *spec.Schema }
+			}
+		}
+	}
+	if err := yaml.Unmarshal(data, &crd); err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range crd.Spec.Versions {
+		if v.Name == version && v.Served {
+			return v.Schema.OpenAPIV3Schema
+		}
+	}
+	t.Fatalf("%s does not serve %s", file, version)
+	return nil
+}
+
+// forbidUnknown makes an error of each field that the API server would prune.
+func forbidUnknown(s *spec.Schema) {
+	for name, property := range s.Properties {
+		s.AdditionalProperties = &spec.SchemaOrBool{}
+		forbidUnknown(&property)
+		s.Properties[name] = property
+	}
+	if s.Items != nil {
+		forbidUnknown(s.Items.Schema)
+	}
+}

@@ -1,0 +1,37 @@
+package kube
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/internal/compat/samples"
+)
+
+func TestReleasedPodsLoadWhole(t *testing.T) {
+	pods, err := decodePods(samples.Read(t, "first/pods.pb"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, samples.Read(t, "first/pods.json"), pods)
+
+	// After a rollback, a release that knows no version reads the file as a PodList.
+	again, err := encodePods(pods)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list corev1.PodList
+	if err := list.Unmarshal(again); err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, samples.Read(t, "first/pods.json"), list.Items)
+}
+
+func TestNewerPodsAreRefused(t *testing.T) {
+	// Field 1000, a varint, is 2.
+	newer := append(samples.Read(t, "first/pods.pb"), 0xc0, 0x3e, 2)
+	if _, err := decodePods(newer); err == nil || !strings.Contains(err.Error(), "newer release") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,30 @@
+package provision
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+)
+
+func TestAReleasedNodeClaimLoadsWhole(t *testing.T) {
+	var claim karpenterv1.NodeClaim
+	sample := samples.Read(t, "first/nodeclaim.json")
+	if err := json.Unmarshal(sample, &claim); err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, sample, claim)
+	if !isReserved(&claim) || claim.Labels[OwnLabel] != "true" || claim.Annotations[KeepAnnotation] != "true" || claim.Spec.Taints[0].Key != ReservedTaint {
+		t.Errorf("the provisioner does not know its own marks on %+v", claim)
+	}
+	first, second := &corev1.Pod{}, &corev1.Pod{}
+	pending := map[types.UID]*corev1.Pod{"c2a9e6f0-1b7d-4e38-8f04-5e6d7c8b9a01": first, "0e4b7a13-92cd-4f6a-b1d8-3c5f7e9a2b46": second}
+	if got := podsOf(&claim, pending); !slices.Equal(got, []*corev1.Pod{first, second}) {
+		t.Errorf("got %d pods or another order, want both as listed", len(got))
+	}
+}
