@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -60,28 +59,30 @@ func setFleet(t *testing.T, spec string) {
 	kubectl(t, "patch gpufleet/default --type=merge -p", "spec: "+spec)
 }
 
-// TestTheOperator starts from nodes without the driver. With E2E_HELM, the path of helm, the chart is
-// installed and uninstalled with that.
+// TestTheOperator starts from nodes without the driver, and installs and uninstalls the chart with Helm.
 func TestTheOperator(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
 	needs(t, taintsGate, extendedGate, partitionsGate)
+	helm, err := theCluster.HelmProgram(t.Context())
+	must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(kubectl(t, "get gpufleets,gpunodes -o yaml"), kubectl(t, "logs deployment/apportion-operator --tail=30"))
 		}
-		if os.Getenv("E2E_HELM") != "" {
-			must(t, theCluster.Helm(context.Background(), os.Getenv("E2E_HELM"), "uninstall"))
-		}
-		kubectl(t, "delete gpufleets --all")
-		kubectl(t, "delete deployment/apportion-operator --ignore-not-found")
+		must(t, theCluster.Helm(context.Background(), helm, "uninstall", "--ignore-not-found"))
 		kubectl(t, "wait --for=delete --timeout=3m pods --selector", "app.kubernetes.io/component in (kubelet-plugin,exporter,operator)")
-		kubectl(t, "delete gpunodes --all")
+		if left := kubectl(t, "get gpufleets,gpunodes,daemonsets -o name"); left != "" {
+			t.Errorf("helm uninstall has left %s", left)
+		}
 		kubectl(t, "label nodes --all", fleet.LabelMigrate+"-", fleet.LabelDevicePlugin+"-")
 		kubectl(t, "annotate nodes --all", fleet.AnnotationMigration+"-", fleet.AnnotationFence+"-")
 		must(t, theCluster.InstallDriver(context.Background(), nil))
 	})
 	kubectl(t, "delete daemonsets --all --cascade=foreground")
 	kubectl(t, "delete gpunodes --all")
-	_ = t.Run("moves nodes from the device plugin and back", migrateAndReturn) &&
+	_ = t.Run("moves nodes from the device plugin and back", func(t *testing.T) { migrateAndReturn(t, helm) }) &&
 		t.Run("says that a plugin is dead", deadPlugin) &&
 		t.Run("gives a node its profile", profileByLabel) &&
 		t.Run("upgrades the NVIDIA driver node by node", upgradeNodeByNode)
@@ -124,18 +125,13 @@ func logGPUNodes(t *testing.T) {
 	})
 }
 
-func migrateAndReturn(t *testing.T) {
+func migrateAndReturn(t *testing.T, helm string) {
 	a, b := theCluster.Node("node-a"), theCluster.Node("node-b")
 	s := newSpace(t)
 	s.neverInTwoPods()
 	s.runDevicePlugins()
 	s.run(on(a, usesResource("old-a", gpuResource)), on(b, usesResource("old-b", gpuResource)))
-	helm := os.Getenv("E2E_HELM")
-	if helm != "" {
-		must(t, theCluster.Helm(t.Context(), helm, "install", "--set=operator.enabled=true"))
-	} else {
-		must(t, theCluster.InstallDriver(t.Context(), map[string]any{"operator": map[string]any{"enabled": true}}))
-	}
+	must(t, theCluster.Helm(t.Context(), helm, "install", "--set=operator.enabled=true"))
 	wantGPUNode(t, a.Name, "8 NVIDIA H100 80GB HBM3 580.95.05 Ready 8 Fenced")
 	wantGPUNode(t, b.Name, "Ready 2 Fenced")
 	logGPUNodes(t)
@@ -159,11 +155,9 @@ func migrateAndReturn(t *testing.T) {
 		t.Errorf("the pod for a partition sees %s", sees)
 	}
 	kubectl(t, "delete deviceclass/mig-1g.10gb."+driverName)
-	if helm != "" {
-		err := theCluster.Helm(t.Context(), helm, "uninstall")
-		if t.Log(err); err == nil || !strings.Contains(err.Error(), s.name+"/new-a") {
-			t.Error("helm uninstall did not refuse, naming the pods")
-		}
+	err = theCluster.Helm(t.Context(), helm, "uninstall")
+	if err == nil || !strings.Contains(err.Error(), s.name+"/new-a") {
+		t.Errorf("helm uninstall did not refuse, naming the pods: %v", err)
 	}
 
 	wantGPUNode(t, b.Name, "Draining "+s.name+"/old-b")
@@ -189,9 +183,9 @@ func deadPlugin(t *testing.T) {
 	n, _ := node(t, "node-a")
 	kubectl(t, "set image", "pod/"+pluginPod(t, n).Name, "plugin=apportion.dev/missing:dev")
 	began := time.Now()
-	wantGPUNode(t, n.Name, "Unknown 8 Migrated PluginNotRunning")
+	wantGPUNode(t, n.Name, "Unknown 8 Migrated PluginStopped")
 	t.Logf("Unknown after %s", time.Since(began).Round(100*time.Millisecond))
-	wantPrinted(t, "gpufleets", fleet.FleetName, "node-a: PluginNotRunning")
+	wantPrinted(t, "gpufleets", fleet.FleetName, "node-a: PluginStopped")
 	kubectl(t, "delete pod", pluginPod(t, n).Name)
 	wantGPUNode(t, n.Name, "Ready 8 Migrated")
 	if said, err := inPlugin(t, n.Name, "doctor", "--local"); err != nil || !strings.Contains(said, "Ready") {
@@ -207,6 +201,7 @@ func profileByLabel(t *testing.T) {
 		}
 		return nil
 	})
+	kubectl(t, `wait --timeout=3m gpufleet/default --for=condition=Progressing=False`)
 	kubectl(t, "rollout status daemonsets")
 }
 

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -15,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -39,6 +39,8 @@ import (
 const (
 	chartDir       = "../../../deployments/helm/apportion"
 	metricsAddress = "127.0.0.1:19401"
+	healthAddress  = "127.0.0.1:19407"
+	account        = "system:serviceaccount:default:apportion-operator"
 )
 
 type rig struct {
@@ -48,7 +50,9 @@ type rig struct {
 	gpuNodes gpunode.Client
 	operator *child.Process
 	log      string
-	// calls counts the operator's requests, but not its watches.
+	// command is the operator with the flags that all its instances have.
+	command []string
+	// calls counts the operator's requests, but not its watches or those for its Lease.
 	calls atomic.Int64
 }
 
@@ -103,10 +107,12 @@ func (r *rig) startOperator(dir string) {
 	server, err := url.Parse(r.central.Config.Host)
 	r.must(err)
 	proxy := httputil.NewSingleHostReverseProxy(server)
-	proxy.Transport, err = rest.TransportFor(r.central.Config)
+	config := rest.CopyConfig(r.central.Config)
+	config.Impersonate.UserName = account
+	proxy.Transport, err = rest.TransportFor(config)
 	r.must(err)
 	counter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-		if !request.URL.Query().Has("watch") {
+		if !request.URL.Query().Has("watch") && !strings.Contains(request.URL.Path, "/leases") {
 			r.calls.Add(1)
 		}
 		proxy.ServeHTTP(w, request)
@@ -119,14 +125,20 @@ func (r *rig) startOperator(dir string) {
 		r.Fatalf("%v: %s", err, output)
 	}
 	r.log = program + ".log"
-	r.operator, err = child.Start(exec.Command(program, "--kubeconfig="+kubeconfig, "--templates="+templates, "--health-address=0", "--metrics-address="+metricsAddress), r.log)
+	r.command = []string{program, "--kubeconfig=" + kubeconfig, "--templates=" + templates}
+	r.operator = r.start(r.log, "--health-address=0", "--metrics-address="+metricsAddress)
+}
+
+func (r *rig) start(log string, flags ...string) *child.Process {
+	process, err := child.Start(exec.Command(r.command[0], slices.Concat(r.command[1:], flags)...), log)
 	r.must(err)
-	r.Cleanup(func() { r.must(r.operator.Stop(os.Interrupt)) })
+	r.Cleanup(func() { r.must(process.Stop(os.Interrupt)) })
+	return process
 }
 
 func (r *rig) addNode(name string) *corev1.Node {
 	node, err := r.client.CoreV1().Nodes().Create(r.Context(), &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelOSStable: "linux"}},
 		Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
 	}, metav1.CreateOptions{})
 	r.must(err)
@@ -199,14 +211,18 @@ func TestReconcile(t *testing.T) {
 		{nil, degraded, "new: PluginNotRunning: it has no pod..."},
 		{func() { r.addPod("new", "kubelet-plugin", "plugin") }, "gpunode/new" + line, "Unknown PluginSilent"},
 		{func() { r.report("new", "Migrated") }, "gpunode/new" + line, "Exporter ExporterNotRunning"},
+		// The pod is still ready, but the plugin knows better.
+		{run("patch gpunode/new --type=json -p", `[{op: replace, path: /status/conditions/2/status, value: Unknown}, {op: replace, path: /status/conditions/2/reason, value: PluginFailed}]`), degraded, "new: PluginFailed..."},
+		{func() { r.report("new", "Migrated") }, "gpunode/new" + line, "Exporter ExporterNotRunning"},
 		{spec("{exporter: false}"), stages, `{"Ready":3}`},
 		{nil, daemonSets, "apportion-kubelet-plugin"},
 		{run("patch node/new --subresource=status -p", "status: {conditions: [{type: Ready, status: Unknown}]}"), degraded, "new: PluginNotRunning: the Node is not ready..."},
+		{spec("{tolerations: [{key: own, operator: Exists}]}"), plugin + " {..tolerations[0].key} {..tolerations[-1:].effect}", "own NoExecute"},
 		{run("taint node new other=use:NoSchedule"), stages, `{"Ready":2,"Unknown":1}`},
 		{run("delete pod/new-plugin"), "gpunodes {.items[*].metadata.name}", "n0 n1"},
 
 		{spec("{profiles: [{name: a, nodeSelector: {use: a}, config: {sharing: {maxShares: 4}, partitions: {enabled: false}}}, {name: b, nodeSelector: {use: a}}]}"),
-			plugin + "-a {..nodeSelector} {..containers[0].args[-2:]}", `{"apportion.dev/profile":"a"} --no-partitions=true --sharing-max-shares=4`},
+			plugin + "-a {..nodeSelector} {..containers[0].args[-2:]}", `{"apportion.dev/profile":"a",...} --no-partitions=true --sharing-max-shares=4`},
 		{run("label node/n1 use=a"), `nodes {..labels.apportion\.dev/profile}`, "none a"},
 		{spec("{profiles: [{name: c, config: {health: {effects: {sick: None}}}}]}"), degraded, `the DaemonSets stay as they are: profile c: ..."sick"...`},
 		{spec("{profiles: null}"), daemonSets, "apportion-kubelet-plugin"},
@@ -224,8 +240,11 @@ func TestReconcile(t *testing.T) {
 		{func() { r.kubectl("---\n"+claim, "create", "-f", "-") }, degraded, "n0 is past its deadline..."},
 		{run("patch resourceclaim/c --subresource=status --type=merge -p",
 			"status: {allocation: {devices: {results: [{request: gpu, driver: gpu.apportion.dev, pool: n0, device: gpu-0}]}}, reservedFor: [{resource: pods, name: holder, uid: u}]}"), stages, "..."},
+		{spec("{nodeSelector: {use: a}}"), degraded, "the new nodeSelector and tolerations are not applied: ...: default/holder"},
+		{nil, plugin + " {..nodeSelector}{.metadata.ownerReferences}", `{"kubernetes.io/os":"linux"}`},
 		{run("delete gpufleet/default --wait=false"), degraded, "these pods hold GPUs...: default/holder"},
-		{run("delete resourceclaim/c"), "gpufleets,gpunodes {.items[*].metadata.name}", ""},
+		{nil, daemonSets, "apportion-kubelet-plugin"},
+		{run("delete resourceclaim/c"), "gpufleets,gpunodes,daemonsets {.items[*].metadata.name}", ""},
 	} {
 		if step.do != nil {
 			step.do()
@@ -246,10 +265,7 @@ func TestReconcile(t *testing.T) {
 
 // reconciling is the time that the operator has spent on it so far, in seconds.
 func (r *rig) reconciling() float64 {
-	response, err := http.Get("http://" + metricsAddress + "/metrics")
-	r.must(err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
+	text, err := fetch(metricsAddress + "/metrics")
 	r.must(err)
 	_, rest, _ := bytes.Cut(text, []byte(`controller_runtime_reconcile_time_seconds_sum{controller="gpufleet"} `))
 	number, _, _ := bytes.Cut(rest, []byte("\n"))

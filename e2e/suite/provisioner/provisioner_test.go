@@ -1,6 +1,7 @@
 package provisioner
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -83,12 +84,22 @@ func TestProvisioner(t *testing.T) {
 }
 
 func onlyAClaim(r rig) {
-	const address = "127.0.0.1:19402"
+	const address, leaderProbes, standbyProbes = "127.0.0.1:19402", "127.0.0.1:19405", "127.0.0.1:19406"
 	s := r.newSpace("first")
-	r.startProvisioner(direct, "--lease-namespace=default", "--metrics-address="+address)
+	leader := r.startProvisioner(direct, "--lease-namespace=default", "--metrics-address="+address, "--health-address="+leaderProbes)
 	r.kubectl("", "wait", "--for=create", "--timeout=3m", "lease/apportion-provisioner")
 	r.kubectl("", "wait", "--for=condition=Ready", "--timeout=3m", "nodepool/first")
-	r.startProvisioner(direct, "--lease-namespace=default")
+	r.startProvisioner(direct, "--lease-namespace=default", "--health-address="+standbyProbes)
+	for _, probe := range []string{leaderProbes + "/readyz", leaderProbes + "/healthz", standbyProbes + "/readyz"} {
+		r.until(probe+" passes", func() (bool, any) {
+			response, err := http.Get("http://" + probe)
+			if err != nil {
+				return false, err
+			}
+			r.must(response.Body.Close())
+			return response.StatusCode == http.StatusOK, response.Status
+		})
+	}
 	pod, start := s.pod("pod", "one"), time.Now()
 	pod.Spec.NodeSelector = nil
 	s.create(pod)
@@ -96,7 +107,7 @@ func onlyAClaim(r rig) {
 	s.wantNodes(spot)
 	for _, e := range [][2]string{{"FailedScheduling", "no nodes"}, {"NodePlanned", "g6.4xlarge, spot in zone-a"}, {"NodeLaunched", ""}, {"Scheduled", ""}} {
 		event := s.event(e[0], e[1])
-		r.Logf("%5.2f s %s: %s", event.EventTime.Sub(start).Seconds(), event.Reason, event.Message)
+		r.Logf("%5.2f s %s: %s", cmp.Or(event.EventTime.Time, event.FirstTimestamp.Time).Sub(start).Seconds(), event.Reason, event.Message)
 	}
 	r.until("the leader counts the pod", func() (bool, any) {
 		response, err := http.Get("http://" + address + "/metrics")
@@ -120,6 +131,13 @@ func onlyAClaim(r rig) {
 	start = time.Now()
 	r.kubectl("", "wait", "--for=delete", "--timeout=3m", "node/"+node)
 	r.Logf("the empty node is gone after %.0f s", time.Since(start).Seconds())
+
+	holder := []string{"get", "lease/apportion-provisioner", "-o=jsonpath={.spec.holderIdentity}"}
+	before := r.kubectl("", holder...)
+	r.must(leader.Stop(os.Interrupt))
+	if r.kubectl("", holder...) == before {
+		r.Error("the provisioner has stopped without releasing its Lease")
+	}
 }
 
 // karpenterAlone is the comparison: all workloads, and no provisioner.
