@@ -325,4 +325,7 @@ func TestANodeKeepsItsProfileIfATaintWouldRepelTheNextPlugin(t *testing.T) {
 	w.wait(time.Minute)
 	w.step("plugin (paused) plugin-x")
 	w.profiles("x none x")
+	w.crash(w.b)
+	w.step("plugin (paused) plugin-x")
+	w.profiles("x none x")
 }

@@ -68,11 +68,11 @@ func (p profiles) step(nodes []Node, now time.Time) changes {
 		serves := daemon.WhyNotRunning(n.Object, n.Pods, p.Template.Spec.Template.Spec.Containers[0].Name) == "" && !anyCrashing(n.Pods, now)
 		switch {
 		case has == wants:
-		case !serves || changing && p.Live[wants] != nil:
-			n.setProfile(wants)
 		case !placement.Includes(n.Object):
 			// A taint spares the plugin that runs, but would keep the next one away.
 			c.Waiting = append(c.Waiting, n.Object.Name)
+		case !serves || changing && p.Live[wants] != nil:
+			n.setProfile(wants)
 		default:
 			queue = append(queue, n)
 		}
