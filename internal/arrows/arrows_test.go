@@ -108,7 +108,7 @@ func wrongArrow(from, to string) string {
 		}
 		return "only cmd/apportion, tests and the fake library know that a GPU may be fake"
 	}
-	if fromRoom == "cmd" {
+	if fromRoom == "cmd" || fromRoom == "hack" {
 		return ""
 	}
 	allowed, known := mayImport[fromRoom]

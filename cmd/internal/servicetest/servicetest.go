@@ -80,7 +80,7 @@ func ManualHasFlags(t *testing.T, file string, o service.Options) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	o.AddFlags(flags)
 	var want strings.Builder
-	want.WriteString("| flag | default | meaning |\n|---|---|---|\n")
+	want.WriteString("| Flag | Default | Meaning |\n|---|---|---|\n")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
