@@ -30,7 +30,8 @@ func broken(pod *corev1.Pod) bool {
 	})
 }
 
-// Each step deploys what it starts from, so that -run can select any of them.
+// Each step deploys what it starts from, so that -run can select any of them. Only
+// previous-with-operator needs a cluster without the release.
 func TestLifecycle(t *testing.T) {
 	r := newRelease(t)
 	for _, step := range []struct {
@@ -43,9 +44,12 @@ func TestLifecycle(t *testing.T) {
 		{name: "no-image", run: r.imageIsMissing},
 		{name: "fails-early", run: r.updateFailsBeforeTakeover},
 		{name: "crashes-alone", run: r.updateCrashesWithoutOperator},
+		{name: "crashes-unguarded", run: r.updateCrashesEverywhere},
 		{name: "operator", run: r.operatorOnAndOff},
 		{name: "crashes-with-operator", run: r.updateCrashesWithOperator},
+		{name: "reinstall", run: r.reinstall},
 		{name: "uninstall", run: func(t *testing.T) { r.uninstall(t) }, quick: true},
+		{name: "previous-with-operator", run: r.upgradeFromPreviousOperator},
 		{name: "uninstall-with-operator", run: func(t *testing.T) { r.uninstall(t, withOperator) }},
 	} {
 		r.step(t, step.name, func(t *testing.T) {
@@ -89,6 +93,23 @@ func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
 	r.kubectl(t, "annotate", "crd", "gpunodes.fleet.apportion.dev", "apportion.dev/crd-revision-")
 }
 
+func (r *release) upgradeFromPreviousOperator(t *testing.T) {
+	r.loadPrevious(t)
+	// Helm 4 does not install over the different CRDs that an uninstall has left.
+	r.kubectl(t, "delete", "crd", "gpufleets.fleet.apportion.dev", "gpunodes.fleet.apportion.dev", "--ignore-not-found")
+	r.deploy(t, previous, withOperator)
+	r.hold(t)
+	owners := []string{"get", "daemonsets", "--namespace", namespace, "--output=jsonpath={.items[*].metadata.ownerReferences[*].kind}"}
+	r.awaitOutput(t, "GPUFleet GPUFleet", owners...)
+
+	_, err := r.helm(t, "upgrade", r.charts[current], "--reset-then-reuse-values", "--wait", "--set-string=image.tag="+current)
+	must(t, err)
+	r.awaitPlugins(t, current)
+	// With an owner, deleting the GPUFleet in the foreground would remove the plugins at once.
+	r.awaitOutput(t, "", owners...)
+	r.serves(t, nodeA, nodeB)
+}
+
 // refused checks that Helm failed and printed exactly these holders.
 func refused(t *testing.T, output string, err error, holders ...string) {
 	t.Helper()
@@ -126,6 +147,9 @@ func (r *release) refusals(t *testing.T) {
 	output, err = r.helm(t, "rollback")
 	refused(t, output, err, "holder-b")
 
+	if _, err := r.upgrade(t, current); err == nil {
+		t.Error("the manual says that Helm accepts no upgrade after a refused rollback")
+	}
 	// The manual's way out of the states uninstalling and pending-rollback.
 	r.rollback(t, good, current)
 	r.deploy(t, current)
@@ -189,6 +213,20 @@ func (r *release) updateCrashesWithoutOperator(t *testing.T) {
 	r.updateCrashes(t, "seamlessUpdates=false", func() {})
 }
 
+// The limit that the manual states. It also shows that the same update does spread unless it is halted.
+func (r *release) updateCrashesEverywhere(t *testing.T) {
+	good := r.deploy(t, current)
+	r.hold(t)
+	_, err := r.upgrade(t, current, crashesLate)
+	must(t, err)
+	eventually(t, "no old plugin is left", func(ctx context.Context) (bool, error) {
+		pods, err := r.plugins(ctx)
+		return len(pods) == 2 && broken(&pods[0]) && broken(&pods[1]), err
+	})
+	r.rollback(t, good, current)
+	r.serves(t, nodeA, nodeB)
+}
+
 func (r *release) updateCrashesWithOperator(t *testing.T) {
 	r.updateCrashes(t, withOperator, func() {
 		r.awaitOutput(t, "UpdateHalted", "get", "gpufleet", "default", "--output", `jsonpath={.status.conditions[?(@.type=="Degraded")].reason}`)
@@ -206,6 +244,11 @@ func (r *release) updateCrashes(t *testing.T, value string, awaitHalt func()) {
 	must(t, err)
 	crashed, other := r.awaitCrashLoop(t)
 	awaitHalt()
+	// An update that went on would have a new pod there, waiting to take over.
+	eventually(t, "only the old plugin is on "+other, func(ctx context.Context) (bool, error) {
+		pods, err := r.plugins(ctx)
+		return err == nil && !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Spec.NodeName == other && broken(&pod) }), err
+	})
 	r.serves(t, other)
 	r.survivors(t, before, other)
 	r.rollback(t, good, current)
@@ -255,6 +298,24 @@ func (r *release) operatorOnAndOff(t *testing.T) {
 	r.deploy(t, current)
 	isOff()
 	r.awaitOutput(t, "", "get", "pods", "--namespace", namespace, "--selector=apportion.dev/profile", "--output=name")
+}
+
+// The manual's repair for pods that an uninstall without hooks has stranded.
+func (r *release) reinstall(t *testing.T) {
+	r.deploy(t, current)
+	r.hold(t)
+	r.start(t, "stranded", nodeA)
+	_, err := r.helm(t, "uninstall", "--no-hooks")
+	must(t, err)
+	eventually(t, "the plugins are gone", func(ctx context.Context) (bool, error) {
+		pods, err := r.plugins(ctx)
+		return err == nil && len(pods) == 0, err
+	})
+	r.kubectl(t, "delete", "pod", "stranded", "--wait=false")
+
+	_, err = r.helm(t, "install", r.charts[current], "--skip-crds", "--wait", baseValues, "--set-string=image.tag="+current)
+	must(t, err)
+	r.awaitOutput(t, "", "get", "pod", "stranded", "--ignore-not-found", "--output=name")
 }
 
 func (r *release) uninstall(t *testing.T, values ...string) {

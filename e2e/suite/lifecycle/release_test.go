@@ -30,6 +30,8 @@ const (
 	// current is the tag of this tree's image.
 	current = "current"
 
+	baseValues = "--set=image.pullPolicy=Never,webhook.replicas=1,fake.enabled=true,fake.gpus=a100-sxm4-40gb:4"
+
 	namespace = cluster.DriverNamespace
 	nodeA     = "node-a"
 	nodeB     = "node-b"
@@ -116,10 +118,7 @@ func (r *release) helm(t *testing.T, verb string, arguments ...string) (string, 
 // upgrade installs or upgrades to a chart and its image. Values of earlier revisions do not carry over.
 func (r *release) upgrade(t *testing.T, tag string, values ...string) (string, error) {
 	t.Helper()
-	arguments := []string{
-		r.charts[tag], "--install", "--create-namespace", "--set=image.pullPolicy=Never,webhook.replicas=1", "--set-string=image.tag=" + tag,
-		"--set=fake.enabled=true,fake.gpus=a100-sxm4-40gb:4",
-	}
+	arguments := []string{r.charts[tag], "--install", "--create-namespace", baseValues, "--set-string=image.tag=" + tag}
 	for _, value := range values {
 		arguments = append(arguments, "--set="+value)
 	}
