@@ -169,6 +169,8 @@ func TestTheDocumentedStepsGiveAPodItsGPU(t *testing.T) {
 func (p platform) checkNode(t *testing.T, node, root string) {
 	p.await(t, "[Ready at "+cluster.MachineDir+"/root"+root+"]", "get", "gpunode", node, "--output=jsonpath=[{.status.stage} at {.status.driverRoot}]")
 	p.await(t, "Running", "get", "pod", node, "--output=jsonpath={.status.phase}")
+	// The admission policy lets the plugin write this.
+	p.await(t, node, "get", "resourceclaim", node, "--output=jsonpath={.status.devices[*].pool}")
 	uuids := regexp.MustCompile(`GPU-[0-9a-f-]{36}`).FindAllString(p.kubectl(t, "exec", node, "--", "nvidia-smi", "-L"), -1)
 	if len(uuids) != 1 {
 		t.Fatalf("the pod has the GPUs %q, want one of the node's two", uuids)
@@ -184,5 +186,5 @@ func (p platform) checkNode(t *testing.T, node, root string) {
 func (p platform) checkWebhook(t *testing.T, port string) {
 	p.await(t, "["+port+"]", "get", "endpointslices", "--namespace", cluster.DriverNamespace,
 		"--selector=kubernetes.io/service-name=apportion-webhook", "--output=jsonpath=[{.items[*].ports[*].port}]")
-	p.awaitRefusal(t, "denied the request", "create", "--filename=testdata/invalid-claim.yaml")
+	p.awaitRefusal(t, `Unsupported value: "Sometimes"`, "create", "--filename=testdata/invalid-claim.yaml")
 }
