@@ -80,6 +80,7 @@ func inventoryOfOldLibrary(t *testing.T, library nvml.Interface) (node inventory
 	})
 	want := inventory.Node{
 		DriverVersion: inventory.Version{Raw: "390.157", Semver: "390.157.0"},
+		DriverRoot:    "/",
 		GPUs: []inventory.GPU{{
 			UUID: uuid0, Minor: new(3), PCIBusID: "0000:07:00.0", PCIeRoot: "pci0000:00", NUMANode: new(1),
 			ProductName: "Tesla K80", Brand: "Tesla", CUDAComputeCapability: inventory.Version{Raw: "3.7", Semver: "3.7.0"},
