@@ -221,3 +221,23 @@ func TestAllDaemonsSearchForTheDriverUnlessItsRootIsGiven(t *testing.T) {
 		}
 	}
 }
+
+// The mps container had no port at 4ecf7c2, so a release's values may have given any to the plugin.
+func TestMPSAvoidsThePluginsPorts(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                      "--http-address=:8082",
+		"metrics: {port: 8082}": "--http-address=:8083",
+		"metrics: {port: 8083}\nownership: {httpAddress: ':8082'}": "--http-address=:8084",
+		"mps: {port: 9000}": "--http-address=:9000",
+	} {
+		var args []string
+		for _, set := range every[*appsv1.DaemonSet](decode(t, mustRender(t, release, values))) {
+			for _, container := range set.Spec.Template.Spec.Containers {
+				args = append(args, container.Args...)
+			}
+		}
+		if !slices.Contains(args, want) {
+			t.Errorf("values %q: no container has %s", values, want)
+		}
+	}
+}

@@ -57,8 +57,8 @@ mps:
   multiUser: true
   # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers.
   sharedMemory: 1Gi
-  # Port of the mps container's /metrics and probes.
-  port: 8082
+  # Port of the mps container's /metrics and probes. 0 is the first port from 8082 that the plugin does not use.
+  port: 0
   # Resources of the mps container. The MPS servers of all GPUs run in it.
   resources:
     requests:

@@ -192,9 +192,12 @@ spec:
               readOnly: true
             {{- end }}
         {{- if .Values.mps.enabled }}
-        {{- $mpsPort := .Values.mps.port | default 8082 | int }}
         {{- $ownershipPort := $http | default "" | regexFind "[0-9]+$" | int }}
-        {{- if has $mpsPort (list (int .Values.healthcheckPort) (.Values.metrics.enabled | ternary (int .Values.metrics.port) 0) $ownershipPort) }}
+        {{- $pluginPorts := list (int .Values.healthcheckPort) (.Values.metrics.enabled | ternary (int .Values.metrics.port) 0) $ownershipPort }}
+        {{- $freePorts := list 8082 8083 8084 8085 }}
+        {{- range $pluginPorts }}{{ $freePorts = without $freePorts . }}{{ end }}
+        {{- $mpsPort := .Values.mps.port | default (first $freePorts) | int }}
+        {{- if has $mpsPort $pluginPorts }}
         {{- fail (printf "mps.port: the plugin in the same pod uses port %d; specify another" $mpsPort) }}
         {{- end }}
         # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
