@@ -85,6 +85,11 @@ test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 	$(MAKE) image ARCH=arm64
 	cd e2e && go test -count=1 -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
 
+# Of the platforms of a release, this one has the least in common with a node.
+.PHONY: test-portable
+test-portable: ## Check that the CLI compiles without cgo and Unix.
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build $(TAGS) -o /dev/null ./cmd/apportion
+
 .PHONY: test-karpenter
 test-karpenter: ## Test what the catalog gives to Karpenter, with Karpenter itself.
 	cd pkg/plan/catalog/karpenter && go test ./...

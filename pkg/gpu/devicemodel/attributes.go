@@ -49,6 +49,9 @@ const maxStringValue = resourceapi.DeviceAttributeMaxValueLength
 // attributes are a device's attributes. A fact that is absent or has no valid form gets none.
 type attributes map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 
+// pciAddress is the form that the standard attribute pciBusID has: domain:bus:device.function.
+var pciAddress = regexp.MustCompile(`^[0-9a-f]{4}(:[0-9a-f]{2}){2}\.[0-9a-f]$`)
+
 // commonAttributes are those that a GPU shares with its partitions.
 func commonAttributes(node inventory.Node, gpu inventory.GPU) attributes {
 	a := attributes{}
@@ -58,15 +61,14 @@ func commonAttributes(node inventory.Node, gpu inventory.GPU) attributes {
 	a.version(AttributeCUDAComputeCapability, gpu.CUDAComputeCapability)
 	a.version(AttributeDriverVersion, node.DriverVersion)
 	a.version(AttributeCUDADriverVersion, node.CUDADriverVersion)
-	if standard, err := deviceattribute.GetPCIBusIDAttribute(gpu.PCIBusID); err == nil {
-		a[standard.Name] = standard.Value
+	// The functions of deviceattribute that build these exist only on Linux, and the planner runs anywhere.
+	if pciAddress.MatchString(gpu.PCIBusID) {
+		a.text(deviceattribute.StandardDeviceAttributePCIBusID, gpu.PCIBusID)
 	}
 	a.text(deviceattribute.StandardDeviceAttributePCIeRoot, gpu.PCIeRoot)
-	if gpu.NUMANode != nil {
+	if gpu.NUMANode != nil && *gpu.NUMANode >= 0 {
 		// The scalar form is valid whatever the cluster's gate for list attributes.
-		if standard, err := deviceattribute.GetNUMANodeAttribute(*gpu.NUMANode, deviceattribute.ScalarAttribute); err == nil {
-			a[standard.Name] = standard.Value
-		}
+		a[deviceattribute.StandardDeviceAttributeNUMANode] = resourceapi.DeviceAttribute{IntValue: new(int64(*gpu.NUMANode))}
 	}
 	return a
 }
