@@ -31,6 +31,7 @@ var (
 // TestKilledInTheMiddle puts a plugin with fault points in place of the real one
 // for as long as it runs.
 func TestKilledInTheMiddle(t *testing.T) {
+	slow(t)
 	source := faultySource(t)
 	t.Cleanup(func() {
 		if err := theCluster.InstallDriver(context.Background(), nil); err != nil {

@@ -95,6 +95,14 @@ func needs(t *testing.T, gates ...string) {
 	}
 }
 
+// slow leaves a test that takes minutes to make e2e-long.
+func slow(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
+}
+
 // TestFeaturesOfTheCluster reports the cluster's version and features, for the document that
 // is made from the tests' output.
 func TestFeaturesOfTheCluster(t *testing.T) {

@@ -152,6 +152,7 @@ func TestBesideADevicePluginNoGPUIsInTwoPods(t *testing.T) {
 
 // This is what the fence is for. It also shows that the test above can fail.
 func TestWithoutTheFenceADevicePluginsGPUIsInTwoPods(t *testing.T) {
+	slow(t)
 	needs(t, extendedGate)
 	t.Cleanup(func() { must(t, theCluster.InstallDriver(context.Background(), nil)) })
 	must(t, theCluster.InstallDriver(t.Context(), map[string]any{"fence": map[string]any{"enabled": false}}))

@@ -61,9 +61,7 @@ func setFleet(t *testing.T, spec string) {
 
 // TestTheOperator starts from nodes without the driver, and installs and uninstalls the chart with Helm.
 func TestTheOperator(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make e2e-long runs it")
-	}
+	slow(t)
 	needs(t, taintsGate, extendedGate, partitionsGate)
 	helm, err := theCluster.HelmProgram(t.Context())
 	must(t, err)

@@ -19,6 +19,7 @@ import (
 // one part does not know while another is away, it must not make up, and all must find
 // together again by themselves.
 func TestOwnersStayRightWhateverFails(t *testing.T) {
+	slow(t)
 	needs(t, sharesGate)
 	defer forgetDevicePlugins(t)
 	n, machine := node(t, "node-b")

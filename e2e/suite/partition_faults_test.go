@@ -36,6 +36,7 @@ var (
 // partition's Prepare and Unprepare. The plugin is a process of its own here, without
 // a kubelet: two of these points are also in TestKilledInTheMiddle, on the cluster.
 func TestAKilledPluginLeavesNoPartitionBehind(t *testing.T) {
+	slow(t)
 	rig := newFaultRig(t)
 	// The neighbour has a partition of another GPU all the time.
 	neighbour := rig.allocate(rig.partition(1))

@@ -34,6 +34,7 @@ const (
 // device is used twice, and that what the claims have is on the machines and nothing
 // else. E2E_SEED repeats a run, as far as the cluster does the same.
 func TestRandomClaimsAgainstAModel(t *testing.T) {
+	slow(t)
 	needs(t, partitionsGate, sharesGate)
 	seed := uint64(time.Now().UnixNano())
 	if given := os.Getenv("E2E_SEED"); given != "" {
