@@ -17,6 +17,7 @@ import (
 // minutes while pods with shares of one GPU, partitions of another and whole GPUs come
 // and go, beside some that stay and use devices in all other ways.
 func TestEverySampleNamesWhoHoldsTheDevice(t *testing.T) {
+	slow(t)
 	needs(t, partitionsGate, sharesGate, extendedGate)
 	_, machine := node(t, "node-a")
 	found := gpus(t, machine, h100)
