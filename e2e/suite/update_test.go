@@ -27,6 +27,7 @@ func (s *space) runToEnd(pod *corev1.Pod) error {
 }
 
 func TestTenUpdatesOfTheDriverFailNoPrepareAndWithdrawNoSlice(t *testing.T) {
+	slow(t)
 	needs(t, partitionsGate, sharesGate)
 	s := newSpace(t)
 	s.template("whole", asks(request("gpu", wholeOf(is("productName", a100)))))
