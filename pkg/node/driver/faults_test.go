@@ -241,7 +241,10 @@ func (s *scene) setClockBack() {
 func (s *scene) passProbation() {
 	for range 6 {
 		s.clock.Add(int64(12 * time.Second))
-		send[follow.Event](s.t.Context(), s.driver.happened, follow.Due{})
+		// The loop takes the second event when it is done with the first, so it has read this time.
+		for range 2 {
+			send[follow.Event](s.t.Context(), s.driver.happened, follow.Due{})
+		}
 	}
 	s.wantHealth(health.None)
 }

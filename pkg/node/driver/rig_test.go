@@ -123,6 +123,15 @@ func newStoppedRig(t *testing.T, gatesOff []string, gpus ...string) *rig {
 		slice.Name = fmt.Sprintf("%s%d", slice.GenerateName, names.Add(1))
 		return false, nil, nil
 	})
+	// Without resource versions the helper cannot tell its own write from its informer's older
+	// copy, and may write again.
+	var versions atomic.Int64
+	for _, verb := range []string{"create", "update"} {
+		r.client.PrependReactor(verb, "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice).ResourceVersion = fmt.Sprint(versions.Add(1))
+			return false, nil, nil
+		})
+	}
 	// Reactors cannot be added once the driver runs.
 	r.client.PrependReactor("*", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return r.away.Load(), nil, errors.New("the API server is away")
