@@ -192,6 +192,8 @@ func TestUnreadableRecordsCostOnlyTheirOwnClaim(t *testing.T) {
 			s, gpus := twoA100Pods(t)
 			n, _ := node(t, "node-b")
 			claim := s.claimOf(s.pod("one"), "gpu")
+			// A plugin that runs might find the damage, and be killed before its Event is sent.
+			must(t, n.Signal(t.Context(), "STOP", cluster.PluginProgram))
 			editRecord(t, n, claim.UID, damage)
 			killPlugin(t, n)
 			waitFor(t, "an Event about the record", func(ctx context.Context) (bool, error) {
