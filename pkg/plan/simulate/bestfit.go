@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
 // slack is what a target has left.
@@ -21,22 +23,22 @@ func (s slack) less(other slack) bool {
 func (p *planner) slack(a *attempt) slack {
 	t := a.target
 	var allocatable corev1.ResourceList
-	s, name := t.stock, t.alternative()
+	s, name := t.devices, t.alternative()
 	if t.node != nil {
 		allocatable = t.node.Status.Allocatable
 	} else {
-		s, allocatable, name = a.options[0].hardware.stock, a.options[0].room, a.options[0].Name
+		s, allocatable, name = a.options[0].hardware.devices, a.options[0].room, a.options[0].Name
 	}
 	// The node's labels are not decided yet; the placements differ little.
-	all := slices.Concat(t.held, takenBy(placementsOn(a.result, name)[0].Claims))
+	all := slices.Concat(t.held, heldBy(placementsOn(a.result, name)[0].Claims))
 	if before := p.alloc.Alternatives(t.name, name); len(before) > 0 {
-		all = append(all, takenBy(before[0].Claims)...)
+		all = append(all, heldBy(before[0].Claims)...)
 	}
-	left := slack{units: s.left(s.hold(all)), resources: 1}
-	used := plus(t.load.requests, a.requests)
+	left := slack{units: s.Left(s.Hold(all)), resources: 1}
+	used := noderesources.Plus(t.load.Requests, a.requests)
 	for name, total := range allocatable {
 		if !total.IsZero() {
-			left.resources = min(left.resources, 1-ratio(used[name], total))
+			left.resources = min(left.resources, 1-noderesources.Ratio(used[name], total))
 		}
 	}
 	return left

@@ -15,6 +15,7 @@ import (
 
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
 // DoNotDisrupt is Karpenter's annotation for pods, nodes and NodeClaims that must stay.
@@ -34,8 +35,8 @@ func evicted(pod *corev1.Pod) *corev1.Pod {
 }
 
 // drain takes nodes out of the input, and makes their pods pending.
-func (s *shared) drain() error {
-	in, names := s.in, s.settings.Drain
+func (c *cluster) drain() error {
+	in, names := c.in, c.settings.Drain
 	if len(names) == 0 {
 		return nil
 	}
@@ -51,16 +52,16 @@ func (s *shared) drain() error {
 		if !slices.Contains(names, pod.Spec.NodeName) {
 			continue
 		}
-		s.departing[pod.UID] = true
+		c.departing[pod.UID] = true
 		if !EndsWithNode(pod) {
 			in.Pods[i] = evicted(pod)
 		}
 		if Pending(in.Pods[i]) && metav1.GetControllerOfNoCopy(pod) == nil {
-			bare = append(bare, nameOf(pod).String())
+			bare = append(bare, podclaims.NameOf(pod).String())
 		}
 	}
 	if len(bare) > 0 {
-		s.warnings = append(s.warnings, "No controller will make these pods again after a drain: "+display.Some(bare, 3))
+		c.warnings = append(c.warnings, "No controller will make these pods again after a drain: "+display.Some(bare, 3))
 	}
 	return nil
 }
@@ -69,10 +70,10 @@ func (s *shared) drain() error {
 // nodes with the fewest pods first, and keeps any node on which the plan places pods.
 func (p *planner) consolidate(ctx context.Context) error {
 	for _, t := range sorted(p.nodes, func(a, b *target) int { return cmp.Compare(len(a.running), len(b.running)) }) {
-		if len(t.pods) > 0 || len(t.stock.units) == 0 || t.starting != nil || t.node.DeletionTimestamp != nil || !p.shared.settings.Consolidate(t.node) {
+		if len(t.pods) > 0 || len(t.devices.Units) == 0 || t.starting != nil || t.node.DeletionTimestamp != nil || !p.cluster.settings.Consolidate(t.node) {
 			continue
 		}
-		pods, reason := p.shared.movable(t)
+		pods, reason := p.cluster.movable(t)
 		removal := Removal{Node: t.name, Reason: reason}
 		if reason == "" {
 			if err := p.evacuate(ctx, t, pods, &removal); err != nil {
@@ -85,7 +86,7 @@ func (p *planner) consolidate(ctx context.Context) error {
 }
 
 // movable returns the pods that need another place if a node goes, or why the node must stay.
-func (s *shared) movable(t *target) (pods []*podState, reason string) {
+func (c *cluster) movable(t *target) (pods []*podState, reason string) {
 	if t.node.Annotations[DoNotDisrupt] == "true" {
 		return nil, "it has the annotation " + DoNotDisrupt
 	}
@@ -97,8 +98,8 @@ func (s *shared) movable(t *target) (pods []*podState, reason string) {
 		if EndsWithNode(pod.Pod) {
 			continue
 		}
-		state := s.readPod(evicted(pod.Pod))
-		if reason := cmp.Or(s.mustStay(pod.Pod), state.problem); reason != "" {
+		state := c.readPod(evicted(pod.Pod))
+		if reason := cmp.Or(c.mustStay(pod.Pod), state.problem); reason != "" {
 			return nil, fmt.Sprintf("pod %s: %s", state.name, reason)
 		}
 		for i, claim := range state.claims {
@@ -106,13 +107,13 @@ func (s *shared) movable(t *target) (pods []*podState, reason string) {
 				state.claims[i] = deallocated(claim)
 			}
 		}
-		state.kind = s.kindOf(state)
+		state.class = c.classOf(state)
 		pods = append(pods, state)
 	}
 	return sorted(pods, func(a, b *podState) int { return comparePods(a.pod, b.pod) }), ""
 }
 
-func (s *shared) mustStay(pod *corev1.Pod) string {
+func (c *cluster) mustStay(pod *corev1.Pod) string {
 	if value := pod.Annotations[DoNotDisrupt]; value != "" && value != "false" { // It may be a duration.
 		return "it has the annotation " + DoNotDisrupt
 	}
@@ -120,7 +121,7 @@ func (s *shared) mustStay(pod *corev1.Pod) string {
 		return "no controller would make it again"
 	}
 	budgets := 0
-	for _, budget := range s.in.DisruptionBudgets {
+	for _, budget := range c.in.DisruptionBudgets {
 		if budget.Namespace != pod.Namespace {
 			continue
 		}
@@ -143,7 +144,7 @@ func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, 
 	p.alloc, from.host.Gone = alloc.Fork(), true
 	ready := slices.DeleteFunc(slices.Clone(p.nodes), func(t *target) bool { return t.starting != nil })
 	for _, pod := range pods {
-		found, err := p.find(ctx, p.question(pod), ready)
+		found, err := p.find(ctx, p.current(pod), ready)
 		if err != nil {
 			return err
 		}
@@ -158,7 +159,7 @@ func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, 
 		if _, saved := before[found.target]; !saved {
 			before[found.target] = *found.target
 		}
-		if err := p.take(found); err != nil {
+		if err := p.commit(found); err != nil {
 			return err
 		}
 		removal.Pods = append(removal.Pods, Move{Namespace: pod.name.Namespace, Name: pod.name.Name, To: found.target.name})
@@ -171,8 +172,8 @@ func (p *planner) restore(t *target, old target) {
 		p.topology.Remove(moved.pod.topology, t.host)
 	}
 	*t = old
-	for _, hopeless := range p.hopeless {
-		hopeless.SetBit(hopeless, t.index, 0)
+	for _, rejected := range p.rejected {
+		rejected.SetBit(rejected, t.index, 0)
 	}
 }
 

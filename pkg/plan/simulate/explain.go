@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
 // Explanation says where one pod fits, where it does not, and why.
@@ -33,17 +35,17 @@ func (e *Explanation) Fits() bool {
 // Explain checks every node and every instance type for pending pods of the input, treating each
 // pod as if no other were pending.
 func Explain(ctx context.Context, in *Input, options Options, pods ...*corev1.Pod) ([]*Explanation, error) {
-	s, err := newShared(in, options)
+	c, err := newCluster(in, options)
 	if err != nil {
 		return nil, err
 	}
 	var all []*Explanation
 	for _, pod := range pods {
-		i := slices.IndexFunc(s.pending, func(p *podState) bool { return p.name == nameOf(pod) })
+		i := slices.IndexFunc(c.pending, func(p *podState) bool { return p.name == podclaims.NameOf(pod) })
 		if i < 0 {
-			return nil, fmt.Errorf("pod %s is not pending", nameOf(pod))
+			return nil, fmt.Errorf("pod %s is not pending", podclaims.NameOf(pod))
 		}
-		e, err := s.explain(ctx, s.pending[i])
+		e, err := c.explain(ctx, c.pending[i])
 		if err != nil {
 			return nil, err
 		}
@@ -52,22 +54,22 @@ func Explain(ctx context.Context, in *Input, options Options, pods ...*corev1.Po
 	return all, nil
 }
 
-func (s *shared) explain(ctx context.Context, pod *podState) (_ *Explanation, err error) {
-	if err := s.weighKind(ctx, pod); err != nil {
+func (c *cluster) explain(ctx context.Context, pod *podState) (_ *Explanation, err error) {
+	if err := c.estimateClass(ctx, pod); err != nil {
 		return nil, err
 	}
-	p := s.empty
+	p := c.empty
 	e := &Explanation{
-		Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: p.problem(pod), Nodes: []Candidate{}, InstanceTypes: []Candidate{}, Warnings: s.warnings,
+		Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: p.problem(pod), Nodes: []Candidate{}, InstanceTypes: []Candidate{}, Warnings: c.warnings,
 	}
 	if e.Reason != "" {
 		return e, nil
 	}
-	q := p.question(pod)
+	q := p.current(pod)
 	if e.Nodes, err = p.candidates(ctx, q, p.nodes...); err != nil {
 		return nil, err
 	}
-	if e.InstanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(s.options)); err != nil {
+	if e.InstanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(c.options)); err != nil {
 		return nil, err
 	}
 	e.Reason = nowhere(slices.Concat(e.Nodes, e.InstanceTypes))
@@ -83,7 +85,7 @@ func nowhere(candidates []Candidate) string {
 }
 
 // candidates says what a pod would get on each target, or why it does not fit.
-func (p *planner) candidates(ctx context.Context, q *question, targets ...*target) ([]Candidate, error) {
+func (p *planner) candidates(ctx context.Context, q *currentPod, targets ...*target) ([]Candidate, error) {
 	all := []Candidate{}
 	for _, t := range targets {
 		why := refusals{}
@@ -97,7 +99,7 @@ func (p *planner) candidates(ctx context.Context, q *question, targets ...*targe
 		}
 		c := Candidate{Kind: KindNode, Name: t.name, Fits: found != nil, Reason: why[nil].Reason, Unknown: why[nil].Unknown}
 		if c.Fits {
-			c.Claims = describeClaims(found.result.Survivors[0].Placements[0].Claims, t.stock, p.shared.elsewhere)
+			c.Claims = describeClaims(found.result.Survivors[0].Placements[0].Claims, t.devices, p.cluster.networkDevices)
 		}
 		all = append(all, c)
 	}
@@ -110,22 +112,22 @@ func (p *planner) byInstanceType(t *target, found *attempt, why refusals) []Cand
 	var all []Candidate
 	index := map[string]int{}
 	for _, o := range t.options {
-		if _, seen := index[o.of.Name]; !seen {
-			index[o.of.Name] = len(all)
-			c := Candidate{Kind: KindInstanceType, Name: o.of.Name, Price: o.offering.Price}
+		if _, seen := index[o.instanceType.Name]; !seen {
+			index[o.instanceType.Name] = len(all)
+			c := Candidate{Kind: KindInstanceType, Name: o.instanceType.Name, Price: o.offering.Price}
 			if t.host != nil {
-				c = Candidate{Kind: KindNodeClaim, Name: t.name, InstanceType: o.of.Name}
+				c = Candidate{Kind: KindNodeClaim, Name: t.name, InstanceType: o.instanceType.Name}
 			}
 			all = append(all, c)
 		}
-		c := &all[index[o.of.Name]]
+		c := &all[index[o.instanceType.Name]]
 		dropped, refused := why[o]
 		reason := cmp.Or(dropped.Reason, "it would cost more than was planned for it")
 		switch {
 		case c.Fits:
 		case !refused && found != nil:
 			c.Fits, c.Reason, c.Unknown, c.Price = true, "", false, o.offering.Price
-			c.Claims = describeClaims(placementsOn(found.result, o.Name)[0].Claims, o.hardware.stock, p.shared.elsewhere)
+			c.Claims = describeClaims(placementsOn(found.result, o.Name)[0].Claims, o.hardware.devices, p.cluster.networkDevices)
 		case !strings.Contains(c.Reason, reason):
 			c.Reason, c.Unknown = strings.TrimPrefix(c.Reason+"; or "+reason, "; or "), c.Unknown || dropped.Unknown
 		}
@@ -133,26 +135,26 @@ func (p *planner) byInstanceType(t *target, found *attempt, why refusals) []Cand
 	return all
 }
 
-// whyNotPlaced explains the pods that are left, once for each kind.
+// whyNotPlaced explains the pods that are left, once for each class.
 func (p *planner) whyNotPlaced(ctx context.Context) (_ []NotPlaced, err error) {
-	all, first := []NotPlaced{}, map[*kind]NotPlaced{}
+	all, first := []NotPlaced{}, map[*podClass]NotPlaced{}
 	for _, pod := range sorted(p.notPlaced, func(a, b *podState) int { return comparePods(a.pod, b.pod) }) {
 		n := NotPlaced{Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: p.problem(pod), Priority: corehelpers.PodPriority(pod.pod)}
 		if n.Reason != "" {
 			all = append(all, n)
 			continue
 		}
-		q := p.question(pod)
-		if like, known := first[pod.kind]; known && len(q.filter) == 0 {
+		q := p.current(pod)
+		if like, known := first[pod.class]; known && len(q.filter) == 0 {
 			n.Like, n.Reason = like.Name, like.Reason
 			all = append(all, n)
 			continue
 		}
-		if n.Candidates, err = p.candidates(ctx, q, slices.Concat(p.nodes, p.nodeClaims, []*target{p.newNodeClaim(p.shared.options)})...); err != nil {
+		if n.Candidates, err = p.candidates(ctx, q, slices.Concat(p.nodes, p.nodeClaims, []*target{p.newNodeClaim(p.cluster.options)})...); err != nil {
 			return nil, err
 		}
 		if n.Reason = nowhere(n.Candidates); len(q.filter) == 0 {
-			first[pod.kind] = n
+			first[pod.class] = n
 		}
 		all = append(all, n)
 	}

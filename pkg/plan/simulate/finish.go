@@ -2,19 +2,20 @@ package simulate
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
-	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
 // finish settles what node claims become, and writes the plan.
 func (p *planner) finish(ctx context.Context) (_ *Plan, err error) {
-	plan := &Plan{NodeClaims: []NodeClaim{}, Nodes: []NodePods{}, Removals: p.removals, LowerBound: p.lowerBound(), Warnings: p.shared.warnings}
+	plan := &Plan{NodeClaims: []NodeClaim{}, Nodes: []NodePods{}, Removals: p.removals, LowerBound: p.lowerBound(), Warnings: p.cluster.warnings}
 	if plan.NotPlaced, err = p.whyNotPlaced(ctx); err != nil {
 		return nil, err
 	}
@@ -23,8 +24,8 @@ func (p *planner) finish(ctx context.Context) (_ *Plan, err error) {
 		if len(t.pods) == 0 {
 			continue
 		}
-		pods, unused := p.describe(t, t.stock, t.node)
-		unused.Resources = leftOver(t.node.Status.Allocatable, t.load.requests)
+		pods, unused := p.describe(t, t.devices, t.node)
+		unused.Resources = noderesources.LeftOver(t.node.Status.Allocatable, t.load.Requests)
 		plan.Nodes = append(plan.Nodes, NodePods{Name: t.name, Starting: t.starting != nil, Pods: pods, Unused: unused})
 		totals.OnNodes += len(pods)
 	}
@@ -47,52 +48,44 @@ func (p *planner) finish(ctx context.Context) (_ *Plan, err error) {
 }
 
 func (p *planner) finishNodeClaim(ctx context.Context, t *target) (NodeClaim, error) {
-	node, required, err := p.settle(ctx, t)
+	node, required, err := p.chooseLabels(ctx, t)
 	if err != nil {
 		return NodeClaim{}, err
 	}
 	first := t.options[0]
 	claim := NodeClaim{
-		Name: t.name, InstanceType: first.of.Name, Pool: first.pool().Name, Price: first.offering.Price, Reservation: first.offering.Reservation,
-		Labels: node.Labels, RequiredLabels: required, Taints: first.of.Taints, Requests: t.load.requests,
+		Name: t.name, InstanceType: first.instanceType.Name, Pool: first.pool().Name, Price: first.offering.Price, Reservation: first.offering.Reservation,
+		Labels: node.Labels, RequiredLabels: required, Taints: first.instanceType.Taints, Requests: t.load.Requests,
 	}
-	claim.Pods, claim.Unused = p.describe(t, first.hardware.stock, node)
-	claim.Unused.Resources = leftOver(first.room, t.load.requests)
+	claim.Pods, claim.Unused = p.describe(t, first.hardware.devices, node)
+	claim.Unused.Resources = noderesources.LeftOver(first.room, t.load.Requests)
 	for _, o := range t.options {
-		if !slices.ContainsFunc(claim.Survivors, func(s Survivor) bool { return s.InstanceType == o.of.Name }) {
-			claim.Survivors = append(claim.Survivors, Survivor{InstanceType: o.of.Name, Price: o.offering.Price})
+		if !slices.ContainsFunc(claim.Survivors, func(s Survivor) bool { return s.InstanceType == o.instanceType.Name }) {
+			claim.Survivors = append(claim.Survivors, Survivor{InstanceType: o.instanceType.Name, Price: o.offering.Price})
 		}
-		if standsIn(o, first) && !slices.Contains(claim.Fallbacks, o.of.Name) {
-			claim.Fallbacks = append(claim.Fallbacks, o.of.Name)
+		if canReplace(o, first) && !slices.Contains(claim.Fallbacks, o.instanceType.Name) {
+			claim.Fallbacks = append(claim.Fallbacks, o.instanceType.Name)
 		}
 	}
 	p.alloc.Forget(t.name)
 	return claim, nil
 }
 
-// standsIn says whether a cloud may launch one option in place of another without harm to the plan.
-func standsIn(o, first *option) bool {
-	same := func(key string) bool { return o.node.Labels[key] == first.node.Labels[key] }
-	return o.of != first.of && o.of.Pool == first.of.Pool && same(corev1.LabelTopologyZone) && same(CapacityTypeLabel) &&
-		o.price() != unknownPrice && o.price() <= first.price()*FallbackFactor &&
-		slices.EqualFunc(o.charges, first.charges, func(a, b charge) bool { return a.quota == b.quota && a.takes <= b.takes })
-}
-
 // describe says which devices the pods of a target get on a node, and which are left.
-func (p *planner) describe(t *target, s *stock, node *corev1.Node) ([]Pod, Unused) {
+func (p *planner) describe(t *target, s *deviceset.Set, node *corev1.Node) ([]Pod, Unused) {
 	var claims []allocator.ClaimAllocation
 	for _, a := range p.alloc.Alternatives(t.name, t.alternative()) {
 		if matches, err := corehelpers.MatchNodeSelectorTerms(node, selectorOf(a.Requirements)); claims == nil || err == nil && matches {
 			claims = a.Claims
 		}
 	}
-	unused := s.unused(s.hold(append(takenBy(claims), t.held...)))
+	unused := unusedOf(s, s.Hold(append(heldBy(claims), t.held...)))
 	var pods []Pod
 	for _, placed := range t.pods {
 		pod := Pod{Namespace: placed.pod.name.Namespace, Name: placed.pod.name.Name, Unlike: slices.Contains(placed.unlike, t.alternative())}
-		pod.Claims, claims = describeClaims(claims[:len(placed.claims)], s, p.shared.elsewhere), claims[len(placed.claims):]
+		pod.Claims, claims = describeClaims(claims[:len(placed.claims)], s, p.cluster.networkDevices), claims[len(placed.claims):]
 		for _, claim := range placed.pod.claims {
-			if !slices.Contains(placed.claims, nameOf(claim)) {
+			if !slices.Contains(placed.claims, podclaims.NameOf(claim)) {
 				pod.Allocated = append(pod.Allocated, claim.Name)
 			}
 		}
@@ -101,8 +94,8 @@ func (p *planner) describe(t *target, s *stock, node *corev1.Node) ([]Pod, Unuse
 	return pods, unused
 }
 
-// describeClaims says what claims get from a node's own stock and from the cluster's.
-func describeClaims(claims []allocator.ClaimAllocation, own, cluster *stock) []Claim {
+// describeClaims says what claims get from a node's own devices and from the cluster's.
+func describeClaims(claims []allocator.ClaimAllocation, own, cluster *deviceset.Set) []Claim {
 	var result []Claim
 	for _, c := range claims {
 		claim := Claim{Name: c.Claim.Name, Devices: []Device{}}
@@ -111,14 +104,14 @@ func describeClaims(claims []allocator.ClaimAllocation, own, cluster *stock) []C
 				Request: d.Request, Driver: d.Device.Driver.String(), Pool: d.Device.Pool.String(), Device: d.Device.Device.String(),
 				Template: d.Template, AdminAccess: d.AdminAccess, Consumed: d.Consumed,
 			}
-			published := own.find(d.Device)
+			published := own.Find(d.Device)
 			if published == nil {
-				published = cluster.find(d.Device)
+				published = cluster.Find(d.Device)
 			}
 			if published != nil {
-				device.Kind = kindOf(device.Driver, published)
-				device.Share = d.Consumed != nil && share(published, d.Consumed) < 1
-				device.Replicas = replicasOf(published)
+				device.Kind = deviceset.KindOf(device.Driver, published)
+				device.Share = d.Consumed != nil && deviceset.Share(published, d.Consumed) < 1
+				device.Replicas = deviceset.ReplicasOf(published)
 			}
 			claim.Devices = append(claim.Devices, device)
 		}
@@ -127,49 +120,14 @@ func describeClaims(claims []allocator.ClaimAllocation, own, cluster *stock) []C
 	return result
 }
 
-func takenBy(claims []allocator.ClaimAllocation) []taken {
-	var all []taken
+func heldBy(claims []allocator.ClaimAllocation) []deviceset.Held {
+	var all []deviceset.Held
 	for _, c := range claims {
 		for _, d := range c.Devices {
 			if !d.AdminAccess {
-				all = append(all, taken{id: d.Device, consumed: d.Consumed})
+				all = append(all, deviceset.Held{ID: d.Device, Consumed: d.Consumed})
 			}
 		}
 	}
 	return all
-}
-
-// leftOver is what is left of the resources that a node limits.
-func leftOver(allocatable, used corev1.ResourceList) corev1.ResourceList {
-	if len(allocatable) == 0 {
-		return nil
-	}
-	left := corev1.ResourceList{}
-	for _, name := range slices.Sorted(maps.Keys(allocatable)) {
-		quantity := allocatable[name].DeepCopy()
-		quantity.Sub(used[name])
-		left[name] = quantity
-	}
-	return left
-}
-
-// readHeld records which devices of nodes were already held by claims before the plan.
-func (s *shared) readHeld() {
-	nodes := map[schedulerapi.DeviceID]*target{}
-	for _, t := range s.nodes {
-		for device := range t.stock.byDevice {
-			nodes[device] = t
-		}
-	}
-	for _, claim := range s.in.Claims {
-		if claim.Status.Allocation == nil || allocator.Departs(claim, s.departing) {
-			continue
-		}
-		for _, result := range claim.Status.Allocation.Devices.Results {
-			key := schedulerapi.MakeDeviceID(result.Driver, result.Pool, result.Device)
-			if t := nodes[key]; t != nil && (result.AdminAccess == nil || !*result.AdminAccess) {
-				t.held = append(t.held, taken{id: key, consumed: result.ConsumedCapacity})
-			}
-		}
-	}
 }

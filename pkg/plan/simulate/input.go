@@ -14,6 +14,7 @@ import (
 
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
 // Input is what a plan depends on. It is never modified.
@@ -137,7 +138,7 @@ func (in *Input) Validate() error {
 		name string
 	}
 	names := map[key]bool{}
-	extended := in.extendedResources()
+	extended := podclaims.ExtendedResources(in.Classes)
 	for _, t := range in.InstanceTypes {
 		if t.Name == "" || names[key{t.Pool, t.Name}] {
 			return fmt.Errorf("instance type %q appears twice or has no name: give each its own", t.Name)

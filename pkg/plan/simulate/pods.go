@@ -15,14 +15,33 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 )
+
+func sorted[T any](all []T, compare func(a, b T) int) []T {
+	return slices.SortedStableFunc(slices.Values(all), compare)
+}
+
+// ClaimNames returns the names of a pod's claims, except those that are yet to be created.
+func ClaimNames(pod *corev1.Pod) []types.NamespacedName {
+	return podclaims.Names(pod)
+}
+
+// WantsDevices returns a test for pods that have claims, or request a resource that a class serves.
+func (in *Input) WantsDevices() func(*corev1.Pod) bool {
+	classes := podclaims.ExtendedResources(in.Classes)
+	return func(pod *corev1.Pod) bool {
+		return len(pod.Spec.ResourceClaims) > 0 || len(podclaims.Served(noderesources.RequestsOf(pod), classes)) > 0
+	}
+}
 
 // podState is a pod with everything that its placement depends on.
 type podState struct {
 	pod  *corev1.Pod
 	name types.NamespacedName
-	load load
+	load noderesources.Load
 	// extended are the resources that a class serves, in order; extendedClaim requests all of them.
 	extended      []corev1.ResourceName
 	extendedClaim *resourceapi.ResourceClaim
@@ -34,7 +53,7 @@ type podState struct {
 	affinity             nodeaffinity.RequiredNodeAffinity
 	// problem says why the pod cannot go anywhere, empty if it may.
 	problem string
-	kind    *kind
+	class   *podClass
 }
 
 // Pending says whether a pod waits for a node.
@@ -81,21 +100,21 @@ func created(pod *corev1.Pod) int64 {
 	return pod.CreationTimestamp.Unix()
 }
 
-func (s *shared) newPod(pod *corev1.Pod) *podState {
-	state := s.readPod(pod)
-	state.kind = s.kindOf(state)
+func (c *cluster) newPod(pod *corev1.Pod) *podState {
+	state := c.readPod(pod)
+	state.class = c.classOf(state)
 	return state
 }
 
-// readPod fills in everything except the pod's kind. It makes the claims that controllers would.
-func (s *shared) readPod(pod *corev1.Pod) *podState {
-	volumes := s.volumes.Of(pod)
+// readPod fills in everything except the pod's class. It makes the claims that controllers would.
+func (c *cluster) readPod(pod *corev1.Pod) *podState {
+	volumes := c.volumes.Of(pod)
 	p := &podState{
-		pod: pod, name: nameOf(pod), load: load{requestsOf(pod), volumes.Attachments, hostPorts(pod)}, problem: volumes.Problem,
+		pod: pod, name: podclaims.NameOf(pod), load: noderesources.LoadOf(pod, volumes.Attachments), problem: volumes.Problem,
 		selectors: append(selectorsOf(pod), volumes.Selectors...), ofVolumes: volumes.Selectors, affinity: nodeaffinity.GetRequiredNodeAffinity(pod),
 	}
-	if p.extended = served(p.load.requests, s.book.extended); len(p.extended) > 0 {
-		p.extendedClaim = s.book.extendedClaim(pod, p.extended)
+	if p.extended = podclaims.Served(p.load.Requests, c.claims.Extended); len(p.extended) > 0 {
+		p.extendedClaim = c.claims.ExtendedClaim(pod, p.extended)
 	}
 	var gates []string
 	for _, gate := range pod.Spec.SchedulingGates {
@@ -105,9 +124,9 @@ func (s *shared) readPod(pod *corev1.Pod) *podState {
 		p.problem = "it waits for its scheduling gates " + strings.Join(gates, ", ")
 	} else if err := p.keepValidTerms(); err != nil {
 		p.problem = fmt.Sprintf("its node selector or affinity is not valid: %v: correct it", err)
-	} else if p.topology, err = s.parseTopology(pod); err != nil {
+	} else if p.topology, err = c.parseTopology(pod); err != nil {
 		p.problem = fmt.Sprintf("%v: correct it", err)
-	} else if p.claims, err = s.book.podClaims(pod); err != nil {
+	} else if p.claims, err = c.claims.Of(pod); err != nil {
 		p.problem = err.Error()
 	}
 	return p
@@ -165,8 +184,8 @@ func (s *podState) keepValidTerms() error {
 // claimsOn returns the pod's claims on a node with these allocatable resources. Extended resources
 // that a device plugin offers there need no claim; they stay in requests, which says what the pod
 // takes from the node.
-func (s *podState) claimsOn(allocatable corev1.ResourceList, b *claimBook) (claims []*resourceapi.ResourceClaim, requests corev1.ResourceList) {
-	requests = s.load.requests
+func (s *podState) claimsOn(allocatable corev1.ResourceList, index *podclaims.Index) (claims []*resourceapi.ResourceClaim, requests corev1.ResourceList) {
+	requests = s.load.Requests
 	if len(s.extended) == 0 {
 		return s.claims, requests
 	}
@@ -184,7 +203,7 @@ func (s *podState) claimsOn(allocatable corev1.ResourceList, b *claimBook) (clai
 		claims = append(claims, s.extendedClaim)
 	case len(byClass) > 0:
 		claim := s.extendedClaim.DeepCopy()
-		claim.Spec.Devices.Requests = b.requestsFor(s.pod, byClass)
+		claim.Spec.Devices.Requests = index.RequestsFor(s.pod, byClass)
 		claims = append(claims, claim)
 	}
 	return claims, requests

@@ -17,30 +17,26 @@ import (
 // unknownPrice is higher than any known price.
 var unknownPrice = math.Inf(1)
 
-// FallbackFactor is the most that a fallback instance type may cost, as a multiple of the planned
-// node's price.
-const FallbackFactor = 1.5
-
 // lookahead is how many runs of pods are looked at to fill a node roughly.
 const lookahead = 64
 
-func (o *option) price() float64 { return ptr.Deref(o.offering.Price, unknownPrice) }
+func (o *launchOption) price() float64 { return ptr.Deref(o.offering.Price, unknownPrice) }
 
-func (s *shared) pricesDiffer() bool {
-	return slices.ContainsFunc(s.options, func(o *option) bool { return o.price() != s.options[0].price() })
+func (c *cluster) pricesDiffer() bool {
+	return slices.ContainsFunc(c.options, func(o *launchOption) bool { return o.price() != c.options[0].price() })
 }
 
-// run is a sequence of consecutive pods of one kind.
-type run struct {
-	kind *kind
-	pods int
+// podRun is a sequence of consecutive pods of one class.
+type podRun struct {
+	class *podClass
+	pods  int
 }
 
-func runsOf(pods []*podState) []run {
-	var runs []run
+func runsOf(pods []*podState) []podRun {
+	var runs []podRun
 	for _, pod := range pods {
-		if len(runs) == 0 || runs[len(runs)-1].kind != pod.kind {
-			runs = append(runs, run{kind: pod.kind})
+		if len(runs) == 0 || runs[len(runs)-1].class != pod.class {
+			runs = append(runs, podRun{class: pod.class})
 		}
 		runs[len(runs)-1].pods++
 	}
@@ -48,7 +44,7 @@ func runsOf(pods []*podState) []run {
 }
 
 // advance drops the first pod.
-func advance(runs []run) []run {
+func advance(runs []podRun) []podRun {
 	if len(runs) > 0 {
 		if runs[0].pods--; runs[0].pods == 0 {
 			return runs[1:]
@@ -58,18 +54,18 @@ func advance(runs []run) []run {
 }
 
 // sortBy orders pods of the same priority by a measure, the largest first.
-func sortBy(pods []*podState, measure func(*kind) float64) {
+func sortBy(pods []*podState, measure func(*podClass) float64) {
 	slices.SortStableFunc(pods, func(a, b *podState) int {
 		return cmp.Or(
 			cmp.Compare(corehelpers.PodPriority(b.pod), corehelpers.PodPriority(a.pod)),
-			cmp.Compare(measure(b.kind), measure(a.kind)), cmp.Compare(a.kind.number, b.kind.number),
+			cmp.Compare(measure(b.class), measure(a.class)), cmp.Compare(a.class.number, b.class.number),
 		)
 	})
 }
 
 // shortlist returns a new node claim's options, all of the highest weight, and what it may cost.
-func (p *planner) shortlist(open []*option) (options []*option, budget float64) {
-	options = slices.DeleteFunc(slices.Clone(open), func(o *option) bool { return o.pool().Weight != open[0].pool().Weight })
+func (p *planner) shortlist(open []*launchOption) (options []*launchOption, budget float64) {
+	options = slices.DeleteFunc(slices.Clone(open), func(o *launchOption) bool { return o.pool().Weight != open[0].pool().Weight })
 	if len(p.waiting) == 0 {
 		return options, unknownPrice
 	}
@@ -83,14 +79,14 @@ func (p *planner) shortlist(open []*option) (options []*option, budget float64) 
 			budget, most = o.price(), worth
 		}
 	}
-	return slices.DeleteFunc(options, func(o *option) bool { return o.price() > budget*FallbackFactor }), budget
+	return slices.DeleteFunc(options, func(o *launchOption) bool { return o.price() > budget*FallbackFactor }), budget
 }
 
 // roughlyFilled is the value of the waiting pods that a node would take, going by their sizes.
-func (p *planner) roughlyFilled(o *option) (value float64) {
+func (p *planner) roughlyFilled(o *launchOption) (value float64) {
 	left := 1 + rounding
 	for _, r := range p.waiting[:min(lookahead, len(p.waiting))] {
-		part, fits := r.kind.parts[o]
+		part, fits := r.class.fractions[o]
 		if !fits {
 			continue
 		}
@@ -98,26 +94,9 @@ func (p *planner) roughlyFilled(o *option) (value float64) {
 		if part > 0 {
 			pods = min(pods, math.Floor(left/part))
 		}
-		value, left = value+pods*r.kind.value, left-pods*part
+		value, left = value+pods*r.class.value, left-pods*part
 	}
 	return value
-}
-
-// comparePlans puts the better plan first: by the pods that it leaves unplaced, highest priority
-// first, then by its nodes of unknown price, by price, and by number of nodes.
-func comparePlans(a, b *Plan) int {
-	priorities := func(p *Plan) (all []int32) {
-		for _, pod := range p.NotPlaced {
-			all = append(all, pod.Priority)
-		}
-		return all
-	}
-	if a.Totals.NotPlaced > b.Totals.NotPlaced {
-		return 1
-	}
-	priceA, unknownA := priceOf(a.NodeClaims)
-	priceB, unknownB := priceOf(b.NodeClaims)
-	return cmp.Or(slices.Compare(priorities(a), priorities(b)), cmp.Compare(unknownA, unknownB), cmp.Compare(priceA, priceB), cmp.Compare(len(a.NodeClaims), len(b.NodeClaims)))
 }
 
 // priceOf sums up the prices that are known, and counts the others.

@@ -14,10 +14,10 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
-// settle finds labels with which the first option of a node claim has room for all its pods. It
+// chooseLabels finds labels with which the first option of a node claim has room for all its pods. It
 // leaves a label out if it can, and otherwise takes the first value that works. required are the
 // keys that cannot have another value, or be absent, if all others stay as they are.
-func (p *planner) settle(ctx context.Context, t *target) (node *corev1.Node, required []string, err error) {
+func (p *planner) chooseLabels(ctx context.Context, t *target) (node *corev1.Node, required []string, err error) {
 	keys, values := p.choices(t)
 	var chosen []corev1.NodeSelectorRequirement
 	for i, key := range keys {
@@ -58,13 +58,13 @@ func (p *planner) settle(ctx context.Context, t *target) (node *corev1.Node, req
 
 // decided returns the labels for which the node claim rules out some of the instance type's values.
 func (p *planner) decided(t *target) (keys []string) {
-	it := t.options[0].of
-	for _, o := range p.shared.options {
-		if o.of != it || slices.Contains(t.options, o) {
+	it := t.options[0].instanceType
+	for _, o := range p.cluster.options {
+		if o.instanceType != it || slices.Contains(t.options, o) {
 			continue
 		}
 		for key, value := range o.node.Labels {
-			if !slices.ContainsFunc(t.options, func(own *option) bool { return own.of == it && own.node.Labels[key] == value }) {
+			if !slices.ContainsFunc(t.options, func(own *launchOption) bool { return own.instanceType == it && own.node.Labels[key] == value }) {
 				keys = append(keys, key)
 			}
 		}

@@ -7,26 +7,27 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
 
-// kind is a set of pods that are interchangeable, except for their rules on where other pods are.
-type kind struct {
+// podClass is a set of pods that are interchangeable, except for their rules on where other pods are.
+type podClass struct {
 	number int
 	// problem says why none of them can go anywhere.
 	problem string
-	// options are those on which one such pod fits alone. parts is the minimum fraction of each option
+	// options are those on which one such pod fits alone. fractions has the minimum fraction of each option
 	// that the pod takes, in the dimension where it takes most.
-	options []*option
-	parts   map[*option]float64
-	// least is one pod's minimum demand on any node, and cost is what that is worth at the lowest price.
-	least, cost demand
-	// size is the smallest of parts. value is one pod's lowest cost on capacity that is not reserved.
+	options   []*launchOption
+	fractions map[*launchOption]float64
+	// minDemand is one pod's minimum demand on any node, and cost is what that is worth at the lowest price.
+	minDemand, cost demand.Demand
+	// size is the smallest of fractions. value is one pod's lowest cost on capacity that is not reserved.
 	size, value float64
 }
 
-// kindOf finds or makes a pod's kind.
-func (s *shared) kindOf(pod *podState) *kind {
+// classOf finds or makes a pod's class.
+func (c *cluster) classOf(pod *podState) *podClass {
 	alike := struct {
 		Namespace, Problem string
 		Requests           corev1.ResourceList
@@ -35,9 +36,9 @@ func (s *shared) kindOf(pod *podState) *kind {
 		Tolerations        []corev1.Toleration
 		Volumes            []volumes.Attachment
 		Ports              []corev1.ContainerPort
-	}{pod.name.Namespace, pod.problem, pod.load.requests, nil, pod.selectors, pod.pod.Spec.Tolerations, pod.load.volumes, pod.load.ports}
+	}{pod.name.Namespace, pod.problem, pod.load.Requests, nil, pod.selectors, pod.pod.Spec.Tolerations, pod.load.Volumes, pod.load.Ports}
 	for _, claim := range pod.claims {
-		if claim.Status.Allocation != nil || s.book.isShared(claim) {
+		if claim.Status.Allocation != nil || c.claims.Users(claim) > 1 {
 			alike.Claims = append(alike.Claims, claim.Name)
 		} else {
 			alike.Claims = append(alike.Claims, claim.Spec)
@@ -50,44 +51,44 @@ func (s *shared) kindOf(pod *podState) *kind {
 	if err != nil {
 		key = []byte(pod.name.String()) // Then it is like no other.
 	}
-	if s.kinds[string(key)] == nil {
-		s.kinds[string(key)] = &kind{number: len(s.kinds)}
+	if c.classes[string(key)] == nil {
+		c.classes[string(key)] = &podClass{number: len(c.classes)}
 	}
-	return s.kinds[string(key)]
+	return c.classes[string(key)]
 }
 
-// weigh fills in the kinds of the pending pods.
-func (s *shared) weigh(ctx context.Context) error {
-	for _, pod := range s.pending {
-		if err := s.weighKind(ctx, pod); err != nil {
+// estimateClasses fills in the classes of the pending pods.
+func (c *cluster) estimateClasses(ctx context.Context) error {
+	for _, pod := range c.pending {
+		if err := c.estimateClass(ctx, pod); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *shared) weighKind(ctx context.Context, pod *podState) (err error) {
-	k, p := pod.kind, s.empty
-	if k.parts != nil || pod.problem != "" {
+func (c *cluster) estimateClass(ctx context.Context, pod *podState) (err error) {
+	k, p := pod.class, c.empty
+	if k.fractions != nil || pod.problem != "" {
 		return nil
 	}
-	k.parts = map[*option]float64{}
+	k.fractions = map[*launchOption]float64{}
 	if k.problem, err = p.selectorFailure(ctx, pod); err != nil {
 		return err
 	}
-	found, err := p.tryOptions(ctx, &question{podState: pod}, p.newNodeClaim(nil), s.options, nil)
+	found, err := p.tryOptions(ctx, &currentPod{podState: pod}, p.newNodeClaim(nil), c.options, nil)
 	if found == nil {
 		return err
 	}
 	k.options, k.size, k.value = found.options, 1, unknownPrice
-	claims, requests := pod.claimsOn(nil, s.book)
-	devices := map[*hardware]demand{}
+	claims, requests := pod.claimsOn(nil, c.claims)
+	devices := map[*hardware]demand.Demand{}
 	for _, o := range k.options {
 		if devices[o.hardware] == nil {
-			devices[o.hardware] = s.weigher.ofClaims(ctx, claims, o.hardware)
+			devices[o.hardware] = c.estimator.OfClaims(ctx, claims, o.hardware.devices)
 		}
-		d := ofResources(requests, o.room)
-		d.add(devices[o.hardware], 1)
+		d := demand.OfResources(requests, o.room)
+		d.Add(devices[o.hardware], 1)
 		k.add(o, d)
 	}
 	if k.value == unknownPrice {
@@ -97,20 +98,20 @@ func (s *shared) weighKind(ctx context.Context, pod *podState) (err error) {
 }
 
 // add records a pod's demand on an option.
-func (k *kind) add(o *option, d demand) {
+func (k *podClass) add(o *launchOption, d demand.Demand) {
 	part := 0.0
 	for _, of := range d {
 		part = max(part, of)
 	}
-	k.parts[o] = part
+	k.fractions[o] = part
 	if o.offering.Unavailable {
 		return
 	}
-	k.least, k.size = least(k.least, d), min(k.size, part)
+	k.minDemand, k.size = demand.Min(k.minDemand, d), min(k.size, part)
 	if price := o.price(); price != unknownPrice {
-		cost := demand{}
-		cost.add(d, price)
-		k.cost = least(k.cost, cost)
+		cost := demand.Demand{}
+		cost.Add(d, price)
+		k.cost = demand.Min(k.cost, cost)
 		if o.offering.Count == nil {
 			k.value = min(k.value, price*part)
 		}
@@ -120,7 +121,7 @@ func (k *kind) add(o *option, d demand) {
 // selectorFailure looks for a node on which a selector of the pod's claims fails. kube-scheduler
 // then gives up on the pod for all nodes, so a new one would not help.
 func (p *planner) selectorFailure(ctx context.Context, pod *podState) (string, error) {
-	q := p.question(pod)
+	q := p.current(pod)
 	for _, t := range p.nodes {
 		why := refusals{}
 		if _, err := p.try(ctx, q, t, why); err != nil {

@@ -1,30 +1,31 @@
-package simulate
+package podclaims
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/dynamic-resource-allocation/deviceclass/extendedresourcecache"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
-// extendedClaim is the claim that kube-scheduler makes when a pod's containers request extended
+// ExtendedClaim is the claim that kube-scheduler makes when a pod's containers request extended
 // resources that a class serves (KEP-5004).
-func (b *claimBook) extendedClaim(pod *corev1.Pod, resources []corev1.ResourceName) *resourceapi.ResourceClaim {
+func (index *Index) ExtendedClaim(pod *corev1.Pod, resources []corev1.ResourceName) *resourceapi.ResourceClaim {
 	meta := metav1.ObjectMeta{Annotations: map[string]string{resourceapi.ExtendedResourceClaimAnnotation: "true"}}
-	return b.make(pod, "extended-resources", meta, resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: b.requestsFor(pod, resources)}})
+	return index.create(pod, "extended-resources", meta, resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: index.RequestsFor(pod, resources)}})
 }
 
-// requestsFor are the requests for extended resources, in kube-scheduler's order.
-func (b *claimBook) requestsFor(pod *corev1.Pod, resources []corev1.ResourceName) []resourceapi.DeviceRequest {
+// RequestsFor are the requests for extended resources, in kube-scheduler's order.
+func (index *Index) RequestsFor(pod *corev1.Pod, resources []corev1.ResourceName) []resourceapi.DeviceRequest {
 	var requests []resourceapi.DeviceRequest
 	for _, name := range resources {
-		requests = append(requests, extendedRequests(pod, name, b.extended.GetDeviceClass(name).Name)...)
+		requests = append(requests, extendedRequests(pod, name, index.Extended.GetDeviceClass(name).Name)...)
 	}
 	slices.SortFunc(requests, func(a, b resourceapi.DeviceRequest) int { return cmp.Compare(a.Name, b.Name) })
 	return requests
@@ -40,7 +41,7 @@ func extendedRequests(pod *corev1.Pod, resource corev1.ResourceName, class strin
 	for i, c := range containers {
 		quantity := c.Resources.Requests[resource]
 		wanted[i] = quantity.Value()
-		if i >= len(pod.Spec.InitContainers) || isSidecar(c) {
+		if i >= len(pod.Spec.InitContainers) || noderesources.IsSidecar(c) {
 			lasting[i] = wanted[i]
 		}
 	}
@@ -76,29 +77,11 @@ func extendedRequests(pod *corev1.Pod, resource corev1.ResourceName, class strin
 	return requests
 }
 
-// isExtended says whether a resource is one that no kubelet knows by itself, or the
-// implicit name of a class.
-func isExtended(name corev1.ResourceName) bool {
-	text := string(name)
-	if strings.HasPrefix(text, resourceapi.ResourceDeviceClassPrefix) {
-		return true
-	}
-	return strings.Contains(text, "/") && !strings.Contains(text, corev1.ResourceDefaultNamespacePrefix)
-}
-
-// WantsDevices returns a test for pods that have claims, or request a resource that a class serves.
-func (in *Input) WantsDevices() func(*corev1.Pod) bool {
-	classes := in.extendedResources()
-	return func(pod *corev1.Pod) bool {
-		return len(pod.Spec.ResourceClaims) > 0 || len(served(requestsOf(pod), classes)) > 0
-	}
-}
-
-// served are the requested resources that classes serve, in order.
-func served(requests corev1.ResourceList, classes *extendedresourcecache.ExtendedResourceCache) []corev1.ResourceName {
+// Served are the requested resources that classes serve, in order.
+func Served(requests corev1.ResourceList, classes *extendedresourcecache.ExtendedResourceCache) []corev1.ResourceName {
 	var names []corev1.ResourceName
 	for name, quantity := range requests {
-		if isExtended(name) && !quantity.IsZero() && classes.GetDeviceClass(name) != nil {
+		if noderesources.IsExtended(name) && !quantity.IsZero() && classes.GetDeviceClass(name) != nil {
 			names = append(names, name)
 		}
 	}

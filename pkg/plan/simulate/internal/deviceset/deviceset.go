@@ -1,0 +1,246 @@
+// Package deviceset groups the devices of a node into physical units, and measures how much of
+// them is held.
+package deviceset
+
+import (
+	"cmp"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+)
+
+// Set is a node's devices, in units that do not overlap: a unit is all devices that consume one
+// counter set, such as a GPU with its partitions, or one device that consumes none.
+type Set struct {
+	Units []*Unit
+	// ByDevice finds the unit of a device. The pool of a template without a name is empty.
+	ByDevice map[schedulerapi.DeviceID]*Unit
+}
+
+// Unit is a physical device.
+type Unit struct {
+	Driver   string
+	Counters map[string]resourceapi.Counter
+	Devices  []*resourceapi.Device
+	IDs      []schedulerapi.DeviceID
+	// largest caches the result of Whole.
+	largest *resourceapi.Device
+}
+
+// Held is a device, or a share of it, that somebody has.
+type Held struct {
+	ID schedulerapi.DeviceID
+	// Consumed is nil for an exclusive device.
+	Consumed map[resourceapi.QualifiedName]resource.Quantity
+}
+
+// Slice is a slice, either published or from a template.
+type Slice struct {
+	driver, pool string
+	devices      []resourceapi.Device
+	counters     []resourceapi.CounterSet
+}
+
+// New groups the devices of slices into units.
+func New(slices []Slice) *Set {
+	s := &Set{ByDevice: map[schedulerapi.DeviceID]*Unit{}}
+	type setName struct{ driver, pool, set string }
+	sets := map[setName]*Unit{}
+	for _, slice := range slices {
+		for _, set := range slice.counters {
+			sets[setName{slice.driver, slice.pool, set.Name}] = &Unit{Driver: slice.driver, Counters: set.Counters}
+		}
+	}
+	for _, slice := range slices {
+		for i := range slice.devices {
+			device := &slice.devices[i]
+			var u *Unit
+			if len(device.ConsumesCounters) > 0 {
+				u = sets[setName{slice.driver, slice.pool, device.ConsumesCounters[0].CounterSet}]
+			}
+			if u == nil {
+				u = &Unit{Driver: slice.driver}
+			}
+			if len(u.Devices) == 0 {
+				s.Units = append(s.Units, u)
+			}
+			id := schedulerapi.MakeDeviceID(slice.driver, slice.pool, device.Name)
+			u.Devices, u.IDs = append(u.Devices, device), append(u.IDs, id)
+			s.ByDevice[id] = u
+		}
+	}
+	return s
+}
+
+// OfTemplates returns the slices that templates promise.
+func OfTemplates(templates []allocator.Template) []Slice {
+	var all []Slice
+	for _, template := range templates {
+		for _, slice := range template.Slices {
+			all = append(all, Slice{template.Driver, template.Pool, slice.Devices, slice.SharedCounters})
+		}
+	}
+	return all
+}
+
+// Newest is what slices publish, in the newest generation of each pool.
+func Newest(published []*resourceapi.ResourceSlice) []Slice {
+	type poolName struct{ driver, pool string }
+	newest := map[poolName]int64{}
+	for _, slice := range published {
+		name := poolName{slice.Spec.Driver, slice.Spec.Pool.Name}
+		newest[name] = max(newest[name], slice.Spec.Pool.Generation)
+	}
+	var all []Slice
+	for _, slice := range published {
+		if slice.Spec.Pool.Generation == newest[poolName{slice.Spec.Driver, slice.Spec.Pool.Name}] {
+			all = append(all, Slice{slice.Spec.Driver, slice.Spec.Pool.Name, slice.Spec.Devices, slice.Spec.SharedCounters})
+		}
+	}
+	return all
+}
+
+// Whole returns the device that covers an entire unit: the one with the most memory and, among
+// those, the one that consumes most.
+func (u *Unit) Whole() *resourceapi.Device {
+	if u.largest == nil {
+		u.largest = slices.MaxFunc(u.Devices, func(a, b *resourceapi.Device) int {
+			if order := cmp.Compare(u.memory(a), u.memory(b)); order != 0 {
+				return order
+			}
+			return cmp.Compare(u.Size(a), u.Size(b))
+		})
+	}
+	return u.largest
+}
+
+// memory is a device's capacity of that name in bytes, 0 if it has none.
+func (u *Unit) memory(device *resourceapi.Device) float64 {
+	_, capacity := MemoryOf(u.Driver, device)
+	return capacity.Value.AsApproximateFloat64()
+}
+
+// MemoryOf is a device's capacity "memory" and its name as the device writes it; nothing
+// if it has none.
+func MemoryOf(driver string, device *resourceapi.Device) (resourceapi.QualifiedName, resourceapi.DeviceCapacity) {
+	for _, name := range []resourceapi.QualifiedName{"memory", resourceapi.QualifiedName(driver + "/memory")} {
+		if capacity, has := device.Capacity[name]; has {
+			return name, capacity
+		}
+	}
+	return "", resourceapi.DeviceCapacity{}
+}
+
+// Size is the fraction of a unit that a device takes, up to 1: its average fraction of the counters.
+func (u *Unit) Size(device *resourceapi.Device) float64 {
+	if len(u.Counters) == 0 {
+		return 1
+	}
+	// Integers give the same sum in any map iteration order.
+	const scale = 1 << 40
+	var sum int64
+	for name, counter := range device.ConsumesCounters[0].Counters {
+		sum += int64(scale * min(1, noderesources.Ratio(counter.Value, u.Counters[name].Value)))
+	}
+	return float64(sum) / scale / float64(len(u.Counters))
+}
+
+// Holdings are what is taken of each unit, by device: the sum of shares, nil for an
+// exclusive device.
+type Holdings map[*Unit]map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity
+
+// Hold sorts held devices by unit, and ignores those that are not in the set.
+func (s *Set) Hold(all []Held) Holdings {
+	h := Holdings{}
+	for _, t := range all {
+		u := s.ByDevice[t.ID]
+		if u == nil {
+			continue
+		}
+		if h[u] == nil {
+			h[u] = map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity{}
+		}
+		consumed := h[u][t.ID]
+		if t.Consumed != nil {
+			consumed = noderesources.Plus(consumed, t.Consumed)
+		}
+		h[u][t.ID] = consumed
+	}
+	return h
+}
+
+// Memory is the sum of the memory of all units in bytes, which tells small GPUs from
+// large ones.
+func (s *Set) Memory() float64 {
+	sum := 0.0
+	for _, u := range s.Units {
+		sum += u.memory(u.Whole())
+	}
+	return sum
+}
+
+// Left is how many units are left, counting a partly used unit as a fraction.
+func (s *Set) Left(h Holdings) float64 {
+	sum := 0.0
+	for _, u := range s.Units {
+		used := 0.0
+		for i, device := range u.Devices {
+			consumed, is := h[u][u.IDs[i]]
+			if !is {
+				continue
+			}
+			part := 1.0
+			if consumed != nil {
+				part = Share(device, consumed)
+			}
+			used += part * u.Size(device)
+		}
+		sum += max(0, 1-used)
+	}
+	return sum
+}
+
+// Share is the fraction of a device that is consumed, measured on its scarcest capacity.
+func Share(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity) float64 {
+	most := 0.0
+	for name, amount := range consumed {
+		most = max(most, noderesources.Ratio(amount, device.Capacity[name].Value))
+	}
+	return min(1, most)
+}
+
+// ReplicasOf is how many claims that name no amounts share a device, 0 if each gets all of it.
+func ReplicasOf(device *resourceapi.Device) int {
+	return int(ptr.Deref(device.Attributes[devicemodel.AttributeReplicas].IntValue, 0))
+}
+
+// kindAttributes say what a device is; the first one that a device has is used.
+var kindAttributes = []string{"profile", "productName", "model", "type"}
+
+// KindOf says in a word or two what a device is.
+func KindOf(driver string, device *resourceapi.Device) string {
+	for _, name := range kindAttributes {
+		for _, qualified := range []string{name, driver + "/" + name} {
+			if value := device.Attributes[resourceapi.QualifiedName(qualified)].StringValue; value != nil && *value != "" {
+				return *value
+			}
+		}
+	}
+	return "device of " + driver
+}
+
+// Find looks up a device by its driver and name, nil if it is not in this set.
+func (s *Set) Find(id schedulerapi.DeviceID) *resourceapi.Device {
+	u := s.ByDevice[id]
+	if u == nil {
+		return nil
+	}
+	return u.Devices[slices.Index(u.IDs, id)]
+}

@@ -1,0 +1,151 @@
+// Package noderesources counts what pods take from a node apart from devices: requests, volumes
+// and host ports.
+package noderesources
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	resourcehelper "k8s.io/component-helpers/resource"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
+)
+
+// IsExtended says whether a resource is one that no kubelet knows by itself, or the
+// implicit name of a class.
+func IsExtended(name corev1.ResourceName) bool {
+	text := string(name)
+	if strings.HasPrefix(text, resourceapi.ResourceDeviceClassPrefix) {
+		return true
+	}
+	return strings.Contains(text, "/") && !strings.Contains(text, corev1.ResourceDefaultNamespacePrefix)
+}
+
+// LeftOver is what is left of the resources that a node limits.
+func LeftOver(allocatable, used corev1.ResourceList) corev1.ResourceList {
+	if len(allocatable) == 0 {
+		return nil
+	}
+	left := corev1.ResourceList{}
+	for _, name := range slices.Sorted(maps.Keys(allocatable)) {
+		quantity := allocatable[name].DeepCopy()
+		quantity.Sub(used[name])
+		left[name] = quantity
+	}
+	return left
+}
+
+// RequestsOf is what a pod takes from a node: what its containers request, and one pod.
+func RequestsOf(pod *corev1.Pod) corev1.ResourceList {
+	// For a pod that runs, the kubelet may know better than the spec (KEP-1287).
+	requests := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{UseStatusResources: pod.Spec.NodeName != ""})
+	requests[corev1.ResourcePods] = *resource.NewQuantity(1, resource.DecimalSI)
+	return requests
+}
+
+// WithoutExtended deletes the extended resources from requests.
+func WithoutExtended(requests corev1.ResourceList) corev1.ResourceList {
+	maps.DeleteFunc(requests, func(name corev1.ResourceName, _ resource.Quantity) bool { return IsExtended(name) })
+	return requests
+}
+
+// Load is what pods take from a node, apart from devices. It is not changed once it is made.
+type Load struct {
+	Requests corev1.ResourceList
+	Volumes  []volumes.Attachment
+	Ports    []corev1.ContainerPort
+}
+
+// LoadOf is the load of one pod with these volumes.
+func LoadOf(pod *corev1.Pod, attachments []volumes.Attachment) Load {
+	return Load{RequestsOf(pod), attachments, HostPorts(pod)}
+}
+
+// With returns the sum of two loads.
+func (l Load) With(more Load) Load {
+	return Load{Plus(l.Requests, more.Requests), slices.Concat(l.Volumes, more.Volumes), slices.Concat(l.Ports, more.Ports)}
+}
+
+// Need is a request, and its sum with what is used.
+type Need struct {
+	name         corev1.ResourceName
+	request, sum resource.Quantity
+}
+
+// Needs are sorted by name.
+type Needs []Need
+
+// NeedsOf adds requests to what is used.
+func NeedsOf(requests, used corev1.ResourceList) Needs {
+	all := make(Needs, 0, len(requests))
+	for name, request := range requests {
+		if !request.IsZero() {
+			sum := request.DeepCopy()
+			sum.Add(used[name])
+			all = append(all, Need{name, request, sum})
+		}
+	}
+	slices.SortFunc(all, func(a, b Need) int { return cmp.Compare(a.name, b.name) })
+	return all
+}
+
+// Lacking is the first need that is not met, nil if all are.
+func (all Needs) Lacking(allocatable corev1.ResourceList, unlimited []corev1.ResourceName) *Need {
+	for i := range all {
+		if total, named := allocatable[all[i].name]; all[i].sum.Cmp(total) > 0 && (named || !slices.Contains(unlimited, all[i].name)) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// Shortage describes the result of Lacking in words.
+func (all Needs) Shortage(allocatable corev1.ResourceList, unlimited []corev1.ResourceName) string {
+	n := all.Lacking(allocatable, unlimited)
+	if n == nil {
+		return ""
+	}
+	total, named := allocatable[n.name]
+	switch {
+	case !named:
+		return fmt.Sprintf("it has no allocatable %s", n.name)
+	case n.name == corev1.ResourcePods:
+		return fmt.Sprintf("it has room for %s pods, all taken", total.String())
+	}
+	left := total.DeepCopy()
+	left.Add(n.request)
+	left.Sub(n.sum)
+	return fmt.Sprintf("%s: %s of %s left, %s wanted", n.name, left.String(), total.String(), n.request.String())
+}
+
+// IsSidecar says whether an init container lives as long as its pod.
+func IsSidecar(c corev1.Container) bool {
+	return c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
+}
+
+// Plus adds quantities of the same name; neither map is changed.
+func Plus[K ~string](a, b map[K]resource.Quantity) map[K]resource.Quantity {
+	sum := map[K]resource.Quantity{}
+	for _, quantities := range []map[K]resource.Quantity{a, b} {
+		for name, quantity := range quantities {
+			total := sum[name]
+			total.Add(quantity)
+			sum[name] = total
+		}
+	}
+	return sum
+}
+
+// Ratio is a part as a fraction of the whole, 0 if the whole is zero.
+func Ratio(part, whole resource.Quantity) float64 {
+	if whole.IsZero() {
+		return 0
+	}
+	return part.AsApproximateFloat64() / whole.AsApproximateFloat64()
+}

@@ -1,0 +1,40 @@
+package noderesources
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// anyAddress is the host IP of a port that is bound on all addresses.
+const anyAddress = "0.0.0.0"
+
+// HostPorts returns the host ports of the containers that live as long as the pod.
+func HostPorts(pod *corev1.Pod) []corev1.ContainerPort {
+	var ports []corev1.ContainerPort
+	for i, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		for _, p := range c.Ports {
+			if pod.Spec.HostNetwork {
+				p.HostPort = p.ContainerPort
+			}
+			if p.HostPort != 0 && (i >= len(pod.Spec.InitContainers) || IsSidecar(c)) {
+				ports = append(ports, corev1.ContainerPort{HostPort: p.HostPort, HostIP: cmp.Or(p.HostIP, anyAddress), Protocol: cmp.Or(p.Protocol, corev1.ProtocolTCP)})
+			}
+		}
+	}
+	return ports
+}
+
+// PortConflict names a wanted port that is taken, empty if there is none.
+func PortConflict(wanted, taken []corev1.ContainerPort) string {
+	for _, a := range wanted {
+		for _, b := range taken {
+			if a.HostPort == b.HostPort && a.Protocol == b.Protocol && (a.HostIP == b.HostIP || a.HostIP == anyAddress || b.HostIP == anyAddress) {
+				return fmt.Sprintf("host port %d is taken", a.HostPort)
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,129 @@
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+)
+
+// launchOption is one way to get a node: an instance type in one offering, and in one domain of each
+// topology that pods care about. To the allocator it is an instance type of its own.
+type launchOption struct {
+	allocator.InstanceType
+	instanceType *InstanceType
+	offering     Offering
+	// index is its position among all options, by preference.
+	index    int
+	hardware *hardware
+	// node has the taints, and the labels that can have only one value.
+	node *corev1.Node
+	// room is what is left of a node after DaemonSet pods.
+	room    corev1.ResourceList
+	charges []quotaCharge
+}
+
+// hardware is the devices of all instance types that share one list of templates.
+type hardware struct {
+	templates []allocator.Template
+	devices   *deviceset.Set
+	memory    float64
+}
+
+// newNodeHostname stands for the name that a new node will have, which no pod can ask for yet.
+const newNodeHostname = "apportion-new-node"
+
+func (c *cluster) hardwareOf(it *InstanceType) *hardware {
+	key := hardwareKey{length: len(it.Templates)}
+	if key.length > 0 {
+		key.first = &it.Templates[0]
+	}
+	if c.hardware[key] == nil {
+		h := &hardware{templates: taintTemplates(it.Templates, c.in.TaintRules)}
+		h.devices = deviceset.New(deviceset.OfTemplates(h.templates))
+		h.memory = h.devices.Memory()
+		c.hardware[key] = h
+	}
+	return c.hardware[key]
+}
+
+type hardwareKey struct {
+	first  *allocator.Template
+	length int
+}
+
+// makeOptions lists all options, preferred ones first.
+func (c *cluster) makeOptions() {
+	selected := c.selectedKeys()
+	for _, it := range c.in.InstanceTypes {
+		offerings := it.Offerings
+		if len(offerings) == 0 {
+			offerings = []Offering{{}}
+		}
+		for _, offering := range offerings {
+			if offering.Price == nil && it.Price > 0 {
+				offering.Price = &it.Price
+			}
+			for _, labels := range split(labelsOf(it, offering, selected), c.topologyKeys) {
+				c.options = append(c.options, c.newOption(it, offering, labels))
+			}
+		}
+	}
+	slices.SortStableFunc(c.options, compareOptions)
+	for i, o := range c.options {
+		o.index, o.Name = i, strconv.Itoa(i)
+	}
+}
+
+func (c *cluster) newOption(it *InstanceType, offering Offering, labels map[string][]string) *launchOption {
+	o := &launchOption{instanceType: it, offering: offering, hardware: c.hardwareOf(it), node: &corev1.Node{}}
+	o.Labels, o.Templates = labels, o.hardware.templates
+	o.node.Name, o.node.Labels, o.node.Spec.Taints = newNodeHostname, map[string]string{}, it.Taints
+	for key, values := range labels {
+		if len(values) == 1 {
+			o.node.Labels[key] = values[0]
+		}
+	}
+	o.room = noderesources.LeftOver(it.Allocatable, c.daemonRequests(o.node, nil))
+	if offering.Count != nil {
+		o.charges = append(o.charges, quotaCharge{"reservation " + offering.Reservation + " of " + it.Name, 1, float64(*offering.Count)})
+	}
+	if it.Pool != nil {
+		for _, name := range slices.Sorted(maps.Keys(it.Pool.Limits)) {
+			quota := fmt.Sprintf("the limit of NodePool %s on %s", it.Pool.Name, name)
+			o.charges = append(o.charges, quotaCharge{quota, amount(it.Capacity[name]), amount(it.Pool.Limits[name])})
+		}
+	}
+	return o
+}
+
+func amount(q resource.Quantity) float64 { return q.AsApproximateFloat64() }
+
+func (o *launchOption) pool() NodePool {
+	if o.instanceType.Pool == nil {
+		return NodePool{}
+	}
+	return *o.instanceType.Pool
+}
+
+// compareOptions orders by the pool's weight, then by price, then the smallest first: by devices,
+// their memory, CPU and memory.
+func compareOptions(a, b *launchOption) int {
+	size := func(name corev1.ResourceName) int {
+		return cmp.Compare(amount(a.instanceType.Allocatable[name]), amount(b.instanceType.Allocatable[name]))
+	}
+	return cmp.Or(
+		cmp.Compare(b.pool().Weight, a.pool().Weight), cmp.Compare(a.price(), b.price()),
+		cmp.Compare(len(a.hardware.devices.Units), len(b.hardware.devices.Units)), cmp.Compare(a.hardware.memory, b.hardware.memory),
+		size(corev1.ResourceCPU), size(corev1.ResourceMemory), natural.Compare(a.instanceType.Name, b.instanceType.Name), cmp.Compare(a.pool().Name, b.pool().Name),
+	)
+}

@@ -1,0 +1,57 @@
+package simulate
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/allocator/gate"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+)
+
+// StartupTime is how long a new node is trusted to publish the devices of its instance type. An
+// older one that lacks some has lost them, or runs no driver.
+const StartupTime = 15 * time.Minute
+
+// SlicesPendingTaint keeps pods from a new node until its devices are published.
+const SlicesPendingTaint = "apportion.dev/slices-pending"
+
+// startupTaints go away by themselves while a node starts.
+var startupTaints = []string{SlicesPendingTaint, corev1.TaintNodeNotReady, "node.cloudprovider.kubernetes.io/uninitialized", "karpenter.sh/unregistered"}
+
+// startingAs is the instance type of a young node that has not published all its devices yet.
+func (c *cluster) startingAs(node *corev1.Node, own, wide []*resourceapi.ResourceSlice) *InstanceType {
+	if !node.CreationTimestamp.IsZero() && c.settings.Now.Sub(node.CreationTimestamp.Time) > StartupTime {
+		return nil
+	}
+	i := slices.IndexFunc(c.in.InstanceTypes, func(it *InstanceType) bool { return it.Name == node.Labels[corev1.LabelInstanceTypeStable] })
+	if i < 0 || c.settings.Starting != nil && !c.settings.Starting(node) {
+		return nil
+	}
+	if ready, _ := gate.Ready(node, c.in.InstanceTypes[i].Templates, slices.Concat(own, wide), nil); ready {
+		return nil
+	}
+	return c.in.InstanceTypes[i]
+}
+
+// start lets templates stand for a node's devices, and returns the slices of its other drivers.
+func (c *cluster) start(t *target, it *InstanceType, own []*resourceapi.ResourceSlice) (others []*resourceapi.ResourceSlice) {
+	t.starting = []*allocator.InstanceType{{Name: it.Name, Templates: c.hardwareOf(it).templates}}
+	t.node = t.node.DeepCopy()
+	t.node.Spec.Taints = slices.DeleteFunc(t.node.Spec.Taints, func(taint corev1.Taint) bool { return slices.Contains(startupTaints, taint.Key) })
+	t.load.Requests = noderesources.Plus(t.load.Requests, c.daemonRequests(t.node, t.running))
+	if len(t.volumeLimits) == 0 {
+		t.volumeLimits = it.VolumeLimits
+	}
+	for _, slice := range own {
+		if slices.ContainsFunc(it.Templates, func(template allocator.Template) bool { return template.Driver == slice.Spec.Driver }) {
+			c.starting = append(c.starting, slice)
+		} else {
+			others = append(others, slice)
+		}
+	}
+	return others
+}

@@ -1,0 +1,65 @@
+package simulate
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+)
+
+// freeStranded does what kube-scheduler's PostFilter does for a pod that it cannot place: it
+// deletes the claim that an earlier attempt made for extended resources, and deallocates claims
+// that nobody else uses if no node that reaches their devices will take the pod.
+func (c *cluster) freeStranded() {
+	pending, wanting := map[types.UID]bool{}, map[types.NamespacedName][]*corev1.Pod{}
+	for _, pod := range c.in.Pods {
+		if Pending(pod) {
+			pending[pod.UID] = true
+			for _, name := range ClaimNames(pod) {
+				wanting[name] = append(wanting[name], pod)
+			}
+		}
+	}
+	var claims []*resourceapi.ResourceClaim
+	for _, claim := range c.in.Claims {
+		if owner := metav1.GetControllerOfNoCopy(claim); owner != nil && pending[owner.UID] && claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] == "true" {
+			continue
+		}
+		if pods := wanting[podclaims.NameOf(claim)]; len(pods) > 0 && c.stranded(claim, pods) {
+			claim = deallocated(claim)
+		}
+		claims = append(claims, claim)
+	}
+	c.in.Claims = claims
+}
+
+func (c *cluster) stranded(claim *resourceapi.ResourceClaim, pods []*corev1.Pod) bool {
+	allocation, users := claim.Status.Allocation, claim.Status.ReservedFor
+	inUse := len(users) > 1 || len(users) == 1 && !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == users[0].UID })
+	if allocation == nil || allocation.NodeSelector == nil || inUse {
+		return false
+	}
+	for _, t := range c.nodes {
+		if reaches, err := corehelpers.MatchNodeSelectorTerms(t.node, allocation.NodeSelector); err != nil || !reaches {
+			continue
+		}
+		for _, pod := range pods {
+			state := &podState{pod: pod, affinity: nodeaffinity.GetRequiredNodeAffinity(pod)}
+			if t.refusal(state, noderesources.WithoutExtended(noderesources.RequestsOf(pod))) == "" {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func deallocated(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
+	return &resourceapi.ResourceClaim{ObjectMeta: claim.ObjectMeta, Spec: claim.Spec}
+}
