@@ -213,8 +213,7 @@ func (o *Objects) add(raw []byte, listed *metav1.TypeMeta, where, namespace stri
 		name = head.Metadata.GenerateName
 	}
 	if !known(head.TypeMeta) {
-		o.Ignored = append(o.Ignored, Ignored{Kind: head.Kind, Name: name})
-		return nil
+		return o.addOther(head.TypeMeta, name, raw, where, namespace)
 	}
 	if err := o.budget.object(raw); err != nil {
 		return fmt.Errorf("%s: %w", where, err)

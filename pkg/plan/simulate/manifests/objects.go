@@ -23,6 +23,8 @@ type Objects struct {
 	UsedNamespaces []string
 	// Ignored are objects of other kinds.
 	Ignored []Ignored
+	// Unplanned are objects that ask for GPUs and whose pods cannot be predicted.
+	Unplanned []Unplanned
 
 	workloads []workload
 	// missingClasses are PriorityClasses that pods name.
@@ -37,6 +39,9 @@ type Objects struct {
 type Ignored struct {
 	Kind, Name string
 }
+
+// Unplanned is an object that asks for GPUs and whose pods cannot be predicted.
+type Unplanned = simulate.Unplanned
 
 // Warnings say what else there is to know about the files, in one line each.
 func (o *Objects) Warnings() []string {

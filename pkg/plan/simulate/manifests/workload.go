@@ -21,6 +21,12 @@ type workload struct {
 	start, pods int32
 }
 
+// addOther takes an object of a kind outside the scheme.
+func (o *Objects) addOther(meta metav1.TypeMeta, name string, _ []byte, _, _ string) error {
+	o.Ignored = append(o.Ignored, Ignored{Kind: meta.Kind, Name: name})
+	return nil
+}
+
 // workloadOf reads how many pods a workload has at once.
 func workloadOf(object runtime.Object) workload {
 	switch w := object.(type) {
