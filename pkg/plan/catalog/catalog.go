@@ -43,6 +43,10 @@ type InstanceType struct {
 	// PCIeRoots are groups of GPUs that share a PCIe root complex. GPUs are counted from
 	// 0 in the order of PCI addresses. Nothing is known of those that are in no group.
 	PCIeRoots [][]int
+	// CPUs is the number of virtual CPUs, and MemoryMiB the machine's memory, as its cloud states
+	// them; 0 if unknown.
+	CPUs      int
+	MemoryMiB int64
 }
 
 // MaxGPUs is how many GPUs an instance type may have.

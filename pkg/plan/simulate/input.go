@@ -70,6 +70,11 @@ type InstanceType struct {
 	Pool *NodePool
 	// Capacity is what one node counts against the pool's limits.
 	Capacity corev1.ResourceList
+	// Cloud is the cloud that offers it, as in the catalog. A type without one goes with any cloud.
+	Cloud string
+	// LastResort marks a type that few would want unasked: one with a virtual GPU or Arm processors
+	// that the user did not name.
+	LastResort bool
 }
 
 // Resources that an instance type's capacity has in addition to its allocatable.
