@@ -81,12 +81,8 @@ func (p *Provisioner) fail(now time.Time, known *progress, pods []*corev1.Pod, r
 	if reason == NodeNotReady {
 		b = p.leftOut[offering].longer(now)
 	}
-	for _, r := range known.claim.Spec.Requirements {
-		for _, name := range r.Values {
-			if r.Key == corev1.LabelInstanceTypeStable {
-				p.leftOut[offeringKey{offering.pool, name, offering.zone, offering.capacityType}] = b
-			}
-		}
+	for _, key := range offeringsOf(known.claim) {
+		p.leftOut[key] = b
 	}
 	return Event{reason, fmt.Sprintf("NodeClaim %s (%s) %s; that offering is left out for %s", known.claim.Name, offering, what, b.length), aboutPods(pods...)}
 }
@@ -204,4 +200,9 @@ func uids(pods []*corev1.Pod) string {
 		all = append(all, string(pod.UID))
 	}
 	return strings.Join(all, ",")
+}
+
+// paused says whether an offering is left out after a failure.
+func (p *Provisioner) paused(now time.Time, key offeringKey) bool {
+	return now.Before(p.leftOut[key].until)
 }

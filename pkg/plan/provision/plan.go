@@ -2,14 +2,12 @@ package provision
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
@@ -86,22 +84,6 @@ func (r *round) complain(about []corev1.ObjectReference, reason Reason, message 
 	r.told[uid] = message
 }
 
-func (r *round) readPools(in *simulate.Input) {
-	for _, pool := range r.cluster.NodePools {
-		if pool.Labels[PoolLabel] != "true" || pool.DeletionTimestamp != nil {
-			continue
-		}
-		about := aboutKarpenter("NodePool", pool.Name, pool.UID)
-		types, err := r.typesOf(r.cluster, pool)
-		if err != nil {
-			r.complain(about, Misconfigured, "It is not used: "+err.Error())
-		} else if len(types) == 0 {
-			r.complain(about, Misconfigured, "Its requirements allow none of the provisioner's instance types and offerings")
-		}
-		r.pools[pool.Name], in.InstanceTypes = pool, append(in.InstanceTypes, types...)
-	}
-}
-
 // readNodes adds the nodes that are coming, and takes out those that are going.
 func (r *round) readNodes(in *simulate.Input) {
 	for _, node := range in.Nodes {
@@ -129,30 +111,6 @@ func (r *round) readNodes(in *simulate.Input) {
 		}
 	}
 	in.Nodes = slices.Collect(maps.Values(r.nodes)) // A plan sorts them.
-}
-
-// reservedNode is a NodeClaim's node as its pods will find it.
-func (r *round) reservedNode(claim *karpenterv1.NodeClaim, node *corev1.Node) *corev1.Node {
-	if node == nil || !claim.Is(karpenterv1.Initialized) {
-		it, name := r.typeOf(claim), claim.Name
-		if node != nil {
-			name = node.Name
-		}
-		// The plan took storage as unlimited unless the instance type names it.
-		room := corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Ei")}
-		maps.Copy(room, it.Allocatable)
-		node = &corev1.Node{Spec: corev1.NodeSpec{Taints: slices.Concat(claim.Spec.Taints, it.Taints)}, Status: corev1.NodeStatus{Allocatable: room}}
-		node.Name, node.Labels = name, labelsOf(claim)
-		node.Labels[corev1.LabelHostname], node.Labels[corev1.LabelOSStable] = name, string(corev1.Linux)
-		for key, values := range it.Labels {
-			if len(values) == 1 {
-				node.Labels[key] = values[0]
-			}
-		}
-	}
-	node.Spec.Taints = slices.DeleteFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == simulate.SlicesPendingTaint })
-	r.nodes[node.Name] = node
-	return node
 }
 
 // toPlan notes that a pod is planned for, and returns it as it would be on a new node.
@@ -213,28 +171,6 @@ func (r *round) useNodes(plan *simulate.Plan) {
 			if more := tolerating(pod, r.nodes[n.Name].Spec.Taints); more != nil {
 				r.steps = append(r.steps, Step{Tolerate: more})
 			}
-		}
-	}
-}
-
-func (r *round) makeNodes(plan *simulate.Plan) {
-	for i := range plan.NodeClaims {
-		planned := &plan.NodeClaims[i]
-		pods := r.newcomers(planned.Pods)
-		claim := nodeClaim(r.nameOf(planned, pods), r.pools[planned.Pool], planned, pods)
-		message := fmt.Sprintf("NodeClaim %s is made for it: %s", claim.Name, offeringOf(claim))
-		r.steps = append(r.steps, Step{Create: claim, Event: Event{NodePlanned, message, aboutPods(pods...)}})
-	}
-}
-
-// nameOf gives the same name to the same node for the same pods, so the API server refuses a duplicate. A
-// listed NodeClaim of that name is done with these pods, or they would not have been planned for.
-func (r *round) nameOf(planned *simulate.NodeClaim, pods []*corev1.Pod) string {
-	for try := 0; ; try++ {
-		hash := sha256.Sum256(fmt.Appendln(nil, try, planned.Pool, planned.InstanceType, planned.Labels[corev1.LabelTopologyZone], planned.Labels[simulate.CapacityTypeLabel], uids(pods)))
-		name := fmt.Sprintf("%s-%x", strings.TrimRight(planned.Pool[:min(len(planned.Pool), 40)], ".-"), hash[:6])
-		if !slices.ContainsFunc(r.cluster.NodeClaims, func(c *karpenterv1.NodeClaim) bool { return c.Name == name }) {
-			return name
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -49,7 +48,7 @@ func (p *Provisioner) typesOf(c *Cluster, pool *karpenterv1.NodePool) ([]*simula
 				o.Count, launched[key] = new(*o.Count-used), launched[key]-used
 			}
 			key.pool = pool.Name
-			o.Unavailable = o.Unavailable || c.Now.Before(p.leftOut[key].until)
+			o.Unavailable = o.Unavailable || slices.ContainsFunc(key.andWider(), func(k offeringKey) bool { return p.paused(c.Now, k) })
 			if allows(pool, corev1.LabelTopologyZone, o.Zone) && allows(pool, simulate.CapacityTypeLabel, o.CapacityType) {
 				it.Offerings = append(it.Offerings, o)
 			}
@@ -138,58 +137,18 @@ func allows(pool *karpenterv1.NodePool, key, value string) bool {
 	return true
 }
 
-// nodeClaim builds the NodeClaim for a planned node.
-func nodeClaim(name string, pool *karpenterv1.NodePool, planned *simulate.NodeClaim, pods []*corev1.Pod) *karpenterv1.NodeClaim {
-	zone, capacityType := planned.Labels[corev1.LabelTopologyZone], planned.Labels[simulate.CapacityTypeLabel]
-	template, version := pool.Spec.Template, karpenterv1.GroupVersion.String()
-	claim := &karpenterv1.NodeClaim{
-		TypeMeta: metav1.TypeMeta{APIVersion: version, Kind: "NodeClaim"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name:            name,
-			Labels:          labels.Merge(template.Labels, labels.Set{karpenterv1.NodePoolLabel: pool.Name, OwnLabel: "true", ReservedLabel: "true"}),
-			Annotations:     labels.Merge(template.Annotations, labels.Set{PodsAnnotation: uids(pods), simulate.DoNotDisrupt: "true"}),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: version, Kind: "NodePool", Name: pool.Name, UID: pool.UID}},
-		},
-		Spec: template.Spec,
-	}
-	if template.Annotations[simulate.DoNotDisrupt] == "true" {
-		claim.Annotations[KeepAnnotation] = "true"
-	}
-	spec := &claim.Spec
-	spec.Taints = append(slices.Clip(spec.Taints), corev1.Taint{Key: ReservedTaint, Value: name, Effect: corev1.TaintEffectNoSchedule})
-	if !slices.ContainsFunc(spec.StartupTaints, func(t corev1.Taint) bool { return t.Key == simulate.SlicesPendingTaint }) {
-		spec.StartupTaints = append(slices.Clip(spec.StartupTaints), corev1.Taint{Key: simulate.SlicesPendingTaint, Effect: corev1.TaintEffectNoSchedule})
-	}
-	// Never nvidia.com/gpu: Karpenter would wait for it to appear among the node's allocatable.
-	spec.Resources.Requests = corev1.ResourceList{"cpu": *planned.Requests.Cpu(), "memory": *planned.Requests.Memory(), "pods": *planned.Requests.Pods()}
-	for name, quantity := range planned.Requests {
-		// Providers attach some devices, such as EFA, only if they are requested.
-		if strings.Contains(string(name), "/") && name != nvidiaGPU {
-			spec.Resources.Requests[name] = quantity
+func (r *round) readPools(in *simulate.Input) {
+	for _, pool := range r.cluster.NodePools {
+		if pool.Labels[PoolLabel] != "true" || pool.DeletionTimestamp != nil {
+			continue
 		}
-	}
-
-	chosen := map[string][]string{corev1.LabelTopologyZone: {zone}, simulate.CapacityTypeLabel: {capacityType}}
-	for _, key := range planned.RequiredLabels {
-		chosen[key] = []string{planned.Labels[key]}
-	}
-	chosen[corev1.LabelInstanceTypeStable] = append([]string{planned.InstanceType}, planned.Fallbacks...)
-	spec.Requirements = slices.DeleteFunc(slices.Clone(spec.Requirements), func(r corev1.NodeSelectorRequirement) bool { return chosen[r.Key] != nil })
-	for _, key := range slices.Sorted(maps.Keys(chosen)) {
-		spec.Requirements = append(spec.Requirements, corev1.NodeSelectorRequirement{Key: key, Operator: corev1.NodeSelectorOpIn, Values: chosen[key]})
-	}
-	for _, r := range spec.Requirements {
-		if value, has := planned.Labels[r.Key]; has && !setByProvider(r.Key) {
-			claim.Labels[r.Key] = value
+		about := aboutKarpenter("NodePool", pool.Name, pool.UID)
+		types, err := r.typesOf(r.cluster, pool)
+		if err != nil {
+			r.complain(about, Misconfigured, "It is not used: "+err.Error())
+		} else if len(types) == 0 {
+			r.complain(about, Misconfigured, "Its requirements allow none of the provisioner's instance types and offerings")
 		}
+		r.pools[pool.Name], in.InstanceTypes = pool, append(in.InstanceTypes, types...)
 	}
-	return claim
-}
-
-// setByProvider says whether a label comes with the launch, as opposed to an administrator's own.
-func setByProvider(key string) bool {
-	domain, _, _ := strings.Cut(key, "/")
-	return strings.HasPrefix(domain, "karpenter.") || strings.HasPrefix(domain, "topology.") || slices.Contains([]string{
-		"kubernetes.io", "node.kubernetes.io", "eks.amazonaws.com", "kubernetes.azure.com",
-	}, domain)
 }

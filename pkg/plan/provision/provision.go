@@ -10,9 +10,6 @@
 package provision
 
 import (
-	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -61,33 +58,6 @@ const (
 	// What a terminating pod holds counts as free within soonTime of the end of its grace period.
 	soonTime = 2 * time.Minute
 )
-
-// Options are an administrator's choices.
-type Options struct {
-	// InstanceTypes are all that the cloud has, as far as the provisioner knows.
-	InstanceTypes []*simulate.InstanceType
-	// ExtendedResources also serves pods without claims that ask for a DeviceClass's resource.
-	ExtendedResources bool
-	// Consolidate removes nodes whose pods fit elsewhere, once they are ConsolidateAfter old.
-	Consolidate      bool
-	ConsolidateAfter time.Duration
-}
-
-// Validate refuses instance types that say too little to spend money on.
-func (o Options) Validate() error {
-	if len(o.InstanceTypes) == 0 {
-		return errors.New("there are no instance types: list those that may be launched")
-	}
-	for _, it := range o.InstanceTypes {
-		if it.Allocatable.Cpu().IsZero() || it.Allocatable.Memory().IsZero() || it.Allocatable.Pods().IsZero() {
-			return fmt.Errorf("instance type %s: give cpu, memory and pods as its allocatable", it.Name)
-		}
-		if len(it.Offerings) == 0 || slices.ContainsFunc(it.Offerings, func(o simulate.Offering) bool { return o.Zone == "" }) {
-			return fmt.Errorf("instance type %s: give its offerings, each with a zone and a capacityType", it.Name)
-		}
-	}
-	return nil
-}
 
 // Cluster is a snapshot of the cluster. The provisioner may change its objects.
 type Cluster struct {
@@ -161,8 +131,6 @@ type Provisioner struct {
 	told  map[types.UID]string
 	batch batch
 }
-
-type offeringKey struct{ pool, instanceType, zone, capacityType string }
 
 type backoff struct {
 	until  time.Time
@@ -241,38 +209,6 @@ func (c *Cluster) nodeOf(claim *karpenterv1.NodeClaim) *corev1.Node {
 		}
 	}
 	return nil
-}
-
-// labelsOf returns the labels of a NodeClaim's node, or the preferred ones if it is not launched yet.
-func labelsOf(claim *karpenterv1.NodeClaim) map[string]string {
-	labels := map[string]string{}
-	for _, r := range claim.Spec.Requirements {
-		if r.Operator == corev1.NodeSelectorOpIn && len(r.Values) > 0 {
-			labels[r.Key] = r.Values[0]
-		}
-	}
-	maps.Copy(labels, claim.Labels)
-	return labels
-}
-
-func offeringOf(claim *karpenterv1.NodeClaim) offeringKey {
-	l := labelsOf(claim)
-	return offeringKey{l[karpenterv1.NodePoolLabel], l[corev1.LabelInstanceTypeStable], l[corev1.LabelTopologyZone], l[simulate.CapacityTypeLabel]}
-}
-
-func (k offeringKey) String() string {
-	return fmt.Sprintf("%s, %s in %s, NodePool %s", k.instanceType, k.capacityType, k.zone, k.pool)
-}
-
-// typeOf is a NodeClaim's instance type; an empty one if that is not known.
-func (p *Provisioner) typeOf(claim *karpenterv1.NodeClaim) *simulate.InstanceType {
-	name := offeringOf(claim).instanceType
-	for _, it := range p.options.InstanceTypes {
-		if it.Name == name {
-			return it
-		}
-	}
-	return &simulate.InstanceType{}
 }
 
 func aboutPods(pods ...*corev1.Pod) []corev1.ObjectReference {
