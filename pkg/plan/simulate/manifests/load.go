@@ -3,6 +3,7 @@ package manifests
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +16,10 @@ import (
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/internal/userfile"
 )
 
 // Options say how files are read.
@@ -36,11 +40,22 @@ type Options struct {
 // Load reads files, folders and, for "-", standard input. In a folder it reads the files that end
 // in .yaml, .yml or .json, as kubectl does. Errors name the file, document and line.
 func Load(paths []string, options Options) (*Objects, error) {
+	return LoadContext(context.Background(), paths, options)
+}
+
+// ErrNoObjects is for input that has nothing but comments and empty lists.
+var ErrNoObjects = errors.New("no objects were read")
+
+// LoadContext is like [Load], and stops when ctx ends.
+func LoadContext(ctx context.Context, paths []string, options Options) (*Objects, error) {
 	o := &Objects{seen: map[string]string{}}
 	if options.Untrusted {
 		o.budget = &budget{}
 	}
 	for _, path := range paths {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		if path == "-" {
 			if err := o.read(cmp.Or(options.StdinName, "standard input"), options.Stdin, options.Namespace); err != nil {
 				return nil, err
@@ -238,4 +253,14 @@ func decode(raw []byte, meta metav1.TypeMeta) (runtime.Object, error) {
 		return nil, err
 	}
 	return newest(object)
+}
+
+// decodeInto decodes a part of an object whose kind is not in the scheme. It checks amounts, and
+// ignores unknown fields.
+func decodeInto(raw []byte, into any) error {
+	raw, err := userfile.Checked(raw, into)
+	if err != nil {
+		return err
+	}
+	return utiljson.Unmarshal(raw, into)
 }

@@ -32,6 +32,8 @@ type Objects struct {
 	// seen says where an object was first read.
 	seen   map[string]string
 	budget *budget
+	// notPending counts the pods of the files that are on a node or finished.
+	notPending int
 }
 
 // Ignored is an object that does not matter here, or one of a kind whose resulting pods cannot be
