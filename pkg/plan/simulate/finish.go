@@ -67,6 +67,7 @@ func (p *planner) finishNodeClaim(ctx context.Context, t *target) (NodeClaim, er
 			claim.Fallbacks = append(claim.Fallbacks, o.instanceType.Name)
 		}
 	}
+	claim.Leeway = leewayOf(t.options)
 	p.alloc.Forget(t.name)
 	return claim, nil
 }

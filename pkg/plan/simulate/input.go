@@ -113,6 +113,8 @@ type NodePool struct {
 	Weight int32
 	// Limits is how much the capacities of new nodes may add up to.
 	Limits corev1.ResourceList
+	// KeepDearTypes keeps instance types in the [Leeway] of its node claims whatever they cost.
+	KeepDearTypes bool
 }
 
 // Options control how a plan is made.

@@ -39,6 +39,8 @@ type NodeClaim struct {
 	// Fallbacks are survivors that may be launched instead: in the same pool, zone and capacity
 	// type, within [FallbackFactor] of the price, and no larger in anything that is limited.
 	Fallbacks []string `json:"fallbacks,omitempty"`
+	// Leeway is nil without a pool.
+	Leeway *Leeway `json:"-"`
 	// Requests are the sums of its pods' requests, without the resources that classes serve.
 	Requests corev1.ResourceList `json:"requests"`
 	// Labels are what the node needs for the plan to hold: those of its instance type,

@@ -79,7 +79,7 @@ func (p *planner) shortlist(open []*launchOption) (options []*launchOption, budg
 			budget, most = o.price(), worth
 		}
 	}
-	return slices.DeleteFunc(options, func(o *launchOption) bool { return o.price() > budget*FallbackFactor }), budget
+	return slices.DeleteFunc(options, func(o *launchOption) bool { return o.price() > budget*FallbackFactor && !o.pool().KeepDearTypes }), budget
 }
 
 // roughlyFilled is the value of the waiting pods that a node would take, going by their sizes.
