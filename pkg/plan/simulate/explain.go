@@ -13,6 +13,10 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
+// CandidatesOfPlan is how many candidates a plan examines for its pods without a place before it
+// becomes brief. All of them, for many pods in a large cluster, would be millions.
+const CandidatesOfPlan = 20_000
+
 // Explanation says where one pod fits, where it does not, and why.
 type Explanation struct {
 	Namespace string `json:"namespace"`

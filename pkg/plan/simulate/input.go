@@ -136,6 +136,16 @@ type Options struct {
 	Consolidate func(*corev1.Node) bool
 	// Cache makes later plans quicker; it may be nil.
 	Cache *allocator.Cache
+	// Progress is called before each pod of each stage, on the caller's goroutine; it may be nil.
+	Progress func(Progress)
+	// PodTimeLimit is how long the pods of one class, which ask for the same, may delay a plan beyond
+	// what ordinary pods take; 0 for no limit. All classes of a namespace together get three times as
+	// much to be examined, and again to be placed. Pods that exceed either are [NotPlaced] with
+	// TimedOut, and the others are planned. With a limit, a plan depends on the clock.
+	PodTimeLimit time.Duration
+	// MaxCandidates is how many candidates a pod that is [NotPlaced] keeps, different reasons first.
+	// With 0 it keeps all, until a plan has [CandidatesOfPlan]; later pods then keep a few.
+	MaxCandidates int
 }
 
 // Validate reports mistakes that the caller could have avoided, as [Make] and [Explain] do.

@@ -153,6 +153,10 @@ type NotPlaced struct {
 	// Like names an earlier pod of the namespace whose candidates are also this one's.
 	Like     string `json:"like,omitempty"`
 	Priority int32  `json:"priority,omitempty"`
+	// Omitted is how many more candidates there are than Candidates lists.
+	Omitted int `json:"omittedCandidates,omitempty"`
+	// TimedOut says that it was given up after [Options.PodTimeLimit]. It may fit.
+	TimedOut bool `json:"timedOut,omitempty"`
 }
 
 // Removal says where the pods of a node would go, or why it stays.

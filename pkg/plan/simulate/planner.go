@@ -92,7 +92,8 @@ func (p *planner) placeNominated(ctx context.Context) (others []*podState, err e
 
 // placeAll puts pods where a search finds room, and returns those that are left.
 func (p *planner) placeAll(ctx context.Context, pods []*podState, search func(context.Context, *currentPod) (*attempt, error)) (left []*podState, err error) {
-	for _, pod := range pods {
+	for i, pod := range pods {
+		p.cluster.report(StagePlacing, i, len(pods))
 		var found *attempt
 		if p.problem(pod) == "" {
 			if found, err = search(ctx, p.current(pod)); err != nil {
