@@ -218,9 +218,9 @@ func TestTheMapsWhatIfHasThePluginsSettings(t *testing.T) {
 map: {enabled: true}
 ignoreXIDs: [94]
 sharing: {replicas: 4, products: [{product: "NVIDIA L4*", maxShares: 2}]}
-partitions: {profiles: [1g.10gb, 3g.*], publishUnavailable: true}`))
+partitions: {profiles: [1g.10gb, 3g.*], publishUnavailable: true, wholeGPUsFirst: true}`))
 	args := only[*appsv1.Deployment](t, component(t, objects, "map")).Spec.Template.Spec.Containers[0].Args
-	want := []string{"--prometheus=", "--partition-profiles=1g.10gb,3g.*", "--sharing-replicas=4", `--sharing-products=[{"maxShares":2,"product":"NVIDIA L4*"}]`}
+	want := []string{"--prometheus=", "--partition-profiles=1g.10gb,3g.*", "--whole-gpus-first=true", "--sharing-replicas=4", `--sharing-products=[{"maxShares":2,"product":"NVIDIA L4*"}]`}
 	if diff := cmp.Diff(want, args[len(args)-len(want):]); diff != "" {
 		t.Errorf("the last arguments (-want +got):\n%s", diff)
 	}

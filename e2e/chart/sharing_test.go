@@ -39,6 +39,8 @@ func TestPolicyReachesThePlugin(t *testing.T) {
 		{"", map[string]string{}},
 		{"partitions: {enabled: false}", map[string]string{"NO_PARTITIONS": "true"}},
 		{"partitions: {profiles: [1g.10gb, 3g.*], publishUnavailable: true}", map[string]string{"PARTITION_PROFILES": "1g.10gb,3g.*", "PUBLISH_UNAVAILABLE_PARTITIONS": "true"}},
+		{"partitions: {wholeGPUsFirst: true}", map[string]string{"WHOLE_GPUS_FIRST": "true"}},
+		{"partitions: {wholeGPUsFirst: null}", map[string]string{}},
 		{"sharing: {enabled: false}", map[string]string{"NO_SHARES": "true"}},
 		{"sharing: {maxShares: 4, minMemory: 2Gi, reservedMemory: 512Mi}", map[string]string{
 			"SHARING_MAX_SHARES": "4", "SHARING_MIN_MEMORY": "2Gi", "SHARING_RESERVED_MEMORY": "512Mi",

@@ -14,7 +14,7 @@ const FleetName = "default"
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
-// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=2"
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=3"
 // +kubebuilder:subresource:status
 // +kubebuilder:validation:XValidation:rule="self.metadata.name == 'default'",message="a cluster has one GPUFleet, named default; use profiles for nodes that differ"
 // +kubebuilder:printcolumn:name=Nodes,type=integer,JSONPath=.status.nodes
@@ -142,6 +142,9 @@ type Partitions struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
 	Replicas []PartitionReplicas `json:"replicas,omitempty"`
+	// Whether a node's whole GPUs are published before its partitions, which saves kube-scheduler
+	// time. A request that matches both then gets a whole GPU.
+	WholeGPUsFirst *bool `json:"wholeGPUsFirst,omitempty"`
 }
 
 // PartitionReplicas is the time-slicing of the partitions of one MIG profile.

@@ -109,6 +109,9 @@ func addConfig(set *appsv1.DaemonSet, c fleet.NodeConfig) error {
 	if c.Partitions.Enabled != nil {
 		addFlag(set, "no-partitions", !*c.Partitions.Enabled)
 	}
+	if c.Partitions.WholeGPUsFirst != nil {
+		addFlag(set, "whole-gpus-first", *c.Partitions.WholeGPUsFirst)
+	}
 	if c.Sharing.Enabled != nil {
 		addFlag(set, "no-shares", !*c.Sharing.Enabled)
 	}

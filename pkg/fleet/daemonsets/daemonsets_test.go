@@ -48,6 +48,9 @@ func TestArgumentsOfTheLastDaemonSet(t *testing.T) {
 
 		"{health: {ignoreXIDs: [48]}, profiles: [{name: a, config: {health: {ignoreXIDs: [63]}}}]}": auto + " --ignore-xids=13,31 --ignore-xids=48 --ignore-xids=63",
 
+		"profiles: [{name: a, config: {partitions: {wholeGPUsFirst: true}}}]":  auto + " --whole-gpus-first=true",
+		"profiles: [{name: a, config: {partitions: {wholeGPUsFirst: false}}}]": auto + " --whole-gpus-first=false",
+
 		"profiles: [{name: a, config: {sharing: {replicas: 4, strategy: time-slicing, rename: true}, partitions: {strategy: single}}}]": auto +
 			" --sharing-replicas=4 --sharing-rename=true --sharing-strategy=time-slicing --partition-strategy=single",
 

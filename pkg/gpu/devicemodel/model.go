@@ -23,9 +23,9 @@ import (
 // Model is what one node publishes. It and all that its methods return must not
 // be modified.
 type Model struct {
-	// Devices are in publishing order, which is the order in which the scheduler tries them: by
-	// PCI address of the GPU, and within a GPU smallest first. All devices of one GPU are
-	// adjacent.
+	// Devices are by PCI address of the GPU, and within a GPU smallest first. All devices of one GPU
+	// are adjacent. Except under [Policy.WholeGPUsFirst], this is the publishing order, in which the
+	// scheduler tries them.
 	Devices []Device
 	// CounterSets has one set for each physical GPU that has devices, in the same
 	// order; none where the policy offers no partitions.
@@ -38,7 +38,8 @@ type Model struct {
 	// MIGStrategy is the policy's.
 	MIGStrategy MIGStrategy
 
-	byName map[string]int
+	byName         map[string]int
+	wholeGPUsFirst bool
 }
 
 // Device is one device with the facts that a driver needs to prepare it.
@@ -127,7 +128,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 
 	names := gpuNames(gpus)
 	domains := nvlinkDomains(node)
-	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}}
+	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst}
 	seen := map[string]string{}
 	shared := sharedMaps{}
 	for i, gpu := range gpus {
@@ -221,7 +222,7 @@ func (m *Model) Device(name string) (Device, bool) {
 	return m.Devices[i], true
 }
 
-// DevicesOf returns the devices of one physical GPU, in publishing order.
+// DevicesOf returns the devices of one physical GPU, smallest first.
 func (m *Model) DevicesOf(gpuUUID string) []Device {
 	var devices []Device
 	for _, d := range m.Devices {

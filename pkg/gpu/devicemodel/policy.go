@@ -43,6 +43,10 @@ type Policy struct {
 	// Profiles are the profiles offered for on-demand partitions; empty means all. An entry is
 	// a MIG profile as nvidia-smi shows it ("1g.10gb") or a pattern of path.Match ("3g.*").
 	Profiles []string
+	// WholeGPUsFirst publishes all whole GPUs of a node before its partitions, so that the scheduler
+	// finds a GPU without examining partitions. A request that matches both kinds then gets a whole
+	// GPU while there is one, instead of the smallest partition.
+	WholeGPUsFirst bool
 	// MIGStrategy says which extended resource partitions serve; empty means [MIGStrategyMixed].
 	MIGStrategy MIGStrategy
 	// PartitionReplicas are the profiles whose partitions are time-sliced, unless they serve

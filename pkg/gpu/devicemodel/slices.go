@@ -23,7 +23,8 @@ type Slice struct {
 // left out, as nobody could get them. A nil map publishes them all.
 //
 // The devices of one GPU share a slice, whose place depends on the model alone. So a change to
-// one GPU, or to which of its devices are held, rewrites one slice.
+// one GPU, or to which of its devices are held, rewrites one slice. Under [Policy.WholeGPUsFirst] only
+// its partitions share a slice: a claim still changes one slice, but a change to the GPU may change two.
 func (m *Model) Slices(held map[string]bool) []Slice { return m.SlicesWithWaiting(held, nil) }
 
 // SlicesWithWaiting is [Model.Slices] for a node that also knows of devices that are allocated to
@@ -51,12 +52,8 @@ func (m *Model) SlicesWithWaiting(held, waiting map[string]bool) []Slice {
 	}
 	var current []resourceapi.Device
 	places := 0 // in the current slice, including those of unpublished devices
-	for rest := m.Devices; len(rest) > 0; {
-		ofGPU := len(rest)
-		if i := slices.IndexFunc(rest, func(d Device) bool { return d.GPUUUID != rest[0].GPUUUID }); i > 0 {
-			ofGPU = i
-		}
-		for chunk := range slices.Chunk(rest[:ofGPU], maxDevicesPerSlice) {
+	for _, group := range m.groups() {
+		for chunk := range slices.Chunk(group, maxDevicesPerSlice) {
 			if places+len(chunk) > maxDevicesPerSlice {
 				result = append(result, Slice{Devices: current})
 				current, places = nil, 0
@@ -68,9 +65,25 @@ func (m *Model) SlicesWithWaiting(held, waiting map[string]bool) []Slice {
 				}
 			}
 		}
-		rest = rest[ofGPU:]
 	}
 	return append(result, Slice{Devices: current})
+}
+
+// groups returns the devices in publishing order, in the groups that are kept in one slice.
+func (m *Model) groups() [][]Device {
+	var first, others [][]Device
+	for rest := m.Devices; len(rest) > 0; {
+		ofGPU := rest
+		if i := slices.IndexFunc(rest, func(d Device) bool { return d.GPUUUID != rest[0].GPUUUID }); i > 0 {
+			ofGPU = rest[:i]
+		}
+		rest = rest[len(ofGPU):]
+		if last := len(ofGPU) - 1; m.wholeGPUsFirst && ofGPU[last].Partition == nil {
+			first, ofGPU = append(first, ofGPU[last:]), ofGPU[:last]
+		}
+		others = append(others, ofGPU)
+	}
+	return append(first, others...)
 }
 
 // Overdrawn returns the UUIDs of the GPUs that have too few counters for all the named devices at

@@ -88,6 +88,7 @@ func Bytes(name, value string, otherwise int64) (int64, error) {
 func Apply(p devicemodel.Policy, c fleet.NodeConfig) (devicemodel.Policy, error) {
 	p.NoPartitions = !ptr.Deref(c.Partitions.Enabled, !p.NoPartitions)
 	p.MIGStrategy = cmp.Or(devicemodel.MIGStrategy(c.Partitions.Strategy), p.MIGStrategy)
+	p.WholeGPUsFirst = ptr.Deref(c.Partitions.WholeGPUsFirst, p.WholeGPUsFirst)
 	p.Profiles = listOr(c.Partitions.Profiles, p.Profiles)
 	p.PartitionReplicas = listOr(PartitionReplicas(c.Partitions.Replicas), p.PartitionReplicas)
 	p.Exclude = listOr(c.Exclude, p.Exclude)

@@ -23,14 +23,14 @@ func apply(t *testing.T, chart devicemodel.Policy, text string) (devicemodel.Pol
 
 func TestAProfileReplacesWhatItSets(t *testing.T) {
 	chart := devicemodel.Policy{
-		NoPartitions: true, Profiles: []string{"1g.*"}, MIGStrategy: "single", IgnoreXIDs: []int{13},
+		NoPartitions: true, Profiles: []string{"1g.*"}, MIGStrategy: "single", IgnoreXIDs: []int{13}, WholeGPUsFirst: true,
 		PartitionReplicas: []devicemodel.PartitionReplicas{{Profile: "1g.5gb", Replicas: 2}},
 		Sharing:           devicemodel.SharingPolicy{MaxShares: 8, MinMemory: 1 << 30, ReservedMemory: 1 << 20, Replicas: 4, Strategy: "mps", Rename: true},
 		Products:          []devicemodel.ProductPolicy{{Product: "T4"}},
 	}
 	for config, want := range map[string]devicemodel.Policy{
 		"{}": chart,
-		`{partitions: {enabled: true, profiles: [3g.40gb], strategy: mixed, replicas: [{profile: 3g.40gb, replicas: 3, rename: true}]},
+		`{partitions: {enabled: true, wholeGPUsFirst: false, profiles: [3g.40gb], strategy: mixed, replicas: [{profile: 3g.40gb, replicas: 3, rename: true}]},
 		  sharing: {enabled: false, maxShares: 0, minMemory: 2Gi, reservedMemory: 0Mi, replicas: 0, strategy: time-slicing, rename: false},
 		  products: [{product: L4, replicas: 2, strategy: mps, rename: true, minMemory: 1Mi}, {product: A30, enabled: false}],
 		  exclude: [A2], health: {ignoreXIDs: [48]}}`: {

@@ -52,6 +52,9 @@ func (w Way) Allocate(state schedulerapi.AllocatedState, nodeNames []string, nod
 
 // of returns the capacities that each claim consumes on a device that it holds.
 func (u Use) of(device devicemodel.Device) []map[resourceapi.QualifiedName]resource.Quantity {
+	if !device.Shareable {
+		return []map[resourceapi.QualifiedName]resource.Quantity{nil}
+	}
 	all := map[resourceapi.QualifiedName]resource.Quantity{}
 	for name, capacity := range device.API.Capacity {
 		all[name] = *capacity.RequestPolicy.Default

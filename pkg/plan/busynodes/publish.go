@@ -1,7 +1,6 @@
 package busynodes
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,7 +22,9 @@ type Way struct {
 	Unavailable bool
 	// PoolOfGPU makes each GPU a pool of its own, which the driver does not do.
 	PoolOfGPU bool
-	// GPUsFirst publishes whole GPUs before partitions, which the driver does not do.
+	// GPUsFirst publishes whole GPUs before partitions.
+	//
+	// Deprecated: Set WholeGPUsFirst in the Policy.
 	GPUsFirst bool
 }
 
@@ -44,6 +45,7 @@ func (w Way) pool(nodeName, gpu string) string {
 
 // Slices are what a node publishes. There is a use for each of its GPUs.
 func (w Way) Slices(node inventory.Node, uses []Use) []Slice {
+	w.Policy.WholeGPUsFirst = w.Policy.WholeGPUsFirst || w.GPUsFirst
 	model := devicemodel.Build(node, w.Policy)
 	var held map[string]bool
 	if !w.Unavailable {
@@ -58,11 +60,6 @@ func (w Way) Slices(node inventory.Node, uses []Use) []Slice {
 	}
 	var result []Slice
 	for _, slice := range model.Slices(held) {
-		if w.GPUsFirst {
-			slices.SortStableFunc(slice.Devices, func(a, b resourceapi.Device) int {
-				return cmp.Compare(*a.Attributes[devicemodel.AttributeType].StringValue, *b.Attributes[devicemodel.AttributeType].StringValue)
-			})
-		}
 		result = append(result, Slice{Slice: slice})
 	}
 	if w.PoolOfGPU {

@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    apportion.dev/crd-revision: "2"
+    apportion.dev/crd-revision: "3"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpufleets.fleet.apportion.dev
 spec:
@@ -268,6 +268,11 @@ spec:
                               - mixed
                               - single
                               type: string
+                            wholeGPUsFirst:
+                              description: |-
+                                Whether a node's whole GPUs are published before its partitions, which saves kube-scheduler
+                                time. A request that matches both then gets a whole GPU.
+                              type: boolean
                           type: object
                         products:
                           description: |-

@@ -205,6 +205,10 @@ What a value leaves to the plugin is not set. */}}
 - name: PARTITION_REPLICAS
   value: {{ toJson . | quote }}
 {{- end }}
+{{- if .Values.partitions.wholeGPUsFirst }}
+- name: WHOLE_GPUS_FIRST
+  value: "true"
+{{- end }}
 {{- if .Values.partitions.publishUnavailable }}
 - name: PUBLISH_UNAVAILABLE_PARTITIONS
   value: "true"
