@@ -13,6 +13,9 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 # Fewer garbage collections in the compiler, the linker and the linters: a quarter less time.
 COLLECT_LESS := GOGC=400
 
+# The libraries of Kubernetes 1.38 need a newer Go, which the go command downloads.
+GO_138 := GOTOOLCHAIN=go1.27.3 go
+
 BIN := bin
 # gRPC's tracing pages use html/template, whose calls by name make the linker keep
 # every method of every type: the plugin then is half as large again.
@@ -69,8 +72,9 @@ test-fast: ## Test one tree without the race detector: make test-fast PKG=./pkg/
 	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
 
 .PHONY: test-scheduler
-test-scheduler: ## Compare the allocator with kube-scheduler's in 200,000 generated cases.
-	go test -count=1 -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases 200000
+test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38, in 200,000 generated cases each.
+	cd bench/kube138 && $(GO_138) build -o ../../$(BIN)/allocate-1.38 ./cmd/allocate
+	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases 200000 -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
 	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
 
 .PHONY: test-nvml-errors
@@ -132,7 +136,7 @@ e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. N
 	@# Skipped: tests that need more than kubectl and a node's files, or no cluster at all.
 	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned|InTwoPods|TheOperator' ./suite
 
-# For example: make e2e-versions K8S=1.34.4
+# For example: make e2e-versions K8S="1.34.4 1.38.0-rc.0"
 .PHONY: e2e-versions
 e2e-versions: ## Test on another release of Kubernetes and note what it can do. Needs root.
 	cd e2e && go run ./cmd/versions $(or $(K8S),$(error name a release, such as make e2e-versions K8S=1.34.4))

@@ -63,6 +63,9 @@ func New(options Options) (*Allocator, error) {
 	default:
 		return nil, fmt.Errorf("unknown policy %q: use %s or %s", options.Policy, Predict, BestFit)
 	}
+	if options.Rules > Rules138 {
+		return nil, fmt.Errorf("unknown rules %d: use the result of RulesOf", options.Rules)
+	}
 	if options.Budget < 0 {
 		return nil, fmt.Errorf("budget %d is negative", options.Budget)
 	}

@@ -124,13 +124,13 @@ type compiledClaims struct {
 func (a *Allocator) compile(claims []*resourceapi.ResourceClaim) (*solver.Claims, error) {
 	var key claimsKey
 	if len(claims) > len(key) {
-		return solver.Compile(a.options.Cache.fit, claims, a.classes)
+		return solver.Compile(a.options.Cache.fit, a.options.Rules, claims, a.classes)
 	}
 	for i, claim := range claims {
 		key[i] = claimKey{claim: claim, version: claim.ResourceVersion}
 	}
 	c := a.compiled.get(key, func() *compiledClaims {
-		compiled, err := solver.Compile(a.options.Cache.fit, claims, a.classes)
+		compiled, err := solver.Compile(a.options.Cache.fit, a.options.Rules, claims, a.classes)
 		return &compiledClaims{claims: compiled, err: err}
 	})
 	return c.claims, c.err

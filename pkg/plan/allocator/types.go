@@ -41,6 +41,8 @@ type Options struct {
 	// Departing are pods that are being deleted or moved. A claim that is reserved only for these
 	// counts as unallocated; Allocated must have been computed with the same set.
 	Departing map[types.UID]bool
+	// Rules are those of the cluster's release of Kubernetes (see [RulesOf]).
+	Rules Rules
 	// Policy is Predict if empty.
 	Policy Policy
 	// Budget limits the search of each alternative in search nodes, DefaultBudget if 0.

@@ -17,13 +17,13 @@ func TestAFullCacheIsEmptied(t *testing.T) {
 	}
 	c.results.Store(cachedResults)
 	of := c.Content("gpu.example.com", &resourceapi.Device{Name: "d"})
-	f := c.Filter(nil, nil, nil, nil)
+	f := c.Filter(nil, nil, nil, AsSpelled, nil)
 	before := f.Judge(of)
 	if again := f.Judge(of); again != before {
 		t.Error("a verdict is not remembered")
 	}
 	c.results.Store(cachedResults)
-	c.Filter(nil, []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: "true"}}}, nil, nil).Judge(of)
+	c.Filter(nil, []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: "true"}}}, nil, AsSpelled, nil).Judge(of)
 	if again := f.Judge(of); again == before {
 		t.Error("a full cache remembers everything")
 	}

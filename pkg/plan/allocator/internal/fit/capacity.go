@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -29,19 +28,18 @@ type Consumption struct {
 
 // consume says what a request takes of a device's capacities, in their order, and whether
 // an empty device can give that much. An error makes the whole allocation fail.
-func (f *Filter) consume(capacities []Capacity) (consumed []Consumption, fits bool, err error) {
-	for name := range f.capacity {
-		if !slices.ContainsFunc(capacities, func(c Capacity) bool { return c.Name == name }) {
-			return nil, false, nil
-		}
+func (f *Filter) consume(driver string, capacities []Capacity) (consumed []Consumption, fits bool, err error) {
+	requested, found, err := f.requested(driver, capacities)
+	if !found {
+		return nil, false, err
+	}
+	if f.reading == AsMinimum {
+		fits, err = hasAtLeast(requested, capacities)
+		return nil, fits, err
 	}
 	consumed = make([]Consumption, len(capacities))
 	for i := range capacities {
-		var requested *resource.Quantity
-		if q, ok := f.capacity[capacities[i].Name]; ok {
-			requested = &q
-		}
-		q, err := roundedRequest(requested, capacities[i].spec)
+		q, err := roundedRequest(requested[i], capacities[i].spec)
 		if err == nil && q.Sign() < 0 {
 			err = errNegative
 		}

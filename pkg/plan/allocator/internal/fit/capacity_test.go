@@ -73,7 +73,7 @@ func TestWhatARequestTakesOfACapacity(t *testing.T) {
 			if test.request != "" {
 				f.capacity["memory"] = resource.MustParse(test.request)
 			}
-			consumed, fits, err := f.consume(memory(test.value, test.policy))
+			consumed, fits, err := f.consume("", memory(test.value, test.policy))
 			switch {
 			case test.err != "":
 				if err == nil || !strings.Contains(err.Error(), test.err) {
@@ -93,7 +93,7 @@ func TestWhatARequestTakesOfACapacity(t *testing.T) {
 func TestACapacityThatADeviceDoesNotHaveDoesNotFit(t *testing.T) {
 	f := &Filter{capacity: map[resourceapi.QualifiedName]resource.Quantity{"other": resource.MustParse("1")}}
 	// Not even if another capacity would be an error.
-	if _, fits, err := f.consume(memory("-1", nil)); fits || err != nil {
+	if _, fits, err := f.consume("", memory("-1", nil)); fits || err != nil {
 		t.Errorf("fits: %v, error %v", fits, err)
 	}
 }

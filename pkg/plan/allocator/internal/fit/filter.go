@@ -18,6 +18,7 @@ type Filter struct {
 	// OfClass is how many of the selectors belong to the class; they come first.
 	OfClass     int
 	capacity    map[resourceapi.QualifiedName]resource.Quantity
+	reading     Reading
 	tolerations []resourceapi.DeviceToleration
 }
 
@@ -28,7 +29,7 @@ type Verdict struct {
 	RejectedBy int
 	SelectErr  error
 	// Fits says that an empty device has the capacities that are asked for. If it is
-	// set, Consumed is what the request takes of each.
+	// set, Consumed is what the request takes of each, nil with [AsMinimum].
 	Fits        bool
 	Consumed    []Consumption
 	CapacityErr error
@@ -36,12 +37,12 @@ type Verdict struct {
 
 // Filter interns what a request asks for: the selectors of its class and its own, which
 // must have CEL expressions, the capacities (nil for none) and the tolerations.
-func (c *Cache) Filter(class, own []resourceapi.DeviceSelector, capacity *resourceapi.CapacityRequirements, tolerations []resourceapi.DeviceToleration) *Filter {
+func (c *Cache) Filter(class, own []resourceapi.DeviceSelector, capacity *resourceapi.CapacityRequirements, reading Reading, tolerations []resourceapi.DeviceToleration) *Filter {
 	var requests map[resourceapi.QualifiedName]resource.Quantity
 	if capacity != nil {
 		requests = capacity.Requests
 	}
-	key := make([]byte, 0, 256)
+	key := append(make([]byte, 0, 256), byte(reading))
 	texts := make([]string, 0, len(class)+len(own))
 	for _, selectors := range [][]resourceapi.DeviceSelector{class, own} {
 		key = binary.AppendUvarint(key, uint64(len(selectors)))
@@ -66,7 +67,7 @@ func (c *Cache) Filter(class, own []resourceapi.DeviceSelector, capacity *resour
 		expressions[i] = c.expression(text)
 	}
 	return intern(c, &c.filters, cachedFilters, key, func() *Filter {
-		return &Filter{selectors: expressions, OfClass: len(class), capacity: requests, tolerations: tolerations}
+		return &Filter{selectors: expressions, OfClass: len(class), capacity: requests, reading: reading, tolerations: tolerations}
 	})
 }
 
@@ -93,7 +94,7 @@ func (f *Filter) judgeAnew(c *Content) *Verdict {
 		}
 	}
 	v := &Verdict{RejectedBy: -1}
-	v.Consumed, v.Fits, v.CapacityErr = f.consume(c.Capacities)
+	v.Consumed, v.Fits, v.CapacityErr = f.consume(c.input.Driver, c.Capacities)
 	return v
 }
 

@@ -69,7 +69,7 @@ func BenchmarkCluster(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				claims, err := Compile(cache, []*resourceapi.ResourceClaim{claim}, newRig().classes)
+				claims, err := Compile(cache, Rules137, []*resourceapi.ResourceClaim{claim}, newRig().classes)
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -83,7 +83,7 @@ func BenchmarkCluster(b *testing.B) {
 		snapshot := NewSnapshot(cache, slices)
 		b.Run(fmt.Sprintf("named=%v/warm", named), func(b *testing.B) {
 			b.ReportAllocs()
-			claims, err := Compile(cache, []*resourceapi.ResourceClaim{claim}, newRig().classes)
+			claims, err := Compile(cache, Rules137, []*resourceapi.ResourceClaim{claim}, newRig().classes)
 			if err != nil {
 				b.Fatal(err)
 			}

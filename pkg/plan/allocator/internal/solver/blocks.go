@@ -273,7 +273,7 @@ func (b *blockBuilder) appendDevice(key []byte, n int32, d *Device) []byte {
 		key = binary.AppendUvarint(append(key, 'p'), uint64(n))
 	}
 	if !d.shared {
-		return append(key, ';')
+		return append(key, flag(b.search.shareIn(n) != nil), ';')
 	}
 	if sh := b.search.shareIn(n); sh != nil {
 		key = append(key, 's', flag(sh.others))

@@ -23,6 +23,7 @@ type Claims struct {
 	constraints []constraint
 	// admin says that there is a request for admin access.
 	admin bool
+	rules Rules
 }
 
 // claim is one claim. Its requests and constraints are subranges of the lists in [Claims].
@@ -57,7 +58,8 @@ type alternative struct {
 	filter                       *fit.Filter
 	all                          bool
 	count                        int // unless all
-	admin                        bool
+	// admin says that it is for admin access, and watches that this takes nothing, as from 1.38 on.
+	admin, watches bool
 	// constraints are the positions in Claims.constraints of the constraints that apply.
 	constraints []int
 }
@@ -73,8 +75,8 @@ type constraint struct {
 // at any device: a class that does not exist, more devices than a claim can hold, anything that
 // 1.37 does not support. Problems that kube-scheduler only notices at a device, like a selector
 // that does not compile, are found by [Solve].
-func Compile(cache *fit.Cache, claims []*resourceapi.ResourceClaim, classes map[string]*resourceapi.DeviceClass) (*Claims, error) {
-	c := &compiler{cache: cache, classes: classes, claims: &Claims{}}
+func Compile(cache *fit.Cache, rules Rules, claims []*resourceapi.ResourceClaim, classes map[string]*resourceapi.DeviceClass) (*Claims, error) {
+	c := &compiler{cache: cache, classes: classes, claims: &Claims{rules: rules}}
 	for _, spec := range claims {
 		if err := c.add(spec); err != nil {
 			return nil, err
@@ -205,7 +207,8 @@ func (c *compiler) alternative(r *request, spec *resourceapi.ResourceClaim, a *a
 	a.request, a.position, a.number = r, len(c.claims.requests), c.numbers
 	c.numbers++
 	a.class = api.DeviceClassName
-	a.filter = c.cache.Filter(class.Spec.Selectors, api.Selectors, api.Capacity, api.Tolerations)
+	a.filter = c.cache.Filter(class.Spec.Selectors, api.Selectors, api.Capacity, c.claims.rules.reading(a.admin), api.Tolerations)
+	a.watches = a.admin && c.claims.rules >= Rules138
 	c.claims.admin = c.claims.admin || a.admin
 	first := c.claims.claims[r.claim].firstConstraint
 	for i, constraint := range spec.Spec.Devices.Constraints {

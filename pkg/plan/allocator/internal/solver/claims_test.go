@@ -38,7 +38,7 @@ func TestRequestsThatCannotBeToldApart(t *testing.T) {
 	twins := func(claims ...*resourceapi.ResourceClaim) []int {
 		t.Helper()
 		r := newRig(claims...)
-		compiled, err := Compile(r.cache, r.claims, r.classes)
+		compiled, err := Compile(r.cache, Rules137, r.claims, r.classes)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -79,7 +79,7 @@ func TestManyMaySolveAtOnce(t *testing.T) {
 				}
 			}
 			if i%4 == 3 {
-				claims, err := Compile(r.cache, r.claims, r.classes)
+				claims, err := Compile(r.cache, Rules137, r.claims, r.classes)
 				if err != nil {
 					t.Error(err)
 					return

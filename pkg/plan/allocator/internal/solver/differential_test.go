@@ -35,22 +35,25 @@ const budget = 1_000_000
 // comparer compares the solver with kube-scheduler's allocator. It may be used by many
 // goroutines.
 type comparer struct {
-	scheduler *Scheduler
-	checker   *Checker
-	cache     *fit.Cache
+	scheduler interface {
+		Allocate(Case, *corev1.Node) Answer
+	}
+	rules   solver.Rules
+	checker *Checker
+	cache   *fit.Cache
 }
 
 func newComparer() comparer {
-	return comparer{newScheduler(), newChecker(), fit.NewCache()}
+	return comparer{newScheduler(), solver.Rules137, newChecker(solver.Rules137), fit.NewCache()}
 }
 
 // solve asks the solver, without or with best fit.
-func solve(cache *fit.Cache, c Case, node *corev1.Node, bestFit ...bool) []Answer {
+func solve(cache *fit.Cache, rules solver.Rules, c Case, node *corev1.Node, bestFit ...bool) []Answer {
 	problem := solver.Problem{Node: node, Usage: solver.NewUsage(c.Allocated()), Budget: budget}
 	var err error
 	problem.Pools, err = solver.NewSnapshot(cache, c.Slices).Pools(node)
 	if err == nil {
-		problem.Claims, err = solver.Compile(cache, c.Claims, c.ClassMap())
+		problem.Claims, err = solver.Compile(cache, rules, c.Claims, c.ClassMap())
 	}
 	answers := make([]Answer, len(bestFit))
 	for i := range bestFit {
@@ -103,7 +106,7 @@ func (p comparer) difference(c Case, node *corev1.Node) (text string, want Answe
 			return fmt.Sprintf("kube-scheduler breaks rules: %s\n%s", strings.Join(broken, "; "), want), want
 		}
 	}
-	answers := solve(p.cache, c, node, false, true)
+	answers := solve(p.cache, p.rules, c, node, false, true)
 	got, best := answers[0], answers[1]
 	if text := Difference(want, got); text != "" {
 		return fmt.Sprintf("%s\nkube-scheduler: %s\nsolver: %s", text, want, got), want
@@ -152,6 +155,11 @@ type tally struct {
 // nothing that kube-scheduler allocates breaks one. Each verdict, and searches that must
 // take back a choice, have a fair share of the cases.
 func TestAgainstKubeScheduler(t *testing.T) {
+	compareGenerated(t, newComparer, func(seed uint64) Case { return Generate(Seeded(seed)) })
+}
+
+// compareGenerated gives each processor a comparer, and has them share the generated cases.
+func compareGenerated(t *testing.T, newComparer func() comparer, generate func(seed uint64) Case) {
 	const mostDifferences = 5
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all allocations are short-lived
 	var next atomic.Uint64
@@ -161,14 +169,14 @@ func TestAgainstKubeScheduler(t *testing.T) {
 	tallies := make([]tally, runtime.GOMAXPROCS(0))
 	var workers sync.WaitGroup
 	for i := range tallies {
+		p := newComparer()
 		workers.Go(func() {
 			tallies[i] = tally{map[string]int{}, map[uint64]string{}}
-			p := newComparer()
 			for seed := next.Add(1) - 1; seed < end && found.Load() < mostDifferences; seed = next.Add(1) - 1 {
 				if seed%2000 == 0 {
 					p.cache = fit.NewCache()
 				}
-				c := Generate(Seeded(seed))
+				c := generate(seed)
 				for _, node := range nodes(c) {
 					text, answer := p.difference(c, node)
 					if node == c.Node {
@@ -229,7 +237,7 @@ func TestInputIsOnlyRead(t *testing.T) {
 	for seed := range uint64(80) {
 		c := Generate(Seeded(seed))
 		before := c.DeepCopy()
-		first := solve(cache, c, c.Node, seed%2 == 0)[0]
+		first := solve(cache, solver.Rules137, c, c.Node, seed%2 == 0)[0]
 		if !equality.Semantic.DeepEqual(before, c) {
 			t.Fatalf("seed %d: the input changed from\n%s\nto\n%s", seed, before.YAML(), c.YAML())
 		}
@@ -237,7 +245,7 @@ func TestInputIsOnlyRead(t *testing.T) {
 			continue // then the order of the list decides which one is believed
 		}
 		slices.SortFunc(c.Slices, func(a, b *resourceapi.ResourceSlice) int { return cmp.Compare(a.Name, b.Name) })
-		second := solve(fit.NewCache(), c, c.Node, seed%2 == 0)[0]
+		second := solve(fit.NewCache(), solver.Rules137, c, c.Node, seed%2 == 0)[0]
 		if text := Difference(first, second); text != "" {
 			t.Fatalf("seed %d: another order of slices gives %s\n%s", seed, text, c.YAML())
 		}

@@ -55,7 +55,7 @@ func solveTemplate(t *testing.T, cache *fit.Cache, c Case, template *solver.Temp
 	if err != nil {
 		return answerOf(solver.Solution{}, err)
 	}
-	claims, err := solver.Compile(cache, c.Claims, c.ClassMap())
+	claims, err := solver.Compile(cache, solver.Rules137, c.Claims, c.ClassMap())
 	if err != nil {
 		return answerOf(solver.Solution{}, err)
 	}

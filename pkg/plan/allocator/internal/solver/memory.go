@@ -79,7 +79,7 @@ func (s *search) stateKey(a *alternative, has int) []byte {
 			continue // Not the last of its block, or of no use for what follows.
 		}
 		if b.simple {
-			part := uint64(b.kind) << 2
+			part := uint64(b.kind) << 3
 			if s.claims.admin {
 				part |= uint64(s.holding(p, a))
 			}
@@ -90,7 +90,7 @@ func (s *search) stateKey(a *alternative, has int) []byte {
 		if !ok {
 			return nil
 		}
-		m.parts = append(m.parts, state<<2|3)
+		m.parts = append(m.parts, state<<3|4)
 	}
 	slices.Sort(m.parts)
 	for _, part := range m.parts {
@@ -100,10 +100,11 @@ func (s *search) stateKey(a *alternative, has int) []byte {
 	return key
 }
 
-// holding says whether the claim that the search is at holds a device: another admin
-// access of the same claim cannot have it.
+// holding says in two bits whether the claim that the search is at holds a device, so that its
+// admin access cannot have it, and whether the device is only watched, so that others can.
 func (s *search) holding(p *pick, a *alternative) byte {
-	return flag(s.holder[p.candidate.number] == int32(a.request.claim)+1)
+	n := p.candidate.number
+	return flag(s.holder[n] == int32(a.request.claim)+1) | flag(s.taken[n] == 0 && !s.paid(s.device(p.candidate.ref), n))<<1
 }
 
 // appendConstraints encodes the values that the claim's constraints are bound to, as far as
@@ -151,8 +152,10 @@ func (s *search) blockState(b *block, lastPick int32, a *alternative) []byte {
 		if s.claims.admin {
 			m.record = append(m.record, s.holding(p, a))
 		}
-		if sh := s.shareIn(p.candidate.number); sh != nil {
+		if s.device(p.candidate.ref).shared {
 			m.record = append(m.record, flag(p.alternative.position == a.position))
+		}
+		if sh := s.shareIn(p.candidate.number); sh != nil {
 			for _, used := range sh.used {
 				m.record = used.AppendTo(m.record)
 			}

@@ -162,8 +162,7 @@ func TestMinimalCases(t *testing.T) {
 	p := newComparer()
 	for _, m := range minimal() {
 		t.Run(m.name, func(t *testing.T) {
-			c := row{m.name, m.slices, m.claims, m.want}.input()
-			c.AllocatedClaims = m.allocated
+			c := m.input()
 			if want := p.scheduler.Allocate(c, c.Node); want.Verdict != m.want {
 				t.Errorf("kube-scheduler: %s, want %q", want, m.want)
 			}

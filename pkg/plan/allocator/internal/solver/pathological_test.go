@@ -118,7 +118,7 @@ func check(t *testing.T, rows []row) {
 	for _, r := range rows {
 		t.Run(r.name, func(t *testing.T) {
 			c := r.input()
-			answers := solve(fit.NewCache(), c, c.Node, false, true)
+			answers := solve(fit.NewCache(), solver.Rules137, c, c.Node, false, true)
 			for i, answer := range answers {
 				bestFit := i == 1
 				t.Logf("best fit %v: %s in %d search nodes", bestFit, answer.Verdict, answer.Steps)
@@ -184,7 +184,7 @@ func solveTemplates(t testing.TB, cache *fit.Cache, templates []*solver.Template
 	if err != nil {
 		t.Fatalf("pools: %v", err)
 	}
-	compiled, err := solver.Compile(cache, c.Claims, c.ClassMap())
+	compiled, err := solver.Compile(cache, solver.Rules137, c.Claims, c.ClassMap())
 	if err != nil {
 		t.Fatalf("compile: %v", err)
 	}
@@ -321,7 +321,7 @@ func benchmark(b *testing.B, r row) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		compiled, err := solver.Compile(cache, c.Claims, c.ClassMap())
+		compiled, err := solver.Compile(cache, solver.Rules137, c.Claims, c.ClassMap())
 		if err != nil {
 			b.Fatal(err)
 		}

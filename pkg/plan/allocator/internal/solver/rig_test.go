@@ -289,7 +289,7 @@ func (r *rig) node() *corev1.Node {
 
 // problem prepares everything.
 func (r *rig) problem() (Problem, error) {
-	claims, err := Compile(r.cache, r.claims, r.classes)
+	claims, err := Compile(r.cache, Rules137, r.claims, r.classes)
 	if err != nil {
 		return Problem{}, err
 	}

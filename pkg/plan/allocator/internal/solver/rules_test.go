@@ -9,6 +9,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
+
+	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
 // A Checker checks an allocation against the rules that the documentation of the
@@ -20,12 +22,13 @@ import (
 
 // Checker keeps compiled selectors.
 type Checker struct {
-	cel *cel.Cache
+	cel   *cel.Cache
+	rules solver.Rules
 }
 
 // newChecker returns a Checker. It may be used by many goroutines.
-func newChecker() *Checker {
-	return &Checker{cel: cel.NewCache(100, cel.Features{EnableConsumableCapacity: true})}
+func newChecker(rules solver.Rules) *Checker {
+	return &Checker{rules: rules, cel: cel.NewCache(100, cel.Features{EnableConsumableCapacity: true})}
 }
 
 // ruleCheck is one check of one answer.
@@ -154,7 +157,7 @@ func (k *ruleCheck) need(where string, n need, picked []Picked) {
 			if seen[d.id] {
 				continue
 			}
-			if matches, err := k.selected(n, d); err != nil || (matches && couldConsume(d, n.capacity)) {
+			if matches, err := k.selected(n, d); err != nil || (matches && k.hasCapacity(n, d)) {
 				k.report("%s gets all devices but not %s (%v)", where, d.id, err)
 			}
 		}
@@ -171,12 +174,12 @@ func (k *ruleCheck) fits(where string, n need, d *publishedDevice, p Picked) {
 			k.report("%s does not tolerate taint %s=%s:%s of %s", where, taint.Key, taint.Value, taint.Effect, d.id)
 		}
 	}
-	if !couldConsume(d, n.capacity) {
+	if !k.hasCapacity(n, d) {
 		k.report("%s asks for capacity that %s never has", where, d.id)
 	}
-	if !d.shared() {
+	if !d.shared() || k.watches(n) {
 		if p.Consumed != nil {
-			k.report("%s: %s cannot be shared, but capacity is consumed", where, d.id)
+			k.report("%s: %s is not shared, but capacity is consumed", where, d.id)
 		}
 		return
 	}
@@ -184,7 +187,7 @@ func (k *ruleCheck) fits(where string, n need, d *publishedDevice, p Picked) {
 		k.report("%s consumes %d capacities of %s, want all %d", where, len(p.Consumed), d.id, len(d.Capacity))
 	}
 	for name, capacity := range d.Capacity {
-		want, _ := consumed(capacity, requested(n.capacity, name))
+		want, _ := consumed(capacity, requested(k.asPublished(n.capacity, d), name))
 		if got, found := p.Consumed[name]; !found || want == nil || exact(got).Cmp(want) != 0 {
 			k.report("%s consumes %s of %s of %s, want %v", where, got.String(), name, d.id, want)
 		}

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
+
+	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
 // exact is a quantity as a fraction: only a policy may round here.
@@ -222,6 +225,9 @@ func (k *ruleCheck) constraint(claim *resourceapi.ResourceClaim, constraint reso
 		if value == "" {
 			k.report("claim %s: %s has no attribute %s", claim.Name, p.Device, *name)
 		}
+		if k.rules >= solver.Rules138 && strings.HasPrefix(value, "version ") {
+			value, _, _ = strings.Cut(value, "+")
+		}
 		values = append(values, value)
 	}
 	slices.Sort(values)
@@ -252,4 +258,38 @@ func describe(value resourceapi.DeviceAttribute) string {
 	default:
 		return ""
 	}
+}
+
+// watches says that a request consumes nothing.
+func (k *ruleCheck) watches(n need) bool { return n.admin && k.rules >= solver.Rules138 }
+
+// hasCapacity says whether a device that nobody uses has what a request asks of its capacities.
+func (k *ruleCheck) hasCapacity(n need, d *publishedDevice) bool {
+	request := k.asPublished(n.capacity, d)
+	if !k.watches(n) || request == nil {
+		return k.watches(n) || couldConsume(d, request)
+	}
+	for name, amount := range request.Requests {
+		if capacity, found := d.Capacity[name]; !found || exact(amount).Cmp(exact(capacity.Value)) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// asPublished spells a request's capacities as a device does, where the rules allow two spellings.
+func (k *ruleCheck) asPublished(request *resourceapi.CapacityRequirements, d *publishedDevice) *resourceapi.CapacityRequirements {
+	if request == nil || k.rules < solver.Rules138 {
+		return request
+	}
+	domain, result := resourceapi.QualifiedName(d.driver+"/"), request.DeepCopy()
+	for asked, amount := range request.Requests {
+		for name := range d.Capacity {
+			if domain+name == asked || domain+asked == name {
+				delete(result.Requests, asked)
+				result.Requests[name] = amount
+			}
+		}
+	}
+	return result
 }

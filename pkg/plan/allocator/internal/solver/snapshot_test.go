@@ -255,7 +255,7 @@ func TestEachNodeSeesTheCountersOfItsGeneration(t *testing.T) {
 	}
 	r := newRig(claimOf("c", exactly("a", 1)))
 	snapshot := NewSnapshot(r.cache, append(published("a", 1, "n=1", "n=1"), published("b", 2, "n=5", "n=3")...))
-	claims, err := Compile(r.cache, r.claims, r.classes)
+	claims, err := Compile(r.cache, Rules137, r.claims, r.classes)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package solver
 
 import (
 	"slices"
+	"strings"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
@@ -21,9 +22,10 @@ type state struct {
 	offsets []int32
 	poolsOf []poolState
 	// taken counts who holds a device: bit 0 is set if other pods' claims do, and each
-	// request of the problem adds 2. holder is the problem's last claim to hold it, plus 1.
-	taken  []uint16
-	holder []int32
+	// request of the problem adds 2, unless it only watches: watched counts those. holder is the
+	// problem's last claim to hold or watch it, plus 1.
+	taken, watched []uint16
+	holder         []int32
 	// share is 1 + the position in shares of a device's share, 0 for none.
 	share  []int32
 	shares []share
@@ -90,6 +92,7 @@ func (s *state) reset(p *Problem) {
 	s.offsets = append(s.offsets, total)
 	s.poolsOf = cleared(s.poolsOf, len(s.pools))
 	s.taken = cleared(s.taken, int(total))
+	s.watched = cleared(s.watched, int(total))
 	s.holder = cleared(s.holder, int(total))
 	s.share = cleared(s.share, int(total))
 	s.shares = s.shares[:0]
@@ -163,6 +166,10 @@ func (s *state) valueNumber(pool int32, v value) int32 {
 	case boundValue:
 		// Another pool's value with the same number is another value.
 		v.n += int64(pool+1) << 32
+	case versionValue:
+		if s.claims.rules >= Rules138 {
+			v.text, _, _ = strings.Cut(v.text, "+")
+		}
 	}
 	if n, ok := s.values[v]; ok {
 		return n
@@ -215,10 +222,17 @@ func (s *state) fits(c *candidate) bool {
 
 // free says that no other holder keeps the alternative from using a device.
 func (s *state) free(a *alternative, n int32) bool {
-	if a.admin {
-		return s.holder[n] != int32(a.request.claim)+1
-	}
-	return s.taken[n] == 0
+	return s.holder[n] != int32(a.request.claim)+1 && (a.admin || s.taken[n] == 0)
+}
+
+// stillShared says that a share from before a device became exclusive keeps the alternative from it.
+func (s *state) stillShared(a *alternative, d *Device, n int32) bool {
+	return s.claims.rules >= Rules138 && !a.admin && !d.shared && s.share[n] != 0
+}
+
+// pays says that taking a device consumes its counters.
+func (s *state) pays(a *alternative, d *Device, n int32) bool {
+	return d.consumes && !a.watches && !s.paid(d, n)
 }
 
 // paid says that a device is shared already, so that its counters are paid for.
@@ -246,9 +260,9 @@ func (s *state) affords(r ref, d *Device) bool {
 func (s *state) refuses(a *alternative, c *candidate, constraints []int) outcome {
 	d := s.device(c.ref)
 	switch {
-	case !s.free(a, c.number):
+	case !s.free(a, c.number) || s.stillShared(a, d, c.number):
 		return inUse
-	case d.consumes && !s.paid(d, c.number) && !s.affords(c.ref, d):
+	case s.pays(a, d, c.number) && !s.affords(c.ref, d):
 		return overdrawn
 	case c.outcome == tainted:
 		return tainted
@@ -276,7 +290,7 @@ func (s *state) take(a *alternative, c *candidate) outcome {
 // hold takes a candidate that nothing refuses.
 func (s *state) hold(a *alternative, c *candidate) {
 	d := s.device(c.ref)
-	p := pick{alternative: a, candidate: *c, formerHolder: s.holder[c.number], charged: d.consumes && !s.paid(d, c.number), previous: -1}
+	p := pick{alternative: a, candidate: *c, formerHolder: s.holder[c.number], charged: s.pays(a, d, c.number), previous: -1}
 	for _, constraint := range a.constraints {
 		s.constrained[constraint] = append(s.constrained[constraint], s.valueOf(c.ref, s.claims.constraints[constraint].attribute))
 	}
@@ -286,15 +300,20 @@ func (s *state) hold(a *alternative, c *candidate) {
 			left[charge.counter] = left[charge.counter].Minus(charge.amount)
 		}
 	}
-	if d.shared {
+	if !d.shared {
+		s.holder[c.number] = int32(a.request.claim) + 1
+	}
+	switch {
+	case a.watches:
+		s.watched[c.number]++
+	case d.shared:
 		sh := s.shareOf(c.ref)
 		sh.active++
 		for i := range c.verdict.Consumed {
 			sh.used[i] = sh.used[i].Plus(c.verdict.Consumed[i].Amount)
 		}
-	} else {
+	default:
 		s.taken[c.number] += 2
-		s.holder[c.number] = int32(a.request.claim) + 1
 	}
 	s.picks = append(s.picks, p)
 	s.held++
@@ -305,15 +324,18 @@ func (s *state) giveBack() {
 	p := &s.picks[len(s.picks)-1]
 	c := &p.candidate
 	d := s.device(c.ref)
-	if d.shared {
+	s.holder[c.number] = p.formerHolder
+	switch {
+	case p.alternative.watches:
+		s.watched[c.number]--
+	case d.shared:
 		sh := s.shareOf(c.ref)
 		sh.active--
 		for i := range c.verdict.Consumed {
 			sh.used[i] = sh.used[i].Minus(c.verdict.Consumed[i].Amount)
 		}
-	} else {
+	default:
 		s.taken[c.number] -= 2
-		s.holder[c.number] = p.formerHolder
 	}
 	if p.charged {
 		left := s.poolsOf[c.ref.pool].left

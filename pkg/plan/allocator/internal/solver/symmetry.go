@@ -85,7 +85,7 @@ func (s *search) likeness(number int32) int64 {
 	if y.touched[b] < 0 {
 		return class
 	}
-	if sh := s.shareIn(number); s.taken[number] > takenByOthers || sh != nil && sh.active > 0 {
+	if sh := s.shareIn(number); s.taken[number] > takenByOthers || s.watched[number] > 0 || sh != nil && sh.active > 0 {
 		return -1
 	}
 	return int64(b+1)<<32 | class
