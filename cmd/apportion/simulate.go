@@ -30,18 +30,19 @@ const errNotPlaced = command.Status(3)
 // planFlags are the flags that "simulate" and "explain" have in common.
 type planFlags struct {
 	clusterFlags
-	files         []string
-	recursive     bool
-	instanceTypes []string
-	zones         []string
-	driverName    string
-	driverVersion string
-	cudaVersion   string
-	hostDevices   []string
-	migMode       bool
-	sharing       sharing.Flags
-	policy        *outputFlag
-	output        *outputFlag
+	files             []string
+	recursive         bool
+	instanceTypes     []string
+	zones             []string
+	driverName        string
+	kubernetesVersion string
+	driverVersion     string
+	cudaVersion       string
+	hostDevices       []string
+	migMode           bool
+	sharing           sharing.Flags
+	policy            *outputFlag
+	output            *outputFlag
 
 	// connect makes the clients of the cluster that the flags name.
 	connect func(kubeconfig, context string) (*clients, error)
@@ -60,6 +61,7 @@ func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
+	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
 	flags.VarP(o.output, "output", "o", "Output format.")
 }
@@ -143,6 +145,7 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*simulate.Input, []
 		files.AddClasses(manifests.ClassesFor(o.driverName, files.Slices, in.InstanceTypes))
 	}
 	files.MergeInto(in)
+	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
 	if err := in.Validate(); err != nil {
 		return nil, nil, command.Usage(err)
 	}

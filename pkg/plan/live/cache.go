@@ -34,6 +34,7 @@ const partIndex = "part"
 type Cache struct {
 	watched  []*watched
 	warnings []string
+	version  atomic.Pointer[string]
 }
 
 type watched struct {
@@ -56,6 +57,9 @@ func NewCache(ctx context.Context, client kubernetes.Interface, changed func(par
 			continue
 		}
 		w := &watched{kind: k}
+		if len(c.watched) == 0 {
+			w.watch = c.withVersion(client, k.watch, changed)
+		}
 		source := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{ListWithContextFunc: k.list, WatchFuncWithContext: w.startWatch}, client)
 		w.informer = cache.NewSharedIndexInformer(source, k.new(), 0, cache.Indexers{
 			partIndex: func(item any) ([]string, error) { return []string{item.(*packed).part}, nil },
@@ -67,6 +71,11 @@ func NewCache(ctx context.Context, client kubernetes.Interface, changed func(par
 		}
 		c.watched = append(c.watched, w)
 	}
+	version, err := serverVersion(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	c.version.Store(&version)
 	return c, nil
 }
 
@@ -136,6 +145,7 @@ func (c *Cache) PartOfClaim(name types.NamespacedName) string {
 // server's order and belong to the caller, except that devices share maps.
 func (c *Cache) Objects(parts ...string) (*Objects, error) {
 	o, u := &Objects{Warnings: slices.Clone(c.warnings)}, newUnpacker()
+	o.KubernetesVersion = *c.version.Load()
 	for _, w := range c.watched {
 		var items []any
 		if len(parts) == 0 {

@@ -127,5 +127,9 @@ func Read(ctx context.Context, c kubernetes.Interface) (*Objects, error) {
 			return nil, err
 		}
 	}
+	var err error
+	if o.KubernetesVersion, err = serverVersion(ctx, c); err != nil {
+		return nil, err
+	}
 	return o, nil
 }

@@ -23,6 +23,7 @@ import (
 type cluster struct {
 	in       *Input
 	settings Options
+	rules    allocator.Rules
 	claims   *podclaims.Index
 	volumes  *volumes.Index
 	// nodes are in their state before any plan, by name. Each plan has copies.
@@ -66,6 +67,9 @@ func newCluster(in *Input, settings Options) (_ *cluster, err error) {
 		if pod.DeletionTimestamp != nil && !settings.KeepTerminating {
 			c.departing[pod.UID] = true
 		}
+	}
+	if c.rules, err = in.rules(); err != nil {
+		return nil, err
 	}
 	if err := c.drain(); err != nil {
 		return nil, err

@@ -19,6 +19,9 @@ import (
 
 // Input is what a plan depends on. It is never modified.
 type Input struct {
+	// KubernetesVersion is the control plane's, such as "1.38", for the rules by which kube-scheduler
+	// allocates devices. If it is empty, the newest kubelet's counts, and without any, 1.37.
+	KubernetesVersion string
 	// Nodes are those that exist.
 	Nodes []*corev1.Node
 	// Slices are as published, DeviceTaintRules as written.
@@ -150,6 +153,9 @@ type Options struct {
 
 // Validate reports mistakes that the caller could have avoided, as [Make] and [Explain] do.
 func (in *Input) Validate() error {
+	if _, err := in.rules(); err != nil {
+		return err
+	}
 	type key struct {
 		pool *NodePool
 		name string

@@ -45,7 +45,7 @@ func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 		p.alloc = c.empty.alloc.Fork()
 	} else if p.alloc, err = allocator.New(allocator.Options{
 		Slices: c.slices, Uninitialized: c.starting, Classes: c.in.Classes, Allocated: allocator.Allocated(c.in.Claims, c.departing),
-		Departing: c.departing, Policy: policy, Budget: c.settings.Budget, Cache: c.settings.Cache,
+		Departing: c.departing, Rules: c.rules, Policy: policy, Budget: c.settings.Budget, Cache: c.settings.Cache,
 	}); err != nil {
 		return nil, fmt.Errorf("read the cluster's devices: %w", err)
 	}

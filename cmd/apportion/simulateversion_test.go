@@ -1,0 +1,54 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// watchedGPU is a pod that has a whole GPU, and admin access to it that names no amounts.
+const watchedGPU = `
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaim
+metadata: {name: work}
+spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev}}]}}
+---
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaim
+metadata: {name: watch}
+spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev, adminAccess: true}}]}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: watched}
+spec:
+  containers: [{name: c, image: i}]
+  resourceClaims: [{name: work, resourceClaimName: work}, {name: watch, resourceClaimName: watch}]
+`
+
+// A g6.xlarge has one GPU, and before 1.38 admin access consumes it a second time.
+func TestSimulateFollowsTheVersionOfKubernetes(t *testing.T) {
+	const node = "---\n{apiVersion: v1, kind: Node, metadata: {name: cpu}, status: {nodeInfo: {kubeletVersion: v1.38.2-gke.1}}}"
+	for _, test := range []struct {
+		more, version string
+		status        int
+		want          string
+	}{
+		{"", "", 3, "1 not placed"},
+		{"", "1.37", 3, "1 not placed"},
+		{"", "1.38", 0, "0 not placed"},
+		{node, "", 0, "0 not placed"},
+		{node, "v1.37.2", 3, "1 not placed"},
+		{"", "latest", 2, `"latest" is not a version of Kubernetes`},
+	} {
+		file := filepath.Join(t.TempDir(), "pod.yaml")
+		if err := os.WriteFile(file, []byte(watchedGPU+test.more), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		status, stdout, stderr := call(t, "simulate", "-f", file, "--instance-types", "g6.xlarge", "--kubernetes-version", test.version)
+		if status != test.status || !strings.Contains(stdout+stderr, test.want) {
+			t.Errorf("version %q and %q: status %d, want %d and %q:\n%s%s", test.version, test.more, status, test.status, test.want, stdout, stderr)
+		}
+	}
+}
