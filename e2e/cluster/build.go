@@ -44,6 +44,8 @@ type tool struct {
 	inputs []string
 	flags  []string
 	static bool
+	// env is added to the environment of the go command.
+	env []string
 	// prepare, if any, makes the folder dir.
 	prepare func(ctx context.Context, dir string) error
 }
@@ -173,6 +175,7 @@ func (b *builder) tool(ctx context.Context, t tool) error {
 		// The caller's C flags and -trimpath are of no use here, and a change of them
 		// would have all of Kubernetes compiled again.
 		cmd.Env = append(os.Environ(), "GOBIN="+b.bin, "CGO_CFLAGS=", "CGO_LDFLAGS=")
+		cmd.Env = append(cmd.Env, t.env...)
 		if t.static {
 			cmd.Env = append(cmd.Env, "CGO_ENABLED=0")
 		}

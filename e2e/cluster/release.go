@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"golang.org/x/mod/semver"
 )
 
-var releaseVersion = regexp.MustCompile(`^v1\.\d+\.\d+$`)
+var releaseVersion = regexp.MustCompile(`^v1\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?$`)
 
 // checkRelease returns a version of Kubernetes with its leading v, which the user may leave
 // out; KubernetesVersion if none is given.
@@ -22,7 +24,7 @@ func checkRelease(version string) (string, error) {
 	}
 	full := "v" + strings.TrimPrefix(version, "v")
 	if !releaseVersion.MatchString(full) {
-		return "", fmt.Errorf("%q is no release of Kubernetes: write one such as 1.34.4", version)
+		return "", fmt.Errorf("%q is no release of Kubernetes: write one such as 1.34.4 or 1.38.0-rc.0", version)
 	}
 	return full, nil
 }
@@ -76,9 +78,10 @@ func (b *builder) kubernetes(ctx context.Context, version string) error {
 // in a module of its own, beside the programs.
 func (b *builder) otherKubernetes(version string) (tool, error) {
 	dir, err := filepath.Rel(b.source, filepath.Join(b.bin, "module-"+version))
+	env := buildEnvironment(version)
 	return tool{
 		name: kubeProgram(version), what: "Kubernetes " + version + " (from nothing about 8 minutes on two processors)",
-		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"},
+		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"}, env: env,
 		// -mod=mod writes go.sum. Nothing is measured on this release, and it compiles sooner
 		// without inlining and debug information.
 		flags: append([]string{"-mod=mod", "-gcflags=all=-l -dwarf=false"}, versionFlags(version)...),
@@ -87,7 +90,7 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 			if err != nil {
 				return err
 			}
-			module, err := releaseModule(ctx, version)
+			module, err := releaseModule(ctx, version, env)
 			if err != nil {
 				return err
 			}
@@ -99,9 +102,20 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 	}, err
 }
 
+// buildEnvironment is what a release needs to be built. From 1.38 on that is a newer Go than the
+// project's, which the go command downloads, and like the other programs the kubelet needs no C.
+func buildEnvironment(release string) []string {
+	if semver.Compare(semver.MajorMinor(release), "v1.38") < 0 {
+		return nil
+	}
+	return []string{"GOTOOLCHAIN=go1.27.3+auto", "CGO_ENABLED=0"}
+}
+
 // releaseModule is a go.mod for a program that has a release of Kubernetes in it.
-func releaseModule(ctx context.Context, version string) ([]byte, error) {
-	printed, err := output(exec.CommandContext(ctx, "go", "mod", "download", "-json", "k8s.io/kubernetes@"+version))
+func releaseModule(ctx context.Context, version string, env []string) ([]byte, error) {
+	download := exec.CommandContext(ctx, "go", "mod", "download", "-json", "k8s.io/kubernetes@"+version)
+	download.Env = append(os.Environ(), env...)
+	printed, err := output(download)
 	if err != nil {
 		return nil, err
 	}

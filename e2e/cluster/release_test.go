@@ -7,7 +7,7 @@ import (
 
 func TestARelease(t *testing.T) {
 	for given, want := range map[string]string{
-		"": KubernetesVersion, "1.34.4": "v1.34.4", "v1.36.3": "v1.36.3",
+		"": KubernetesVersion, "1.34.4": "v1.34.4", "v1.36.3": "v1.36.3", "1.38.0-rc.0": "v1.38.0-rc.0",
 		"1.34": "", "latest": "", "v1.34.4/../..": "", "2.0.0": "",
 	} {
 		got, err := checkRelease(given)
@@ -61,5 +61,14 @@ require k8s.io/kubernetes v1.34.4
 	}
 	if flags := strings.Join(versionFlags("v1.34.4"), " "); !strings.Contains(flags, "gitVersion=v1.34.4 ") || !strings.HasSuffix(flags, "gitMinor=34") {
 		t.Errorf("flags are %s", flags)
+	}
+}
+
+// The go.mod of Kubernetes asks for Go 1.27 from 1.38 on.
+func TestOnlyNewerReleasesGetAnotherToolchain(t *testing.T) {
+	for release, want := range map[string]bool{"v1.34.4": false, "v1.37.3": false, "v1.38.0-rc.0": true, "v1.39.1": true} {
+		if env := strings.Join(buildEnvironment(release), " "); strings.Contains(env, "GOTOOLCHAIN=go1.27") != want {
+			t.Errorf("%s is built with %q", release, env)
+		}
 	}
 }
