@@ -77,6 +77,8 @@ type instanceType struct {
 type templateSet struct {
 	templates []Template
 	compiled  []*solver.Template
+	// held is what is taken on every node, nil if nothing.
+	held *solver.Usage
 	// err says what is wrong with the templates.
 	err error
 }
@@ -132,6 +134,7 @@ func digestOf(templates []Template) (digest, error) {
 	hash := sha256.New()
 	for _, t := range templates {
 		fmt.Fprintf(hash, "%q%q%q", t.Driver, t.Pool, t.Bindings)
+		writeHeld(hash, t.Held)
 		for _, slice := range t.Slices {
 			data, err := (&resourceapi.ResourceSliceSpec{Devices: slice.Devices, SharedCounters: slice.SharedCounters}).Marshal()
 			if err != nil {
@@ -150,7 +153,7 @@ func (c *Cache) compile(templates []Template) *templateSet {
 		return &templateSet{err: fmt.Errorf("reading the templates: %w", err)}
 	}
 	return c.sets.get(content, func() *templateSet {
-		set := &templateSet{templates: templates}
+		set := &templateSet{templates: templates, held: heldOnEveryNode(templates)}
 		for _, t := range templates {
 			compiled, err := solver.NewTemplate(c.fit, t.Driver, t.Pool, t.Slices, t.Bindings)
 			if err != nil {

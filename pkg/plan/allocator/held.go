@@ -80,20 +80,23 @@ type holdings struct {
 	published map[schedulerapi.DeviceID]*resourceapi.Device
 }
 
-// heldOfTemplates is what claims in the cluster hold of a node's template devices; nil if they hold
-// none, as on a node that does not exist yet.
+// heldOfTemplates is what is held of a node's template devices, by the templates' own word and by
+// claims in the cluster; nil if nothing.
 func (a *Allocator) heldOfTemplates(node *corev1.Node, set *templateSet) *solver.Usage {
 	if node == nil {
-		return nil
+		return set.held
 	}
 	state := a.heldState(node, set)
-	if state == nil {
-		return nil
+	switch {
+	case state == nil:
+		return set.held
+	case set.held == nil:
+		return solver.NewUsage(*state)
 	}
-	return solver.NewUsage(*state)
+	return solver.Sum(set.held, solver.NewUsage(*state))
 }
 
-// heldState is the same by the names of the template devices.
+// heldState is what claims in the cluster hold, by the names of the template devices.
 func (a *Allocator) heldState(node *corev1.Node, set *templateSet) *schedulerapi.AllocatedState {
 	a.holdings.once.Do(func() {
 		a.holdings.held = heldIndex(a.options.Allocated)

@@ -38,6 +38,7 @@ type search struct {
 // target has taken of them.
 type groupKey struct {
 	shape  solver.Shape
+	held   *solver.Usage
 	before *group
 }
 
@@ -151,7 +152,7 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 	if r.err != nil {
 		return &group{err: r.err}, nil
 	}
-	key := groupKey{shape: r.shape, before: before.at()}
+	key := groupKey{shape: r.shape, held: r.held, before: before.at()}
 	if g, ok := s.groups[key]; ok {
 		return g, nil
 	}

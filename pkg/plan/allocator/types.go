@@ -63,6 +63,8 @@ type Template struct {
 	// Bindings are attributes for which devices are known to share a value, although the value is
 	// not known.
 	Bindings []Binding
+	// Held are the devices that are taken before any claim is placed, as by the pods of DaemonSets.
+	Held []HeldDevice
 }
 
 // TemplateSlice is a ResourceSlice without names, generation and node.

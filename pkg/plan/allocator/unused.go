@@ -178,6 +178,9 @@ func (a *Allocator) stocks(t *target, of *alternative) []*stock {
 			for _, slice := range template.Slices {
 				s.add(slice.Devices, slice.SharedCounters)
 			}
+			for _, held := range template.Held {
+				s.takeNamed(held.Name, held.Consumed)
+			}
 			stocks = append(stocks, s)
 		}
 		if t.node == nil {

@@ -23,14 +23,16 @@ func (s slack) less(other slack) bool {
 func (p *planner) slack(a *attempt) slack {
 	t := a.target
 	var allocatable corev1.ResourceList
+	held := t.held
 	s, name := t.devices, t.alternative()
 	if t.node != nil {
 		allocatable = t.node.Status.Allocatable
 	} else {
 		s, allocatable, name = a.options[0].hardware.devices, a.options[0].room, a.options[0].Name
+		held = a.options[0].daemons.held
 	}
 	// The node's labels are not decided yet; the placements differ little.
-	all := slices.Concat(t.held, heldBy(placementsOn(a.result, name)[0].Claims))
+	all := slices.Concat(held, heldBy(placementsOn(a.result, name)[0].Claims))
 	if before := p.alloc.Alternatives(t.name, name); len(before) > 0 {
 		all = append(all, heldBy(before[0].Claims)...)
 	}

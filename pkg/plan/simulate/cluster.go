@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -31,6 +32,11 @@ type cluster struct {
 	// pending are the pods to be placed, in order.
 	pending []*podState
 	classes map[string]*podClass
+	daemons []*daemon
+	// clouds are those of the nodes; empty if new nodes may be in any.
+	clouds []string
+	// takenNames are what no node claim may be called.
+	takenNames map[string]bool
 	// slices are the slices to search, with taint rules applied; starting are the slices that
 	// templates stand in for.
 	slices, starting []*resourceapi.ResourceSlice
@@ -48,7 +54,7 @@ type cluster struct {
 	warnings []string
 }
 
-func newCluster(in *Input, settings Options) (_ *cluster, err error) {
+func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, err error) {
 	if err := in.Validate(); err != nil {
 		return nil, err
 	}
@@ -71,6 +77,7 @@ func newCluster(in *Input, settings Options) (_ *cluster, err error) {
 	if c.rules, err = in.rules(); err != nil {
 		return nil, err
 	}
+	c.readClouds()
 	if err := c.drain(); err != nil {
 		return nil, err
 	}
@@ -81,10 +88,21 @@ func newCluster(in *Input, settings Options) (_ *cluster, err error) {
 	for _, pod := range c.in.pendingPods() {
 		c.pending = append(c.pending, c.newPod(pod))
 	}
-	c.makeOptions()
 	c.estimator = demand.NewEstimator(c.claims, c.in.Classes, c.networkDevices)
-	c.empty, err = c.newPlanner(settings.Policy)
-	return c, err
+	c.readDaemonSets()
+	c.readTakenNames()
+	daemons := c.newDaemonPlacer()
+	if err := daemons.addToNodes(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.makeOptions(ctx, daemons); err != nil {
+		return nil, err
+	}
+	if c.empty, err = c.newPlanner(settings.Policy); err != nil {
+		return nil, err
+	}
+	c.readHeldOfStarting()
+	return c, nil
 }
 
 func (c *cluster) readNodes() {
@@ -160,7 +178,7 @@ func (c *cluster) readHeld() {
 		}
 		for _, result := range claim.Status.Allocation.Devices.Results {
 			key := schedulerapi.MakeDeviceID(result.Driver, result.Pool, result.Device)
-			if t := nodes[key]; t != nil && (result.AdminAccess == nil || !*result.AdminAccess) {
+			if t := nodes[key]; t != nil && !t.promises(key) && (result.AdminAccess == nil || !*result.AdminAccess) {
 				t.held = append(t.held, deviceset.Held{ID: key, Consumed: result.ConsumedCapacity})
 			}
 		}

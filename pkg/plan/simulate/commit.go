@@ -19,7 +19,8 @@ func (p *planner) commit(a *attempt) error {
 	if err := p.alloc.Commit(a.result); err != nil {
 		return fmt.Errorf("place pod %s on %s: %w", a.name, t.name, err)
 	}
-	if t.host == nil {
+	opened := t.host == nil
+	if opened {
 		t.host = &topology.Host{Node: &corev1.Node{}, Planned: true}
 		p.topology.AddHost(t.host)
 		p.nodeClaims, p.byName[t.name] = append(p.nodeClaims, t), t
@@ -47,6 +48,9 @@ func (p *planner) commit(a *attempt) error {
 	p.recharge(t)
 	if counted || len(a.filter) > 0 {
 		p.pin(t)
+	}
+	if opened {
+		p.admitDaemons(t)
 	}
 	return p.narrow(t, a.result)
 }

@@ -39,7 +39,7 @@ func (e *Explanation) Fits() bool {
 // Explain checks every node and every instance type for pending pods of the input, treating each
 // pod as if no other were pending.
 func Explain(ctx context.Context, in *Input, options Options, pods ...*corev1.Pod) ([]*Explanation, error) {
-	c, err := newCluster(in, options)
+	c, err := newCluster(ctx, in, options)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 
 // finish settles what node claims become, and writes the plan.
 func (p *planner) finish(ctx context.Context) (_ *Plan, err error) {
-	plan := &Plan{NodeClaims: []NodeClaim{}, Nodes: []NodePods{}, Removals: p.removals, LowerBound: p.lowerBound(), Warnings: p.cluster.warnings}
+	plan := &Plan{NodeClaims: []NodeClaim{}, Nodes: []NodePods{}, Removals: p.removals, LowerBound: p.lowerBound(), Warnings: slices.Concat(p.cluster.warnings, p.typeWarnings())}
 	if plan.NotPlaced, err = p.whyNotPlaced(ctx); err != nil {
 		return nil, err
 	}
@@ -57,6 +57,7 @@ func (p *planner) finishNodeClaim(ctx context.Context, t *target) (NodeClaim, er
 		Name: t.name, InstanceType: first.instanceType.Name, Pool: first.pool().Name, Price: first.offering.Price, Reservation: first.offering.Reservation,
 		Labels: node.Labels, RequiredLabels: required, Taints: first.instanceType.Taints, Requests: t.load.Requests,
 	}
+	t.held = first.daemons.held
 	claim.Pods, claim.Unused = p.describe(t, first.hardware.devices, node)
 	claim.Unused.Resources = noderesources.LeftOver(first.room, t.load.Requests)
 	for _, o := range t.options {
@@ -124,10 +125,15 @@ func describeClaims(claims []allocator.ClaimAllocation, own, cluster *deviceset.
 func heldBy(claims []allocator.ClaimAllocation) []deviceset.Held {
 	var all []deviceset.Held
 	for _, c := range claims {
-		for _, d := range c.Devices {
-			if !d.AdminAccess {
-				all = append(all, deviceset.Held{ID: d.Device, Consumed: d.Consumed})
-			}
+		all = append(all, heldOf(c.Devices)...)
+	}
+	return all
+}
+
+func heldOf(devices []allocator.DeviceAllocation) (all []deviceset.Held) {
+	for _, d := range devices {
+		if !d.AdminAccess {
+			all = append(all, deviceset.Held{ID: d.Device, Consumed: d.Consumed})
 		}
 	}
 	return all

@@ -102,7 +102,12 @@ func (t *target) refusal(pod *podState, requests corev1.ResourceList) string {
 // allows. affordable says whether one of them is within its budget.
 func (p *planner) openOptions(q *currentPod, t *target, why refusals) (open []*launchOption, affordable bool) {
 	for _, o := range t.options {
-		if _, fits := q.class.fractions[o]; !fits && why == nil {
+		_, fits := q.class.fractionOf(o)
+		if !fits && why == nil {
+			continue
+		}
+		if reason := q.class.exclusion(o); fits && reason != "" && (t.host == nil || !p.cluster.mustFollow(q.podState)) {
+			why.add(o, cmp.Or(p.cluster.foreign(o), reason))
 			continue
 		}
 		if reason := cmp.Or(p.unavailable(t, o), q.filter.Refusal(o.node.Labels, t.name)); reason != "" {
@@ -123,7 +128,7 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 		if why == nil && needs.Lacking(o.room, unlimited) != nil {
 			continue // without the cost of putting it in words
 		}
-		reason := cmp.Or(q.untolerated(o.instanceType.Taints), needs.Shortage(o.room, unlimited), ports, volumes.Refusal(q.load.Volumes, t.load.Volumes, o.instanceType.VolumeLimits))
+		reason := cmp.Or(q.untolerated(o.instanceType.Taints), needs.Shortage(o.room, unlimited), ports, o.daemonRefusal(q.podState, t))
 		if reason != "" {
 			why.add(o, reason)
 			continue
@@ -158,6 +163,15 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 		return nil, nil
 	}
 	return a, nil
+}
+
+// daemonRefusal checks the pod's ports and volumes, beside those of the option's DaemonSets.
+func (o *launchOption) daemonRefusal(pod *podState, t *target) string {
+	attached := t.load.Volumes
+	if len(pod.load.Volumes) > 0 && len(o.daemons.load.Volumes) > 0 {
+		attached = slices.Concat(attached, o.daemons.load.Volumes)
+	}
+	return cmp.Or(o.daemons.portConflict(pod.load.Ports), volumes.Refusal(pod.load.Volumes, attached, o.instanceType.VolumeLimits))
 }
 
 func usesOwn(placement allocator.Placement) bool {

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,7 +27,8 @@ type launchOption struct {
 	index    int
 	hardware *hardware
 	// node has the taints, and the labels that can have only one value.
-	node *corev1.Node
+	node    *corev1.Node
+	daemons *daemonPods
 	// room is what is left of a node after DaemonSet pods.
 	room    corev1.ResourceList
 	charges []quotaCharge
@@ -39,8 +41,9 @@ type hardware struct {
 	memory    float64
 }
 
-// newNodeHostname stands for the name that a new node will have, which no pod can ask for yet.
-const newNodeHostname = "apportion-new-node"
+// newNodeHostname stands for the name that a new node will have. It is neither a valid label value
+// nor a valid name, so no selector can ask for it.
+const newNodeHostname = "(new node)"
 
 func (c *cluster) hardwareOf(it *InstanceType) *hardware {
 	key := hardwareKey{length: len(it.Templates)}
@@ -62,8 +65,9 @@ type hardwareKey struct {
 }
 
 // makeOptions lists all options, preferred ones first.
-func (c *cluster) makeOptions() {
+func (c *cluster) makeOptions(ctx context.Context, daemons *daemonPlacer) error {
 	selected := c.selectedKeys()
+	daemonKeys := c.daemonKeys(selected)
 	for _, it := range c.in.InstanceTypes {
 		offerings := it.Offerings
 		if len(offerings) == 0 {
@@ -74,7 +78,16 @@ func (c *cluster) makeOptions() {
 				offering.Price = &it.Price
 			}
 			for _, labels := range split(labelsOf(it, offering, selected), c.topologyKeys) {
-				c.options = append(c.options, c.newOption(it, offering, labels))
+				variants, unknown := splitForDaemons(it, labels, daemonKeys)
+				for _, labels := range variants {
+					o := c.newOption(it, offering, labels)
+					pods, err := daemons.onNewNode(ctx, o, unknown)
+					if err != nil {
+						return err
+					}
+					o.daemons, o.Templates, o.room = pods, pods.templates, noderesources.LeftOver(it.Allocatable, pods.load.Requests)
+					c.options = append(c.options, o)
+				}
 			}
 		}
 	}
@@ -82,18 +95,18 @@ func (c *cluster) makeOptions() {
 	for i, o := range c.options {
 		o.index, o.Name = i, strconv.Itoa(i)
 	}
+	return nil
 }
 
 func (c *cluster) newOption(it *InstanceType, offering Offering, labels map[string][]string) *launchOption {
 	o := &launchOption{instanceType: it, offering: offering, hardware: c.hardwareOf(it), node: &corev1.Node{}}
-	o.Labels, o.Templates = labels, o.hardware.templates
+	o.Labels = labels
 	o.node.Name, o.node.Labels, o.node.Spec.Taints = newNodeHostname, map[string]string{}, it.Taints
 	for key, values := range labels {
 		if len(values) == 1 {
 			o.node.Labels[key] = values[0]
 		}
 	}
-	o.room = noderesources.LeftOver(it.Allocatable, c.daemonRequests(o.node, nil))
 	if offering.Count != nil {
 		o.charges = append(o.charges, quotaCharge{"reservation " + offering.Reservation + " of " + it.Name, 1, float64(*offering.Count)})
 	}

@@ -15,13 +15,16 @@ import (
 // best, which leaves no more pods unplaced than first fit and, for the same pods, costs no more. An
 // error means that the input is wrong as a whole, or that the context has ended.
 func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
-	c, err := newCluster(in, options)
+	c, err := newCluster(ctx, in, options)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.estimateClasses(ctx); err != nil {
 		return nil, err
 	}
+	classes := c.countClasses()
+	c.excludeTypes(classes)
+	stayIn(classes, rankClouds(classes))
 	best, err := c.plan(ctx, strategy{policy: allocator.Predict})
 	if err != nil {
 		return nil, err

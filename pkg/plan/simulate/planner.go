@@ -43,11 +43,8 @@ func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 	}
 	if c.empty != nil && c.empty.policy == policy {
 		p.alloc = c.empty.alloc.Fork()
-	} else if p.alloc, err = allocator.New(allocator.Options{
-		Slices: c.slices, Uninitialized: c.starting, Classes: c.in.Classes, Allocated: allocator.Allocated(c.in.Claims, c.departing),
-		Departing: c.departing, Rules: c.rules, Policy: policy, Budget: c.settings.Budget, Cache: c.settings.Cache,
-	}); err != nil {
-		return nil, fmt.Errorf("read the cluster's devices: %w", err)
+	} else if p.alloc, err = c.newAllocator(policy); err != nil {
+		return nil, err
 	}
 	for _, pod := range c.pending {
 		if pod.problem == "" {
@@ -64,6 +61,18 @@ func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 		p.nodes, p.byName[t.name] = append(p.nodes, t), t
 	}
 	return p, nil
+}
+
+// newAllocator returns an allocator for the cluster's devices, with nothing committed.
+func (c *cluster) newAllocator(policy allocator.Policy) (*allocator.Allocator, error) {
+	alloc, err := allocator.New(allocator.Options{
+		Slices: c.slices, Uninitialized: c.starting, Classes: c.in.Classes, Allocated: allocator.Allocated(c.in.Claims, c.departing),
+		Departing: c.departing, Rules: c.rules, Policy: policy, Budget: c.settings.Budget, Cache: c.settings.Cache,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the cluster's devices: %w", err)
+	}
+	return alloc, nil
 }
 
 // placeNominated places pods on the nodes that wait for them, and returns all others.

@@ -24,6 +24,14 @@ type podClass struct {
 	minDemand, cost demand.Demand
 	// size is the smallest of fractions. value is one pod's lowest cost on capacity that is not reserved.
 	size, value float64
+	// requests and devices are what demandOn needs: one pod's requests, and the demand of its claims.
+	requests corev1.ResourceList
+	devices  map[*hardware]demand.Demand
+	// cloud, unless empty, and fitsUsualType exclude some of the options that a pod fits on (clouds.go).
+	// inAnyCloud are the options before a cloud is chosen.
+	cloud         string
+	fitsUsualType bool
+	inAnyCloud    []*launchOption
 }
 
 // classOf finds or makes a pod's class.
@@ -80,20 +88,14 @@ func (c *cluster) estimateClass(ctx context.Context, pod *podState) (err error) 
 	if found == nil {
 		return err
 	}
-	k.options, k.size, k.value = found.options, 1, unknownPrice
 	claims, requests := pod.claimsOn(nil, c.claims)
-	devices := map[*hardware]demand.Demand{}
-	for _, o := range k.options {
-		if devices[o.hardware] == nil {
-			devices[o.hardware] = c.estimator.OfClaims(ctx, claims, o.hardware.devices)
+	k.requests, k.devices = requests, map[*hardware]demand.Demand{}
+	for _, o := range found.options {
+		if k.devices[o.hardware] == nil {
+			k.devices[o.hardware] = c.estimator.OfClaims(ctx, claims, o.hardware.devices)
 		}
-		d := demand.OfResources(requests, o.room)
-		d.Add(devices[o.hardware], 1)
-		k.add(o, d)
 	}
-	if k.value == unknownPrice {
-		k.value = 0
-	}
+	k.setOptions(found.options)
 	return nil
 }
 

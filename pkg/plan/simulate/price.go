@@ -86,8 +86,8 @@ func (p *planner) shortlist(open []*launchOption) (options []*launchOption, budg
 func (p *planner) roughlyFilled(o *launchOption) (value float64) {
 	left := 1 + rounding
 	for _, r := range p.waiting[:min(lookahead, len(p.waiting))] {
-		part, fits := r.class.fractions[o]
-		if !fits {
+		part, fits := r.class.fractionOf(o)
+		if !fits || r.class.exclusion(o) != "" {
 			continue
 		}
 		pods := float64(r.pods)

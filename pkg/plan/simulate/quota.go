@@ -13,6 +13,9 @@ func (p *planner) unavailable(t *target, o *launchOption) string {
 	if o.offering.Unavailable {
 		return "it is not available now"
 	}
+	if reason := p.cluster.foreign(o); reason != "" {
+		return reason
+	}
 	for _, c := range o.charges {
 		spent := p.spent[c.quota]
 		for _, own := range t.charges {

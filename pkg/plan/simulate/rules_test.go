@@ -184,7 +184,7 @@ func TestClaimsAreFreedAsPostFilterWould(t *testing.T) {
 	claim.Status.Allocation.NodeSelector = onlyOn(corev1.LabelHostname, "gone")
 	wantPlaces(t, in, usual, "m: a")
 	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", UID: "other"}}
-	wantPlaces(t, in, usual, "a - m: allocated claim default/stranded cannot be used on nodes with label kubernetes.io/hostname: apportion-new-node")
+	wantPlaces(t, in, usual, "a - m: allocated claim default/stranded cannot be used on nodes with label kubernetes.io/hostname: (new node)")
 
 	in = newInput()
 	in.Classes[0].Spec.ExtendedResourceName = new("example.com/gpu")

@@ -41,17 +41,7 @@ func (p *planner) anywhere(ctx context.Context, q *currentPod) (*attempt, error)
 			return found, err
 		}
 	}
-	t := p.newNodeClaim(q.class.options)
-	open, _ := p.openOptions(q, t, nil)
-	for len(open) > 0 {
-		t.options, t.budget = p.shortlist(open)
-		if found, err := p.try(ctx, q, t, nil); found != nil || err != nil {
-			return found, err
-		}
-		// The options just tried reach no more of the devices that nodes share.
-		open = slices.DeleteFunc(open, func(o *launchOption) bool { return o.price() <= t.budget && slices.Contains(t.options, o) })
-	}
-	return nil, nil
+	return p.openNodeClaim(ctx, q)
 }
 
 // find returns the first target on which a pod fits or, with best fit, the one with the least left over.
@@ -105,7 +95,7 @@ func (q *currentPod) admitted(t *target) (some, all bool) {
 // newNodeClaim returns a node claim that is not part of the plan yet.
 func (p *planner) newNodeClaim(options []*launchOption) *target {
 	for i := len(p.nodeClaims) + 1; ; i++ {
-		if name := fmt.Sprintf("new-%d", i); p.byName[name] == nil {
+		if name := fmt.Sprintf("new-%d", i); p.byName[name] == nil && !p.cluster.takenNames[name] {
 			return &target{index: len(p.byName), name: name, options: options, budget: unknownPrice}
 		}
 	}

@@ -6,10 +6,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
 // StartupTime is how long a new node is trusted to publish the devices of its instance type. An
@@ -42,7 +42,6 @@ func (c *cluster) start(t *target, it *InstanceType, own []*resourceapi.Resource
 	t.starting = []*allocator.InstanceType{{Name: it.Name, Templates: c.hardwareOf(it).templates}}
 	t.node = t.node.DeepCopy()
 	t.node.Spec.Taints = slices.DeleteFunc(t.node.Spec.Taints, func(taint corev1.Taint) bool { return slices.Contains(startupTaints, taint.Key) })
-	t.load.Requests = noderesources.Plus(t.load.Requests, c.daemonRequests(t.node, t.running))
 	if len(t.volumeLimits) == 0 {
 		t.volumeLimits = it.VolumeLimits
 	}
@@ -54,4 +53,19 @@ func (c *cluster) start(t *target, it *InstanceType, own []*resourceapi.Resource
 		}
 	}
 	return others
+}
+
+// promises says whether a device is one of the templates of a starting node.
+func (t *target) promises(device schedulerapi.DeviceID) bool {
+	return t.starting != nil && slices.ContainsFunc(t.starting[0].Templates, func(template allocator.Template) bool {
+		return template.Driver == device.Driver.String()
+	})
+}
+
+// readHeldOfStarting records what claims hold on starting nodes. Their devices have other names
+// than the templates', so it takes the allocator's word for which is which.
+func (c *cluster) readHeldOfStarting() {
+	for _, t := range c.nodes {
+		t.held = append(t.held, heldOf(c.empty.alloc.HeldByClaims(allocator.Target{Node: t.node, InstanceTypes: t.starting}))...)
+	}
 }
