@@ -17,6 +17,8 @@ type Plan struct {
 	Nodes []NodePods `json:"nodes"`
 	// NotPlaced are the pods that go nowhere, in the order of planning.
 	NotPlaced []NotPlaced `json:"notPlaced"`
+	// Unplanned are objects of the files whose pods the plan lacks. [Make] leaves it to its caller.
+	Unplanned []Unplanned `json:"unplanned,omitempty"`
 	// Removals are the nodes that consolidation looked at. Those without a reason can all go.
 	Removals []Removal `json:"removals,omitempty"`
 	// LowerBound is how many nodes the pods of the node claims need in any plan.

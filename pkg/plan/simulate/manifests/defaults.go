@@ -13,8 +13,6 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-func lower(text string) string { return strings.ToLower(text) }
-
 // setDefaults fills in the API server's defaults for the fields that scheduling depends on
 // (SetDefaults functions of resource.k8s.io and v1, admission plugin Priority).
 func (o *Objects) setDefaults(known []*schedulingv1.PriorityClass) error {

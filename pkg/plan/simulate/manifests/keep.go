@@ -1,9 +1,9 @@
 package manifests
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
-	"strings"
+	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -24,6 +24,7 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 	}
 	namespaced := true
 	kind := ""
+	var workload *metav1.ObjectMeta
 	switch object := object.(type) {
 	case *corev1.Node:
 		kind, namespaced, o.Nodes = "Node", false, append(o.Nodes, object)
@@ -60,40 +61,58 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 		kind, o.DisruptionBudgets = "PodDisruptionBudget", append(o.DisruptionBudgets, object)
 	case *corev1.Pod:
 		kind, o.Pods = "Pod", append(o.Pods, object)
-	case *appsv1.Deployment, *appsv1.ReplicaSet, *appsv1.StatefulSet, *batchv1.Job:
-		kind = strings.TrimPrefix(fmt.Sprintf("%T", object), "*v1.")
-		o.workloads = append(o.workloads, workloadOf(object))
+	case *appsv1.Deployment:
+		kind, workload = "Deployment", &object.ObjectMeta
+	case *appsv1.ReplicaSet:
+		kind, workload = "ReplicaSet", &object.ObjectMeta
+	case *appsv1.StatefulSet:
+		kind, workload = "StatefulSet", &object.ObjectMeta
+	case *batchv1.Job:
+		kind, workload = "Job", &object.ObjectMeta
+	case *batchv1.CronJob:
+		kind, workload = "CronJob", &object.ObjectMeta
+	case *corev1.ReplicationController:
+		kind, workload = "ReplicationController", &object.ObjectMeta
 	}
-	if namespaced && meta.GetNamespace() == "" {
-		meta.SetNamespace(namespace)
+	if namespaced {
+		o.inNamespace(meta, namespace)
 	}
-	if namespaced && !slices.Contains(o.UsedNamespaces, meta.GetNamespace()) {
-		o.UsedNamespaces = append(o.UsedNamespaces, meta.GetNamespace())
-	}
-	if err := o.nameIt(meta, kind, where); err != nil {
+	if err := o.register(meta, kind, where); err != nil || workload == nil {
 		return err
 	}
-	if twice, found := o.seen[kind+" "+meta.GetNamespace()+"/"+meta.GetName()]; found {
-		return fmt.Errorf("%s: %s %s appears twice, first in %s: remove one of them", where, kind, meta.GetName(), twice)
-	}
-	o.seen[kind+" "+meta.GetNamespace()+"/"+meta.GetName()] = where
-	return nil
+	return o.addWorkload(object, workload, where)
 }
 
-// nameIt makes sure that an object has a name: one with generateName gets the name that
-// the API server might give it.
-func (o *Objects) nameIt(meta metav1.Object, kind, where string) error {
-	if meta.GetName() != "" {
-		return nil
+// inNamespace gives an object without a namespace the default one.
+func (o *Objects) inNamespace(meta metav1.Object, byDefault string) {
+	namespace := cmp.Or(meta.GetNamespace(), byDefault)
+	meta.SetNamespace(namespace)
+	if o.namespaces == nil {
+		o.namespaces = map[string]bool{}
 	}
-	if meta.GetGenerateName() == "" {
+	if !o.namespaces[namespace] {
+		o.namespaces[namespace], o.UsedNamespaces = true, append(o.UsedNamespaces, namespace)
+	}
+}
+
+// register makes sure that an object has a name of its own. One with generateName gets a name that
+// the API server might give it.
+func (o *Objects) register(meta metav1.Object, kind, where string) error {
+	scope := kind + " " + meta.GetNamespace() + "/"
+	if meta.GetName() == "" && meta.GetGenerateName() == "" {
 		return fmt.Errorf("%s: %s without a name: set metadata.name", where, kind)
 	}
-	for i := 0; ; i++ {
-		name := fmt.Sprintf("%s%d", meta.GetGenerateName(), i)
-		if _, taken := o.seen[kind+" "+meta.GetNamespace()+"/"+name]; !taken {
+	if o.generated == nil {
+		o.generated = map[string]int{}
+	}
+	for prefix := meta.GetGenerateName(); meta.GetName() == ""; o.generated[scope+prefix]++ {
+		if name := prefix + strconv.Itoa(o.generated[scope+prefix]); o.seen[scope+name] == "" {
 			meta.SetName(name)
-			return nil
 		}
 	}
+	if twice, found := o.seen[scope+meta.GetName()]; found {
+		return fmt.Errorf("%s: %s %s appears twice, first in %s: remove one of them", where, kind, meta.GetName(), twice)
+	}
+	o.seen[scope+meta.GetName()] = where
+	return nil
 }

@@ -72,10 +72,9 @@ func LoadContext(ctx context.Context, paths []string, options Options) (*Objects
 			}
 		}
 	}
-	if err := o.budget.replicas(o.workloads); err != nil {
+	if err := o.makePods(ctx); err != nil {
 		return nil, err
 	}
-	o.makePods()
 	return o, o.setDefaults(options.PriorityClasses)
 }
 

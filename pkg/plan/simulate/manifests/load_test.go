@@ -152,6 +152,7 @@ spec: {replicas: 0, selector: {}, `+template+`}
 		"team-b/web-5 of StatefulSet web, Pending, app=x",
 		"team-b/web-6 of StatefulSet web, Pending, app=x",
 		"team-a/web-job-0 of Job web, Pending, app=x",
+		"team-a/later-0 of Job later, Pending, app=x",
 		"team-a/once-0 of Job once, Pending, app=x",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -268,15 +269,6 @@ func TestPriorityClassesOfTheCluster(t *testing.T) {
 	})
 	if err != nil || *o.Pods[0].Spec.Priority != 7 || len(o.Warnings()) != 0 {
 		t.Errorf("%v, %v", o, err)
-	}
-}
-
-// The warning used to claim that these make no pods.
-func TestPodsOfACronJobAreNotDenied(t *testing.T) {
-	o := mustLoad(t, "apiVersion: batch/v1\nkind: CronJob\nmetadata: {name: nightly}\n---\napiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\n")
-	want := []string{"Ignored, along with any pods they create (specify those as Pods): CronJob nightly"}
-	if diff := cmp.Diff(want, o.Warnings()); diff != "" || len(o.Pods) != 0 {
-		t.Error(diff, o.Pods)
 	}
 }
 

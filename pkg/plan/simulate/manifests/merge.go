@@ -28,6 +28,7 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	in.Slices = merge(in.Slices, o.Slices)
 	in.TaintRules = merge(in.TaintRules, o.TaintRules)
 	in.Classes = mergeClasses(in.Classes, o.Classes)
+	o.findUnplanned(in.Classes)
 	in.Claims = mergeKeeping(in.Claims, o.Claims, keepAllocation)
 	in.ClaimTemplates = merge(in.ClaimTemplates, o.ClaimTemplates)
 	in.Namespaces = merge(in.Namespaces, o.Namespaces)

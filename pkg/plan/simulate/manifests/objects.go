@@ -9,9 +9,11 @@ import (
 	schedulingv1 "k8s.io/api/scheduling/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/simulate/manifests/internal/workloads"
 )
 
-// Objects are what was read, each kind in the order of the files.
+// Objects are what was read, each kind in the order of the files. The pods of one template share
+// the slices and maps of their specs.
 type Objects struct {
 	simulate.Input
 	// Templates are slices of instance types and not of nodes: those with the label
@@ -24,9 +26,18 @@ type Objects struct {
 	// Ignored are objects of other kinds.
 	Ignored []Ignored
 	// Unplanned are objects that ask for GPUs and whose pods cannot be predicted.
+	// [Objects.MergeInto] adds those that ask for the extended resources of a cluster's classes.
 	Unplanned []Unplanned
 
-	workloads []workload
+	workloads []*workloads.Object
+	// harmless and skipped are sorted into Ignored and Unplanned.
+	harmless []Ignored
+	skipped  []skipped
+	// aboutWorkloads are warnings.
+	aboutWorkloads []string
+	// namespaces are the used ones, and generated the next number for each generateName.
+	namespaces map[string]bool
+	generated  map[string]int
 	// missingClasses are PriorityClasses that pods name.
 	missingClasses []string
 	// seen says where an object was first read.
@@ -36,8 +47,8 @@ type Objects struct {
 	notPending int
 }
 
-// Ignored is an object that does not matter here, or one of a kind whose resulting pods cannot be
-// predicted.
+// Ignored is an object that does not matter here, or one that asks for no GPUs and whose pods cannot
+// be predicted.
 type Ignored struct {
 	Kind, Name string
 }
@@ -47,7 +58,7 @@ type Unplanned = simulate.Unplanned
 
 // Warnings say what else there is to know about the files, in one line each.
 func (o *Objects) Warnings() []string {
-	var warnings []string
+	warnings := slices.Clone(o.aboutWorkloads)
 	if ignored := o.ignored(); ignored != "" {
 		warnings = append(warnings, ignored)
 	}

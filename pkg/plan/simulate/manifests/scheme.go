@@ -56,6 +56,8 @@ var kinds = map[schema.GroupKind]bool{
 	{Group: storagev1.GroupName, Kind: "StorageClass"}:            true,
 	{Group: storagev1.GroupName, Kind: "CSINode"}:                 true,
 	{Group: policyv1.GroupName, Kind: "PodDisruptionBudget"}:      true,
+	{Group: batchv1.GroupName, Kind: "CronJob"}:                   true,
+	{Group: corev1.GroupName, Kind: "ReplicationController"}:      true,
 	{Group: batchv1.GroupName, Kind: "Job"}:                       true,
 }
 

@@ -61,18 +61,3 @@ func (b *budget) object(raw []byte) error {
 	}
 	return nil
 }
-
-// replicas is called before the pods of workloads are made.
-func (b *budget) replicas(workloads []workload) error {
-	if b == nil {
-		return nil
-	}
-	pods := 0
-	for _, w := range workloads {
-		pods += max(0, int(w.pods))
-	}
-	if most := min(maxObjects, maxPodBytes/max(1, b.bytes)); pods > most {
-		return fmt.Errorf("the workloads stand for %d pods: specify at most %d", pods, most)
-	}
-	return nil
-}

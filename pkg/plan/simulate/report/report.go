@@ -37,6 +37,13 @@ func Plan(out io.Writer, plan *simulate.Plan) error {
 		sections[len(sections)-1] += "* kube-scheduler would choose other devices of this node.\n"
 	}
 	sections = append(sections, notPlacedTexts(plan.NotPlaced)...)
+	if len(plan.Unplanned) > 0 {
+		var text strings.Builder
+		for _, object := range plan.Unplanned {
+			text.WriteString(display.Line(object.String()) + "\n")
+		}
+		sections = append(sections, text.String())
+	}
 	sections = append(sections, PlanSummary(plan)+"\n")
 	_, err := io.WriteString(out, strings.Join(sections, "\n"))
 	return err
@@ -304,6 +311,9 @@ func PlanSummary(plan *simulate.Plan) string {
 		text += fmt.Sprintf(" (at least %d needed)", plan.LowerBound.Nodes)
 	}
 	text += fmt.Sprintf(", %d not placed", t.NotPlaced)
+	if len(plan.Unplanned) > 0 {
+		text += fmt.Sprintf(", %s not planned", counted(len(plan.Unplanned), "object"))
+	}
 	if t.Price != nil {
 		text += fmt.Sprintf(", price %s (at least %s)", priceText(t.Price), priceText(&plan.LowerBound.Price))
 	}
