@@ -28,8 +28,9 @@ type Allocator struct {
 	placed map[types.NamespacedName]string
 	// takers are the targets that may take devices that other targets reach, sorted by ID. usage
 	// is what they may take plus what the cluster's claims hold.
-	takers []*target
-	usage  *solver.Usage
+	takers  []*target
+	usage   *solver.Usage
+	history history
 }
 
 // loop is what an Allocator and its forks have in common.
@@ -41,8 +42,10 @@ type loop struct {
 	// split are the selectors that say which devices a new node reaches.
 	split []*cells.Selector
 	// local maps each pool to the name of the only node that reaches it, or to "".
-	local   map[poolKey]string
-	cluster *solver.Usage
+	local map[poolKey]string
+	// someShared says that there is a pool that several nodes may reach.
+	someShared bool
+	cluster    *solver.Usage
 	// reaches, compiled and holdings are shared between calls.
 	reaches  table[reachKey, *reach]
 	compiled table[claimsKey, *compiledClaims]
@@ -85,6 +88,9 @@ func New(options Options) (*Allocator, error) {
 		cluster:  solver.NewUsage(options.Allocated),
 	}
 	a.usage = a.cluster
+	for _, node := range a.local {
+		a.someShared = a.someShared || node == ""
+	}
 	for _, class := range options.Classes {
 		a.classes[class.Name] = class
 	}

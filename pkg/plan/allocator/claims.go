@@ -1,7 +1,10 @@
 package allocator
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -62,7 +65,7 @@ func (a *Allocator) classify(id string, claims []*resourceapi.ResourceClaim) cla
 // yet known which ones it will get.
 func (c *classified) elsewhere(a *Allocator, placed *target, name types.NamespacedName) {
 	for _, alternative := range placed.alternatives {
-		for _, choice := range alternative.taken.choicesOf(name) {
+		for _, choice := range alternative.taken.choicesOf(slices.Index(placed.claims, name)) {
 			device := choice.Device
 			if device.Template || device.BindsToNode || device.NodeName != "" {
 				if c.impossible == "" {
@@ -117,23 +120,37 @@ type claimKey struct {
 
 type compiledClaims struct {
 	claims *solver.Claims
-	err    error
+	// content is equal for claims that ask for the same.
+	content digest
+	err     error
 }
 
 // compile compiles claims and caches the result, because a pod is tried on many targets.
-func (a *Allocator) compile(claims []*resourceapi.ResourceClaim) (*solver.Claims, error) {
+func (a *Allocator) compile(claims []*resourceapi.ResourceClaim) *compiledClaims {
 	var key claimsKey
 	if len(claims) > len(key) {
-		return solver.Compile(a.options.Cache.fit, a.options.Rules, claims, a.classes)
+		return a.compileAnew(claims)
 	}
 	for i, claim := range claims {
 		key[i] = claimKey{claim: claim, version: claim.ResourceVersion}
 	}
-	c := a.compiled.get(key, func() *compiledClaims {
-		compiled, err := solver.Compile(a.options.Cache.fit, a.options.Rules, claims, a.classes)
-		return &compiledClaims{claims: compiled, err: err}
-	})
-	return c.claims, c.err
+	return a.compiled.get(key, func() *compiledClaims { return a.compileAnew(claims) })
+}
+
+func (a *Allocator) compileAnew(claims []*resourceapi.ResourceClaim) *compiledClaims {
+	compiled, err := solver.Compile(a.options.Cache.fit, a.options.Rules, claims, a.classes)
+	if err != nil {
+		return &compiledClaims{err: err}
+	}
+	var content []byte
+	for _, claim := range claims {
+		data, err := claim.Spec.Marshal()
+		if err != nil {
+			return &compiledClaims{err: fmt.Errorf("claim %s: %w", nameOf(claim), err)}
+		}
+		content = append(binary.AppendUvarint(content, uint64(len(data))), data...)
+	}
+	return &compiledClaims{claims: compiled, content: sha256.Sum256(content)}
 }
 
 // matchAll says why an existing node will not do, or returns "" if it will.

@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/cells"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
@@ -24,6 +25,7 @@ type commit struct {
 	selectors  []*cells.Selector
 	claims     []types.NamespacedName
 	places     []place
+	steps      map[stepKey]*taken
 }
 
 // place is an instance type that survived, with what is taken on each of its placements.
@@ -40,6 +42,7 @@ func (s *search) newResult() *Result {
 		node:       s.on.Node,
 		selectors:  s.selectors,
 		claims:     s.names,
+		steps:      s.steps,
 	}}
 }
 
@@ -72,6 +75,7 @@ func (a *Allocator) Commit(result *Result) error {
 		return fmt.Errorf("committing to %s: %w", c.id, err)
 	}
 	c.done = true
+	a.history.add(c.steps)
 	t := a.targets[c.id]
 	if t == nil {
 		t = &target{id: c.id}
@@ -88,18 +92,11 @@ func (a *Allocator) Commit(result *Result) error {
 
 // alternatives are the placements of all places.
 func (a *Allocator) alternatives(places []place) ([]*alternative, error) {
-	var alternatives []*alternative
+	alternatives := make([]*alternative, 0, len(places))
 	for _, p := range places {
 		for i, placement := range p.verdict.placements {
-			of := &alternative{
-				instanceType: p.instanceType.name,
-				labels:       p.instanceType.labels,
-				set:          p.instanceType.set,
-				requirements: placement.Requirements,
-				taken:        p.verdict.taken[i],
-			}
-			alternatives = append(alternatives, of)
 			if len(placement.Requirements) == 0 {
+				alternatives = append(alternatives, a.history.alternative(p.instanceType, p.verdict.taken[i]))
 				continue
 			}
 			box, err := a.selectors.Selector(&corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{
@@ -108,7 +105,7 @@ func (a *Allocator) alternatives(places []place) ([]*alternative, error) {
 			if err != nil {
 				return nil, fmt.Errorf("requirements of %s: %w", p.instanceType.name, err)
 			}
-			of.box = box
+			alternatives = append(alternatives, &alternative{instanceType: p.instanceType, box: box, requirements: placement.Requirements, taken: p.verdict.taken[i]})
 		}
 	}
 	return alternatives, nil
@@ -122,10 +119,11 @@ func (a *Allocator) Release(target string, instanceTypes ...string) {
 	a.mutex.Lock()
 	defer a.mutex.Unlock()
 	t := a.targets[target]
-	if t == nil {
+	if t == nil || len(instanceTypes) == 0 {
 		return
 	}
-	a.keep(t, func(alternative *alternative) bool { return !slices.Contains(instanceTypes, alternative.instanceType) })
+	released := sets.New(instanceTypes...)
+	a.keep(t, func(alternative *alternative) bool { return !released.Has(alternative.instanceType.name) })
 }
 
 // Forget gives back all that a target reserved.
@@ -168,7 +166,7 @@ func (a *Allocator) Narrow(target string, selectors ...*corev1.NodeSelector) err
 		if t.node != nil {
 			return !slices.ContainsFunc(all, func(s *cells.Selector) bool { return !s.Matches(t.node) })
 		}
-		_, _, err := space.Grid(alternative.labels, alternative.box)
+		_, _, err := space.Grid(alternative.instanceType.labels, alternative.box)
 		impossible := new(cells.Impossible)
 		return !errors.As(err, &impossible)
 	})
@@ -194,12 +192,18 @@ func (a *Allocator) keep(t *target, good func(*alternative) bool) {
 // changed recomputes everything that depends on a target's alternatives.
 func (a *Allocator) changed(t *target) {
 	a.generation++
-	t.byType, t.boxes = make(map[string][]*alternative, len(t.alternatives)), nil
+	t.byType, t.boxes = t.alternatives, nil
+	byNumber := func(a, b *alternative) int { return a.instanceType.number - b.instanceType.number }
+	if !slices.IsSortedFunc(t.byType, byNumber) {
+		t.byType = slices.SortedStableFunc(slices.Values(t.byType), byNumber)
+	}
 	for _, of := range t.alternatives {
-		t.byType[of.instanceType] = append(t.byType[of.instanceType], of)
 		if of.box != nil {
 			t.boxes = appendNew(t.boxes, of.box)
 		}
+	}
+	if !a.someShared {
+		return
 	}
 	before := t.shared
 	t.shared = t.sharedUsage(a.local)

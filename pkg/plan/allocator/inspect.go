@@ -28,17 +28,9 @@ func (a *Allocator) Alternatives(target string, instanceTypes ...string) []Alter
 	}
 	var alternatives []Alternative
 	for _, of := range t.alternatives {
-		if len(instanceTypes) == 0 || slices.Contains(instanceTypes, of.instanceType) {
-			alternatives = append(alternatives, Alternative{InstanceType: of.instanceType, Requirements: of.requirements, Claims: of.taken.allClaims()})
+		if name := of.instanceType.name; len(instanceTypes) == 0 || slices.Contains(instanceTypes, name) {
+			alternatives = append(alternatives, Alternative{InstanceType: name, Requirements: of.requirements, Claims: named(t.claims, of.taken.allDevices())})
 		}
 	}
 	return alternatives
-}
-
-// allClaims returns the claims of all commits.
-func (t *taken) allClaims() []ClaimAllocation {
-	if t == nil {
-		return nil
-	}
-	return slices.Concat(t.before.allClaims(), t.claims)
 }

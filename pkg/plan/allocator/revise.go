@@ -41,33 +41,31 @@ func (a *Allocator) Remove(claims ...types.NamespacedName) {
 			continue
 		}
 		delete(a.placed, claim)
-		t.claims = slices.DeleteFunc(t.claims, func(name types.NamespacedName) bool { return name == claim })
+		position := slices.Index(t.claims, claim)
+		t.claims = slices.Delete(t.claims, position, position+1)
 		groups := map[*group]*group{}
 		t.alternatives = slices.Clone(t.alternatives) // Forks share them.
 		for i, old := range t.alternatives {
 			t.alternatives[i] = new(*old)
-			t.alternatives[i].taken = old.taken.without(claim, groups)
+			t.alternatives[i].taken = old.taken.without(position, groups)
 		}
 		a.changed(t)
 	}
 }
 
-// without returns a copy that lacks one claim. groups holds the copy of each group, so that
-// alternatives that were searched as one stay together.
-func (t *taken) without(claim types.NamespacedName, groups map[*group]*group) *taken {
-	if t == nil {
-		return nil
-	}
-	i := slices.Index(t.group.claims, claim)
+// without returns a copy that lacks the claim at one position. groups holds the copy of each group,
+// so that alternatives that were searched as one stay together.
+func (t *taken) without(claim int, groups map[*group]*group) *taken {
+	i := claim - t.before.count()
 	if i < 0 {
-		return &taken{before: t.before.without(claim, groups), group: t.group, reach: t.reach, claims: t.claims}
+		return &taken{before: t.before.without(claim, groups), group: t.group, reach: t.reach, devices: t.devices}
 	}
 	if groups[t.group] == nil {
 		g := *t.group
-		g.claims, g.solution.Choices = allBut(g.claims, i), allBut(g.solution.Choices, i)
+		g.solution.Choices = allBut(g.solution.Choices, i)
 		groups[t.group] = &g
 	}
-	return &taken{before: t.before, group: groups[t.group], reach: t.reach, claims: allBut(t.claims, i)}
+	return &taken{before: t.before, group: groups[t.group], reach: t.reach, devices: allBut(t.devices, i)}
 }
 
 func allBut[T any](all []T, i int) []T { return slices.Concat(all[:i], all[i+1:]) }
@@ -88,7 +86,7 @@ func (a *Allocator) Launched(target, instanceType string, node *corev1.Node) err
 			return fmt.Errorf("launching %s: node %s does not match its selectors (%s)", target, node.Name, selector)
 		}
 	}
-	for _, of := range t.byType[instanceType] {
+	for _, of := range t.ofName(instanceType) {
 		if of.box == nil || of.box.Matches(node) {
 			t.node, t.alternatives = node, []*alternative{of}
 			a.changed(t)

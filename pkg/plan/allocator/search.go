@@ -28,10 +28,12 @@ type search struct {
 	claims    classified
 	types     []*instanceType
 	names     []types.NamespacedName
-	compiled  *solver.Claims
+	compiled  *compiledClaims
 	usage     *solver.Usage
 
 	groups map[groupKey]*group
+	// steps are the answers that are worth remembering, should they be committed.
+	steps map[stepKey]*taken
 }
 
 // groupKey is what determines the answer: what the devices in reach look like, and what the
@@ -44,7 +46,6 @@ type groupKey struct {
 
 // group is the answer for all alternatives that look alike.
 type group struct {
-	claims []types.NamespacedName
 	// reach is the reach that was searched.
 	reach    *reach
 	solution solver.Solution
@@ -61,11 +62,11 @@ type outcome struct {
 }
 
 // placed are the claims that got devices now.
-func (o *outcome) placed() []ClaimAllocation {
-	if len(o.group.claims) == 0 {
+func (s *search) placed(o outcome) []ClaimAllocation {
+	if len(s.names) == 0 {
 		return nil
 	}
-	return o.taken.claims
+	return named(s.names, o.taken.devices)
 }
 
 func (a *Allocator) newSearch(ctx context.Context, on *Target, claims []*resourceapi.ResourceClaim) (*search, error) {
@@ -102,11 +103,15 @@ func (a *Allocator) newSearch(ctx context.Context, on *Target, claims []*resourc
 		return nil, fmt.Errorf("there are several instance types with the name %s", twice)
 	}
 	s.types = types
+	if on.Node == nil {
+		s.steps = make(map[stepKey]*taken)
+	}
 	for _, claim := range s.claims.open {
 		s.names = append(s.names, nameOf(claim))
 	}
 	if len(s.claims.open) > 0 && s.claims.err == nil {
-		s.compiled, s.claims.err = a.compile(s.claims.open)
+		s.compiled = a.compile(s.claims.open)
+		s.claims.err = s.compiled.err
 	}
 	return s, nil
 }
@@ -130,6 +135,10 @@ func (s *search) run() (*Result, error) {
 
 // outcome searches what a node reaches, or reuses the answer for a reach that looks the same.
 func (s *search) outcome(r *reach, before *taken) (outcome, error) {
+	key, repeatable := s.stepKey(r, before)
+	if known := s.allocator.history.steps[key]; repeatable && known != nil {
+		return outcome{group: known.group, taken: known}, nil
+	}
 	g, err := s.group(r, before)
 	if err != nil {
 		return outcome{}, err
@@ -140,7 +149,10 @@ func (s *search) outcome(r *reach, before *taken) (outcome, error) {
 		if g.reach != r {
 			choices = solver.Translate(choices, g.reach.pools, r.pools)
 		}
-		o.taken = &taken{before: before, group: g, reach: r, claims: allocations(s.names, choices)}
+		o.taken = &taken{before: before, group: g, reach: r, devices: allocations(choices)}
+		if repeatable {
+			s.steps[key] = o.taken
+		}
 	}
 	return o, nil
 }
@@ -177,13 +189,14 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 
 // solve runs the solver. It returns only the context's error; other errors go into the group.
 func (s *search) solve(r *reach, usage *solver.Usage) (*group, error) {
-	g := &group{claims: s.names, reach: r}
+	g := &group{reach: r}
 	problem := solver.Problem{
-		Pools:  r.pools,
-		Node:   s.on.Node,
-		Usage:  usage,
-		Claims: s.compiled,
-		Budget: s.allocator.options.Budget,
+		Pools:    r.pools,
+		Node:     s.on.Node,
+		Usage:    usage,
+		Claims:   s.compiled.claims,
+		NoReason: s.on.NoReasons,
+		Budget:   s.allocator.options.Budget,
 	}
 	g.solution, g.err = solver.Solve(s.ctx, problem)
 	if err := s.ctx.Err(); err != nil {
@@ -200,14 +213,14 @@ func (s *search) solve(r *reach, usage *solver.Usage) (*group, error) {
 	if err != nil || !best.Found {
 		return g, nil // keep what first fit found, if anything: best fit must not lose it
 	}
-	g.unlike = !g.solution.Found || !sameClaims(allocations(s.names, g.solution.Choices), allocations(s.names, best.Choices))
+	g.unlike = !g.solution.Found || !sameDevices(allocations(g.solution.Choices), allocations(best.Choices))
 	g.solution = best
 	return g, nil
 }
 
-// sameClaims says whether claims get the same devices.
-func sameClaims(a, b []ClaimAllocation) bool {
-	return slices.EqualFunc(a, b, func(a, b ClaimAllocation) bool { return slices.EqualFunc(a.Devices, b.Devices, sameDevice) })
+// sameDevices says whether claims get the same devices.
+func sameDevices(a, b [][]DeviceAllocation) bool {
+	return slices.EqualFunc(a, b, func(a, b []DeviceAllocation) bool { return slices.EqualFunc(a, b, sameDevice) })
 }
 
 func sameDevice(a, b DeviceAllocation) bool {
@@ -215,13 +228,25 @@ func sameDevice(a, b DeviceAllocation) bool {
 		maps.EqualFunc(a.Consumed, b.Consumed, func(a, b resource.Quantity) bool { return a.Cmp(b) == 0 })
 }
 
-// allocations converts choices for the caller.
-func allocations(names []types.NamespacedName, choices [][]solver.Choice) []ClaimAllocation {
+// named gives each claim its devices.
+func named(names []types.NamespacedName, devices [][]DeviceAllocation) []ClaimAllocation {
+	if len(names) == 0 {
+		return nil
+	}
 	claims := make([]ClaimAllocation, len(names))
 	for i, name := range names {
-		claims[i] = ClaimAllocation{Claim: name, Devices: make([]DeviceAllocation, len(choices[i]))}
+		claims[i] = ClaimAllocation{Claim: name, Devices: devices[i]}
+	}
+	return claims
+}
+
+// allocations converts the choices of each claim for the caller.
+func allocations(choices [][]solver.Choice) [][]DeviceAllocation {
+	claims := make([][]DeviceAllocation, len(choices))
+	for i := range choices {
+		claims[i] = make([]DeviceAllocation, len(choices[i]))
 		for j, choice := range choices[i] {
-			claims[i].Devices[j] = DeviceAllocation{
+			claims[i][j] = DeviceAllocation{
 				Request:     choice.RequestName,
 				Device:      choice.Device.ID,
 				Template:    choice.Device.Template,

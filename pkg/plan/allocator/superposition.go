@@ -10,12 +10,15 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator/internal/cells"
 )
 
+// noInstanceType is what a node that is initialized has.
+var noInstanceType = &instanceType{number: -1}
+
 // runNode searches for a node that exists.
 func (s *search) runNode() (*Result, error) {
 	result := s.newResult()
 	var (
 		name   string
-		t      = &instanceType{}
+		t      = noInstanceType
 		key    = reachKey{node: s.on.Node}
 		before *taken
 	)
@@ -30,7 +33,7 @@ func (s *search) runNode() (*Result, error) {
 		return result, nil
 	}
 	if s.state != nil {
-		alternatives := s.state.byType[name]
+		alternatives := s.state.ofType(t)
 		if len(alternatives) == 0 {
 			return drop(Dropped{Reason: goneReason})
 		}
@@ -50,7 +53,7 @@ func (s *search) runNode() (*Result, error) {
 	if !o.group.solution.Found {
 		return drop(o.group.dropped(s.allocator.options.Budget))
 	}
-	placements := []Placement{{Claims: o.placed()}}
+	placements := []Placement{{Claims: s.placed(o)}}
 	result.Survivors = []Survivor{{InstanceType: name, Placements: placements, Unlike: o.group.unlike}}
 	result.commit.places = []place{{instanceType: t, verdict: &verdict{placements: placements, taken: []*taken{o.taken}}}}
 	return result, nil
@@ -137,7 +140,7 @@ func (p *superposition) instanceType(i int) error {
 	t, name := p.search.types[i], p.search.on.InstanceTypes[i].Name
 	before := fresh
 	if p.search.state != nil {
-		before = p.search.state.byType[name]
+		before = p.search.state.ofType(t)
 	}
 	v, err := p.verdictOfAll(t, before)
 	if err != nil {
@@ -234,7 +237,7 @@ func (p *superposition) verdict(t *instanceType, before *alternative) (*verdict,
 		v.dropped = merge(v.failures)
 	}
 	for _, box := range grid.Boxes(groups, fixed) {
-		v.placements = append(v.placements, Placement{Requirements: box.Requirements, Claims: found[box.Group].placed()})
+		v.placements = append(v.placements, Placement{Requirements: box.Requirements, Claims: p.search.placed(found[box.Group])})
 		v.taken = append(v.taken, found[box.Group].taken)
 	}
 	if len(fixed) == 0 {
@@ -255,7 +258,7 @@ func (p *superposition) regionReach(region *cells.Region, set *templateSet) *rea
 // alike says whether two outcomes of the same alternative are the same devices, so that it
 // does not matter which of their labels the node gets.
 func alike(a, b outcome) bool {
-	return a.taken == b.taken || sameClaims(a.taken.claims, b.taken.claims)
+	return a.taken == b.taken || sameDevices(a.taken.devices, b.taken.devices)
 }
 
 // failures describes where an alternative will not do, with one entry for each reason.

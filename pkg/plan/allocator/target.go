@@ -19,10 +19,11 @@ type target struct {
 	// alternatives are what the target may still become, in the order of its instance
 	// types. They exclude each other.
 	alternatives []*alternative
-	// byType are the alternatives by instance type, and boxes the labels that they have.
-	byType map[string][]*alternative
+	// byType are the alternatives, sorted by the numbers of their instance types, and boxes the
+	// labels that they have.
+	byType []*alternative
 	boxes  []*cells.Selector
-	// claims are the claims placed on the target.
+	// claims are the claims placed on the target, in commit order.
 	claims []types.NamespacedName
 	// selectors are all selectors that its labels were required to match.
 	selectors []*cells.Selector
@@ -34,26 +35,47 @@ type target struct {
 	others func() *solver.Usage
 }
 
-// alternative is an instance type, or the node, with certain labels.
+// ofType returns the alternatives of one instance type.
+func (t *target) ofType(of *instanceType) []*alternative {
+	start, _ := slices.BinarySearchFunc(t.byType, of.number, func(a *alternative, number int) int { return a.instanceType.number - number })
+	end := start
+	for end < len(t.byType) && t.byType[end].instanceType.number == of.number {
+		end++
+	}
+	return t.byType[start:end]
+}
+
+// ofName is ofType for a caller's name.
+func (t *target) ofName(instanceType string) []*alternative {
+	for _, of := range t.alternatives {
+		if of.instanceType.name == instanceType {
+			return t.ofType(of.instanceType)
+		}
+	}
+	return nil
+}
+
+// alternative is an instance type, or the node, with certain labels. It is immutable, and targets
+// may share it.
 type alternative struct {
-	instanceType string
-	labels       cells.Labels
+	instanceType *instanceType
 	// box describes the labels, nil for any that the target may have; requirements are the same
 	// labels as reported to the caller.
 	box          *cells.Selector
 	requirements []corev1.NodeSelectorRequirement
-	set          *templateSet
 	taken        *taken
 }
 
 // taken is what the claims of a target got on alternatives with the same templates, one
 // link for each commit. Its positions are those of the group: alternatives with the same
-// group differ only in the names of template devices.
+// group differ only in the names of template devices. It does not know the names of the claims,
+// so targets may share it.
 type taken struct {
 	before *taken
 	group  *group
 	reach  *reach
-	claims []ClaimAllocation
+	// devices are those of each claim of the commit.
+	devices [][]DeviceAllocation
 
 	once    sync.Once
 	choices [][]solver.Choice
@@ -87,17 +109,35 @@ func (t *taken) usage() *solver.Usage {
 // nothing is the usage without devices.
 var nothing *solver.Usage
 
-// choicesOf are the devices of one claim.
-func (t *taken) choicesOf(claim types.NamespacedName) []solver.Choice {
+// count is how many claims all commits have.
+func (t *taken) count() (claims int) {
 	for ; t != nil; t = t.before {
-		for i, name := range t.group.claims {
-			if name == claim {
-				t.translate()
-				return t.choices[i]
-			}
+		claims += len(t.devices)
+	}
+	return claims
+}
+
+// choicesOf are the devices of one claim, by its position in the target's claims.
+func (t *taken) choicesOf(claim int) []solver.Choice {
+	for first := t.count(); t != nil; t = t.before {
+		first -= len(t.devices)
+		if claim >= first {
+			t.translate()
+			return t.choices[claim-first]
 		}
 	}
 	return nil
+}
+
+// allDevices returns the devices of each claim of all commits.
+func (t *taken) allDevices() [][]DeviceAllocation {
+	first := t.count()
+	all := make([][]DeviceAllocation, first)
+	for ; t != nil; t = t.before {
+		first -= len(t.devices)
+		copy(all[first:], t.devices)
+	}
+	return all
 }
 
 // sharedUsage is what was taken of the cluster's devices that other targets reach, nil if

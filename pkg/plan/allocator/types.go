@@ -106,6 +106,9 @@ type Target struct {
 	// claim, the pod's node affinity, the topology of its volumes. Once committed, they
 	// hold for the target in all later calls.
 	Selectors []*corev1.NodeSelector
+	// NoReasons says that the caller will not read [Dropped.Reason], which may then be empty. Putting
+	// a reason in words often costs more than the search.
+	NoReasons bool
 }
 
 // Result is the answer for one target and the claims of one pod. It must not be changed:

@@ -44,15 +44,15 @@ func (a *Allocator) Unused(target, instanceType string) []UnusedDevice {
 	if t == nil {
 		return nil
 	}
-	alternatives := t.byType[instanceType]
+	alternatives := t.ofName(instanceType)
 	if len(alternatives) == 0 {
 		return nil
 	}
 	var unused []UnusedDevice
 	for _, stock := range a.stocks(t, alternatives[0]) {
-		for _, claim := range alternatives[0].taken.allClaims() {
-			for j := range claim.Devices {
-				stock.take(&claim.Devices[j])
+		for _, devices := range alternatives[0].taken.allDevices() {
+			for j := range devices {
+				stock.take(&devices[j])
 			}
 		}
 		unused = append(unused, stock.left()...)
@@ -172,8 +172,8 @@ func (s *stock) hasCounters(device *resourceapi.Device) bool {
 func (a *Allocator) stocks(t *target, of *alternative) []*stock {
 	var stocks []*stock
 	state := a.options.Allocated
-	if of.set != nil {
-		for _, template := range of.set.templates {
+	if of.instanceType.set != nil {
+		for _, template := range of.instanceType.set.templates {
 			s := newStock(true, template.Driver, template.Pool)
 			for _, slice := range template.Slices {
 				s.add(slice.Devices, slice.SharedCounters)
@@ -186,7 +186,7 @@ func (a *Allocator) stocks(t *target, of *alternative) []*stock {
 		if t.node == nil {
 			return stocks
 		}
-		held := a.heldState(t.node, of.set)
+		held := a.heldState(t.node, of.instanceType.set)
 		if held == nil {
 			return stocks
 		}

@@ -18,13 +18,20 @@ func TestAFullCacheIsEmptied(t *testing.T) {
 	c.results.Store(cachedResults)
 	of := c.Content("gpu.example.com", &resourceapi.Device{Name: "d"})
 	f := c.Filter(nil, nil, nil, AsSpelled, nil)
-	before := f.Judge(of)
-	if again := f.Judge(of); again != before {
+	judge := func(f *Filter) *Verdict {
+		v, err := f.Judge(t.Context(), of)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	before := judge(f)
+	if again := judge(f); again != before {
 		t.Error("a verdict is not remembered")
 	}
 	c.results.Store(cachedResults)
-	c.Filter(nil, []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: "true"}}}, nil, AsSpelled, nil).Judge(of)
-	if again := f.Judge(of); again == before {
+	judge(c.Filter(nil, []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: "true"}}}, nil, AsSpelled, nil))
+	if again := judge(f); again == before {
 		t.Error("a full cache remembers everything")
 	}
 }

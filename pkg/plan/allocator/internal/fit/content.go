@@ -91,25 +91,30 @@ func (c *Content) Attribute(name resourceapi.FullyQualifiedName) *resourceapi.De
 	return nil
 }
 
-// selects evaluates an expression, once. The caller holds the lock.
-func (c *Content) selects(e *expression) selected {
+// selects evaluates an expression, once. The error is the context's, and nothing is remembered
+// then. The caller holds the lock.
+func (c *Content) selects(ctx context.Context, e *expression) (selected, error) {
 	if result, ok := c.selected[e]; ok {
-		return result
+		return result, nil
+	}
+	if ctx.Err() != nil {
+		return selected{}, context.Cause(ctx)
 	}
 	compiled := e.compiled()
 	if compiled.Error != nil {
-		return selected{err: fmt.Errorf("CEL compile error: %w", compiled.Error)}
+		return selected{err: fmt.Errorf("CEL compile error: %w", compiled.Error)}, nil
 	}
-	// The cost of an expression is limited, so there is no need to cancel it, and a
-	// result that depends on when it was asked for could not be kept.
-	matches, _, err := compiled.DeviceMatches(context.Background(), c.input)
+	matches, _, err := compiled.DeviceMatches(ctx, c.input)
+	if ctx.Err() != nil {
+		return selected{}, context.Cause(ctx) // even without err: CEL's || and && absorb an interruption
+	}
 	if err != nil {
 		err = SelectorError{fmt.Errorf("CEL runtime error: %w", dracel.EnhanceRuntimeError(err)), e.text}
 	}
 	result := selected{matches: matches && err == nil, err: err}
 	c.grow()
 	c.selected[e] = result
-	return result
+	return result, nil
 }
 
 // grow makes room for one more result. The caller holds the lock.

@@ -1,6 +1,7 @@
 package fit
 
 import (
+	"context"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -74,28 +75,35 @@ func (c *Cache) Filter(class, own []resourceapi.DeviceSelector, capacity *resour
 // Selector is the text of a selector.
 func (f *Filter) Selector(i int) string { return f.selectors[i].text }
 
-// Judge returns the filter's verdict on a content, and caches it.
-func (f *Filter) Judge(c *Content) *Verdict {
+// Judge returns the filter's verdict on a content, and caches it. The error is the context's.
+func (f *Filter) Judge(ctx context.Context, c *Content) (*Verdict, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v, ok := c.verdicts[f]
-	if !ok {
-		v = f.judgeAnew(c)
-		c.grow()
-		c.verdicts[f] = v
+	if v, ok := c.verdicts[f]; ok {
+		return v, nil
 	}
-	return v
+	v, err := f.judgeAnew(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	c.grow()
+	c.verdicts[f] = v
+	return v, nil
 }
 
-func (f *Filter) judgeAnew(c *Content) *Verdict {
+func (f *Filter) judgeAnew(ctx context.Context, c *Content) (*Verdict, error) {
 	for i, e := range f.selectors {
-		if s := c.selects(e); !s.matches {
-			return &Verdict{RejectedBy: i, SelectErr: s.err}
+		s, err := c.selects(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		if !s.matches {
+			return &Verdict{RejectedBy: i, SelectErr: s.err}, nil
 		}
 	}
 	v := &Verdict{RejectedBy: -1}
 	v.Consumed, v.Fits, v.CapacityErr = f.consume(c.input.Driver, c.Capacities)
-	return v
+	return v, nil
 }
 
 // Tolerates says whether the filter tolerates all of a device's taints, and if not,

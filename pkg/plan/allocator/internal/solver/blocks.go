@@ -286,7 +286,7 @@ func (b *blockBuilder) appendDevice(key []byte, n int32, d *Device) []byte {
 	}
 	for a := range b.search.claims.alternatives() {
 		if outcomes[a.number] > 0 {
-			for _, takes := range d.pool.match(a.filter).verdicts[d.index].Consumed {
+			for _, takes := range b.search.match(d.pool, a.filter).verdicts[d.index].Consumed {
 				key = takes.Amount.AppendTo(append(key, 't'))
 			}
 		}

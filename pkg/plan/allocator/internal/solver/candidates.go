@@ -100,7 +100,7 @@ func (s *search) prospect(a *alternative) prospect {
 	}
 	result := prospect{}
 	for i, pool := range s.pools {
-		m := pool.match(a.filter)
+		m := s.match(pool, a.filter)
 		for _, d := range m.exact {
 			c := s.candidate(m, ref{int32(i), d})
 			fails := c.outcome.fails() && s.free(a, c.number)

@@ -1,6 +1,9 @@
 package solver
 
 import (
+	"context"
+	"slices"
+
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
@@ -40,7 +43,21 @@ type matches struct {
 	fails int32
 }
 
-func matchesOf(f *fit.Filter, p *pool) *matches {
+// match returns the results of a filter for a pool's devices. If the context ends first, no device
+// matches and the search is interrupted.
+func (s *search) match(p *pool, f *fit.Filter) *matches {
+	return p.ready().matches.get(f, func() (*matches, bool) {
+		m, err := matchesOf(s.ctx, f, p)
+		if err != nil {
+			s.interrupted = err
+			n := len(p.devices)
+			m = &matches{outcomes: slices.Repeat([]outcome{unfit}, n), verdicts: slices.Repeat([]*fit.Verdict{{RejectedBy: -1}}, n), fails: -1}
+		}
+		return m, err == nil
+	})
+}
+
+func matchesOf(ctx context.Context, f *fit.Filter, p *pool) (*matches, error) {
 	m := &matches{
 		outcomes: make([]outcome, len(p.devices)),
 		verdicts: make([]*fit.Verdict, len(p.devices)),
@@ -48,7 +65,10 @@ func matchesOf(f *fit.Filter, p *pool) *matches {
 	}
 	for i := range p.devices {
 		d := &p.devices[i]
-		v := f.Judge(d.content)
+		v, err := f.Judge(ctx, d.content)
+		if err != nil {
+			return nil, err
+		}
 		o := outcomeOf(f, d, v)
 		m.verdicts[i], m.outcomes[i] = v, o
 		switch {
@@ -64,7 +84,7 @@ func matchesOf(f *fit.Filter, p *pool) *matches {
 			m.all = append(m.all, int32(i))
 		}
 	}
-	return m
+	return m, nil
 }
 
 func outcomeOf(f *fit.Filter, d *Device, v *fit.Verdict) outcome {

@@ -93,21 +93,21 @@ type memo[K comparable, V any] struct {
 	count   atomic.Int64
 }
 
-func (m *memo[K, V]) get(key K, compute func() V) V {
+// get returns the entry for a key. What compute does not call complete is not remembered.
+func (m *memo[K, V]) get(key K, compute func() (v V, complete bool)) V {
 	if v, ok := m.entries.Load(key); ok {
 		return v.(V)
+	}
+	computed, complete := compute()
+	if !complete {
+		return computed
 	}
 	if m.count.Add(1) > perPool {
 		m.entries.Clear()
 		m.count.Store(1)
 	}
-	v, _ := m.entries.LoadOrStore(key, compute())
+	v, _ := m.entries.LoadOrStore(key, computed)
 	return v.(V)
-}
-
-// match returns the results of a filter for the pool's devices.
-func (p *pool) match(f *fit.Filter) *matches {
-	return p.ready().matches.get(f, func() *matches { return matchesOf(f, p) })
 }
 
 // poolSource is what a pool is made of.
@@ -270,7 +270,7 @@ const (
 
 // values are an attribute's values for the pool's devices.
 func (p *pool) values(name resourceapi.FullyQualifiedName) []value {
-	return p.ready().attributes.get(name, func() []value {
+	return p.ready().attributes.get(name, func() ([]value, bool) {
 		result := make([]value, len(p.devices))
 		for i := range p.devices {
 			v := valueOf(p.devices[i].content.Attribute(name))
@@ -279,7 +279,7 @@ func (p *pool) values(name resourceapi.FullyQualifiedName) []value {
 			}
 			result[i] = v
 		}
-		return result
+		return result, true
 	})
 }
 

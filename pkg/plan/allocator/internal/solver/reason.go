@@ -105,7 +105,7 @@ func (s *search) unmetAlternative(a *alternative) string {
 	var rejected rejections
 	var open []*candidate
 	for i, p := range s.pools {
-		m := p.match(a.filter)
+		m := s.match(p, a.filter)
 		for d := range p.devices {
 			c := s.candidate(m, ref{int32(i), int32(d)})
 			if why, ok := s.reject(a, &c); ok {

@@ -30,7 +30,7 @@ func Solve(ctx context.Context, p Problem) (Solution, error) {
 	s.begin(ctx, &p)
 	defer s.end()
 	solution, err := s.solve()
-	if err != nil {
+	if err = cmp.Or(s.interrupted, err); err != nil {
 		name := "the node"
 		if p.Node != nil && p.Node.Name != "" {
 			name = "node " + p.Node.Name
@@ -49,13 +49,15 @@ type search struct {
 	nodes  int
 	// err stops the search.
 	err error
+	// interrupted is the context's error, if selectors were cut short. It voids the answer.
+	interrupted error
 	// wanted are the devices that a request for all devices wants, by the number of the
 	// alternative.
 	wanted [][]candidate
 	// deepest is the furthest request that the search reached, and deepestHas the most devices
 	// that it had.
 	deepest, deepestHas int
-	bestFit             bool
+	bestFit, noReason   bool
 	plan                plan
 }
 
@@ -63,7 +65,7 @@ func (s *search) begin(ctx context.Context, p *Problem) {
 	s.reset(p)
 	s.ctx, s.budget, s.nodes, s.err = ctx, p.Budget, 0, nil
 	s.deepest, s.deepestHas = 0, 0
-	s.bestFit = p.BestFit
+	s.bestFit, s.noReason, s.interrupted = p.BestFit, p.NoReason, nil
 	s.wanted = s.wanted[:0]
 }
 
@@ -104,6 +106,9 @@ func (s *search) solve() (Solution, error) {
 		if p.ready().invalid != nil {
 			return Solution{}, fmt.Errorf("%s; and pool %s is invalid: %w", s.reason(), p.id, p.invalid)
 		}
+	}
+	if s.noReason {
+		return Solution{}, nil
 	}
 	return Solution{Reason: s.reason()}, nil
 }
@@ -161,7 +166,7 @@ func (s *search) allDevices(a *alternative) ([]candidate, error) {
 		if p.invalid != nil {
 			return nil, fmt.Errorf("%s asks for all devices, but pool %s is invalid: %w", s.claims.describe(a), p.id, p.invalid)
 		}
-		m := p.match(a.filter)
+		m := s.match(p, a.filter)
 		if m.fails >= 0 {
 			c := s.candidate(m, ref{int32(i), m.fails})
 			return nil, s.failure(a, &c)
@@ -261,7 +266,7 @@ func (s *search) firstOf(a *alternative) result {
 		count--
 	}
 	for i := int32(0); int(i) < len(s.pools) && count > 0; i++ {
-		m := s.pools[i].match(a.filter)
+		m := s.match(s.pools[i], a.filter)
 		for k := 0; k < len(m.exact) && count > 0; k++ {
 			s.load(i)
 			c := s.candidate(m, ref{i, m.exact[k]})

@@ -87,6 +87,8 @@ type Problem struct {
 	// the first one published. It finds a solution if and only if there is one. Where a device
 	// makes the allocation fail with an error, the order remains kube-scheduler's.
 	BestFit bool
+	// NoReason leaves [Solution.Reason] empty, which often costs more than the search.
+	NoReason bool
 	// Budget limits the number of search nodes; 0 means no limit.
 	Budget int
 }
