@@ -46,7 +46,7 @@ func (p *planner) commit(a *attempt) error {
 	}
 	t.options, t.selectors = a.options, append(t.selectors, a.selectors...)
 	p.recharge(t)
-	if counted || len(a.filter) > 0 {
+	if counted || !a.filter.Empty() {
 		p.pin(t)
 	}
 	if opened {
@@ -59,7 +59,8 @@ func (p *planner) commit(a *attempt) error {
 func (p *planner) pin(t *target) {
 	node := t.options[0].node.DeepCopy()
 	node.Name, node.Labels[corev1.LabelHostname] = t.name, t.name
-	t.host.Node, t.pinned = node, true
+	p.topology.Relabel(t.host, node)
+	t.pinned = true
 	p.keepOptions(t, func(o *launchOption) bool {
 		return !slices.ContainsFunc(p.cluster.topologyKeys, func(key string) bool { return o.node.Labels[key] != node.Labels[key] })
 	})

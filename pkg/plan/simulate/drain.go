@@ -141,7 +141,8 @@ func (c *cluster) mustStay(pod *corev1.Pod) string {
 // evacuate moves all pods off a node, or none.
 func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, removal *Removal) error {
 	alloc, users, before := p.alloc, maps.Clone(p.users), map[*target]target{}
-	p.alloc, from.host.Gone = alloc.Fork(), true
+	p.alloc = alloc.Fork()
+	p.topology.SetGone(from.host, true)
 	ready := slices.DeleteFunc(slices.Clone(p.nodes), func(t *target) bool { return t.starting != nil })
 	for _, pod := range pods {
 		found, err := p.find(ctx, p.current(pod), ready)
@@ -150,7 +151,8 @@ func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, 
 		}
 		if found == nil {
 			removal.Reason, removal.Pods = fmt.Sprintf("pod %s fits on no other node", pod.name), nil
-			p.alloc, p.users, from.host.Gone = alloc, users, false
+			p.alloc, p.users = alloc, users
+			p.topology.SetGone(from.host, false)
 			for t, old := range before {
 				p.restore(t, old)
 			}

@@ -149,7 +149,7 @@ func (p *planner) whyNotPlaced(ctx context.Context) (_ []NotPlaced, err error) {
 			continue
 		}
 		q := p.current(pod)
-		if like, known := first[pod.class]; known && len(q.filter) == 0 {
+		if like, known := first[pod.class]; known && q.filter.Empty() {
 			n.Like, n.Reason = like.Name, like.Reason
 			all = append(all, n)
 			continue
@@ -157,7 +157,7 @@ func (p *planner) whyNotPlaced(ctx context.Context) (_ []NotPlaced, err error) {
 		if n.Candidates, err = p.candidates(ctx, q, slices.Concat(p.nodes, p.nodeClaims, []*target{p.newNodeClaim(p.cluster.options)})...); err != nil {
 			return nil, err
 		}
-		if n.Reason = nowhere(n.Candidates); len(q.filter) == 0 {
+		if n.Reason = nowhere(n.Candidates); q.filter.Empty() {
 			first[pod.class] = n
 		}
 		all = append(all, n)

@@ -93,7 +93,7 @@ func (p *planner) placeNominated(ctx context.Context) (others []*podState, err e
 	}
 	slices.SortFunc(pods, func(a, b *podState) int { return cmp.Compare(order[a.pod.UID], order[b.pod.UID]) })
 	p.notPlaced, err = p.placeAll(ctx, pods, func(ctx context.Context, q *currentPod) (*attempt, error) {
-		q.filter = nil // The filter held in the plan that nominated them, whose order across nodes differed.
+		q.filter = topology.Filter{} // The filter held in the plan that nominated them, whose order across nodes differed.
 		return p.try(ctx, q, p.byName[p.cluster.in.Nominations[order[q.pod.UID]].Node], nil)
 	})
 	return others, err

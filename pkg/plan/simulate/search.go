@@ -80,7 +80,7 @@ func (p *planner) find(ctx context.Context, q *currentPod, targets []*target) (b
 // admitted says whether the placement of other pods allows some, or all, of what a target may become.
 func (q *currentPod) admitted(t *target) (some, all bool) {
 	switch {
-	case len(q.filter) == 0:
+	case q.filter.Empty():
 		return true, true
 	case t.node != nil:
 		all = q.filter.Refusal(t.node.Labels, "") == ""

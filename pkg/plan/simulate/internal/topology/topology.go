@@ -1,22 +1,21 @@
 // Package topology knows what pods require of each other's placement: topology spread, pod affinity and
 // anti-affinity. For existing nodes it gives the same answers as kube-scheduler's PodTopologySpread and
 // InterPodAffinity plugins. It knows nothing of devices, resources or instance types.
+//
+// All counts are kept up to date as pods are placed, so the cost of a pod depends on the rules that
+// concern it, and not on the number of hosts, pods or other rules.
 package topology
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
-	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
-	"k8s.io/utils/ptr"
 )
 
-// Host is a node or a node claim. Its fields may change between calls.
+// Host is a node or a node claim. Once it is added, only its Cluster changes it.
 type Host struct {
 	// Node has the labels and taints that are certain.
 	Node *corev1.Node
@@ -24,7 +23,11 @@ type Host struct {
 	Planned bool
 	// Gone hosts do not count, nor do their pods.
 	Gone bool
+
 	pods []*Pod
+	// tallies are those that have counted one of its pods, and scopes those that include it.
+	tallies []*tally
+	scopes  []*scope
 }
 
 // Cluster tracks where pods are. It is not safe for concurrent use.
@@ -32,18 +35,16 @@ type Cluster struct {
 	namespaces map[string]labels.Set
 	hosts      []*Host
 	// selected counts the pods that terms select, and repelling counts the pods that have an
-	// anti-affinity term. Replicas have equal terms, so both maps stay small.
-	selected, repelling map[string]*tally
-}
-
-type tally struct {
-	terms []term
-	pods  map[*Host]int
+	// anti-affinity term. Replicas have equal terms, and so share a tally.
+	selected, repelling index[*tally]
+	scopes              index[*scope]
+	// epoch changes when a pod or a host leaves a domain.
+	epoch int
 }
 
 // New returns a cluster without hosts.
 func New(namespaces []*corev1.Namespace) *Cluster {
-	c := &Cluster{namespaces: map[string]labels.Set{}, selected: map[string]*tally{}, repelling: map[string]*tally{}}
+	c := &Cluster{namespaces: map[string]labels.Set{}}
 	for _, n := range namespaces {
 		c.namespaces[n.Name] = labels.Merge(n.Labels, labels.Set{corev1.LabelMetadataName: n.Name})
 	}
@@ -51,12 +52,57 @@ func New(namespaces []*corev1.Namespace) *Cluster {
 }
 
 // AddHost adds a host without pods.
-func (c *Cluster) AddHost(h *Host) { c.hosts = append(c.hosts, h) }
+func (c *Cluster) AddHost(h *Host) {
+	c.hosts = append(c.hosts, h)
+	c.enter(h)
+}
+
+// Relabel gives a host other labels and taints.
+func (c *Cluster) Relabel(h *Host, node *corev1.Node) {
+	for _, t := range h.tallies {
+		for key := range t.domains {
+			if old, had := h.Node.Labels[key]; had && node.Labels[key] != old {
+				c.epoch++
+			}
+		}
+	}
+	c.leave(h)
+	h.Node = node
+	c.enter(h)
+}
+
+// SetGone takes a host and its pods out of all counts, or puts them back.
+func (c *Cluster) SetGone(h *Host, gone bool) {
+	c.leave(h)
+	h.Gone = gone
+	c.enter(h)
+	c.epoch++
+}
+
+// enter counts a host and its pods in its domains, and leave undoes that.
+func (c *Cluster) enter(h *Host) {
+	for s := range c.scopes.candidates("", h.Node.Labels) {
+		s.admit(h)
+	}
+	for _, t := range h.tallies {
+		t.countInDomains(h, t.pods[h])
+	}
+}
+
+func (c *Cluster) leave(h *Host) {
+	for _, t := range h.tallies {
+		t.countInDomains(h, -t.pods[h])
+	}
+	for _, s := range h.scopes {
+		s.countHost(h, -1)
+	}
+	h.scopes = nil
+}
 
 // Expect announces a pod that is yet to be placed, so that Place can tell which pods affect it.
 func (c *Cluster) Expect(p *Pod) {
-	for _, s := range p.spread {
-		c.tally(s.term)
+	for i := range p.spread {
+		c.skew(p, &p.spread[i])
 	}
 	for _, t := range p.anti {
 		c.tally(t)
@@ -76,22 +122,64 @@ func (c *Cluster) Place(p *Pod, h *Host) (counted bool) {
 func (c *Cluster) Remove(p *Pod, h *Host) {
 	h.pods = slices.DeleteFunc(h.pods, func(other *Pod) bool { return other == p })
 	c.count(p, h, -1)
+	c.epoch++
+}
+
+// Concerns says whether it matters to other pods where a pod is.
+func (c *Cluster) Concerns(p *Pod) bool {
+	return len(p.anti) > 0 || len(c.selecting(&c.selected, p)) > 0
+}
+
+// MayShareHost says whether pods, alone on a new host, keep their anti-affinity and spread by hostname.
+func (c *Cluster) MayShareHost(pods []*Pod) bool {
+	for i, p := range pods {
+		for _, t := range p.anti {
+			if t.key == corev1.LabelHostname && c.countSelected([]term{t}, pods[:i])+c.countSelected([]term{t}, pods[i+1:]) > 0 {
+				return false
+			}
+		}
+		for _, s := range p.spread {
+			if s.key == corev1.LabelHostname && !s.pods.Empty() && c.countSelected([]term{s.term}, pods) > int(s.MaxSkew) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func (c *Cluster) count(p *Pod, h *Host, by int) (counted bool) {
-	for _, t := range c.selected {
-		if c.selects(t.terms, p) {
-			t.pods[h] += by
-			counted = true
-		}
+	for _, t := range c.selecting(&c.selected, p) {
+		t.count(h, by)
+		counted = true
 	}
-	for _, t := range p.anti {
-		if c.repelling[t.id] == nil {
-			c.repelling[t.id] = &tally{terms: []term{t}, pods: map[*Host]int{}}
+	for _, anti := range p.anti {
+		t := c.repelling.byID[anti.id]
+		if t == nil {
+			t = newTally(anti.id, []term{anti})
+			c.repelling.add(t.id, t, anti.onlyNamespace(), anti.pods)
 		}
-		c.repelling[t.id].pods[h] += by
+		t.count(h, by)
 	}
 	return counted
+}
+
+// selecting returns the tallies whose terms select a pod.
+func (c *Cluster) selecting(tallies *index[*tally], p *Pod) (all []*tally) {
+	for t := range tallies.candidates(p.Namespace, p.Labels) {
+		if c.selects(t.terms, p) {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+func (c *Cluster) countSelected(terms []term, pods []*Pod) (n int) {
+	for _, p := range pods {
+		if c.selects(terms, p) {
+			n++
+		}
+	}
+	return n
 }
 
 // selects says whether all terms select a pod.
@@ -114,145 +202,17 @@ func (c *Cluster) tally(terms ...term) *tally {
 	for _, t := range terms {
 		id += t.id
 	}
-	if c.selected[id] == nil {
-		c.selected[id] = &tally{terms: terms, pods: map[*Host]int{}}
-		for _, h := range c.hosts {
-			for _, p := range h.pods {
-				if c.selects(terms, p) {
-					c.selected[id].pods[h]++
-				}
-			}
-		}
+	if known := c.selected.byID[id]; known != nil {
+		return known
 	}
-	return c.selected[id]
-}
-
-// domains are the values of a label where there are pods.
-func (t *tally) domains(key string) map[string]bool {
-	domains := map[string]bool{}
-	for h, pods := range t.pods {
-		if value, has := h.Node.Labels[key]; has && pods > 0 && !h.Gone {
-			domains[value] = true
-		}
-	}
-	return domains
-}
-
-// Filter says where one pod may go, until another is placed. It is empty if anywhere will do.
-type Filter []check
-
-type check struct {
-	key, what string
-	// optional lets nodes without the label pass.
-	optional bool
-	allows   func(domain string, planned bool) bool
-	refusal  string
-}
-
-// Refusal says why the pod may not go to a node with these labels, empty if it may. nodeClaim is
-// the name of a node that is only planned, which is also its hostname.
-func (f Filter) Refusal(labels map[string]string, nodeClaim string) string {
-	for _, c := range f {
-		domain, has := labels[c.key]
-		if nodeClaim != "" && c.key == corev1.LabelHostname {
-			domain, has = nodeClaim, true
-		}
-		switch {
-		case !has && !c.optional:
-			return fmt.Sprintf("it has no label %s, which the pod's %s needs", c.key, c.what)
-		case has && !c.allows(domain, nodeClaim != ""):
-			return c.refusal
-		}
-	}
-	return ""
-}
-
-// Filter prepares the answers for a pod. possible are nodes that could be made for it. When a
-// planned node is checked, their domains count as empty ones, or the first zone would get all pods.
-func (c *Cluster) Filter(p *Pod, possible []*corev1.Node) Filter {
-	var f Filter
-	for _, s := range p.spread {
-		f = append(f, c.spreadCheck(p, s, possible))
-	}
-	// The first of a set of pods that attract each other may go anywhere.
-	first := len(p.affinity) > 0 && c.selects(p.affinity, p)
-	for _, t := range p.affinity {
-		wanted := c.tally(p.affinity...).domains(t.key)
-		first = first && len(wanted) == 0
-		f = append(f, check{
-			key: t.key, what: "affinity", allows: func(domain string, _ bool) bool { return first || wanted[domain] },
-			refusal: fmt.Sprintf("pod affinity: no pod with %s has its %s", t.pods, t.key),
-		})
-	}
-	avoid := func(t *tally, refusal string) {
-		key := t.terms[0].key
-		taken := t.domains(key)
-		f = append(f, check{key: key, optional: true, refusal: refusal + key, allows: func(domain string, _ bool) bool { return !taken[domain] }})
-	}
-	for _, t := range p.anti {
-		avoid(c.tally(t), fmt.Sprintf("pod anti-affinity: a pod with %s has its ", t.pods))
-	}
-	for _, id := range slices.Sorted(maps.Keys(c.repelling)) {
-		if t := c.repelling[id]; c.selects(t.terms, p) {
-			avoid(t, "the anti-affinity of another pod keeps this one from its ")
-		}
-	}
-	return f
-}
-
-func (c *Cluster) spreadCheck(p *Pod, s spread, possible []*corev1.Node) check {
-	selected, affinity := c.tally(s.term), nodeaffinity.GetRequiredNodeAffinity(p.Pod)
-	counts := map[string]int{}
+	t := newTally(id, terms)
+	c.selected.add(id, t, terms[0].onlyNamespace(), terms[0].pods)
 	for _, h := range c.hosts {
-		pods := selected.pods[h]
-		if s.pods.Empty() {
-			pods = 0 // as in kube-scheduler
-		}
-		if !h.Gone && (h.Planned && pods > 0 || s.includes(p, affinity, h.Node)) {
-			counts[h.Node.Labels[s.key]] += pods
+		if n := c.countSelected(terms, h.pods); n > 0 {
+			t.count(h, n)
 		}
 	}
-	least := func() int {
-		if len(counts) < max(1, int(ptr.Deref(s.MinDomains, 1))) {
-			return 0
-		}
-		return slices.Min(slices.Collect(maps.Values(counts)))
-	}
-	now := least()
-	for _, node := range possible {
-		if domain, has := node.Labels[s.key]; has {
-			counts[domain] += 0
-		}
-	}
-	later, room := least(), int(s.MaxSkew)
-	if s.pods.Matches(labels.Set(p.Labels)) {
-		room--
-	}
-	return check{
-		key: s.key, what: "topology spread", refusal: fmt.Sprintf("topology spread: the skew by %s would be more than %d", s.key, s.MaxSkew),
-		allows: func(domain string, planned bool) bool {
-			if planned {
-				return counts[domain]-later <= room
-			}
-			return counts[domain]-now <= room
-		},
-	}
-}
-
-// includes says whether a node counts for a constraint (nodeAffinityPolicy, nodeTaintsPolicy).
-func (s spread) includes(p *Pod, affinity nodeaffinity.RequiredNodeAffinity, node *corev1.Node) bool {
-	for _, other := range p.spread {
-		if _, has := node.Labels[other.key]; !has {
-			return false
-		}
-	}
-	const honor, ignore = corev1.NodeInclusionPolicyHonor, corev1.NodeInclusionPolicyIgnore
-	if ptr.Deref(s.NodeAffinityPolicy, honor) == honor {
-		if matches, err := affinity.Match(node); err != nil || !matches {
-			return false
-		}
-	}
-	return ptr.Deref(s.NodeTaintsPolicy, ignore) == ignore || Untolerated(p.Pod, node.Spec.Taints) == nil
+	return t
 }
 
 // Untolerated is a taint that keeps a pod from being scheduled on a node, nil if there is none.
