@@ -7,6 +7,10 @@
 // [Templates] turns those into the slices that the node driver will publish, using the same
 // devicemodel.Build as the driver. So an allocator can place pods on nodes that do not exist yet.
 //
+// [Builder.Labels] predicts the node's labels, with the driver's own code and by the rules of the
+// clouds and Karpenter's providers; [LabelOf] says what is known of any other label. [Allocatable]
+// estimates what its pods can use.
+//
 // What only the running node knows is not made up: UUIDs, and with them the names of
 // devices, and PCI addresses. Where it is known that devices will share a value, a
 // binding says so.
@@ -47,6 +51,8 @@ type InstanceType struct {
 	// them; 0 if unknown.
 	CPUs      int
 	MemoryMiB int64
+	// MaxPods is how many pods its nodes take by default; 0 for the kubelet's 110.
+	MaxPods int
 }
 
 // MaxGPUs is how many GPUs an instance type may have.

@@ -43,12 +43,18 @@ type fileType struct {
 	Product   string  `json:"product"`
 	GPUs      int     `json:"gpus"`
 	PCIeRoots [][]int `json:"pcieRoots,omitempty"`
+	CPUs      int     `json:"cpus,omitempty"`
+	MemoryMiB int64   `json:"memoryMiB,omitempty"`
+	MaxPods   int     `json:"maxPods,omitempty"`
 }
 
 //go:embed data/*.yaml
 var files embed.FS
 
 func readBuiltin() ([]InstanceType, error) {
+	if _, err := ec2Table(); err != nil {
+		return nil, err
+	}
 	paths, err := fs.Glob(files, "data/*.yaml")
 	if err != nil {
 		return nil, fmt.Errorf("list the instance types: %w", err)
@@ -123,6 +129,7 @@ func parse(data []byte) ([]InstanceType, error) {
 		types = append(types, InstanceType{
 			Name: ft.Name, Cloud: f.Cloud, Arch: cmp.Or(ft.Arch, "amd64"),
 			Product: product, GPUs: ft.GPUs, PCIeRoots: ft.PCIeRoots,
+			CPUs: ft.CPUs, MemoryMiB: ft.MemoryMiB, MaxPods: ft.MaxPods,
 		})
 	}
 	return types, nil
@@ -171,6 +178,14 @@ func (t fileType) check() error {
 	}
 	if t.GPUs < 1 || t.GPUs > MaxGPUs {
 		return fmt.Errorf("gpus is %d: specify the number of GPUs, 1 to %d", t.GPUs, MaxGPUs)
+	}
+	for _, size := range []struct {
+		field       string
+		value, most int64
+	}{{"cpus", int64(t.CPUs), 1 << 16}, {"memoryMiB", t.MemoryMiB, 1 << 30}, {"maxPods", int64(t.MaxPods), 1 << 16}} {
+		if size.value < 0 || size.value > size.most {
+			return fmt.Errorf("%s is %d: specify 1 to %d, or omit it", size.field, size.value, size.most)
+		}
 	}
 	seen := map[int]bool{}
 	for _, group := range t.PCIeRoots {

@@ -16,6 +16,7 @@ import (
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/gpu/products"
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -41,24 +42,37 @@ type Policy struct {
 	// cgroup v2, and so limit the memory of shares where NVIDIA's driver can, unless MemoryEnforcement
 	// says otherwise.
 	Devices devicemodel.Policy
+	// Labels are the node driver's options for the labels of its node.
+	Labels nodelabels.Options
 }
 
 // Templates returns what the node driver will publish on a node of the type, in one template for
 // the driver's pool, which has the node's name. An error means that the policy is invalid.
 func Templates(t InstanceType, policy Policy) ([]allocator.Template, error) {
+	node, err := predict(t, policy)
+	return node.templates, err
+}
+
+// prediction is what the node driver will publish and write on a node.
+type prediction struct {
+	templates []allocator.Template
+	labels    map[string]string
+}
+
+func predict(t InstanceType, policy Policy) (prediction, error) {
 	driver := policy.DriverName
 	if driver == "" {
 		driver = DefaultDriverName
 	}
 	if reasons := validation.IsDNS1123Subdomain(driver); len(reasons) > 0 {
-		return nil, fmt.Errorf("driver name %q: %s", driver, strings.Join(reasons, "; "))
+		return prediction{}, fmt.Errorf("driver name %q: %s", driver, strings.Join(reasons, "; "))
 	}
 	if err := policy.Devices.Validate(); err != nil {
-		return nil, oneLine(err)
+		return prediction{}, oneLine(err)
 	}
 	node, err := policy.node(t)
 	if err != nil {
-		return nil, err
+		return prediction{}, err
 	}
 	devices := policy.Devices.ForDriver(driver)
 	if devices.MemoryEnforcement == "" {
@@ -73,7 +87,7 @@ func Templates(t InstanceType, policy Policy) ([]allocator.Template, error) {
 		}
 		template.Slices = append(template.Slices, slice)
 	}
-	return []allocator.Template{template}, nil
+	return prediction{[]allocator.Template{template}, nodelabels.Planned(node, model, policy.Labels)}, nil
 }
 
 // node is the node of an instance type under the policy.
@@ -247,29 +261,30 @@ type Builder struct {
 }
 
 type built struct {
-	like      InstanceType
-	templates []allocator.Template
+	like InstanceType
+	node prediction
 }
 
-func (b *Builder) templates(t InstanceType) ([]allocator.Template, error) {
+func (b *Builder) predict(t InstanceType) (prediction, error) {
 	like := InstanceType{Product: t.Product, GPUs: t.GPUs, PCIeRoots: t.PCIeRoots}
 	for _, known := range b.built {
 		if reflect.DeepEqual(&known.like, &like) {
-			return known.templates, nil
+			return known.node, nil
 		}
 	}
-	templates, err := Templates(t, b.Policy)
+	node, err := predict(t, b.Policy)
 	if err == nil {
-		b.built = append(b.built, built{like, templates})
+		b.built = append(b.built, built{like, node})
 	}
-	return templates, err
+	return node, err
 }
 
 // InstanceType returns the type in the allocator's form: with its templates, the zones in which its
 // nodes are available, and the price of a node in any unit, 0 if unknown. If zones is empty, the
-// result says nothing about zones.
+// result says nothing about zones. Of labels it has only name, architecture and zones; see
+// [Builder.Labels].
 func (b *Builder) InstanceType(t InstanceType, zones []string, price float64) (*allocator.InstanceType, error) {
-	templates, err := b.templates(t)
+	node, err := b.predict(t)
 	if err != nil {
 		return nil, err
 	}
@@ -277,5 +292,5 @@ func (b *Builder) InstanceType(t InstanceType, zones []string, price float64) (*
 	if len(zones) > 0 {
 		labels[corev1.LabelTopologyZone] = slices.Clone(zones)
 	}
-	return &allocator.InstanceType{Name: t.Name, Labels: labels, Templates: templates, Price: price}, nil
+	return &allocator.InstanceType{Name: t.Name, Labels: labels, Templates: node.templates, Price: price}, nil
 }

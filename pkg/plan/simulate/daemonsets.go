@@ -134,7 +134,7 @@ type daemonKey struct {
 }
 
 // daemonKeys returns the labels that DaemonSets select by, in order.
-func (c *cluster) daemonKeys(selected map[string]bool) (keys []daemonKey) {
+func (c *cluster) daemonKeys(selected selection) (keys []daemonKey) {
 	requirements := map[string][]corev1.NodeSelectorRequirement{}
 	for _, d := range c.daemons {
 		for _, r := range requirementsOf(selectorsOf(d.pod)) {
@@ -153,7 +153,7 @@ func (c *cluster) daemonKeys(selected map[string]bool) (keys []daemonKey) {
 	})
 	for _, key := range slices.Sorted(maps.Keys(requirements)) {
 		k := daemonKey{key: key}
-		if selected[key] {
+		if _, asked := selected[key]; asked {
 			k.asked = slices.Compact(slices.Sorted(slices.Values(valuesFor(key, requirements[key]))))
 		}
 		keys = append(keys, k)
@@ -211,7 +211,7 @@ func splitForDaemons(it *InstanceType, labels map[string][]string, keys []daemon
 // leavesUnknown says whether nodes may get a label of which the instance type says nothing, although
 // no pod asks for it.
 func (it *InstanceType) leavesUnknown(key string) bool {
-	return key == corev1.LabelTopologyZone || key == corev1.LabelTopologyRegion
+	return key == corev1.LabelTopologyZone || key == corev1.LabelTopologyRegion || it.Label(key).Undecided != ""
 }
 
 // withEach returns a copy of each set of labels for each case of one label.

@@ -128,7 +128,7 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 		if why == nil && needs.Lacking(o.room, unlimited) != nil {
 			continue // without the cost of putting it in words
 		}
-		reason := cmp.Or(q.untolerated(o.instanceType.Taints), needs.Shortage(o.room, unlimited), ports, o.daemonRefusal(q.podState, t))
+		reason := cmp.Or(q.untolerated(o.instanceType.Taints), o.labelRefusal(q.selectors), needs.Shortage(o.room, unlimited), ports, o.daemonRefusal(q.podState, t))
 		if reason != "" {
 			why.add(o, reason)
 			continue

@@ -2,32 +2,28 @@ package simulate
 
 import (
 	"maps"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
+// selection has the labels that nodes are selected by, each with the values that selectors name.
+type selection map[string][]string
+
 // selectedKeys are the labels that pods and devices select nodes by.
-func (c *cluster) selectedKeys() map[string]bool {
-	keys := map[string]bool{}
-	add := func(selectors ...*corev1.NodeSelector) {
-		for _, r := range requirementsOf(selectors) {
-			keys[r.Key] = true
-		}
-	}
-	for _, pod := range c.pending {
-		add(pod.selectors...)
-		for _, claim := range pod.claims {
-			if claim.Status.Allocation != nil {
-				add(claim.Status.Allocation.NodeSelector)
+func (c *cluster) selectedKeys() selection {
+	keys, seen := selection{}, map[[2]string]bool{}
+	c.eachRequirement(func(r corev1.NodeSelectorRequirement) {
+		values := keys[r.Key]
+		for _, value := range r.Values {
+			if pair := [2]string{r.Key, value}; !seen[pair] {
+				seen[pair], values = true, append(values, value)
 			}
 		}
-	}
-	for _, slice := range c.in.Slices {
-		add(slice.Spec.NodeSelector)
-		for i := range slice.Spec.Devices {
-			add(slice.Spec.Devices[i].NodeSelector)
-		}
-	}
+		keys[r.Key] = values
+	})
 	return keys
 }
 
@@ -44,21 +40,76 @@ func requirementsOf(selectors []*corev1.NodeSelector) []corev1.NodeSelectorRequi
 	return all
 }
 
-// labelsOf are the labels of a new node, each with its possible values.
-func labelsOf(it *InstanceType, offering Offering, selected map[string]bool) map[string][]string {
-	labels := map[string][]string{}
-	if it.Pool != nil {
-		for key := range selected {
-			labels[key] = nil
+// labelSets returns the labels of a type's new nodes in an offering, each with its possible values.
+// There is one set for each topology domain, and for each capacity type if a label follows from it.
+func (c *cluster) labelSets(it *InstanceType, offering Offering, selected selection, ofDaemons []daemonKey) []map[string][]string {
+	labels := labelsOf(it, offering, selected)
+	// Labels that repeat zone or capacity type are added only if they matter, lest they all show as required.
+	following := slices.AppendSeq(slices.Clone(c.topologyKeys), maps.Keys(selected))
+	for _, k := range ofDaemons {
+		following = append(following, k.key)
+	}
+	following = slices.DeleteFunc(following, func(key string) bool {
+		_, listed := labels[key]
+		return listed || !it.followsOffering(key)
+	})
+	keys := c.topologyKeys
+	if slices.ContainsFunc(following, catalog.FollowsCapacityType) {
+		keys = append(slices.Clip(keys), CapacityTypeLabel)
+		if _, listed := labels[CapacityTypeLabel]; !listed {
+			labels[CapacityTypeLabel] = capacityTypes
 		}
 	}
-	labels[corev1.LabelInstanceTypeStable], labels[corev1.LabelOSStable] = []string{it.Name}, []string{string(corev1.Linux)}
+	sets := split(labels, keys)
+	for _, set := range sets {
+		values := it.LabelsOf(Offering{Zone: only(set[corev1.LabelTopologyZone]), CapacityType: only(set[CapacityTypeLabel])})
+		for _, key := range following {
+			set[key] = values[key]
+		}
+	}
+	return sets
+}
+
+func only(values []string) string {
+	if len(values) != 1 {
+		return ""
+	}
+	return values[0]
+}
+
+// labelsOf are the labels of a new node that do not follow from others. A selected label that is
+// not among them is open: the node may get any value.
+func labelsOf(it *InstanceType, offering Offering, selected selection) map[string][]string {
+	labels := map[string][]string{corev1.LabelInstanceTypeStable: {it.Name}, corev1.LabelOSStable: {string(corev1.Linux)}}
+	maps.Copy(labels, it.poolLabels())
 	maps.Copy(labels, it.Labels)
 	for key, value := range offering.Labels() {
 		labels[key] = []string{value}
 	}
 	labels[corev1.LabelHostname] = []string{newNodeHostname}
+	for key, named := range selected {
+		if _, listed := labels[key]; listed || it.followsOffering(key) {
+			continue
+		}
+		if known := it.Label(key); it.Pool != nil || known.Absent || known.Undecided != "" {
+			labels[key] = nil
+		} else if values, applies := it.valuesNamingGPU(key, named); applies {
+			labels[key] = values
+		}
+	}
 	return labels
+}
+
+// undecidedAmong returns the reason for each label that a set has as absent only because nothing is
+// known of it.
+func (it *InstanceType) undecidedAmong(labels map[string][]string) map[string]string {
+	reasons := map[string]string{}
+	for key, values := range labels {
+		if len(values) == 0 {
+			reasons[key] = it.Label(key).Undecided
+		}
+	}
+	return reasons
 }
 
 // split makes a set of labels for each combination of values of some keys.

@@ -29,6 +29,8 @@ type launchOption struct {
 	// node has the taints, and the labels that can have only one value.
 	node    *corev1.Node
 	daemons *daemonPods
+	// undecided says which of its absent labels are in truth unknown, and why.
+	undecided map[string]string
 	// room is what is left of a node after DaemonSet pods.
 	room    corev1.ResourceList
 	charges []quotaCharge
@@ -77,7 +79,7 @@ func (c *cluster) makeOptions(ctx context.Context, daemons *daemonPlacer) error 
 			if offering.Price == nil && it.Price > 0 {
 				offering.Price = &it.Price
 			}
-			for _, labels := range split(labelsOf(it, offering, selected), c.topologyKeys) {
+			for _, labels := range c.labelSets(it, offering, selected, daemonKeys) {
 				variants, unknown := splitForDaemons(it, labels, daemonKeys)
 				for _, labels := range variants {
 					o := c.newOption(it, offering, labels)
@@ -100,7 +102,7 @@ func (c *cluster) makeOptions(ctx context.Context, daemons *daemonPlacer) error 
 
 func (c *cluster) newOption(it *InstanceType, offering Offering, labels map[string][]string) *launchOption {
 	o := &launchOption{instanceType: it, offering: offering, hardware: c.hardwareOf(it), node: &corev1.Node{}}
-	o.Labels = labels
+	o.Labels, o.undecided = labels, it.undecidedAmong(labels)
 	o.node.Name, o.node.Labels, o.node.Spec.Taints = newNodeHostname, map[string]string{}, it.Taints
 	for key, values := range labels {
 		if len(values) == 1 {

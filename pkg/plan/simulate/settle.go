@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -52,6 +53,13 @@ func (p *planner) chooseLabels(ctx context.Context, t *target) (node *corev1.Nod
 			}
 		}
 	}
+	for _, r := range requirementsOf(t.selectors) {
+		if _, has := node.Labels[r.Key]; has && r.Operator == corev1.NodeSelectorOpIn {
+			if _, asked := t.options[0].instanceType.valuesNamingGPU(r.Key, r.Values); asked && t.options[0].instanceType.Pool == nil {
+				required = append(required, r.Key)
+			}
+		}
+	}
 	slices.Sort(required)
 	return node, slices.Compact(required), nil
 }
@@ -86,6 +94,9 @@ func exactly(key string, value *string) corev1.NodeSelectorRequirement {
 
 // allows says whether a node that meets the requirements has room for all pods of a node claim.
 func (p *planner) allows(ctx context.Context, t *target, requirements []corev1.NodeSelectorRequirement) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, fmt.Errorf("choose labels for node claim %s: %w", t.name, err)
+	}
 	result, err := p.alloc.Allocate(ctx, allocator.Target{
 		ID: t.name, InstanceTypes: []*allocator.InstanceType{&t.options[0].InstanceType}, Selectors: []*corev1.NodeSelector{selectorOf(requirements)},
 	}, nil)
@@ -134,8 +145,9 @@ func valuesFor(key string, requirements []corev1.NodeSelectorRequirement) []stri
 			named = append(named, r.Values...)
 		}
 	}
+	isNamed := sets.New(named...)
 	unnamed := func(prefix, text string) string {
-		for slices.Contains(named, text) {
+		for isNamed.Has(text) {
 			text = prefix + text
 		}
 		return text
@@ -148,13 +160,38 @@ func valuesFor(key string, requirements []corev1.NodeSelectorRequirement) []stri
 		}
 		// If every integer of a range is ruled out by name, "03" is still between 2 and 4.
 		padded = append(padded, unnamed("0", strconv.FormatInt(n+step, 10)))
-		for n += step; slices.Contains(named, strconv.FormatInt(n, 10)); {
+		for n += step; isNamed.Has(strconv.FormatInt(n, 10)); {
 			n += step
 		}
 		integers = append(integers, strconv.FormatInt(n, 10))
 	}
 	all := slices.Concat(named, []string{unnamed("x", "true")}, integers, padded)
-	return slices.DeleteFunc(all, func(value string) bool { return len(validation.IsValidLabelValue(value)) > 0 })
+	return oneOfEachClass(slices.DeleteFunc(all, func(value string) bool { return len(validation.IsValidLabelValue(value)) > 0 }), requirements)
+}
+
+// oneOfEachClass keeps the first of the values that all requirements treat alike, so that a long
+// list costs no more questions to the allocator than a short one.
+func oneOfEachClass(values []string, requirements []corev1.NodeSelectorRequirement) []string {
+	// The class of a value lists the requirements that name it, or whose bound it meets.
+	classes := map[string][]byte{}
+	for i, r := range requirements {
+		members := r.Values
+		if r.Operator == corev1.NodeSelectorOpGt || r.Operator == corev1.NodeSelectorOpLt {
+			members = slices.DeleteFunc(slices.Clone(values), func(value string) bool { return !allowsValue(r, value) })
+		}
+		for _, value := range members {
+			classes[value] = fmt.Appendf(classes[value], "%d,", i)
+		}
+	}
+	var kept []string
+	seen := sets.New[string]()
+	for _, value := range values {
+		if class := string(classes[value]); !seen.Has(class) {
+			seen.Insert(class)
+			kept = append(kept, value)
+		}
+	}
+	return kept
 }
 
 func placementsOn(result *allocator.Result, instanceType string) []allocator.Placement {

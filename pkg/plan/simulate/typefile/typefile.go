@@ -17,7 +17,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
@@ -83,7 +82,7 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		arguments = []string{"*"}
 	}
 	var types []catalog.InstanceType
-	entries := map[string]entry{}
+	entries, named := map[string]entry{}, map[string]bool{}
 	for _, argument := range arguments {
 		if isFile(argument) {
 			own, more, err := readFile(argument)
@@ -92,7 +91,7 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 			}
 			types = catalog.Merge(types, own)
 			for _, e := range more {
-				entries[e.Name] = e
+				entries[e.Name], named[e.Name] = e, true
 			}
 			continue
 		}
@@ -100,6 +99,7 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		if err != nil {
 			return nil, err
 		}
+		named[argument] = true
 		// What a file says about a type takes precedence.
 		found = slices.DeleteFunc(found, func(t catalog.InstanceType) bool {
 			_, known := entries[t.Name]
@@ -114,6 +114,7 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		if err != nil {
 			return nil, fmt.Errorf("instance type %s: %w", t.Name, err)
 		}
+		it.LastResort = !named[t.Name] && (t.Product.Virtual() || t.Arch != "amd64")
 		result = append(result, it)
 	}
 	return result, nil
@@ -257,7 +258,7 @@ func describedTypes(file map[string]any, described []any) ([]catalog.InstanceTyp
 	}
 	file["instanceTypes"] = described
 	if file["cloud"] == nil {
-		file["cloud"] = "own"
+		file["cloud"] = noCloud
 	}
 	data, err := yaml.Marshal(file)
 	if err != nil {
@@ -268,6 +269,7 @@ func describedTypes(file map[string]any, described []any) ([]catalog.InstanceTyp
 
 // instanceType puts together what catalog and file know.
 func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, options Options) (*simulate.InstanceType, error) {
+	t = completed(t)
 	zones := e.Zones
 	if len(zones) == 0 {
 		zones = options.Zones
@@ -284,14 +286,23 @@ func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, opt
 	if err != nil {
 		return nil, err
 	}
-	for key, all := range e.Labels {
-		it.Labels[key] = all
+	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings}
+	if t.Cloud != noCloud {
+		result.Cloud = t.Cloud
 	}
-	capacity := corev1.ResourceList{simulate.ResourceNodes: resource.MustParse("1"), simulate.ResourceGPUs: *resource.NewQuantity(int64(t.GPUs), resource.DecimalSI)}
-	maps.Copy(capacity, e.Allocatable)
-	return &simulate.InstanceType{
-		InstanceType: *it, Allocatable: e.Allocatable, Capacity: capacity, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings,
-	}, nil
+	result.Allocatable, result.Capacity = resources(t, e.Allocatable)
+	labels, err := builder.Labels(t)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(result.Labels, labels)
+	for key, all := range e.Labels {
+		result.Labels[key] = all
+	}
+	if region := result.Label(corev1.LabelTopologyRegion).Values; len(region) == 1 {
+		result.Labels[corev1.LabelTopologyRegion] = region
+	}
+	return result, nil
 }
 
 // AddTemplates gives instance types the templates of further drivers, replacing any for the same
@@ -302,7 +313,7 @@ func AddTemplates(types []*simulate.InstanceType, templates map[string][]allocat
 	for _, name := range slices.Sorted(maps.Keys(templates)) {
 		i := slices.IndexFunc(result, func(it *simulate.InstanceType) bool { return it.Name == name })
 		it := &simulate.InstanceType{}
-		it.Name, it.Labels = name, map[string][]string{corev1.LabelInstanceTypeStable: {name}}
+		it.Name, it.Labels = name, catalog.CloudLabels(catalog.InstanceType{Name: name})
 		if len(zones) > 0 {
 			it.Labels[corev1.LabelTopologyZone] = zones
 		}

@@ -56,11 +56,11 @@ instanceTypes:
 		t.Fatal(err)
 	}
 	want := []string{
-		"g6.xlarge: [z], 1 GPUs, price 0",
-		"p5.4xlarge: [z], 1 GPUs, price 0",
+		"g6.xlarge: [z], 1 GPUs, price 0, cpu 3920m",
+		"p5.4xlarge: [z], 1 GPUs, price 0, cpu 15890m",
 		"p5.48xlarge: [a b], 8 GPUs, price 50.5, cpu 190",
-		"p5e.48xlarge: [z], 8 GPUs, price 0",
-		"p5en.48xlarge: [z], 8 GPUs, price 0",
+		"p5e.48xlarge: [z], 8 GPUs, price 0, cpu 191450m",
+		"p5en.48xlarge: [z], 8 GPUs, price 0, cpu 191450m",
 		"box: [z], 2 GPUs, price 0, taint own:NoSchedule",
 	}
 	if diff := cmp.Diff(want, outline(types)); diff != "" {
