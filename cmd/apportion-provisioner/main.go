@@ -46,6 +46,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")
 	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode on new nodes.")
+	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
 	o.sharing.Add(flags)
 	flags.BoolVar(&c.ExtendedResources, "extended-resources", false, "Also make nodes for pods that ask for nvidia.com/gpu, which are otherwise Karpenter's.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove nodes whose pods all fit on others. That evicts pods.")

@@ -15,6 +15,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/live"
@@ -40,6 +41,7 @@ type planFlags struct {
 	cudaVersion       string
 	hostDevices       []string
 	migMode           bool
+	labels            nodelabels.Options
 	sharing           sharing.Flags
 	policy            *outputFlag
 	output            *outputFlag
@@ -80,6 +82,7 @@ func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")
 	flags.StringSliceVar(&o.hostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.migMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode on new nodes.")
+	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
 	o.sharing.Add(flags)
 }
 
@@ -91,7 +94,7 @@ func (o *planFlags) types(files *manifests.Objects) ([]*simulate.InstanceType, e
 	}
 	types, err := typefile.Load(o.instanceTypes, typefile.Options{Zones: o.zones, Policy: catalog.Policy{
 		DriverName: o.driverName, DriverVersion: o.driverVersion, CUDADriverVersion: o.cudaVersion, HostDevices: o.hostDevices, MIGMode: o.migMode,
-		Devices: devices,
+		Devices: devices, Labels: o.labels,
 	}})
 	if err != nil {
 		return nil, command.Usage(err)

@@ -105,6 +105,9 @@ spec:
             - --host-devices={{ join "," . }}
             {{- end }}
             - --mig-mode={{ $all.newNodes.migMode }}
+            {{- if and $all.nodeLabels.enabled $all.nodeLabels.sharedSuffix }}
+            - --node-labels-shared-suffix=true
+            {{- end }}
             {{- if $all.newNodes.instanceTypes }}
             - --instance-types=/etc/apportion/types.yaml
             {{- end }}
