@@ -2,10 +2,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
 	"apportion.dev/apportion/cmd/internal/service"
@@ -52,6 +55,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove nodes whose pods all fit on others. That evicts pods.")
 	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "How old a node must be for that.")
 	flags.StringVar(&c.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; if empty, this must be the only provisioner.")
+	flags.StringVar(&c.StateNamespace, "state-namespace", "", "Namespace of the ConfigMap that keeps pauses across restarts; if empty, that of the lease, or else of the pod or the kubeconfig's context.")
 	flags.StringVar(&c.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
 	flags.StringVar(&c.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 for nowhere.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
@@ -73,6 +77,13 @@ func (o *options) Run(ctx context.Context) error {
 	config, err := apiserver.Config(o.kubeconfig, controller.Name)
 	if err != nil {
 		return err
+	}
+	c := &o.controller
+	if c.StateNamespace = cmp.Or(c.StateNamespace, c.LeaseNamespace); c.StateNamespace == "" {
+		rules := &clientcmd.ClientConfigLoadingRules{ExplicitPath: o.kubeconfig}
+		if c.StateNamespace, _, err = clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{}).Namespace(); err != nil {
+			return fmt.Errorf("find the provisioner's namespace: %w; specify --state-namespace", err)
+		}
 	}
 	config.QPS, config.Burst = 100, 200
 	return controller.Run(ctx, config, o.controller)

@@ -108,6 +108,8 @@ func newRelease(t *testing.T, funcs interceptor.Funcs, objects ...client.Object)
 	t.Helper()
 	scheme, err := newScheme()
 	must(t, err)
+	scheme.AddKnownTypeWithName(karpenter.WithKind("NodeClaim"), &unstructured.Unstructured{})
+	scheme.AddKnownTypeWithName(karpenter.WithKind("NodeClaimList"), &unstructured.UnstructuredList{})
 	api := fake.NewClientBuilder().WithScheme(scheme).WithReturnManagedFields().WithObjects(objects...).WithInterceptorFuncs(funcs).Build()
 	return Release{Name: "apportion", Namespace: "system", API: api}
 }

@@ -121,7 +121,8 @@ func (r Release) finalizeFleet(ctx context.Context) error {
 }
 
 // PostDelete runs after an uninstall, and deletes what Helm does not know of: the operator's
-// DaemonSets, the GPUNodes, the leaders' Leases, hook Jobs that failed, and the pod of "helm test".
+// DaemonSets, the GPUNodes, the leaders' Leases, what the provisioner left, hook Jobs that failed, and
+// the pod of "helm test".
 // The kubelets delete the ResourceSlices.
 func (r Release) PostDelete(ctx context.Context) error {
 	now, err := r.read(ctx)
@@ -133,7 +134,7 @@ func (r Release) PostDelete(ctx context.Context) error {
 			return fmt.Errorf("delete DaemonSet %s: %w", set.Name, err)
 		}
 	}
-	if err := r.awaitPods(ctx); err != nil {
+	if err := errors.Join(r.deleteLaunches(ctx), r.awaitPods(ctx)); err != nil {
 		return err
 	}
 	if err := r.API.DeleteAllOf(ctx, &fleet.GPUNode{}); client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) {

@@ -348,7 +348,7 @@ provisioner:
   # Run the provisioner. It needs Karpenter and newNodes.instanceTypes.
   enabled: false
   # Number of provisioner pods; one is the leader.
-  replicas: 1
+  replicas: 2
   # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, which are otherwise left to Karpenter.
   extendedResources: false
   # Let the provisioner remove nodes whose pods all fit on others. This evicts pods.
@@ -359,11 +359,27 @@ provisioner:
   resources:
     requests:
       cpu: 50m
-      memory: 128Mi
+      memory: 512Mi
   # Labels of the nodes on which the provisioner may run; empty means all Linux nodes.
   nodeSelector: {}
   # Taints that the provisioner's pods tolerate.
   tolerations: []
+  # Priority class of the provisioner's pods; empty means none.
+  priorityClassName: system-cluster-critical
+  # Give pods with claims the toleration for the provisioner's nodes when they are created, so that they get free GPUs while it is down. Needs Kubernetes 1.36, and is ignored before.
+  tolerationPolicy: true
+  # The ServiceMonitor, by which Prometheus finds the provisioner in clusters with the Prometheus operator.
+  serviceMonitor:
+    # Create a ServiceMonitor for the provisioner. Needs the Prometheus operator.
+    enabled: false
+    # Additional labels of the ServiceMonitor, by which a Prometheus may select it.
+    labels: {}
+  # The PrometheusRule with the provisioner's alerts.
+  prometheusRule:
+    # Create a PrometheusRule with alerts for machines that are launched in vain, and for a provisioner that is down or stuck.
+    enabled: false
+    # Additional labels of the PrometheusRule, by which a Prometheus may select it.
+    labels: {}
 
 # The map, for all users of the cluster; see docs/guides/map.md.
 map:

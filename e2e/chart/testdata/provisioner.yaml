@@ -39,7 +39,30 @@ spec:
     matchExpressions:
       - scopeName: PriorityClass
         operator: In
-        values: ["system-node-critical"]
+        values: ["system-node-critical","system-cluster-critical"]
+
+---
+# Source: apportion/templates/provisioner.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: apportion-provisioner
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+  namespace: apportion-system
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: provisioner
 
 ---
 # Source: apportion/templates/provisioner.yaml
@@ -116,7 +139,7 @@ rules:
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
-  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [list, create, patch]}
 
 ---
 # Source: apportion/templates/rbac.yaml
@@ -233,6 +256,8 @@ metadata:
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [apportion-provisioner], verbs: [get, update]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-provisioner-pauses], verbs: [get, update]}
 
 ---
 # Source: apportion/templates/provisioner.yaml
@@ -251,6 +276,31 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-provisioner}
 subjects:
   - {kind: ServiceAccount, name: apportion-provisioner, namespace: apportion-system}
+
+---
+# Source: apportion/templates/provisioner-monitoring.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: apportion-provisioner
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+  namespace: apportion-system
+spec:
+  # Only the leader's metrics say anything, so one address for all would not do.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+  ports:
+    - {name: metrics, port: 8080, targetPort: metrics}
 
 ---
 # Source: apportion/templates/daemonset.yaml
@@ -526,7 +576,7 @@ metadata:
     helm.sh/chart: apportion-0.1.0
   namespace: apportion-system
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
@@ -549,6 +599,16 @@ spec:
       nodeSelector:
         kubernetes.io/os: linux
       tolerations: []
+      priorityClassName: system-cluster-critical
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: provisioner
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -563,7 +623,7 @@ spec:
         - name: provisioner
           image: "apportion.dev/apportion:dev"
           imagePullPolicy: IfNotPresent
-          resources: {"requests":{"cpu":"50m","memory":"128Mi"}}
+          resources: {"requests":{"cpu":"50m","memory":"512Mi"}}
           securityContext:
             privileged: false
             allowPrivilegeEscalation: false
@@ -878,6 +938,44 @@ spec:
       message: the provisioner may change only tolerations and taints of apportion.dev
 
 ---
+# Source: apportion/templates/provisioner.yaml
+# RBAC cannot limit the names or the content of what is created.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-provisioner-create
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [CREATE]}
+      - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [CREATE]}
+      - {apiGroups: [karpenter.sh], apiVersions: ["*"], resources: [nodeclaims], operations: [CREATE]}
+  matchConditions:
+    - name: is-the-provisioner
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-provisioner"
+  validations:
+    - expression: >-
+        request.resource.resource == "nodeclaims" ||
+        object.metadata.name == (request.resource.resource == "leases" ? "apportion-provisioner" : "apportion-provisioner-pauses")
+      reason: Forbidden
+      message: the provisioner may create only its own Lease and ConfigMap
+    - expression: >-
+        request.resource.resource != "nodeclaims" ||
+        object.metadata.?labels[?"apportion.dev/nodeclaim"].orValue("") == "true" &&
+        object.metadata.?ownerReferences.orValue([]).exists(owner,
+        owner.kind == "NodePool" && owner.name == object.metadata.labels[?"karpenter.sh/nodepool"].orValue(""))
+      reason: Forbidden
+      message: the provisioner may create only NodeClaims that have its label and belong to a NodePool
+
+---
 # Source: apportion/templates/admissionpolicy-claims.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -943,5 +1041,22 @@ metadata:
     helm.sh/chart: apportion-0.1.0
 spec:
   policyName: apportion-provisioner
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/provisioner.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-provisioner-create
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-provisioner-create
   validationActions: [Deny]
 

@@ -134,8 +134,13 @@ func (c *Cache) StaleSince() (since time.Time) {
 }
 
 // PartOfClaim is the part that has a ResourceClaim, empty if there is no such claim.
-func (c *Cache) PartOfClaim(name types.NamespacedName) string {
-	if item, found, err := c.watched[0].informer.GetStore().GetByKey(name.String()); err == nil && found {
+func (c *Cache) PartOfClaim(name types.NamespacedName) string { return c.watched[0].partOf(name) }
+
+// PartOfPod is the part that has a pod, empty if there is no such pod.
+func (c *Cache) PartOfPod(name types.NamespacedName) string { return c.watched[1].partOf(name) }
+
+func (w *watched) partOf(name types.NamespacedName) string {
+	if item, found, err := w.informer.GetStore().GetByKey(name.String()); err == nil && found {
 		return item.(*packed).part
 	}
 	return ""

@@ -29,9 +29,9 @@ type batch struct {
 
 // NextPlan is when [Provisioner.Plan] is due, given the pods that wait; zero if it is not.
 func (p *Provisioner) NextPlan(now time.Time, waiting []*corev1.Pod) time.Time {
-	b, seen, without := &p.batch, map[types.UID]bool{}, map[types.UID]*corev1.Pod{}
+	b, seen := &p.batch, map[types.UID]bool{}
 	for _, pod := range waiting {
-		seen[pod.UID], without[pod.UID] = true, pod
+		seen[pod.UID] = true
 		if !b.seen[pod.UID] {
 			if b.last = now; b.first.IsZero() {
 				b.first = now
@@ -39,15 +39,8 @@ func (p *Provisioner) NextPlan(now time.Time, waiting []*corev1.Pod) time.Time {
 		}
 	}
 	b.seen = seen
-	for _, known := range p.reserved {
-		for _, pod := range podsOf(known.claim, without) {
-			if !known.failed {
-				delete(without, pod.UID)
-			}
-		}
-	}
 	switch {
-	case len(without) == 0:
+	case len(p.unserved(waiting)) == 0:
 		b.first, b.again = time.Time{}, false
 		if p.options.Consolidate {
 			return b.planned.Add(min(consolidateInterval, max(batchIdle, p.options.ConsolidateAfter)))

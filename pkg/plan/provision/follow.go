@@ -2,14 +2,13 @@ package provision
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
@@ -18,161 +17,246 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// progress is how far a reserved NodeClaim had got when it was last seen.
-type progress struct {
-	claim  *karpenterv1.NodeClaim
-	failed bool
-	// turn is the pod that is to be bound next, and since is when its turn began.
-	turn  types.UID
-	since time.Time
-}
+const (
+	// launchTime is how long a NodeClaim may go without being launched, as in Karpenter.
+	launchTime = 5 * time.Minute
+	// retryTime is how long Karpenter may retry after an error that is not known to pass or to last.
+	retryTime = time.Minute
+	// watchTime is how long a process watches a NodeClaim before it believes that its time is up.
+	watchTime = time.Minute
+	// turnTime is how long a pod has its node to itself, and bindTime how long all of them have.
+	turnTime = 20 * time.Second
+	bindTime = 2 * time.Minute
+)
+
+// Reasons of the condition Launched, from pkg/errors of Karpenter's provider for AWS and pkg/consts of
+// that for Azure. Karpenter retries after all of them.
+var (
+	// passingReasons say nothing about the offering.
+	passingReasons = []string{"RequestLimitExceeded", "InternalError", "LaunchTemplateNotFound", "NodeClassReadinessUnknown"}
+	// lastingReasons will be the same at the next try.
+	lastingReasons = []string{
+		"SpotQuotaExceeded", "VCPULimitExceeded", "InsufficientFreeAddressesInSubnet", "SpotSLRCreationFailed", "Unauthorized", "InvalidAMIID",
+		"AccountPendingVerification", "SubscriptionQuotaReached", "SKUNotAvailable", "AllocationFailure", "ZonalAllocationFailure",
+		"OverconstrainedAllocationFailure", "OverconstrainedZonalAllocationFailure",
+	}
+)
 
 // Follow takes each reserved NodeClaim a step further. From the cluster it needs only those
-// NodeClaims, the pending pods, and the NodeClaims' nodes with their slices and pods.
+// NodeClaims, their nodes with their slices and pods, the pending pods, and [Provisioner.Awaited].
 func (p *Provisioner) Follow(c *Cluster) []Step {
-	pending := c.pending()
-	steps := p.noteLosses(c, pending)
+	at := lookAt(c)
+	steps := p.observe(at)
 	for _, claim := range c.NodeClaims {
 		if !isReserved(claim) || claim.DeletionTimestamp != nil {
 			continue
 		}
-		known, pods := p.reserved[claim.Name], podsOf(claim, pending)
-		if claim.Is(karpenterv1.Launched) && !known.claim.Is(karpenterv1.Launched) {
-			steps = append(steps, Step{Event: Event{NodeLaunched, fmt.Sprintf("NodeClaim %s is launched: %s", claim.Name, offeringOf(claim)), aboutPods(pods...)}})
-		}
-		known.claim = claim
-		if node := c.nodeOf(claim); node != nil && claim.Is(karpenterv1.Initialized) {
-			steps = append(steps, p.admit(c, known, node, pending)...)
-		} else {
-			steps = append(steps, p.await(c, known, node, pods)...)
-		}
-	}
-	return steps
-}
-
-// noteLosses finds reserved NodeClaims that somebody else deleted, which is how Karpenter says that
-// the cloud has no capacity.
-func (p *Provisioner) noteLosses(c *Cluster, pending map[types.UID]*corev1.Pod) (steps []Step) {
-	there := map[string]*karpenterv1.NodeClaim{}
-	for _, claim := range c.NodeClaims {
-		if isReserved(claim) {
-			if there[claim.Name] = claim; p.reserved[claim.Name] == nil {
-				p.reserved[claim.Name] = &progress{claim: claim}
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.reserved)) {
-		known, claim := p.reserved[name], there[name]
-		if pods := podsOf(known.claim, pending); !known.failed && len(pods) > 0 && (claim == nil || claim.DeletionTimestamp != nil) {
-			steps = append(steps, Step{Event: p.fail(c.Now, known, pods, LaunchFailed, "was deleted, as Karpenter does when there is no capacity")})
-		}
-		if claim == nil {
-			delete(p.reserved, name)
+		l, node := p.reserved[claim.Name], c.nodeOf(claim)
+		switch {
+		case l.ending != nil && !l.Used:
+			steps = append(steps, l.ending...)
+		case !claim.Is(karpenterv1.Launched):
+			steps = append(steps, p.awaitLaunch(at, l)...)
+		case node == nil || !claim.Is(karpenterv1.Initialized):
+			steps = append(steps, p.awaitNode(at, l, node)...)
+		default:
+			steps = append(steps, p.admit(at, l, node)...)
 		}
 	}
 	return steps
 }
 
-// fail leaves out what a NodeClaim asked for, so that its pods get the next best.
-func (p *Provisioner) fail(now time.Time, known *progress, pods []*corev1.Pod, reason Reason, what string) Event {
-	known.failed, p.batch.again = true, true
-	offering := offeringOf(known.claim)
-	b := backoff{}.longer(now)
-	if reason == NodeNotReady {
-		b = p.leftOut[offering].longer(now)
-	}
-	for _, key := range offeringsOf(known.claim) {
-		p.leftOut[key] = b
-	}
-	return Event{reason, fmt.Sprintf("NodeClaim %s (%s) %s; that offering is left out for %s", known.claim.Name, offering, what, b.length), aboutPods(pods...)}
+// giveUp deletes the launch's NodeClaim.
+func (l *launch) giveUp(why Event) []Step {
+	l.ending = []Step{{Delete: l.claim, Event: why}}
+	return l.ending
 }
 
-// notUsed leaves out the pods and not the offering, or one tenant could deny the offering to all others.
-func (p *Provisioner) notUsed(now time.Time, known *progress, pods []*corev1.Pod) Event {
-	known.failed = true
-	b := p.unbound[pods[0].UID].longer(now)
-	for _, pod := range pods {
-		p.unbound[pod.UID] = b
-	}
-	return Event{NodeNotUsed, fmt.Sprintf("NodeClaim %s (%s) got none of its pods, which get no other NodeClaim for %s: compare its instance type with what kube-scheduler says",
-		known.claim.Name, offeringOf(known.claim), b.length), aboutPods(pods...)}
+func (l *launch) overdue(now time.Time, limit time.Duration) bool {
+	return now.Sub(l.Since) > limit && now.Sub(l.watched) >= watchTime
 }
 
-// await waits for a node with all its devices, but not forever.
-func (p *Provisioner) await(c *Cluster, known *progress, node *corev1.Node, pods []*corev1.Pod) []Step {
-	claim, age := known.claim, c.Now.Sub(known.claim.CreationTimestamp.Time)
-	giveUp := func(reason Reason, what string) []Step {
-		return []Step{{Delete: claim, Event: p.fail(c.Now, known, pods, reason, what)}}
-	}
-	if !claim.Is(karpenterv1.Launched) {
-		// Providers have reasons of their own besides LaunchFailed.
-		if l := meta.FindStatusCondition(claim.Status.Conditions, karpenterv1.Launched); l != nil && l.Reason != "AwaitingReconciliation" {
-			return giveUp(LaunchFailed, "was not launched: "+l.Reason+": "+l.Message)
+// awaitLaunch waits for a machine. A NodeClaim without one holds up all of Karpenter's own work.
+func (p *Provisioner) awaitLaunch(at look, l *launch) []Step {
+	what := "was not launched within " + launchTime.String()
+	if why := meta.FindStatusCondition(l.claim.Status.Conditions, karpenterv1.Launched); why != nil && why.Reason != "AwaitingReconciliation" {
+		what = "was not launched: " + why.Reason + ": " + why.Message
+		if l.refused.IsZero() {
+			l.refused = at.Now
 		}
-		if age > launchTime {
-			return giveUp(LaunchFailed, "was not launched within "+launchTime.String())
-		}
-		return nil
-	}
-	lacks := "no node has registered"
-	if node != nil && claim.Is(karpenterv1.Registered) {
-		published, waiting := gate.Ready(node, p.typeOf(claim).Templates, c.Slices, nil)
-		if published && hasTaint(node, simulate.SlicesPendingTaint) {
-			known.since = c.Now
-			return []Step{{Untaint: node, Taint: simulate.SlicesPendingTaint}}
-		}
-		if lacks = "Karpenter has not initialized its node"; !published {
-			lacks = waiting[0].String()
+		if slices.Contains(lastingReasons, why.Reason) || !slices.Contains(passingReasons, why.Reason) && at.Now.Sub(l.refused) >= retryTime {
+			return l.giveUp(p.unavailable(at, l, what))
 		}
 	}
-	// The second condition gives Karpenter time to act after the provisioner itself was down.
-	if age > simulate.StartupTime && c.Now.Sub(known.since) > bindTime {
-		return giveUp(NodeNotReady, fmt.Sprintf("is not ready after %s: %s", simulate.StartupTime, lacks))
+	if l.overdue(at.Now, launchTime) {
+		return l.giveUp(p.notLaunched(at, l, what))
 	}
 	return nil
 }
 
-// admit lets pods onto their node in the plan's order, on which their devices depend.
-func (p *Provisioner) admit(c *Cluster, known *progress, node *corev1.Node, pending map[types.UID]*corev1.Pod) (steps []Step) {
-	claim, pods := known.claim, podsOf(known.claim, pending)
-	release := Step{Release: claim, Bound: c.podsOn(node), Event: Event{NodeReleased, "Node " + node.Name + " is open to all pods", aboutKarpenter("NodeClaim", claim.Name, claim.UID)}}
-	if hasTaint(node, ReservedTaint) {
-		release.Untaint, release.Taint = node, ReservedTaint
+// awaitNode waits for a node with all its devices, but not forever.
+func (p *Provisioner) awaitNode(at look, l *launch, node *corev1.Node) []Step {
+	lacks := "no node has registered"
+	if node != nil && l.claim.Is(karpenterv1.Registered) {
+		lacks = p.lacks(at, l.claim, node)
+		if lacks == "" && hasTaint(node, simulate.SlicesPendingTaint) {
+			l.progressed = at.Now
+			return []Step{open(node, l.claim)}
+		}
+		if lacks == "" {
+			lacks = "Karpenter has not initialized its node"
+			if why := meta.FindStatusCondition(l.claim.Status.Conditions, karpenterv1.Initialized); why != nil && why.Message != "" {
+				lacks += ": " + why.Message
+			}
+		}
 	}
-	if len(pods) == 0 {
+	// The second condition gives Karpenter time to act after the provisioner itself was down.
+	if l.overdue(at.Now, simulate.StartupTime) && at.Now.Sub(l.progressed) > bindTime {
+		return l.giveUp(p.notReady(at, l, fmt.Sprintf("is not ready after %s: %s", simulate.StartupTime, lacks)))
+	}
+	return nil
+}
+
+// lacks says why a node does not offer all devices of its instance type; it is empty if it does.
+func (p *Provisioner) lacks(at look, claim *karpenterv1.NodeClaim, node *corev1.Node) string {
+	templates := p.typeOf(claim).Templates
+	if published, waiting := gate.Ready(node, templates, at.Slices, nil); !published {
+		return waiting[0].String()
+	}
+	var usable []*resourceapi.ResourceSlice
+	var taints []string
+	for _, slice := range at.Slices {
+		if slice.Spec.NodeName != nil && *slice.Spec.NodeName == node.Name {
+			slice = new(*slice)
+			slice.Spec.Devices = slices.DeleteFunc(slices.Clone(slice.Spec.Devices), func(d resourceapi.Device) bool {
+				i := slices.IndexFunc(d.Taints, keepsClaimsOff)
+				if i >= 0 {
+					taints = append(taints, strings.TrimSuffix(d.Taints[i].Key+"="+d.Taints[i].Value, "="))
+				}
+				return i >= 0
+			})
+		}
+		usable = append(usable, slice)
+	}
+	if enough, _ := gate.Ready(node, templates, usable, nil); enough {
+		return ""
+	}
+	slices.Sort(taints)
+	lacks := "its GPUs have the taint " + strings.Join(slices.Compact(taints), " and ")
+	if strings.Contains(lacks, "device-plugin") {
+		lacks += ", so a device plugin runs there: turn it off in the image or keep it off these nodes"
+	}
+	return lacks
+}
+
+func keepsClaimsOff(t resourceapi.DeviceTaint) bool {
+	return t.Effect == resourceapi.DeviceTaintEffectNoSchedule || t.Effect == resourceapi.DeviceTaintEffectNoExecute
+}
+
+// open lifts a node's startup taint, and in the same write gives the reservation its NodeClaim's name.
+// Karpenter copies taints to a node only until it is registered.
+func open(node *corev1.Node, claim *karpenterv1.NodeClaim) Step {
+	node.Spec.Taints = reservedFor(claim, node.Spec.Taints)
+	return Step{Untaint: node, Taint: simulate.SlicesPendingTaint}
+}
+
+// reservedFor returns taints in which the reservation has a NodeClaim's name.
+func reservedFor(claim *karpenterv1.NodeClaim, taints []corev1.Taint) []corev1.Taint {
+	taints = slices.Clone(taints)
+	for i := range taints {
+		if taints[i].Key == ReservedTaint {
+			taints[i].Value = claim.Name
+		}
+	}
+	return taints
+}
+
+// admit lets pods onto their node in the plan's order, on which their devices depend.
+func (p *Provisioner) admit(at look, l *launch, node *corev1.Node) (steps []Step) {
+	claim, pods := l.claim, podsOf(l.claim, at.pending)
+	if len(pods) == 0 || l.Failed {
 		// This node's spare room would draw pods away from the nodes made for them at the same time.
-		if c.Now.Sub(known.since) < bindTime && slices.ContainsFunc(c.NodeClaims, func(other *karpenterv1.NodeClaim) bool {
-			return isReserved(other) && other.CreationTimestamp.Sub(claim.CreationTimestamp.Time).Abs() < batchMost && len(podsOf(other, pending)) > 0
+		if !l.Failed && at.Now.Sub(l.progressed) < bindTime && slices.ContainsFunc(at.NodeClaims, func(other *karpenterv1.NodeClaim) bool {
+			return isReserved(other) && other.CreationTimestamp.Sub(claim.CreationTimestamp.Time).Abs() < batchMost && len(podsOf(other, at.pending)) > 0
 		}) {
 			return nil
 		}
-		return []Step{release}
+		return p.finish(at, l, node)
 	}
-	if known.turn != pods[0].UID {
-		known.turn, known.since = pods[0].UID, c.Now
+	if !slices.Equal(node.Spec.Taints, reservedFor(claim, node.Spec.Taints)) {
+		return []Step{open(node, claim)} // Somebody else has lifted the startup taint.
 	}
-	// The pods of a gang are bound only when all their nodes are there.
-	othersStart := slices.ContainsFunc(c.NodeClaims, func(other *karpenterv1.NodeClaim) bool {
-		initialized := meta.FindStatusCondition(other.Status.Conditions, karpenterv1.Initialized)
-		return isReserved(other) && (!other.Is(karpenterv1.Initialized) || c.Now.Sub(initialized.LastTransitionTime.Time) < bindTime)
-	})
+	if l.turn != pods[0].UID {
+		l.turn, l.progressed = pods[0].UID, at.Now
+	}
 	// Volumes and devices may take minutes to be bound.
 	binding := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return pod.Status.NominatedNodeName == node.Name })
-	switch waited := c.Now.Sub(known.since); {
+	switch waited := at.Now.Sub(l.progressed); {
 	case waited < turnTime:
 		pods = pods[:1]
-	case waited < bindTime || (othersStart || binding) && waited < simulate.StartupTime:
-	case release.Bound > 0:
-		return []Step{release}
+	case waited < bindTime || (binding || p.othersStart(at.Now, l)) && waited < simulate.StartupTime:
 	default:
-		return []Step{{Delete: claim, Event: p.notUsed(c.Now, known, pods)}}
+		return p.finish(at, l, node)
 	}
 	for _, pod := range pods {
-		if more := tolerating(pod, claim.Spec.Taints); more != nil {
+		if more := tolerating(pod, reservedFor(claim, claim.Spec.Taints)); more != nil && p.mayTolerate(pod) {
 			steps = append(steps, Step{Tolerate: more})
 		}
 	}
 	return steps
+}
+
+// othersStart says whether a node is still coming for a namespace of the launch. The pods of a gang
+// are bound only when all their nodes are there.
+func (p *Provisioner) othersStart(now time.Time, l *launch) bool {
+	for _, other := range p.reserved {
+		if !other.Failed && (!other.Ready || now.Sub(other.initialized) < bindTime) && slices.ContainsFunc(other.Pods, func(id identity) bool {
+			return slices.ContainsFunc(l.Pods, func(own identity) bool { return own.Namespace == id.Namespace })
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// finish ends the launch of a node that is ready. Only the plan's pods count: others may have ended, or
+// tolerate everything and be on every node.
+func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
+	release := Step{Release: l.claim, Event: Event{NodeReleased, "Node " + node.Name + " is open to all pods", aboutKarpenter("NodeClaim", l.Name, l.claim.UID)}}
+	if hasTaint(node, ReservedTaint) {
+		release.Untaint, release.Taint = node, ReservedTaint
+	}
+	for _, pod := range at.Pods {
+		if pod.Spec.NodeName == node.Name && l.awaits(pod) {
+			l.Used = true
+			release.Bound++
+		}
+	}
+	if l.Failed {
+		return []Step{release}
+	}
+	waiting := slices.ContainsFunc(l.Pods, func(id identity) bool { return at.pending[id.Pod] != nil })
+	switch {
+	case l.Used:
+		// A machine that serves a workload is not in vain for the rest of it.
+		l.Pods = slices.DeleteFunc(l.Pods, func(id identity) bool {
+			return at.pending[id.Pod] == nil || slices.ContainsFunc(l.served, func(s identity) bool { return s.sameOwner(id) && s.sameShape(id) })
+		})
+		if len(l.Pods) > 0 {
+			return []Step{{Event: p.notUsed(at, l, refusedNode, "got only some of its pods: compare its instance type with what kube-scheduler says")}, release}
+		}
+	case waiting:
+		if lacks := p.lacks(at, l.claim, node); lacks != "" {
+			return l.giveUp(p.notReady(at, l, "is no longer ready: "+lacks))
+		}
+		return l.giveUp(p.notUsed(at, l, refusedNode, "got none of its pods: compare its instance type with what kube-scheduler says"))
+	case len(l.Pods) > 0:
+		// One pod that is deleted while it waits is no news.
+		if pause := p.blame(at, l, missedNode); pause != "" {
+			return []Step{{Event: l.event(at, NodeNotUsed, "got none of its pods, as they were deleted first"+pause)}, release}
+		}
+	}
+	return []Step{release}
 }
 
 func hasTaint(node *corev1.Node, key string) bool {
@@ -200,9 +284,4 @@ func uids(pods []*corev1.Pod) string {
 		all = append(all, string(pod.UID))
 	}
 	return strings.Join(all, ",")
-}
-
-// paused says whether an offering is left out after a failure.
-func (p *Provisioner) paused(now time.Time, key offeringKey) bool {
-	return now.Before(p.leftOut[key].until)
 }

@@ -55,8 +55,11 @@ func nodeClaim(name string, pool *karpenterv1.NodePool, planned *simulate.NodeCl
 	if template.Annotations[simulate.DoNotDisrupt] == "true" {
 		claim.Annotations[KeepAnnotation] = "true"
 	}
+	if claim.Labels[devicePluginLabel] == "" {
+		claim.Labels[devicePluginLabel] = "false"
+	}
 	spec := &claim.Spec
-	spec.Taints = append(slices.Clip(spec.Taints), corev1.Taint{Key: ReservedTaint, Value: name, Effect: corev1.TaintEffectNoSchedule})
+	spec.Taints = append(slices.Clip(spec.Taints), corev1.Taint{Key: ReservedTaint, Value: launching, Effect: corev1.TaintEffectNoSchedule})
 	if !slices.ContainsFunc(spec.StartupTaints, func(t corev1.Taint) bool { return t.Key == simulate.SlicesPendingTaint }) {
 		spec.StartupTaints = append(slices.Clip(spec.StartupTaints), corev1.Taint{Key: simulate.SlicesPendingTaint, Effect: corev1.TaintEffectNoSchedule})
 	}

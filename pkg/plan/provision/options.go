@@ -18,6 +18,8 @@ type Options struct {
 	// Consolidate removes nodes whose pods fit elsewhere, once they are ConsolidateAfter old.
 	Consolidate      bool
 	ConsolidateAfter time.Duration
+	// PodTimeLimit is how long the pods that ask for the same may delay a plan; 0 for two seconds.
+	PodTimeLimit time.Duration
 }
 
 // Validate refuses instance types that say too little to spend money on.

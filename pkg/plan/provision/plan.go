@@ -1,11 +1,13 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -31,32 +33,38 @@ type round struct {
 	nodes      map[string]*corev1.Node
 	claims     map[string]*karpenterv1.NodeClaim
 	toldBefore map[types.UID]string
-	steps      []Step
+	// launching says that there are reserved NodeClaims.
+	launching bool
+	// deferred are the waiting pods that this round leaves out. Those that are held may use what is free.
+	deferred map[types.UID]bool
+	held     []*corev1.Pod
+	timedOut []*corev1.Pod
+	steps    []Step
 }
 
-// Plan finds nodes for the pods that wait, or else one node that can go. It needs the whole cluster.
-func (p *Provisioner) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
-	r := &round{
-		Provisioner: p, cluster: c, pending: c.pending(), toldBefore: p.told, pods: map[string]*corev1.Pod{}, nominated: map[types.UID]bool{},
+func newRound(p *Provisioner, c *Cluster, pending map[types.UID]*corev1.Pod) *round {
+	return &round{
+		Provisioner: p, cluster: c, pending: pending, pods: map[string]*corev1.Pod{}, nominated: map[types.UID]bool{}, deferred: map[types.UID]bool{},
 		pools: map[string]*karpenterv1.NodePool{}, nodes: map[string]*corev1.Node{}, claims: map[string]*karpenterv1.NodeClaim{},
 	}
-	r.steps = p.noteLosses(c, r.pending)
-	p.told, p.batch = map[types.UID]string{}, batch{seen: p.batch.seen, planned: c.Now}
-	maps.DeleteFunc(p.leftOut, func(_ offeringKey, b backoff) bool { return c.Now.Sub(b.until) > leftOutMost })
-	maps.DeleteFunc(p.unbound, func(pod types.UID, _ backoff) bool { return r.pending[pod] == nil })
+}
+
+// run makes the round's steps.
+func (r *round) run(ctx context.Context) error {
+	c := r.cluster
 	in := c.Input
 	r.readPools(&in)
 	r.readNodes(&in)
 	r.readPods(&in)
-	options := simulate.Options{Now: c.Now, Cache: p.cache, Starting: func(node *corev1.Node) bool {
+	options := simulate.Options{Now: c.Now, Cache: r.cache, PodTimeLimit: r.timeLimit(), Starting: func(node *corev1.Node) bool {
 		return r.claims[node.Name] != nil && isReserved(r.claims[node.Name]) // Others may never run the driver.
 	}}
-	if p.options.Consolidate && len(p.reserved) == 0 && !slices.ContainsFunc(c.NodeClaims, leaving) {
+	if r.options.Consolidate && !r.launching && !slices.ContainsFunc(c.NodeClaims, leaving) {
 		options.Consolidate = r.mayGo
 	}
 	plan, err := simulate.Make(ctx, &in, options)
 	if err != nil {
-		return nil, fmt.Errorf("plan: %w", err)
+		return fmt.Errorf("plan: %w", err)
 	}
 	r.useNodes(plan)
 	r.makeNodes(plan)
@@ -65,10 +73,22 @@ func (p *Provisioner) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 	if len(plan.NodeClaims) == 0 {
 		r.removeNode(plan)
 	}
-	if err := r.explainErrors(ctx, in, options); err != nil {
-		return nil, err
+	return r.explainErrors(ctx, in, options)
+}
+
+func (r *round) timeLimit() time.Duration { return cmp.Or(r.options.PodTimeLimit, podTimeLimit) }
+
+func (r *round) tooSlow() string {
+	return fmt.Sprintf("Planning for it, or for its namespace, took too long (%s for pods that ask for the same), so it is left out for %s: simplify its selectors",
+		r.timeLimit(), slowPause)
+}
+
+// hold leaves a pod out of the round, and tells it why if there is a reason.
+func (r *round) hold(pod *corev1.Pod, reason Reason, message string) {
+	r.deferred[pod.UID], r.held = true, append(r.held, pod)
+	if reason != "" {
+		r.complain(aboutPods(pod), reason, message)
 	}
-	return r.steps, nil
 }
 
 func leaving(claim *karpenterv1.NodeClaim) bool {
@@ -125,10 +145,10 @@ func (r *round) readPods(in *simulate.Input) {
 	planned := maps.Clone(r.nominated)
 	for _, pod := range r.Waiting(in) {
 		switch {
-		case planned[pod.UID]:
+		case planned[pod.UID], r.deferred[pod.UID]:
 		case notScheduled(pod, corev1.PodReasonSchedulerError):
 			r.erred = append(r.erred, pod)
-		case !r.cluster.Now.Before(r.unbound[pod.UID].until):
+		default:
 			planned[pod.UID] = true
 		}
 	}
@@ -162,7 +182,7 @@ func (r *round) useNodes(plan *simulate.Plan) {
 		pods := r.newcomers(n.Pods)
 		if claim := r.claims[n.Name]; claim != nil && isReserved(claim) && len(pods) > 0 {
 			more := *claim
-			more.Annotations = map[string]string{PodsAnnotation: uids(append(podsOf(claim, r.pending), pods...))}
+			more.Annotations = map[string]string{PodsAnnotation: uids(append(r.remaining(claim), pods...))}
 			message := fmt.Sprintf("NodeClaim %s has room for it: %s", claim.Name, offeringOf(claim))
 			r.steps = append(r.steps, Step{Nominate: &more, Event: Event{NodeAwaited, message, aboutPods(pods...)}})
 			continue
@@ -175,7 +195,19 @@ func (r *round) useNodes(plan *simulate.Plan) {
 	}
 }
 
-// allowPreemption lets pods for which there is no room preempt less important ones.
+// remaining are the pods of a NodeClaim that still exist, in order. Those that are bound show that its
+// node is in use.
+func (r *round) remaining(claim *karpenterv1.NodeClaim) []*corev1.Pod {
+	all := map[types.UID]*corev1.Pod{}
+	for _, pod := range r.cluster.Pods {
+		if strings.Contains(claim.Annotations[PodsAnnotation], string(pod.UID)) {
+			all[pod.UID] = pod
+		}
+	}
+	return podsOf(claim, all)
+}
+
+// allowPreemption lets pods that get no new node take what is free, and preempt less important ones.
 func (r *round) allowPreemption(plan *simulate.Plan) {
 	var taints []corev1.Taint
 	for _, node := range r.cluster.Nodes {
@@ -185,8 +217,12 @@ func (r *round) allowPreemption(plan *simulate.Plan) {
 			}
 		}
 	}
+	pods := r.held
 	for _, n := range plan.NotPlaced {
-		if more := tolerating(r.pods[n.Namespace+"/"+n.Name], taints); more != nil {
+		pods = append(pods, r.pods[n.Namespace+"/"+n.Name])
+	}
+	for _, pod := range pods {
+		if more := tolerating(pod, taints); more != nil {
 			r.steps = append(r.steps, Step{Tolerate: more})
 		}
 	}
@@ -204,8 +240,14 @@ func (r *round) explain(plan *simulate.Plan) {
 		if message == "" || len(r.pools) == 0 {
 			message = "No NodePool with the label " + PoolLabel + "=true offers an instance type"
 		}
-		if said[name] = message; !r.nominated[r.pods[name].UID] {
-			r.complain(aboutPods(r.pods[name]), NoNodePlanned, message)
+		said[name] = message
+		switch pod := r.pods[name]; {
+		case r.nominated[pod.UID]:
+		case n.TimedOut:
+			r.timedOut = append(r.timedOut, pod)
+			r.complain(aboutPods(pod), PlanTimedOut, r.tooSlow())
+		default:
+			r.complain(aboutPods(pod), NoNodePlanned, message)
 		}
 	}
 }

@@ -6,7 +6,11 @@
 // node comes first, and leave no room for the large one. So each new node has a taint of its own. Its
 // pods get the toleration one after the other, and the taint is removed when the last is bound.
 //
-// State that must survive a restart is kept on the NodeClaims, each of which names its pods.
+// A machine that never gets ready, or that its pods do not use, was launched in vain. Then its workload
+// becomes a suspect, which gets one machine at a time after ever longer pauses.
+//
+// State that must survive a restart is kept on the NodeClaims, each of which names its pods, and in
+// one record of the pauses, which the caller stores.
 package provision
 
 import (
@@ -37,7 +41,7 @@ const (
 	// OwnLabel is "true" on all of them, and ReservedLabel until their pods are bound.
 	OwnLabel      = "apportion.dev/nodeclaim"
 	ReservedLabel = "apportion.dev/reserved"
-	// ReservedTaint has the NodeClaim's name as its value.
+	// ReservedTaint has the NodeClaim's name as its value on a node that is ready.
 	ReservedTaint = "apportion.dev/reserved"
 	// PodsAnnotation has the UIDs of its pods in the plan's order, separated by commas.
 	PodsAnnotation = "apportion.dev/pods"
@@ -46,15 +50,11 @@ const (
 )
 
 const (
-	// launchTime is how long a NodeClaim may go without being launched. It holds up all of Karpenter.
-	launchTime = time.Minute
-	// leftOutTime is how long an offering or a pod is left out after a failure. Each further failure
-	// that costs a machine quadruples that time, up to leftOutMost.
-	leftOutTime = 3 * time.Minute
-	leftOutMost = 3 * time.Hour
-	// turnTime is how long a pod has its node to itself, and bindTime how long all of them have.
-	turnTime = 20 * time.Second
-	bindTime = 2 * time.Minute
+	// launching is the value of ReservedTaint until then. Providers make a launch template for each
+	// set of taints, and launch NodeClaims with the same one in one call.
+	launching = "launching"
+	// devicePluginLabel is "false" on new nodes, or the GPU Operator's device plugin would take their GPUs.
+	devicePluginLabel = "nvidia.com/gpu.deploy.device-plugin"
 	// What a terminating pod holds counts as free within soonTime of the end of its grace period.
 	soonTime = 2 * time.Minute
 )
@@ -75,16 +75,21 @@ type Step struct {
 	Nominate *karpenterv1.NodeClaim
 	// Tolerate is a pod with more tolerations.
 	Tolerate *corev1.Pod
-	// Untaint is a node, and Taint the key that it loses.
+	// Untaint is a node with the taints that it is to have, but for the key Taint.
 	Untaint *corev1.Node
 	Taint   string
 	// Release removes the reservation marks from a NodeClaim and its node.
 	Release *karpenterv1.NodeClaim
-	// Bound is how many pods the node has by then.
+	// Bound is how many of its pods the node has by then.
 	Bound  int
 	Delete *karpenterv1.NodeClaim
 	// Event is recorded once the writes are done.
 	Event Event
+	// Lost is a NodeClaim that Karpenter deleted unlaunched. Its Events have the cloud's answer.
+	Lost *karpenterv1.NodeClaim
+
+	// pods are those of Create or Nominate.
+	pods []*corev1.Pod
 }
 
 // Event is something that happened to a NodeClaim, or that keeps pods from getting one.
@@ -100,64 +105,70 @@ type Reason string
 
 // The reasons; docs/guides/provisioner.md explains them.
 const (
-	NodePlanned      Reason = "NodePlanned"
-	NodeLaunched     Reason = "NodeLaunched"
-	NodeReleased     Reason = "NodeReleased"
-	NodeConsolidated Reason = "NodeConsolidated"
-	NodeAwaited      Reason = "NodeAwaited"
-	NoNodePlanned    Reason = "NoNodePlanned"
-	LaunchFailed     Reason = "LaunchFailed"
-	NodeNotReady     Reason = "NodeNotReady"
-	NodeNotUsed      Reason = "NodeNotUsed"
-	Misconfigured    Reason = "Misconfigured"
+	NodePlanned       Reason = "NodePlanned"
+	NodeLaunched      Reason = "NodeLaunched"
+	NodeReleased      Reason = "NodeReleased"
+	NodeConsolidated  Reason = "NodeConsolidated"
+	NodeAwaited       Reason = "NodeAwaited"
+	NoNodePlanned     Reason = "NoNodePlanned"
+	LaunchFailed      Reason = "LaunchFailed"
+	NodeNotReady      Reason = "NodeNotReady"
+	NodeNotUsed       Reason = "NodeNotUsed"
+	Misconfigured     Reason = "Misconfigured"
+	PlanTimedOut      Reason = "PlanTimedOut"
+	TolerationRefused Reason = "TolerationRefused"
 )
 
 // The reasons by the type of their Events.
 var (
 	NormalReasons  = []Reason{NodePlanned, NodeAwaited, NodeLaunched, NodeReleased, NodeConsolidated}
-	WarningReasons = []Reason{NoNodePlanned, LaunchFailed, NodeNotReady, NodeNotUsed, Misconfigured}
+	WarningReasons = []Reason{NoNodePlanned, LaunchFailed, NodeNotReady, NodeNotUsed, Misconfigured, PlanTimedOut, TolerationRefused}
 )
 
-// Provisioner holds state that a restart may lose without harm. It is not safe for concurrent use.
+// Provisioner is not safe for concurrent use. What a restart must not lose is in [Provisioner.Record].
 type Provisioner struct {
 	options Options
 	cache   *allocator.Cache
+	// now is the time of the last snapshot.
+	now time.Time
 	// reserved are the NodeClaims that wait for their pods, by name.
-	reserved map[string]*progress
-	// leftOut are offerings that failed, and unbound pods that did not use their node.
-	leftOut map[offeringKey]backoff
-	unbound map[types.UID]backoff
+	reserved map[string]*launch
+	pauses   pauses
+	refusals refusals
+	// turns are the keys of the lists of refusals whose namespaces are yet to be planned for.
+	turns []string
+	// intolerant says until when pods get no toleration, as the last one was refused.
+	intolerant map[types.UID]time.Time
+	// slow says until when workloads, and with no more than a Namespace their neighbours, are left out
+	// because planning for them took too long.
+	slow map[identity]time.Time
 	// told is the last complaint about each object, which is not repeated.
 	told  map[types.UID]string
 	batch batch
 }
 
-type backoff struct {
-	until  time.Time
-	length time.Duration
-}
-
-func (b backoff) longer(now time.Time) backoff {
-	length := min(max(leftOutTime, 4*b.length), leftOutMost)
-	return backoff{now.Add(length), length}
-}
-
 // New returns a Provisioner that has seen nothing yet.
 func New(options Options) *Provisioner {
-	return &Provisioner{options: options, cache: allocator.NewCache(), reserved: map[string]*progress{}, leftOut: map[offeringKey]backoff{}, unbound: map[types.UID]backoff{}}
+	return &Provisioner{
+		options: options, cache: allocator.NewCache(), reserved: map[string]*launch{}, pauses: pauses{offerings: map[offeringKey]pause{}},
+		intolerant: map[types.UID]time.Time{}, slow: map[identity]time.Time{},
+	}
 }
 
 // Done is called for each step whose writes succeeded.
 func (p *Provisioner) Done(step Step) {
-	if step.Create != nil {
+	switch {
+	case step.Create != nil:
 		// Karpenter may delete it before it is ever listed.
-		p.reserved[step.Create.Name] = &progress{claim: step.Create}
-	}
-	if step.Release != nil {
+		l := &launch{launchRecord: launchRecord{Name: step.Create.Name, Since: p.now}}
+		l.see(p.now, step.Create)
+		l.expect(step.pods)
+		p.reserved[l.Name] = l
+	case step.Nominate != nil && p.reserved[step.Nominate.Name] != nil:
+		p.reserved[step.Nominate.Name].expect(step.pods)
+	case step.Release != nil:
 		delete(p.reserved, step.Release.Name)
-		if b, failed := p.leftOut[offeringOf(step.Release)]; failed {
-			p.leftOut[offeringOf(step.Release)] = backoff{until: b.until} // Its nodes do get ready.
-		}
+		p.pauses.ready(pinnedOffering(step.Release))
 		p.batch.again = true
 	}
 }

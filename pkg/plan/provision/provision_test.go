@@ -172,10 +172,15 @@ func TestAFailureLeadsToTheNextOffering(t *testing.T) {
 	for name, fail := range map[string]func(*world){
 		"deleted before it was seen": func(w *world) { w.NodeClaims = nil; w.after(0, "LaunchFailed", next) },
 		"the provider refuses": func(w *world) {
-			w.set(w.NodeClaims[0], "status: {conditions: [{type: Launched, status: Unknown, reason: LaunchFailed}]}")
+			w.set(w.NodeClaims[0], "status: {conditions: [{type: Launched, status: Unknown, reason: SpotQuotaExceeded}]}")
 			w.after(0, "LaunchFailed delete", next)
 		},
-		"Karpenter is silent": func(w *world) { w.after(time.Minute); w.after(time.Second, "LaunchFailed delete", next) },
+		"the provider keeps failing": func(w *world) {
+			w.set(w.NodeClaims[0], "status: {conditions: [{type: Launched, status: Unknown, reason: CreateInstanceFailed}]}")
+			w.after(0)
+			w.after(59 * time.Second)
+			w.after(time.Second, "LaunchFailed delete", next)
+		},
 		"a GPU is missing": func(w *world) {
 			w.register()
 			w.after(15 * time.Minute)
@@ -224,11 +229,14 @@ func TestANodeStaysWhileItsPodsVolumeIsBound(t *testing.T) {
 func TestTwoOfferingsWhoseNodesNeverComeAreNotTriedForever(t *testing.T) {
 	w := newWorld(t, "a")
 	w.after(0, "NodePlanned a in a")
-	const a, b = "NodePlanned a in a", "NodePlanned a in b"
-	for _, next := range []string{b, a, b, a, b, "NoNodePlanned"} { // left out for 3, 12, and then 48 minutes
-		w.reach(karpenterv1.Launched)
-		w.after(16*time.Minute, "NodeLaunched", "NodeNotReady delete", next)
+	w.reach(karpenterv1.Launched)
+	w.after(16*time.Minute, "NodeLaunched", "NodeNotReady delete", "NodePlanned a in b")
+	for _, pause := range []time.Duration{12 * time.Minute, 48 * time.Minute, 3 * time.Hour, 3 * time.Hour} {
 		w.NodeClaims = w.NodeClaims[1:]
+		w.reach(karpenterv1.Launched)
+		w.after(16*time.Minute, "NodeLaunched", "NodeNotReady delete")
+		w.after(pause - time.Second)
+		w.after(time.Second, "NodePlanned a in a")
 	}
 }
 

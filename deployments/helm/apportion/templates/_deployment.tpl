@@ -77,6 +77,18 @@ spec:
       nodeSelector:
         {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 8 }}
       tolerations: {{ toJson $own.tolerations }}
+      {{- with $own.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      {{- if gt (int $own.replicas) 1 }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "apportion.selectorLabelsOf" . | nindent 14 }}
+      {{- end }}
       securityContext:
         {{- include "apportion.nonRootPod" (first .) | nindent 8 }}
       volumes:

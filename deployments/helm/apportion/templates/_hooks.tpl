@@ -181,6 +181,7 @@ spec:
 {{- define "apportion.postDeleteClusterRules" -}}
 - {apiGroups: [fleet.apportion.dev], resources: [gpufleets], verbs: [get]}
 - {apiGroups: [fleet.apportion.dev], resources: [gpunodes], verbs: [deletecollection]}
+- {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [deletecollection]}
 {{- end }}
 
 {{- define "apportion.postDeleteRules" -}}
@@ -188,6 +189,7 @@ spec:
 - {apiGroups: [""], resources: [pods], verbs: [list, deletecollection]}
 - {apiGroups: [batch], resources: [jobs], verbs: [deletecollection]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [apportion-operator, apportion-provisioner], verbs: [delete]}
+- {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-provisioner-pauses], verbs: [delete]}
 {{- end }}
 
 {{- define "apportion.testClusterRules" -}}

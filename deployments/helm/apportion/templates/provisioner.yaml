@@ -31,7 +31,7 @@
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
-  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [list, create, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -39,6 +39,8 @@ kind: Role
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [apportion-provisioner], verbs: [get, update]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-provisioner-pauses], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -93,4 +95,57 @@ kind: ValidatingAdmissionPolicyBinding
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
+---
+# RBAC cannot limit the names or the content of what is created.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-create
+  labels:
+    {{- include "apportion.labelsOf" $it | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [CREATE]}
+      - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [CREATE]}
+      - {apiGroups: [karpenter.sh], apiVersions: ["*"], resources: [nodeclaims], operations: [CREATE]}
+  matchConditions:
+    - name: is-the-provisioner
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
+  validations:
+    - expression: >-
+        request.resource.resource == "nodeclaims" ||
+        object.metadata.name == (request.resource.resource == "leases" ? "apportion-provisioner" : "apportion-provisioner-pauses")
+      reason: Forbidden
+      message: the provisioner may create only its own Lease and ConfigMap
+    - expression: >-
+        request.resource.resource != "nodeclaims" ||
+        object.metadata.?labels[?"apportion.dev/nodeclaim"].orValue("") == "true" &&
+        object.metadata.?ownerReferences.orValue([]).exists(owner,
+        owner.kind == "NodePool" && owner.name == object.metadata.labels[?"karpenter.sh/nodepool"].orValue(""))
+      reason: Forbidden
+      message: the provisioner may create only NodeClaims that have its label and belong to a NodePool
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-create
+  labels:
+    {{- include "apportion.labelsOf" $it | nindent 4 }}
+spec:
+  policyName: {{ $name }}-create
+  validationActions: [Deny]
+{{- if gt (int .Values.provisioner.replicas) 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "apportion.metadataOf" $it }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      {{- include "apportion.selectorLabelsOf" $it | nindent 6 }}
+{{- end }}
 {{- end }}

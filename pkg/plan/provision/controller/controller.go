@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +40,12 @@ const (
 	gatherTime = 100 * time.Millisecond
 	// followInterval is how often reserved NodeClaims are read while nothing else changes.
 	followInterval = time.Second
+	// idleInterval is the longest time between rounds, whose count shows that the provisioner works.
+	idleInterval = time.Minute
+	// overdueTime is how long a plan may run before rounds no longer count as working.
+	overdueTime = 5 * time.Minute
+	// requestTime is how long the API server may take to answer.
+	requestTime = time.Minute
 )
 
 // Options say what a provisioner works with.
@@ -47,6 +55,11 @@ type Options struct {
 	LeaseNamespace string
 	// MetricsAddress is where /metrics is served, and HealthAddress /healthz and /readyz; "0" for nowhere.
 	MetricsAddress, HealthAddress string
+	// StateNamespace has the ConfigMap [StateName]; if empty, pauses end with the process. Whoever may
+	// write there can end pauses and make them.
+	StateNamespace string
+	// Now is the clock of pauses and time limits; nil for the machine's.
+	Now func() time.Time
 }
 
 type controller struct {
@@ -56,23 +69,54 @@ type controller struct {
 	dynamic     dynamic.Interface
 	events      record.EventRecorder
 	metrics     *metrics
-	watchdog    watchdog.Watchdog
+	store       *store
+	now         func() time.Time
+	// rounds watches the loop, and plans the goroutine that plans.
+	rounds, plans watchdog.Watchdog
+	// planning is the plan under way, if there is one.
+	planning *planning
+	// wake starts a round soon.
+	wake     func()
+	planners sync.WaitGroup
 	// blind is true while a leader does not know the state of the cluster.
 	blind atomic.Bool
 	// settled says that the last round went well, so that no reserved NodeClaim is unknown.
 	settled bool
+	// followed says that the launches of an earlier process have been compared with all pods.
+	followed bool
+}
+
+// planning is a plan that is made apart from the rounds, which it would keep from their NodeClaims.
+type planning struct {
+	*provision.Planning
+	began time.Time
+	done  atomic.Bool
+}
+
+func newController(o Options, typed kubernetes.Interface, dynamic dynamic.Interface, events record.EventRecorder) *controller {
+	c := &controller{provisioner: provision.New(o.Options), typed: typed, dynamic: dynamic, events: events, metrics: newMetrics(), now: o.Now}
+	if c.now == nil {
+		c.now = time.Now
+	}
+	c.store = &store{provisioner: c.provisioner}
+	if o.StateNamespace != "" {
+		c.store.client = typed.CoreV1().ConfigMaps(o.StateNamespace)
+	}
+	return c
 }
 
 // Run provisions until ctx ends, or until it is no longer the leader, which is an error.
-func Run(ctx context.Context, config *rest.Config, o Options) (err error) {
+func Run(ctx context.Context, config *rest.Config, o Options) error {
 	log.SetLogger(klog.FromContext(ctx))
-	c := &controller{provisioner: provision.New(o.Options)}
-	if c.typed, err = kubernetes.NewForConfig(config); err != nil {
+	typed, err := kubernetes.NewForConfig(config)
+	if err != nil {
 		return err
 	}
-	if c.dynamic, err = dynamic.NewForConfig(config); err != nil {
+	untyped, err := dynamic.NewForConfig(config)
+	if err != nil {
 		return err
 	}
+	c := newController(o, typed, untyped, newRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: typed.CoreV1().Events("")}))
 	if _, err := list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), ""); err != nil {
 		return fmt.Errorf("list NodePools: %w; the provisioner needs Karpenter with its API %s", err, karpenterv1.GroupVersion)
 	}
@@ -83,9 +127,9 @@ func Run(ctx context.Context, config *rest.Config, o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	c.events = newRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: c.typed.CoreV1().Events("")})
-	c.metrics, err = newMetrics()
-	if err := errors.Join(err, m.AddHealthzCheck("rounds", c.watchdog.Check), m.AddReadyzCheck("cluster", c.ready), m.Add(manager.RunnableFunc(c.lead))); err != nil {
+	defer c.metrics.unregister()
+	if err := errors.Join(c.metrics.register(), m.AddHealthzCheck("rounds", c.rounds.Check), m.AddHealthzCheck("plans", c.plans.Check),
+		m.AddReadyzCheck("cluster", c.ready), m.Add(manager.RunnableFunc(c.lead))); err != nil {
 		return err
 	}
 	return m.Start(ctx)
@@ -105,11 +149,13 @@ func (c *controller) lead(ctx context.Context) (err error) {
 	defer queue.ShutDown()
 	defer context.AfterFunc(ctx, queue.ShutDown)()
 	var round struct{}
-	if c.cache, err = live.NewCache(ctx, c.typed, func(string) { queue.AddAfter(round, gatherTime) }); err != nil {
+	c.wake = func() { queue.AddAfter(round, gatherTime) }
+	if c.cache, err = live.NewCache(ctx, c.typed, func(string) { c.wake() }); err != nil {
 		return err
 	}
 	queue.Add(round)
 	return c.cache.Run(ctx, func(ctx context.Context) error {
+		defer c.planners.Wait()
 		for {
 			if _, ended := queue.Get(); ended || ctx.Err() != nil {
 				return nil
@@ -123,8 +169,11 @@ func (c *controller) lead(ctx context.Context) (err error) {
 				klog.FromContext(ctx).Error(err, "A round failed and is tried again")
 				c.metrics.errors.Inc()
 				queue.AddRateLimited(round)
-			} else if queue.Forget(round); !next.IsZero() {
-				queue.AddAfter(round, time.Until(next))
+			} else {
+				queue.Forget(round)
+			}
+			if !next.IsZero() {
+				queue.AddAfter(round, next.Sub(c.now()))
 			}
 			queue.Done(round)
 		}
@@ -133,27 +182,39 @@ func (c *controller) lead(ctx context.Context) (err error) {
 
 // round does what is due, and says when to run again if nothing changes.
 func (c *controller) round(ctx context.Context) (next time.Time, _ error) {
-	defer c.watchdog.Begin()()
+	defer c.rounds.Begin()()
 	since := c.cache.StaleSince()
 	c.blind.Store(!since.IsZero())
 	if !since.IsZero() {
 		return next, fmt.Errorf("the cluster cannot be watched since %s", since.Format(time.RFC3339))
 	}
+	if err := c.store.read(ctx, c.now()); err != nil {
+		return next, err
+	}
 	// One NodeClaim that cannot be followed must not keep other pods from getting theirs.
-	followErr := c.follow(ctx)
+	errs := []error{c.follow(ctx), c.endPlan(ctx)}
 	waiting, err := c.waiting()
 	if err != nil {
-		return next, errors.Join(followErr, err)
+		return next, errors.Join(append(errs, err)...)
 	}
-	if next = c.provisioner.NextPlan(time.Now(), waiting); !next.IsZero() && !next.After(time.Now()) {
-		err, next = c.plan(ctx), time.Now()
+	now := c.now()
+	next = now.Add(idleInterval)
+	if c.provisioner.Reserved() > 0 {
+		next = now.Add(followInterval)
 	}
-	if soon := time.Now().Add(followInterval); c.provisioner.Reserved() > 0 && (next.IsZero() || next.After(soon)) {
-		next = soon
+	switch due := c.provisioner.NextPlan(now, waiting); {
+	case due.IsZero() || c.planning != nil:
+	case !due.After(now):
+		errs = append(errs, c.beginPlan(ctx))
+	case due.Before(next):
+		next = due
 	}
-	c.metrics.pending.Set(float64(len(waiting)))
-	c.metrics.reserved.Set(float64(c.provisioner.Reserved()))
-	return next, errors.Join(followErr, err)
+	err = errors.Join(append(errs, c.store.write(ctx))...)
+	if err == nil && (c.planning == nil || time.Since(c.planning.began) < overdueTime) {
+		c.metrics.rounds.Inc()
+	}
+	c.metrics.observe(c.provisioner, now, len(waiting))
+	return next, err
 }
 
 func (c *controller) waiting() ([]*corev1.Pod, error) {
@@ -172,19 +233,28 @@ func (c *controller) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list NodeClaims: %w", err)
 	}
-	parts := []string{live.Unplaced}
-	for _, claim := range claims {
-		parts = append(parts, claim.Status.NodeName)
+	var parts []string // all
+	if c.followed || c.provisioner.Reserved() == 0 {
+		parts = []string{live.Unplaced}
+		for _, claim := range claims {
+			parts = append(parts, claim.Status.NodeName)
+		}
+		for _, pod := range c.provisioner.Awaited() {
+			parts = append(parts, c.cache.PartOfPod(pod))
+		}
+		slices.Sort(parts)
 	}
-	objects, err := c.cache.Objects(parts...)
+	objects, err := c.cache.Objects(slices.Compact(parts)...)
 	if err != nil {
 		return err
 	}
-	return c.doAll(ctx, c.provisioner.Follow(&provision.Cluster{Now: time.Now(), Input: objects.Input, NodeClaims: claims}))
+	c.followed = true
+	return c.doAll(ctx, c.provisioner.Follow(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims}))
 }
 
-func (c *controller) plan(ctx context.Context) (err error) {
-	cluster := &provision.Cluster{Now: time.Now()}
+// beginPlan reads the cluster, and starts the goroutine that plans.
+func (c *controller) beginPlan(ctx context.Context) (err error) {
+	cluster, began := &provision.Cluster{Now: c.now()}, time.Now()
 	if cluster.NodeClaims, err = list[karpenterv1.NodeClaim](ctx, c.dynamic.Resource(karpenterv1.NodeClaims), ""); err != nil {
 		return fmt.Errorf("list NodeClaims: %w", err)
 	}
@@ -199,12 +269,32 @@ func (c *controller) plan(ctx context.Context) (err error) {
 		klog.FromContext(ctx).Info("Plans may be wrong", "warning", warning)
 	}
 	cluster.Input = objects.Input
-	steps, err := c.provisioner.Plan(ctx, cluster)
-	c.metrics.planning.Observe(time.Since(cluster.Now).Seconds())
+	plan := &planning{Planning: c.provisioner.BeginPlan(cluster), began: began}
+	c.planning = plan
+	c.planners.Go(func() {
+		defer c.plans.Begin()()
+		plan.Run(ctx)
+		plan.done.Store(true)
+		c.wake()
+	})
+	return nil
+}
+
+// endPlan carries out the plan under way if it is ready.
+func (c *controller) endPlan(ctx context.Context) error {
+	plan := c.planning
+	if plan == nil || !plan.done.Load() {
+		return nil
+	}
+	c.planning = nil
+	steps, err := c.provisioner.EndPlan(plan.Planning)
+	c.metrics.planning.Observe(time.Since(plan.began).Seconds())
 	return errors.Join(err, c.doAll(ctx, steps))
 }
 
 func list[T any](ctx context.Context, client dynamic.ResourceInterface, labelSelector string) ([]*T, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
 	found, err := client.List(ctx, metav1.ListOptions{LabelSelector: labelSelector})
 	if err != nil {
 		return nil, err

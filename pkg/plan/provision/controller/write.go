@@ -34,15 +34,26 @@ const maxNote = 1024
 type fields = map[string]any
 
 func (c *controller) doAll(ctx context.Context, steps []provision.Step) error {
-	var errs []error
+	if len(steps) == 0 {
+		return nil
+	}
+	// A failure is stored before its NodeClaim goes. If it cannot be, the machine must go all the same.
+	errs := []error{c.store.write(ctx)}
 	for _, step := range steps {
 		switch err := c.do(ctx, step); {
 		case err == nil:
 			c.provisioner.Done(step)
-			c.tell(ctx, step.Event)
+			c.tell(ctx, c.withKarpentersWords(ctx, step))
 			c.metrics.bound.Add(float64(step.Bound))
 		case apierrors.IsConflict(err) || apierrors.IsNotFound(err):
+			c.provisioner.Outdated()
 			klog.FromContext(ctx).V(4).Info("The next round will see what has changed", "err", err)
+		case refused(err):
+			if event, told := c.provisioner.Refused(step, err); told {
+				c.tell(ctx, event)
+				continue
+			}
+			fallthrough
 		default:
 			errs = append(errs, err)
 		}
@@ -50,7 +61,37 @@ func (c *controller) doAll(ctx context.Context, steps []provision.Step) error {
 	return errors.Join(errs...)
 }
 
+// refused says whether the API server would answer the same again.
+func refused(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)
+}
+
+// withKarpentersWords returns a step's Event, with the warning that Karpenter left on a lost NodeClaim.
+func (c *controller) withKarpentersWords(ctx context.Context, step provision.Step) provision.Event {
+	if step.Lost == nil {
+		return step.Event
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
+	// Events of objects without a namespace are kept in "default".
+	events, err := c.typed.CoreV1().Events(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{
+		FieldSelector: "type=Warning,involvedObject.kind=NodeClaim,involvedObject.name=" + step.Lost.Name,
+	})
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "Karpenter's Events cannot be read", "nodeClaim", klog.KObj(step.Lost))
+		return step.Event
+	}
+	events.Items = slices.DeleteFunc(events.Items, func(e corev1.Event) bool { return e.Source.Component != "karpenter" })
+	if len(events.Items) > 0 {
+		last := slices.MaxFunc(events.Items, func(a, b corev1.Event) int { return a.LastTimestamp.Compare(b.LastTimestamp.Time) })
+		step.Event.Message += ". Karpenter: " + last.Message
+	}
+	return step.Event
+}
+
 func (c *controller) do(ctx context.Context, step provision.Step) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
 	if node := step.Untaint; node != nil {
 		// The resource version ensures that a taint that someone else just added is not lost.
 		taints := slices.DeleteFunc(slices.Clone(node.Spec.Taints), func(t corev1.Taint) bool { return t.Key == step.Taint })
@@ -64,8 +105,9 @@ func (c *controller) do(ctx context.Context, step provision.Step) error {
 	case step.Nominate != nil:
 		return c.patch(ctx, karpenterv1.NodeClaims, "", step.Nominate.Name, fields{"metadata": fields{"annotations": step.Nominate.Annotations}})
 	case step.Tolerate != nil:
+		// Without the resource version, a list that lacks a newer toleration would look like a refusal.
 		pod := step.Tolerate
-		return c.patch(ctx, pods, pod.Namespace, pod.Name, fields{"metadata": fields{"uid": pod.UID}, "spec": fields{"tolerations": pod.Spec.Tolerations}})
+		return c.patch(ctx, pods, pod.Namespace, pod.Name, fields{"metadata": fields{"uid": pod.UID, "resourceVersion": pod.ResourceVersion}, "spec": fields{"tolerations": pod.Spec.Tolerations}})
 	case step.Release != nil:
 		return c.release(ctx, step.Release)
 	case step.Delete != nil:
@@ -94,7 +136,13 @@ func (c *controller) release(ctx context.Context, claim *karpenterv1.NodeClaim) 
 		annotations[simulate.DoNotDisrupt] = nil
 	}
 	unmark := fields{"metadata": fields{"labels": fields{provision.ReservedLabel: nil}, "annotations": annotations}}
-	if err := c.patch(ctx, nodes, "", claim.Status.NodeName, unmark); err != nil {
+	err := c.patch(ctx, nodes, "", claim.Status.NodeName, unmark)
+	if refused(err) {
+		// AKS protects the labels that a node was launched with. Nothing reads this one on a node.
+		klog.FromContext(ctx).Info("The node keeps a label", "node", claim.Status.NodeName, "label", provision.ReservedLabel, "err", err)
+		err = c.patch(ctx, nodes, "", claim.Status.NodeName, fields{"metadata": fields{"annotations": annotations}})
+	}
+	if err != nil {
 		return err
 	}
 	return c.patch(ctx, karpenterv1.NodeClaims, "", claim.Name, unmark)
