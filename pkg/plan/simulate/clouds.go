@@ -59,9 +59,11 @@ func (k *podClass) exclusion(o *launchOption) string {
 
 // mustFollow says whether a pod may need the node of another, whatever its instance type.
 func (c *cluster) mustFollow(pod *podState) bool {
-	if a := pod.pod.Spec.Affinity; a != nil && a.PodAffinity != nil && len(a.PodAffinity.RequiredDuringSchedulingIgnoredDuringExecution) > 0 {
-		return true
-	}
+	return pod.topology.Attracted() || c.sharesClaim(pod)
+}
+
+// sharesClaim says whether other pods name one of the pod's claims.
+func (c *cluster) sharesClaim(pod *podState) bool {
 	for _, claim := range pod.claims {
 		if c.claims.Users(claim) > 1 {
 			return true

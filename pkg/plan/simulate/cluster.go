@@ -43,7 +43,9 @@ type cluster struct {
 	// networkDevices are the devices that do not belong to a single node.
 	networkDevices *deviceset.Set
 	options        []*launchOption
-	hardware       map[hardwareKey]*hardware
+	// siblings are the options of each instance type.
+	siblings map[*InstanceType][]*launchOption
+	hardware map[hardwareKey]*hardware
 	// topologyKeys are the labels, other than the hostname, by which pods spread, attract or repel.
 	topologyKeys []string
 	// departing are the pods whose resources count as free.
@@ -102,6 +104,7 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 		return nil, err
 	}
 	c.readHeldOfStarting()
+	daemons.findResidents()
 	return c, nil
 }
 

@@ -182,12 +182,13 @@ func (p *daemonPlacer) addToNodes(ctx context.Context) error {
 	if len(p.daemons) == 0 {
 		return nil
 	}
-	created, noRoom := p.createdDaemonPods(), map[*daemon][]string{}
+	keys, created, noRoom := p.daemonKeys(nil), p.createdDaemonPods(), map[*daemon][]string{}
 	var claims []*resourceapi.ResourceClaim
 	for _, t := range p.nodes {
 		var devices []allocator.DeviceAllocation
+		unknown := t.labelsToCome(keys)
 		for _, d := range p.daemons {
-			if created[daemonOnNode{d.set, t.name}] || t.node.DeletionTimestamp != nil || !d.runsOn(t.node, nil) {
+			if created[daemonOnNode{d.set, t.name}] || t.node.DeletionTimestamp != nil || !d.runsOn(t.node, unknown) {
 				continue
 			}
 			got, fits, err := p.addToNode(ctx, d, t)
@@ -280,6 +281,22 @@ func claimHolding(node string, devices []allocator.DeviceAllocation) *resourceap
 		claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, result)
 	}
 	return claim
+}
+
+// findResidents notes the pods on new nodes that pending pods count, or that repel one of them.
+func (p *daemonPlacer) findResidents() {
+	rules, matters := p.empty.topology, map[*daemon]bool{}
+	for _, d := range p.daemons {
+		repelled := func(pod *podState) bool { return pod.topology != nil && rules.Repels(d.topology, pod.topology) }
+		matters[d] = rules.Counts(d.topology) || d.topology.Constrained() && slices.ContainsFunc(p.pending, repelled)
+	}
+	for _, pods := range p.onNewNodes {
+		for _, d := range pods.running {
+			if matters[d] {
+				pods.residents = append(pods.residents, d.topology)
+			}
+		}
+	}
 }
 
 // admitDaemons puts the pods of DaemonSets on a node claim that was just opened, as far as rules

@@ -131,6 +131,8 @@ type daemonKey struct {
 	key string
 	// asked has a value for each case that selectors tell apart, if pods or devices select by the label too.
 	asked []string
+	// countless says that there are too many cases to list.
+	countless bool
 }
 
 // daemonKeys returns the labels that DaemonSets select by, in order.
@@ -144,16 +146,17 @@ func (c *cluster) daemonKeys(selected selection) (keys []daemonKey) {
 	if len(requirements) == 0 {
 		return nil
 	}
+	const maxRequirements = 8 * maxDaemonVariants
 	seen := map[string]bool{}
 	c.eachRequirement(func(r corev1.NodeSelectorRequirement) {
-		// With more requirements than variants, the label is not split anyway.
-		if known := requirements[r.Key]; known != nil && len(known) < 8*maxDaemonVariants && !seen[r.String()] {
+		if known := requirements[r.Key]; known != nil && len(known) < maxRequirements && !seen[r.String()] {
 			seen[r.String()], requirements[r.Key] = true, append(known, r)
 		}
 	})
 	for _, key := range slices.Sorted(maps.Keys(requirements)) {
 		k := daemonKey{key: key}
 		if _, asked := selected[key]; asked {
+			k.countless = len(requirements[key]) >= maxRequirements
 			k.asked = slices.Compact(slices.Sorted(slices.Values(valuesFor(key, requirements[key]))))
 		}
 		keys = append(keys, k)
@@ -199,7 +202,7 @@ func splitForDaemons(it *InstanceType, labels map[string][]string, keys []daemon
 			cases = append(cases, []string{value})
 		}
 		switch {
-		case len(labels[k.key]) == 0 && it.leavesUnknown(k.key), len(variants)*len(cases) > maxDaemonVariants:
+		case len(labels[k.key]) == 0 && it.leavesUnknown(k.key), !declared && k.countless, len(variants)*len(cases) > maxDaemonVariants:
 			unknown[k.key] = true
 		case len(cases) > 1:
 			variants = withEach(variants, k.key, cases)

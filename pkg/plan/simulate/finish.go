@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -20,7 +21,7 @@ func (p *planner) finish(ctx context.Context) (_ *Plan, err error) {
 		return nil, err
 	}
 	totals := &plan.Totals
-	for _, t := range p.nodes {
+	for _, t := range sorted(p.nodes, func(a, b *target) int { return cmp.Compare(a.index, b.index) }) {
 		if len(t.pods) == 0 {
 			continue
 		}
@@ -60,11 +61,14 @@ func (p *planner) finishNodeClaim(ctx context.Context, t *target) (NodeClaim, er
 	t.held = first.daemons.held
 	claim.Pods, claim.Unused = p.describe(t, first.hardware.devices, node)
 	claim.Unused.Resources = noderesources.LeftOver(first.room, t.load.Requests)
+	survives, replaces := map[string]bool{}, map[string]bool{}
 	for _, o := range t.options {
-		if !slices.ContainsFunc(claim.Survivors, func(s Survivor) bool { return s.InstanceType == o.instanceType.Name }) {
+		if !survives[o.instanceType.Name] {
+			survives[o.instanceType.Name] = true
 			claim.Survivors = append(claim.Survivors, Survivor{InstanceType: o.instanceType.Name, Price: o.offering.Price})
 		}
-		if canReplace(o, first) && !slices.Contains(claim.Fallbacks, o.instanceType.Name) {
+		if !replaces[o.instanceType.Name] && canReplace(o, first) {
+			replaces[o.instanceType.Name] = true
 			claim.Fallbacks = append(claim.Fallbacks, o.instanceType.Name)
 		}
 	}

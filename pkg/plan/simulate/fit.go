@@ -10,6 +10,7 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
 
@@ -50,11 +51,14 @@ func (p *planner) try(ctx context.Context, q *currentPod, t *target, why refusal
 		return p.tryOptions(ctx, q, t, open, why)
 	}
 	claims, requests := q.claimsOn(t.node.Status.Allocatable, p.cluster.claims)
+	if why == nil && !q.filter.Allows(t.node.Labels, "") {
+		return nil, nil
+	}
 	if reason := cmp.Or(t.refusal(q.podState, requests), q.filter.Refusal(t.node.Labels, "")); reason != "" {
 		why.add(nil, reason)
 		return nil, nil
 	}
-	result, err := p.alloc.Allocate(ctx, allocator.Target{ID: t.name, Node: t.node, InstanceTypes: t.starting}, claims)
+	result, err := p.alloc.Allocate(ctx, allocator.Target{ID: t.name, Node: t.node, InstanceTypes: t.starting, NoReasons: why == nil}, claims)
 	if err != nil {
 		return nil, fmt.Errorf("place pod %s on node %s: %w", q.name, t.name, err)
 	}
@@ -110,7 +114,14 @@ func (p *planner) openOptions(q *currentPod, t *target, why refusals) (open []*l
 			why.add(o, cmp.Or(p.cluster.foreign(o), reason))
 			continue
 		}
-		if reason := cmp.Or(p.unavailable(t, o), q.filter.Refusal(o.node.Labels, t.name)); reason != "" {
+		var residents []*topology.Pod
+		if t.host == nil { // Later they are on its host.
+			residents = o.daemons.residents
+		}
+		if why == nil && len(residents) == 0 && !q.filter.Allows(o.node.Labels, t.name) {
+			continue // without the cost of putting it in words
+		}
+		if reason := cmp.Or(p.unavailable(t, o), q.filter.RefusalBeside(o.node.Labels, t.name, residents)); reason != "" {
 			why.add(o, reason)
 			continue
 		}
@@ -123,7 +134,7 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 	claims, requests := q.claimsOn(nil, p.cluster.claims)
 	needs, ports := noderesources.NeedsOf(requests, t.load.Requests), noderesources.PortConflict(q.load.Ports, t.load.Ports)
 	a := &attempt{currentPod: q, target: t, requests: requests}
-	on := allocator.Target{ID: t.name, Selectors: q.selectors}
+	on := allocator.Target{ID: t.name, Selectors: q.selectors, NoReasons: why == nil}
 	for _, o := range options {
 		if why == nil && needs.Lacking(o.room, unlimited) != nil {
 			continue // without the cost of putting it in words
@@ -150,9 +161,15 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 		if why != nil {
 			why[o] = dropped[0]
 		}
+		if why != nil && t.host == nil && err == nil {
+			why[o], err = p.withHint(ctx, dropped[0], o, on, claims)
+		}
 		dropped = dropped[1:]
 		return true
 	})
+	if err != nil {
+		return nil, err
+	}
 	if len(a.options) == 0 || a.options[0].price() > t.budget {
 		return nil, nil
 	}

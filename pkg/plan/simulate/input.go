@@ -78,6 +78,14 @@ type InstanceType struct {
 	// LastResort marks a type that few would want unasked: one with a virtual GPU or Arm processors
 	// that the user did not name.
 	LastResort bool
+	// OtherMIGMode is nil unless its GPUs need a reset to change their MIG mode. It only serves reasons.
+	OtherMIGMode *MIGMode
+}
+
+// MIGMode is what the nodes of an instance type would publish with their GPUs in or out of MIG mode.
+type MIGMode struct {
+	Enabled   bool
+	Templates []allocator.Template
 }
 
 // Resources that an instance type's capacity has in addition to its allocatable.

@@ -29,6 +29,9 @@ type launchOption struct {
 	// node has the taints, and the labels that can have only one value.
 	node    *corev1.Node
 	daemons *daemonPods
+	hints   []hint
+	// varying are the labels in which the options of its instance type differ.
+	varying []string
 	// undecided says which of its absent labels are in truth unknown, and why.
 	undecided map[string]string
 	// room is what is left of a node after DaemonSet pods.
@@ -47,13 +50,13 @@ type hardware struct {
 // nor a valid name, so no selector can ask for it.
 const newNodeHostname = "(new node)"
 
-func (c *cluster) hardwareOf(it *InstanceType) *hardware {
-	key := hardwareKey{length: len(it.Templates)}
+func (c *cluster) hardwareWith(templates []allocator.Template) *hardware {
+	key := hardwareKey{length: len(templates)}
 	if key.length > 0 {
-		key.first = &it.Templates[0]
+		key.first = &templates[0]
 	}
 	if c.hardware[key] == nil {
-		h := &hardware{templates: taintTemplates(it.Templates, c.in.TaintRules)}
+		h := &hardware{templates: taintTemplates(templates, c.in.TaintRules)}
 		h.devices = deviceset.New(deviceset.OfTemplates(h.templates))
 		h.memory = h.devices.Memory()
 		c.hardware[key] = h
@@ -94,14 +97,46 @@ func (c *cluster) makeOptions(ctx context.Context, daemons *daemonPlacer) error 
 		}
 	}
 	slices.SortStableFunc(c.options, compareOptions)
+	c.siblings = map[*InstanceType][]*launchOption{}
 	for i, o := range c.options {
 		o.index, o.Name = i, strconv.Itoa(i)
+		o.hints = c.hintsFor(o)
+		c.siblings[o.instanceType] = append(c.siblings[o.instanceType], o)
+	}
+	for _, siblings := range c.siblings {
+		varying := varyingLabels(siblings)
+		for _, o := range siblings {
+			o.varying = varying
+		}
 	}
 	return nil
 }
 
+// varyingLabels returns the labels in which some options differ.
+func varyingLabels(options []*launchOption) []string {
+	keys := map[string]bool{}
+	for _, o := range options[1:] {
+		for _, labels := range []map[string]string{o.node.Labels, options[0].node.Labels} {
+			for key := range labels {
+				if o.valueOf(key) != options[0].valueOf(key) {
+					keys[key] = true
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(keys))
+}
+
+// valueOf is the one value of a label, or else a text that is no label value.
+func (o *launchOption) valueOf(key string) string {
+	if value, has := o.node.Labels[key]; has {
+		return value
+	}
+	return "(absent)"
+}
+
 func (c *cluster) newOption(it *InstanceType, offering Offering, labels map[string][]string) *launchOption {
-	o := &launchOption{instanceType: it, offering: offering, hardware: c.hardwareOf(it), node: &corev1.Node{}}
+	o := &launchOption{instanceType: it, offering: offering, hardware: c.hardwareWith(it.Templates), node: &corev1.Node{}}
 	o.Labels, o.undecided = labels, it.undecidedAmong(labels)
 	o.node.Name, o.node.Labels, o.node.Spec.Taints = newNodeHostname, map[string]string{}, it.Taints
 	for key, values := range labels {

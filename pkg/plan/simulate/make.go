@@ -1,19 +1,17 @@
 package simulate
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
 // Make plans where the pending pods go. Its first plan is first fit, in the order of priority, age,
-// namespace and name. Where prices differ, and with policy best-fit, it makes others and takes the
-// best, which leaves no more pods unplaced than first fit and, for the same pods, costs no more. An
-// error means that the input is wrong as a whole, or that the context has ended.
+// namespace and name. Where prices differ, where something is scarce, and with policy best-fit, it
+// makes others and takes the best, which serves no priority worse than first fit and, for the same
+// pods, costs no more. An error means that the input is wrong as a whole, or that the context has ended.
 func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 	c, err := newCluster(ctx, in, options)
 	if err != nil {
@@ -22,36 +20,21 @@ func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 	if err := c.estimateClasses(ctx); err != nil {
 		return nil, err
 	}
-	classes := c.countClasses()
-	c.excludeTypes(classes)
-	stayIn(classes, rankClouds(classes))
-	best, err := c.plan(ctx, strategy{policy: allocator.Predict})
+	winner, err := c.planInOneCloud(ctx)
 	if err != nil {
 		return nil, err
 	}
-	firstFit := best.Totals.Price
-	var others []strategy
-	if best.Totals.NodeClaims > 0 && c.pricesDiffer() {
-		others = append(others, strategy{policy: allocator.Predict, byPrice: true})
-		if c.settings.Policy == allocator.BestFit {
-			others = append(others, strategy{policy: allocator.BestFit, byPrice: true})
-		}
-	}
-	if c.settings.Policy == allocator.BestFit {
-		others = append(others, strategy{policy: allocator.BestFit, largestFirst: true}, strategy{policy: allocator.BestFit})
-	}
-	for _, way := range others {
-		other, err := c.plan(ctx, way)
-		if err != nil {
+	if c.settings.Consolidate != nil {
+		if err := winner.best.consolidate(ctx); err != nil {
 			return nil, err
 		}
-		// On a tie the best-fit plan wins, as it makes the best use of devices.
-		if order := comparePlans(other, best); order < 0 || order == 0 && way.policy == allocator.BestFit {
-			best = other
-		}
 	}
-	best.Policy, best.Totals.FirstFitPrice = c.settings.Policy, firstFit
-	return best, nil
+	plan, err := winner.best.finish(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan.Policy, plan.Totals.FirstFitPrice = c.settings.Policy, winner.firstFitPrice
+	return plan, nil
 }
 
 // policy returns the chosen policy.
@@ -65,63 +48,102 @@ func (o Options) policy() (allocator.Policy, error) {
 	return "", fmt.Errorf("policy %q is unknown; valid values: %s, %s", o.Policy, allocator.Predict, allocator.BestFit)
 }
 
-// strategy is a way to make a plan.
-type strategy struct {
-	policy       allocator.Policy
-	largestFirst bool
-	// byPrice gives each node claim a budget, and gives new nodes to the costliest pods first.
-	byPrice bool
+// small says whether a plan is so quick that many can be made.
+func (c *cluster) small() bool {
+	return len(c.pending) <= 200 && len(c.in.Pods)+len(c.nodes) <= 5000
 }
 
-func (c *cluster) plan(ctx context.Context, way strategy) (*Plan, error) {
-	p, err := c.newPlanner(way.policy)
+// planInOneCloud plans in the cloud that suits the pods best. An estimate of the price assumes full
+// nodes, so for a small input it plans in each cloud that differs in nothing else.
+func (c *cluster) planInOneCloud(ctx context.Context) (winner *comparison, _ error) {
+	classes := c.countClasses()
+	c.excludeTypes(classes)
+	ranks := rankClouds(classes)
+	orders := [][]cloudRank{ranks}
+	for i := 1; i < len(ranks) && c.small(); i++ {
+		if r := ranks[i]; r.unserved == ranks[0].unserved && r.unpriced == ranks[0].unpriced && r.price > 0 {
+			orders = append(orders, slices.Concat(ranks[i:i+1], ranks[:i], ranks[i+1:]))
+		}
+	}
+	var chosen []cloudRank
+	for _, order := range orders {
+		stayIn(classes, order)
+		s := &comparison{cluster: c, classes: classes}
+		if err := s.run(ctx); err != nil {
+			return nil, err
+		}
+		if winner == nil || s.best.compare(winner.best) < 0 {
+			winner, chosen = s, order
+		}
+	}
+	if len(orders) > 1 {
+		stayIn(classes, chosen)
+	}
+	return winner, nil
+}
+
+// comparison makes drafts by several strategies, each only where it can help, and keeps the best.
+type comparison struct {
+	cluster *cluster
+	classes []classCount
+	best    *draft
+	// firstFitPrice is nil if it is unknown.
+	firstFitPrice *float64
+}
+
+func (s *comparison) run(ctx context.Context) error {
+	c := s.cluster
+	first, err := s.try(ctx, strategy{policy: allocator.Predict})
+	if err != nil {
+		return err
+	}
+	if first.unpriced == 0 && len(first.nodeClaims) > 0 {
+		s.firstFitPrice = new(first.price)
+	}
+	byPrice := len(first.nodeClaims) > 0 && c.pricesDiffer()
+	var others []strategy
+	if byPrice {
+		others = append(others, strategy{policy: allocator.Predict, byPrice: true})
+	}
+	if c.settings.Policy == allocator.BestFit {
+		if byPrice {
+			others = append(others, strategy{policy: allocator.BestFit, byPrice: true})
+		}
+		if len(s.classes) > 1 {
+			others = append(others, strategy{policy: allocator.BestFit, largestFirst: true})
+		}
+		others = append(others, strategy{policy: allocator.BestFit})
+	}
+	for _, way := range others {
+		if _, err := s.try(ctx, way); err != nil {
+			return err
+		}
+	}
+	if err := s.serveScarceFirst(ctx); err != nil {
+		return err
+	}
+	if !c.pricesDiffer() {
+		return nil
+	}
+	cheaper, err := s.best.repacked(ctx)
+	if cheaper != nil && cheaper.compare(s.best) < 0 {
+		s.best = cheaper
+	}
+	return err
+}
+
+// try makes a draft, and keeps it if it is the best so far.
+func (s *comparison) try(ctx context.Context, way strategy) (*draft, error) {
+	d, err := s.cluster.draft(ctx, way)
 	if err != nil {
 		return nil, err
 	}
-	pods, err := p.placeNominated(ctx)
-	if err != nil {
-		return nil, err
+	if s.best == nil {
+		s.best = d
 	}
-	if way.largestFirst {
-		sortBy(pods, func(k *podClass) float64 { return k.size })
+	// On a tie the best-fit plan wins, as it makes the best use of devices.
+	if order := d.compare(s.best); order < 0 || order == 0 && way.policy == allocator.BestFit {
+		s.best = d
 	}
-	if way.byPrice {
-		// On nodes that exist the order is kube-scheduler's, whatever pods cost.
-		if pods, err = p.placeAll(ctx, pods, p.onNode); err != nil {
-			return nil, err
-		}
-		sortBy(pods, func(k *podClass) float64 { return k.value })
-		p.waiting = runsOf(pods)
-	}
-	// A pod may have an affinity for one that comes after it.
-	for before := math.MaxInt; len(pods) < before; {
-		before = len(pods)
-		if pods, err = p.placeAll(ctx, pods, p.anywhere); err != nil {
-			return nil, err
-		}
-	}
-	p.notPlaced = append(p.notPlaced, pods...)
-	if c.settings.Consolidate != nil {
-		if err := p.consolidate(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return p.finish(ctx)
-}
-
-// comparePlans puts the better plan first: by the pods that it leaves unplaced, highest priority
-// first, then by its nodes of unknown price, by price, and by number of nodes.
-func comparePlans(a, b *Plan) int {
-	priorities := func(p *Plan) (all []int32) {
-		for _, pod := range p.NotPlaced {
-			all = append(all, pod.Priority)
-		}
-		return all
-	}
-	if a.Totals.NotPlaced > b.Totals.NotPlaced {
-		return 1
-	}
-	priceA, unknownA := priceOf(a.NodeClaims)
-	priceB, unknownB := priceOf(b.NodeClaims)
-	return cmp.Or(slices.Compare(priorities(a), priorities(b)), cmp.Compare(unknownA, unknownB), cmp.Compare(priceA, priceB), cmp.Compare(len(a.NodeClaims), len(b.NodeClaims)))
+	return d, nil
 }

@@ -65,7 +65,7 @@ func sortBy(pods []*podState, measure func(*podClass) float64) {
 
 // shortlist returns a new node claim's options, all of the highest weight, and what it may cost.
 func (p *planner) shortlist(open []*launchOption) (options []*launchOption, budget float64) {
-	options = slices.DeleteFunc(slices.Clone(open), func(o *launchOption) bool { return o.pool().Weight != open[0].pool().Weight })
+	options = fallbacksWithin(open, unknownPrice)
 	if len(p.waiting) == 0 {
 		return options, unknownPrice
 	}
@@ -79,7 +79,15 @@ func (p *planner) shortlist(open []*launchOption) (options []*launchOption, budg
 			budget, most = o.price(), worth
 		}
 	}
-	return slices.DeleteFunc(options, func(o *launchOption) bool { return o.price() > budget*FallbackFactor && !o.pool().KeepDearTypes }), budget
+	return fallbacksWithin(options, budget), budget
+}
+
+// fallbacksWithin returns the options of the first one's weight that are not much dearer than a budget.
+func fallbacksWithin(options []*launchOption, budget float64) []*launchOption {
+	weight := options[0].pool().Weight
+	return slices.DeleteFunc(slices.Clone(options), func(o *launchOption) bool {
+		return o.pool().Weight != weight || o.price() > budget*FallbackFactor && !o.pool().KeepDearTypes
+	})
 }
 
 // roughlyFilled is the value of the waiting pods that a node would take, going by their sizes.

@@ -16,6 +16,14 @@ func (p *planner) unavailable(t *target, o *launchOption) string {
 	if reason := p.cluster.foreign(o); reason != "" {
 		return reason
 	}
+	if quota := p.exceeded(t, o); quota != "" {
+		return quota + " leaves no room for it"
+	}
+	return ""
+}
+
+// exceeded names a quota that has no room for a node claim to become an option, empty if all have.
+func (p *planner) exceeded(t *target, o *launchOption) string {
 	for _, c := range o.charges {
 		spent := p.spent[c.quota]
 		for _, own := range t.charges {
@@ -24,7 +32,7 @@ func (p *planner) unavailable(t *target, o *launchOption) string {
 			}
 		}
 		if spent+c.takes > c.limit+rounding {
-			return c.quota + " leaves no room for it"
+			return c.quota
 		}
 	}
 	return ""

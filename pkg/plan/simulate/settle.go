@@ -64,17 +64,26 @@ func (p *planner) chooseLabels(ctx context.Context, t *target) (node *corev1.Nod
 	return node, slices.Compact(required), nil
 }
 
-// decided returns the labels for which the node claim rules out some of the instance type's values.
+// decided returns the labels for which the node claim rules out some of the instance type's values,
+// or that the label is absent.
 func (p *planner) decided(t *target) (keys []string) {
-	it := t.options[0].instanceType
-	for _, o := range p.cluster.options {
-		if o.instanceType != it || slices.Contains(t.options, o) {
-			continue
+	first, own := t.options[0], sets.New[*launchOption]()
+	for _, o := range t.options {
+		if o.instanceType == first.instanceType {
+			own.Insert(o)
 		}
-		for key, value := range o.node.Labels {
-			if !slices.ContainsFunc(t.options, func(own *launchOption) bool { return own.instanceType == it && own.node.Labels[key] == value }) {
-				keys = append(keys, key)
-			}
+	}
+	siblings := p.cluster.siblings[first.instanceType]
+	if len(own) == len(siblings) {
+		return nil
+	}
+	for _, key := range first.varying {
+		allowed := sets.New[string]()
+		for o := range own {
+			allowed.Insert(o.valueOf(key))
+		}
+		if _, has := first.node.Labels[key]; has && slices.ContainsFunc(siblings, func(o *launchOption) bool { return !allowed.Has(o.valueOf(key)) }) {
+			keys = append(keys, key)
 		}
 	}
 	return keys

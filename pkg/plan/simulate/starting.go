@@ -1,7 +1,9 @@
 package simulate
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -39,8 +41,9 @@ func (c *cluster) startingAs(node *corev1.Node, own, wide []*resourceapi.Resourc
 
 // start lets templates stand for a node's devices, and returns the slices of its other drivers.
 func (c *cluster) start(t *target, it *InstanceType, own []*resourceapi.ResourceSlice) (others []*resourceapi.ResourceSlice) {
-	t.starting = []*allocator.InstanceType{{Name: it.Name, Templates: c.hardwareOf(it).templates}}
-	t.node = t.node.DeepCopy()
+	t.starting = []*allocator.InstanceType{{Name: it.Name, Templates: c.hardwareWith(it.Templates).templates}}
+	t.node, t.startingType = t.node.DeepCopy(), it
+	addComingLabels(t.node, it)
 	t.node.Spec.Taints = slices.DeleteFunc(t.node.Spec.Taints, func(taint corev1.Taint) bool { return slices.Contains(startupTaints, taint.Key) })
 	if len(t.volumeLimits) == 0 {
 		t.volumeLimits = it.VolumeLimits
@@ -68,4 +71,35 @@ func (c *cluster) readHeldOfStarting() {
 	for _, t := range c.nodes {
 		t.held = append(t.held, heldOf(c.empty.alloc.HeldByClaims(allocator.Target{Node: t.node, InstanceTypes: t.starting}))...)
 	}
+}
+
+// driverLabels is the prefix of the labels that the driver writes on a node when it has read the GPUs.
+const driverLabels = "nvidia.com/"
+
+// addComingLabels gives a starting node the labels that the driver and Karpenter will write.
+func addComingLabels(node *corev1.Node, it *InstanceType) {
+	coming := map[string]string{}
+	for key, values := range it.Labels {
+		if len(values) == 1 && strings.HasPrefix(key, driverLabels) {
+			coming[key] = values[0]
+		}
+	}
+	if node.Labels["karpenter.sh/nodepool"] != "" {
+		coming["karpenter.sh/registered"], coming["karpenter.sh/initialized"] = "true", "true"
+	}
+	maps.Copy(coming, node.Labels)
+	node.Labels = coming
+}
+
+// labelsToCome returns those of the keys that a starting node may yet get, with a value that is not known.
+func (t *target) labelsToCome(keys []daemonKey) map[string]bool {
+	if t.startingType == nil {
+		return nil
+	}
+	unknown := map[string]bool{}
+	for _, k := range keys {
+		_, has := t.node.Labels[k.key]
+		unknown[k.key] = !has && strings.HasPrefix(k.key, driverLabels) && t.startingType.leavesUnknown(k.key)
+	}
+	return unknown
 }

@@ -22,6 +22,7 @@ type target struct {
 	node *corev1.Node
 	// starting has the instance type that stands in for what the node has not published.
 	starting     []*allocator.InstanceType
+	startingType *InstanceType
 	devices      *deviceset.Set
 	volumeLimits map[string]int
 	// running and held are the pods and devices that it had before the plan.

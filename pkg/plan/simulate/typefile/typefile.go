@@ -291,6 +291,14 @@ func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, opt
 		result.Cloud = t.Cloud
 	}
 	result.Allocatable, result.Capacity = resources(t, e.Allocatable)
+	if t.Product.MIG != nil && t.Product.MIG.ModeNeedsReset {
+		other := builder.Policy
+		other.MIGMode = !other.MIGMode
+		result.OtherMIGMode = &simulate.MIGMode{Enabled: other.MIGMode}
+		if result.OtherMIGMode.Templates, err = catalog.Templates(t, other); err != nil {
+			return nil, err
+		}
+	}
 	labels, err := builder.Labels(t)
 	if err != nil {
 		return nil, err

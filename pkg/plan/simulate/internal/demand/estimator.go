@@ -188,12 +188,18 @@ func (e *Estimator) selects(ctx context.Context, expression string, o offer) boo
 	if known, is := e.matched[key]; is {
 		return known
 	}
+	if ctx.Err() != nil {
+		return true
+	}
 	result := true
 	if program := e.selectors.GetOrCompile(expression); program.Error == nil {
 		matches, _, err := program.DeviceMatches(ctx, cel.Device{
 			Driver: o.driver, AllowMultipleAllocations: o.device.AllowMultipleAllocations, Attributes: o.device.Attributes, Capacity: o.device.Capacity,
 		})
 		result = err != nil || matches
+	}
+	if ctx.Err() != nil {
+		return true // The evaluation was cut short.
 	}
 	e.matched[key] = result
 	return result
@@ -211,4 +217,16 @@ func (e *Estimator) OfClaims(ctx context.Context, claims []*resourceapi.Resource
 		}
 	}
 	return sum
+}
+
+// MayHold says whether a node might have devices for a pod's claims if nothing were held there.
+func (e *Estimator) MayHold(ctx context.Context, claims []*resourceapi.ResourceClaim, node *deviceset.Set) bool {
+	for _, part := range e.OfClaims(ctx, claims, node) {
+		if part > 1+1e-6 {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(claims, func(claim *resourceapi.ResourceClaim) bool {
+		return claim.Status.Allocation == nil && e.ofClaim(ctx, claim, node) == nil
+	})
 }

@@ -1,0 +1,247 @@
+package simulate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/repack"
+)
+
+// A draft opens a node claim before it knows which pods will follow, and rules between pods often
+// leave it half used. Repacking takes a few node claims at a time and finds the cheapest nodes for
+// just their pods, each of which stays in its topology domains. If that saves anything, the pods are
+// placed once more, in the same order, on those nodes.
+
+const (
+	// maxGroupSteps limits the node claims that are repacked together: to nine different pods, or to
+	// 198 that are alike.
+	maxGroupSteps = 20_000
+	// maxRepackWork ends repacking after about a second of CPU time.
+	maxRepackWork = 200_000_000
+)
+
+// bin is a node claim that is yet to be made, or a node that exists.
+type bin struct {
+	pods []*podState
+	// options are nil for a node that exists.
+	options []*launchOption
+	// name is the target's, as soon as there is one.
+	name string
+	// waste is its price less the lowest at which its pods could be had.
+	waste float64
+}
+
+// podKind is equal for pods that are interchangeable when repacking.
+type podKind struct {
+	class *podClass
+	// rules is equal for pods that rules between pods treat alike, and empty if none concerns them.
+	rules string
+	// domain is where the pod has to stay, empty if it may move. It stays in pools of the same weight.
+	domain string
+	weight int32
+}
+
+// repacker improves one draft.
+type repacker struct {
+	*draft
+	kinds    map[*podState]podKind
+	position map[*podState]int
+	// domains are those of the options.
+	domains map[*launchOption]string
+	// charged is how much of each quota the bins take.
+	charged map[string]float64
+	// next is the planner of the new draft. Before that, its allocator checks bins; checked has the answers.
+	next    *planner
+	checked map[string]int
+	work    int
+	saved   bool
+}
+
+// repacked returns a draft with cheaper node claims for the same pods, nil if it finds none.
+func (d *draft) repacked(ctx context.Context) (_ *draft, err error) {
+	r := &repacker{
+		draft: d, kinds: map[*podState]podKind{}, position: map[*podState]int{}, domains: map[*launchOption]string{},
+		charged: maps.Clone(d.spent), checked: map[string]int{},
+	}
+	fixed, movable := r.bins()
+	byDomain := func(a, b *bin) int { return cmp.Compare(r.domains[a.options[0]], r.domains[b.options[0]]) }
+	// First within domains, which is all that pods with rules can use; then the most wasteful of all.
+	for _, apart := range []func(a, b *bin) int{byDomain, func(_, _ *bin) int { return 0 }} {
+		slices.SortStableFunc(movable, func(a, b *bin) int { return cmp.Or(apart(a, b), cmp.Compare(b.waste, a.waste)) })
+		var all []*bin
+		for len(movable) > 0 {
+			g := r.nextGroup(movable, apart)
+			bins, err := r.improve(ctx, g)
+			if err != nil {
+				return nil, err
+			}
+			all, movable = append(all, bins...), movable[len(g.bins):]
+		}
+		movable = all
+	}
+	if !r.saved {
+		return nil, nil
+	}
+	return r.replay(ctx, slices.Concat(fixed, movable))
+}
+
+// bins returns the draft's targets as bins, and notes the kinds of the pods that may move.
+func (r *repacker) bins() (fixed, movable []*bin) {
+	c := r.cluster
+	for i, pod := range r.order {
+		r.position[pod] = i
+	}
+	for _, o := range c.options {
+		for _, key := range c.topologyKeys {
+			r.domains[o] += o.node.Labels[key] + "/"
+		}
+	}
+	byDomains := r.hasRulesBeyondHosts()
+	for _, t := range slices.Concat(r.nodes, r.nodeClaims) {
+		b := &bin{options: t.options}
+		for _, placed := range t.pods {
+			b.pods = append(b.pods, placed.pod)
+		}
+		if t.node != nil {
+			b.name = t.name
+		}
+		if t.node != nil || t.options[0].price() == unknownPrice || slices.ContainsFunc(b.pods, c.tiedToNode) {
+			fixed = append(fixed, b)
+			continue
+		}
+		for _, pod := range b.pods {
+			kind := podKind{class: pod.class, rules: r.topology.Role(pod.topology), weight: t.options[0].pool().Weight}
+			if kind.rules != "" && byDomains || len(c.networkDevices.Units) > 0 {
+				kind.domain = r.domains[t.options[0]]
+			}
+			r.kinds[pod] = kind
+		}
+		b.waste = t.options[0].price() - lowestPrice(b)
+		movable = append(movable, b)
+	}
+	return fixed, movable
+}
+
+// hasRulesBeyondHosts says whether any pod spreads, attracts or repels by another label than the host name.
+func (r *repacker) hasRulesBeyondHosts() bool {
+	beyond := func(key string) bool { return key != corev1.LabelHostname }
+	for _, t := range r.nodes {
+		for _, pod := range t.running {
+			if slices.ContainsFunc(pod.Keys(), beyond) {
+				return true
+			}
+		}
+	}
+	hasAny := func(pod *podState) bool {
+		return pod.topology != nil && slices.ContainsFunc(pod.topology.Keys(), beyond)
+	}
+	return slices.ContainsFunc(r.cluster.pending, hasAny) || slices.ContainsFunc(r.cluster.daemons, func(d *daemon) bool { return hasAny(d.podState) })
+}
+
+// tiedToNode says whether a pod may have to share its node with certain others.
+func (c *cluster) tiedToNode(pod *podState) bool {
+	return pod.topology.AttractedBy(corev1.LabelHostname) || c.sharesClaim(pod)
+}
+
+// lowestPrice is a lower bound on what nodes for the pods of some bins cost.
+func lowestPrice(bins ...*bin) (price float64) {
+	cost := demand.Demand{}
+	for _, b := range bins {
+		for _, pod := range b.pods {
+			cost.Add(pod.class.cost, 1)
+		}
+	}
+	for _, of := range cost {
+		price = max(price, of)
+	}
+	return price
+}
+
+// nextGroup returns as many of the first bins as can be repacked together, and at least one.
+func (r *repacker) nextGroup(bins []*bin, apart func(a, b *bin) int) *group {
+	g := &group{index: map[podKind]int{}}
+	for i, b := range bins {
+		if i > 0 && (apart(bins[0], b) != 0 || g.stepsWith(b, r.kinds) > maxGroupSteps) {
+			break
+		}
+		g.add(b, r.kinds)
+	}
+	return g
+}
+
+// improve returns cheaper bins for the pods of a group, or else its own.
+func (r *repacker) improve(ctx context.Context, g *group) ([]*bin, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("repack node claims: %w", err)
+	}
+	price := priceOfBins(g.bins)
+	if r.work > maxRepackWork || repack.Steps(g.counts()) > maxGroupSteps || price <= lowestPrice(g.bins...)+rounding {
+		return g.bins, nil
+	}
+	r.charge(g.bins, -1)
+	bins, err := r.cheaperBins(ctx, g, price)
+	if err != nil {
+		return nil, err
+	}
+	if bins == nil {
+		bins = g.bins
+	} else {
+		r.saved = true
+	}
+	r.charge(bins, 1)
+	return bins, nil
+}
+
+func priceOfBins(bins []*bin) (price float64) {
+	for _, b := range bins {
+		price += b.options[0].price()
+	}
+	return price
+}
+
+// charge adds what bins take of quotas, times a factor.
+func (r *repacker) charge(bins []*bin, times float64) {
+	for _, b := range bins {
+		for _, c := range b.options[0].charges {
+			r.charged[c.quota] += times * c.takes
+		}
+	}
+}
+
+// replay places the pods of the draft again, on their bins. One that does not fit there goes anywhere.
+func (r *repacker) replay(ctx context.Context, bins []*bin) (*draft, error) {
+	binOf := map[*podState]*bin{}
+	for _, b := range bins {
+		for _, pod := range b.pods {
+			binOf[pod] = b
+		}
+	}
+	d := &draft{planner: r.next}
+	if _, err := d.placeNominated(ctx); err != nil {
+		return nil, err
+	}
+	left, err := d.place(ctx, r.order, func(ctx context.Context, q *currentPod) (*attempt, error) {
+		b := binOf[q.podState]
+		t := d.byName[b.name]
+		if t == nil {
+			t = d.newNodeClaim(slices.Clone(b.options))
+			t.budget = b.options[0].price()
+		}
+		found, err := d.try(ctx, q, t, nil)
+		if found == nil && err == nil {
+			return d.anywhere(ctx, q)
+		}
+		b.name = t.name
+		return found, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return d, d.placeRest(ctx, append(left, r.left...))
+}

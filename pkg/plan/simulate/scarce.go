@@ -1,0 +1,248 @@
+package simulate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
+)
+
+// First fit lets a pod that could go anywhere take a reservation, a pool's limit, a zone's device or
+// the one node that a later pod depends on. Where that may have happened, further drafts serve the
+// pods with the fewest places first, and fill the nodes last that such pods can use.
+
+const (
+	// maxScarceClasses is for how many classes it is found out which nodes suit them.
+	maxScarceClasses = 64
+	// maxScarceRounds is how often the pods that a draft leaves out are moved forward, for a small input.
+	maxScarceRounds = 4
+)
+
+// scarcity says which pods and nodes come first.
+type scarcity struct {
+	// wanted measures how much pods depend on each node, by name.
+	wanted map[string]float64
+	// unsuited counts the nodes that a class could not use even if they were empty.
+	unsuited map[*podClass]int
+	// misses counts the drafts that left out pods of a class.
+	misses map[*podClass]int
+	// acrossPriorities lets a pod go before one of higher priority. Such a draft only wins if that
+	// pod gets a place all the same.
+	acrossPriorities bool
+}
+
+// serveScarceFirst makes further drafts if pods may have taken what others needed more.
+func (s *comparison) serveScarceFirst(ctx context.Context) error {
+	c := s.cluster
+	if len(s.classes) < 2 {
+		return nil
+	}
+	order := scarcity{misses: map[*podClass]int{}}
+	contested, err := s.measureNodes(ctx, &order)
+	if err != nil || !contested && !s.best.ranShort() {
+		return err
+	}
+	ways := []strategy{{policy: allocator.Predict, byPrice: c.pricesDiffer(), scarcity: &order}}
+	if !c.small() {
+		_, err := s.try(ctx, ways[0])
+		return err
+	}
+	if c.pricesDiffer() { // Where nodes are limited, the largest hold the most.
+		ways = append(ways, strategy{policy: allocator.Predict, scarcity: &order})
+	}
+	if corehelpers.PodPriority(c.pending[0].pod) != corehelpers.PodPriority(c.pending[len(c.pending)-1].pod) {
+		across := order
+		across.acrossPriorities = true
+		for _, way := range ways {
+			way.scarcity = &across
+			ways = append(ways, way)
+		}
+	}
+	return s.tryInRounds(ctx, ways, order.misses)
+}
+
+// tryInRounds tries strategies until the best draft has all pods. Each round moves the pods forward
+// that the last draft left out, and ends the search if they were the only ones left out before.
+func (s *comparison) tryInRounds(ctx context.Context, ways []strategy, misses map[*podClass]int) (err error) {
+	var before []*podState
+	for range maxScarceRounds {
+		var last *draft
+		for _, way := range ways {
+			if last, err = s.try(ctx, way); err != nil {
+				return err
+			}
+		}
+		if len(s.best.left) == 0 || slices.Equal(last.left, before) {
+			break
+		}
+		before = last.left
+		for _, run := range runsOf(last.left) {
+			misses[run.class]++
+		}
+	}
+	return nil
+}
+
+// ranShort says whether a pod has no place although it fits on a new node, or a quota is used up.
+func (d *draft) ranShort() bool {
+	if len(d.nodeClaims) > 0 && slices.ContainsFunc(d.cluster.options, func(o *launchOption) bool { return d.exceeded(&target{}, o) != "" }) {
+		return true
+	}
+	return len(d.order) > 0 && slices.ContainsFunc(d.left, func(pod *podState) bool { return d.problem(pod) == "" && len(pod.class.options) > 0 })
+}
+
+// measureNodes finds out which existing nodes pods depend on. contested says that a pod which got
+// none of them might get one in another order.
+func (s *comparison) measureNodes(ctx context.Context, order *scarcity) (contested bool, _ error) {
+	c, elsewhere := s.cluster, map[*podClass]bool{}
+	for _, pod := range s.best.left {
+		elsewhere[pod.class] = true
+	}
+	for _, t := range s.best.nodeClaims {
+		for _, placed := range t.pods {
+			elsewhere[placed.pod.class] = true
+		}
+	}
+	if len(elsewhere) == 0 || !slices.ContainsFunc(s.best.nodes, func(t *target) bool { return len(t.pods) > 0 }) {
+		return false, nil
+	}
+	classes := sorted(s.classes, func(a, b classCount) int { return trueFirst(elsewhere[a.podClass], elsewhere[b.podClass]) })
+	order.wanted, order.unsuited = map[string]float64{}, map[*podClass]int{}
+	devices, limited := c.typicalDevices(), ctx
+	if limit := c.settings.PodTimeLimit; limit > 0 { // After that, every selector counts as met.
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	for _, k := range classes[:min(len(classes), maxScarceClasses)] {
+		if s.best.problem(k.first) != "" {
+			continue
+		}
+		suited := c.nodesThatSuit(limited, k.first, devices)
+		if err := ctx.Err(); err != nil {
+			return false, fmt.Errorf("find the nodes that suit pod %s: %w", k.first.name, err)
+		}
+		// What it costs if the pods do not get these nodes: new ones, or their places.
+		loss := float64(k.pods) * cmp.Or(k.value, 1)
+		if len(k.options) == 0 {
+			loss *= 1e6
+		}
+		for _, t := range suited {
+			order.wanted[t.name] += loss / float64(len(suited))
+		}
+		order.unsuited[k.podClass] = len(c.nodes) - len(suited)
+		contested = contested || elsewhere[k.podClass] && len(suited) > 0
+	}
+	used := slices.DeleteFunc(slices.Clone(c.nodes), func(t *target) bool { return order.wanted[t.name] == 0 })
+	return contested && (c.settings.Policy == allocator.BestFit || !slices.IsSortedFunc(used, order.compareNodes)), nil
+}
+
+// typicalDevices returns the devices of each node. In a large cluster, one node's stand for those of
+// all nodes with as many devices of the same kinds.
+func (c *cluster) typicalDevices() []*deviceset.Set {
+	const manyNodes = 64
+	var all []*deviceset.Set
+	typical := map[string]*deviceset.Set{}
+	for _, t := range c.nodes {
+		key := t.name
+		if len(c.nodes) > manyNodes {
+			kinds := map[string]int{}
+			for _, u := range t.devices.Units {
+				kinds[deviceset.KindOf(u.Driver, u.Whole())]++
+			}
+			key = fmt.Sprint(kinds)
+		}
+		typical[key] = cmp.Or(typical[key], t.devices)
+		all = append(all, typical[key])
+	}
+	return all
+}
+
+// nodesThatSuit returns the nodes that a pod could use if they were empty.
+func (c *cluster) nodesThatSuit(ctx context.Context, pod *podState, devices []*deviceset.Set) (suited []*target) {
+	type question struct {
+		devices *deviceset.Set
+		claims  int
+	}
+	answers := map[question]bool{}
+	for i, t := range c.nodes {
+		claims, requests := pod.claimsOn(t.node.Status.Allocatable, c.claims)
+		if empty := (&target{node: t.node, volumeLimits: t.volumeLimits}); empty.refusal(pod, requests) != "" {
+			continue
+		}
+		q := question{devices[i], len(claims)}
+		if _, known := answers[q]; !known {
+			answers[q] = c.estimator.MayHold(ctx, claims, q.devices)
+		}
+		if answers[q] {
+			suited = append(suited, t)
+		}
+	}
+	return suited
+}
+
+func (s *scarcity) compareNodes(a, b *target) int {
+	return cmp.Compare(s.wanted[a.name], s.wanted[b.name])
+}
+
+// orderNodes puts the nodes first that pods depend on least.
+func (s *scarcity) orderNodes(nodes []*target) { slices.SortStableFunc(nodes, s.compareNodes) }
+
+// sortForNodes puts the pods first that can get no new node, and then those that the fewest nodes suit.
+func (s *scarcity) sortForNodes(pods []*podState) {
+	s.sort(pods, func(a, b *podClass) int {
+		return cmp.Or(trueFirst(len(a.options) == 0, len(b.options) == 0), cmp.Compare(s.unsuited[b], s.unsuited[a]))
+	})
+}
+
+// sortForNodeClaims puts the pods first that have only limited options, and then those with the fewest.
+func (s *scarcity) sortForNodeClaims(pods []*podState) {
+	type choice struct{ unlimited, all int }
+	choices := map[*podClass]choice{}
+	for _, run := range runsOf(pods) {
+		if _, known := choices[run.class]; known {
+			continue
+		}
+		var c choice
+		for _, o := range run.class.options {
+			if o.offering.Unavailable {
+				continue
+			}
+			if c.all++; len(o.charges) == 0 {
+				c.unlimited++
+			}
+		}
+		choices[run.class] = c
+	}
+	s.sort(pods, func(a, b *podClass) int {
+		return cmp.Or(cmp.Compare(choices[a].unlimited, choices[b].unlimited), cmp.Compare(choices[a].all, choices[b].all))
+	})
+}
+
+// sort orders pods by priority, by their misses, by need, and then the costliest first.
+func (s *scarcity) sort(pods []*podState, need func(a, b *podClass) int) {
+	slices.SortStableFunc(pods, func(a, b *podState) int {
+		priority := cmp.Compare(corehelpers.PodPriority(b.pod), corehelpers.PodPriority(a.pod))
+		first := priority
+		if s.acrossPriorities {
+			first = 0
+		}
+		return cmp.Or(first, cmp.Compare(s.misses[b.class], s.misses[a.class]), need(a.class, b.class), priority,
+			cmp.Compare(b.class.value, a.class.value), cmp.Compare(a.class.number, b.class.number))
+	})
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
