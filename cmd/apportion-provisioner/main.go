@@ -4,7 +4,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -18,6 +21,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
 )
 
+const defaultTypes = "/etc/apportion/types.yaml"
+
 func main() {
 	service.Program{
 		Name:  controller.Name,
@@ -27,7 +32,7 @@ launch them from the NodePools with the label apportion.dev/provision=true.
 
 The flags about partitions and shares must be those of the kubelet plugin on the new nodes.`,
 		Example: `  # As the chart runs it:
-  apportion-provisioner --instance-types /etc/apportion/types.yaml --lease-namespace apportion`,
+  apportion-provisioner --lease-namespace apportion`,
 		Options: &options{},
 	}.Main()
 }
@@ -43,7 +48,7 @@ type options struct {
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.controller
-	flags.StringVar(&o.types, "instance-types", "/etc/apportion/types.yaml", "File of the instance types that may be launched, with their allocatable and offerings.")
+	flags.StringVar(&o.types, "instance-types", defaultTypes, "File of the instance types that may be launched. If it is empty, or the default and missing, all of the catalog may be.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
 	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")
@@ -51,7 +56,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode on new nodes.")
 	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
 	o.sharing.Add(flags)
-	flags.BoolVar(&c.ExtendedResources, "extended-resources", false, "Also make nodes for pods that ask for nvidia.com/gpu, which are otherwise Karpenter's.")
+	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also make nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, they are Karpenter's.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove nodes whose pods all fit on others. That evicts pods.")
 	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "How old a node must be for that.")
 	flags.StringVar(&c.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; if empty, this must be the only provisioner.")
@@ -66,7 +71,11 @@ func (o *options) Complete(context.Context) (err error) {
 	if err := o.sharing.Apply(&o.policy.Devices); err != nil {
 		return err
 	}
-	if o.controller.InstanceTypes, err = typefile.Load([]string{o.types}, typefile.Options{Policy: o.policy}); err != nil {
+	files := []string{o.types}
+	if _, err := os.Stat(defaultTypes); o.types == "" || o.types == defaultTypes && errors.Is(err, fs.ErrNotExist) {
+		files = nil
+	}
+	if o.controller.InstanceTypes, err = typefile.Load(files, typefile.Options{Policy: o.policy}); err != nil {
 		return err
 	}
 	return o.controller.Validate()

@@ -112,7 +112,7 @@ func New(t *testing.T) Rig {
 	r.Kubectl("", "create", "-f", source+"/pkg/apis/crds", "-f", source+"/kwok/apis/crds")
 	r.Kubectl("", "wait", "--for=condition=Established", "crd", "--all")
 	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: "apportion", Namespace: "default"}, object{
-		"provisioner": object{"enabled": true}, "webhook": object{"enabled": false}, "newNodes": object{"instanceTypes": []any{object{}}},
+		"provisioner": object{"enabled": true}, "webhook": object{"enabled": false},
 	})
 	r.Must(err)
 	r.Kubectl(string(manifests), "create", "-f", "-", "-f", root+"/e2e/kwok/testdata/pools.yaml")
@@ -156,7 +156,7 @@ func (r Rig) startKarpenter() {
 		memory.Add(resource.MustParse("10Mi"))
 		all = append(all, object{"name": it.Name, "architecture": "amd64", "operatingSystems": []string{"linux"}, "offerings": offerings, "resources": object{"cpu": cpu, "memory": memory, "nvidia.com/gpu": it.Capacity[simulate.ResourceGPUs]}})
 	}
-	data, err := json.Marshal(all)
+	data, err := json.Marshal(append(all, unlistedTypes()...))
 	file := filepath.Join(r.dir, "kwok.json")
 	r.Must(errors.Join(err, os.WriteFile(file, data, 0o600)))
 	cmd := exec.Command(filepath.Join(r.dir, "kwok"))
@@ -170,11 +170,13 @@ const kubeletStatus = `{"status":{"conditions":[{"type":"Ready","status":"True"}
 // playNodes does for each new node what its kubelet and the driver would.
 func (r Rig) playNodes() {
 	ctx := r.Context()
+	unlisted, err := typefile.Load([]string{"g4dn.*", "g5.*"}, typefile.Options{})
+	r.Must(err)
 	factory := informers.NewSharedInformerFactory(r.Client, 0)
-	_, err := factory.Core().V1().Nodes().Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: func(added any) {
+	_, err = factory.Core().V1().Nodes().Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: func(added any) {
 		node := added.(*corev1.Node)
 		_, err := r.Client.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, []byte(kubeletStatus), metav1.PatchOptions{}, "status")
-		for _, it := range r.Types {
+		for _, it := range slices.Concat(r.Types, unlisted) {
 			if err == nil && it.Name == node.Labels[corev1.LabelInstanceTypeStable] {
 				_, err = workload.Publish(ctx, r.Client, it.Templates[0], node)
 			}

@@ -332,7 +332,7 @@ hooks:
 
 # What is known of nodes that do not exist yet.
 newNodes:
-  # Instance types that can be launched, with their allocatable resources and offerings, as in docs/guides/provisioner.md.
+  # Instance types that can be launched, with optional prices and offerings, as in docs/guides/provisioner.md; if empty, all of the catalog.
   instanceTypes: []
   # Version of the NVIDIA driver on new nodes, such as 580.95.05; needed for claims that select by it.
   driverVersion: ""
@@ -345,12 +345,12 @@ newNodes:
 
 # The provisioner, which has Karpenter launch nodes for pods with claims; see docs/guides/provisioner.md.
 provisioner:
-  # Run the provisioner. It needs Karpenter and newNodes.instanceTypes.
+  # Run the provisioner. It needs Karpenter.
   enabled: false
   # Number of provisioner pods; one is the leader.
   replicas: 2
-  # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, which are otherwise left to Karpenter.
-  extendedResources: false
+  # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, where a DeviceClass serves that name; if false, Karpenter does.
+  extendedResources: true
   # Let the provisioner remove nodes whose pods all fit on others. This evicts pods.
   consolidate: false
   # Minimum age of a node that the provisioner consolidates.

@@ -138,6 +138,8 @@ rules:
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
+  - {apiGroups: [karpenter.sh], resources: [nodeclaims/status], verbs: [patch]}
+  - {apiGroups: [karpenter.k8s.aws], resources: [ec2nodeclasses], verbs: [list]}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [list, create, patch]}
 
@@ -640,7 +642,7 @@ spec:
             - --mig-mode=false
             - --instance-types=/etc/apportion/types.yaml
             - --lease-namespace=apportion-system
-            - --extended-resources=false
+            - --extended-resources=true
             - --consolidate=false
             - --consolidate-after=15m
             - --logging-format=text
@@ -888,6 +890,54 @@ spec:
       messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
 
 ---
+# Source: apportion/templates/provisioner-initialize.yaml
+# The provisioner marks Karpenter's own nodes as initialized if they wait for a resource that DRA
+# serves. This allows it those two marks, and nothing else on such nodes and NodeClaims.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-provisioner-initialize
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [nodes], operations: [UPDATE]}
+      - {apiGroups: [karpenter.sh], apiVersions: ["*"], resources: [nodeclaims/status], operations: [UPDATE]}
+  matchConditions:
+    - name: is-the-provisioner
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-provisioner"
+    - name: initializes
+      expression: request.resource.resource == "nodeclaims" || request.resource.resource == "nodes" && object.metadata.?labels[?"karpenter.sh/initialized"].hasValue() && !oldObject.metadata.?labels[?"karpenter.sh/initialized"].hasValue()
+  variables:
+    - {name: now, expression: dyn(object)}
+    - {name: old, expression: dyn(oldObject)}
+  validations:
+    - expression: >-
+        request.resource.resource != "nodes" ||
+        variables.old.metadata.?labels[?"karpenter.sh/registered"].hasValue() && variables.now.spec == variables.old.spec &&
+        ["finalizers", "ownerReferences", "annotations"].all(field, variables.now.metadata[?field] == variables.old.metadata[?field]) &&
+        size(variables.now.metadata.labels) == size(variables.old.metadata.labels) + 1 &&
+        variables.old.metadata.labels.all(key, variables.now.metadata.labels[?key] == variables.old.metadata.labels[?key])
+      reason: Forbidden
+      message: the provisioner may change only one label, karpenter.sh/initialized, on Karpenter's own nodes
+    - expression: >-
+        request.resource.resource != "nodeclaims" ||
+        variables.old.?status.?conditions.orValue([]).exists(c, c.type == "Initialized" && c.reason == "ResourceNotRegistered") &&
+        [variables.now.status, variables.old.status].all(status, status.all(field,
+        field == "conditions" || variables.now.status[?field] == variables.old.status[?field])) &&
+        variables.now.status.conditions.filter(c, !(c.type in ["Initialized", "Ready"])).map(c, [c.type, c.status]) ==
+        variables.old.status.conditions.filter(c, !(c.type in ["Initialized", "Ready"])).map(c, [c.type, c.status])
+      reason: Forbidden
+      message: the provisioner may change only the conditions Initialized and Ready, of NodeClaims that wait for a resource
+
+---
 # Source: apportion/templates/provisioner.yaml
 # RBAC lets the provisioner patch all of every pod, its image too, and of every Node. This keeps
 # it to its own tolerations, and to taking marks off its own nodes.
@@ -911,6 +961,9 @@ spec:
   matchConditions:
     - name: is-the-provisioner
       expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-provisioner"
+    # The policy apportion-provisioner-initialize decides on those.
+    - name: does-not-initialize
+      expression: '!(request.resource.resource == "nodes" && object.metadata.?labels[?"karpenter.sh/initialized"].hasValue() && !oldObject.metadata.?labels[?"karpenter.sh/initialized"].hasValue())'
   variables:
     - {name: resource, expression: request.resource.resource}
     - {name: now, expression: dyn(object)}
@@ -1024,6 +1077,23 @@ metadata:
     helm.sh/chart: apportion-0.1.0
 spec:
   policyName: apportion-kubelet-plugin
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/provisioner-initialize.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-provisioner-initialize
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: provisioner
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-provisioner-initialize
   validationActions: [Deny]
 
 ---

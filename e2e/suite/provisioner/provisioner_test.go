@@ -61,6 +61,7 @@ func TestProvisioner(t *testing.T) {
 	}{
 		{"a pod with only a claim", onlyAClaim}, {"Karpenter alone", karpenterAlone}, {"insufficient capacity", insufficientCapacity},
 		{"limits", limits}, {"killed", killed}, {"as kube-scheduler", asKubeScheduler}, {"consolidation", consolidation}, {"workloads", workloads},
+		{"an ordinary NodePool", ordinaryPool}, {"no machine is left", noMachineLeft},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			own := r
@@ -177,7 +178,7 @@ func killed(r kwok.Rig) {
 	for !s.Released() || slices.ContainsFunc(s.Pods(), func(pod corev1.Pod) bool { return pod.Spec.NodeName == "" }) {
 		var wrote atomic.Pointer[string]
 		process := r.StartProvisioner(func(w http.ResponseWriter, request *http.Request, next http.Handler) {
-			if request.Method == http.MethodGet || strings.Contains(request.URL.Path, "/events") {
+			if request.Method == http.MethodGet || strings.Contains(request.URL.Path, "/events") || strings.Contains(request.URL.Path, "/configmaps") {
 				next.ServeHTTP(w, request)
 				return
 			}

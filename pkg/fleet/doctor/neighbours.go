@@ -47,8 +47,17 @@ func CheckNeighbours(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators [
 			w[node.Name] = append(w[node.Name], "cluster-autoscaler: it takes a node with the label "+key+
 				" and no allocatable GPU for not ready; if it manages this node, remove the label from the node's group or leave that to the device plugin")
 		}
+		if moved[node.Name] && karpenterWaits(node.Labels) {
+			w[node.Name] = append(w[node.Name], "Karpenter: it has not initialized this node. If it launched the node for nvidia.com/gpu it never will, "+
+				"and keeps it when it is empty; set provisioner.enabled=true, or delete the node's NodeClaim once its pods have ended")
+		}
 	}
 	return w
+}
+
+// karpenterWaits is true for a node of Karpenter's own that has registered and is not initialized.
+func karpenterWaits(labels map[string]string) bool {
+	return labels["karpenter.sh/registered"] == "true" && labels["karpenter.sh/initialized"] == "" && labels["apportion.dev/nodeclaim"] == ""
 }
 
 func podReady(pod *corev1.Pod) bool {

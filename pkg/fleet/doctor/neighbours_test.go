@@ -29,6 +29,9 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 		{name: "it fails for another reason", phase: "Draining", validators: validator("False", "driver-validation"), says: "see kubectl describe pod -n ns p"},
 		{name: "it is ready", phase: "Migrated", validators: validator("True", "plugin-validation")},
 		{name: "the autoscaler's label", phase: "Migrated", labels: aks, says: "the label kubernetes.azure.com/accelerator and no allocatable GPU"},
+		{name: "Karpenter waits", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true"}, says: "Karpenter: it has not initialized this node"},
+		{name: "Karpenter is done", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true", "karpenter.sh/initialized": "true"}},
+		{name: "the provisioner's node starts", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true", "apportion.dev/nodeclaim": "true"}},
 		{name: "the node has not moved", phase: "Fenced", labels: aks, validators: validator("False", "plugin-validation")},
 	} {
 		t.Run(test.name, func(t *testing.T) {

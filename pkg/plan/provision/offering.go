@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -13,11 +14,12 @@ import (
 // offeringKey is a way to get a node. An empty zone or capacity type stands for all.
 type offeringKey struct{ pool, instanceType, zone, capacityType string }
 
-// labelsOf returns the labels of a NodeClaim's node, or the preferred ones if it is not launched yet.
+// labelsOf returns the labels of a NodeClaim's node. Before the launch, they are those that are
+// certain, and the planned instance type.
 func labelsOf(claim *karpenterv1.NodeClaim) map[string]string {
 	labels := map[string]string{}
 	for _, r := range claim.Spec.Requirements {
-		if r.Operator == corev1.NodeSelectorOpIn && len(r.Values) > 0 {
+		if r.Operator == corev1.NodeSelectorOpIn && (len(r.Values) == 1 || len(r.Values) > 1 && r.Key == corev1.LabelInstanceTypeStable) {
 			labels[r.Key] = r.Values[0]
 		}
 	}
@@ -31,12 +33,15 @@ func offeringOf(claim *karpenterv1.NodeClaim) offeringKey {
 }
 
 func (k offeringKey) String() string {
-	return fmt.Sprintf("%s, %s in %s, NodePool %s", k.instanceType, k.capacityType, k.zone, k.pool)
+	return fmt.Sprintf("%s, %s in %s, NodePool %s", k.instanceType, cmp.Or(k.capacityType, "any capacity type"), cmp.Or(k.zone, "any zone"), k.pool)
 }
 
 // typeOf is a NodeClaim's instance type; an empty one if that is not known.
 func (p *Provisioner) typeOf(claim *karpenterv1.NodeClaim) *simulate.InstanceType {
-	name := offeringOf(claim).instanceType
+	return p.typeNamed(offeringOf(claim).instanceType)
+}
+
+func (p *Provisioner) typeNamed(name string) *simulate.InstanceType {
 	for _, it := range p.options.InstanceTypes {
 		if it.Name == name {
 			return it
@@ -47,22 +52,24 @@ func (p *Provisioner) typeOf(claim *karpenterv1.NodeClaim) *simulate.InstanceTyp
 
 // offeringsOf is all that a NodeClaim may become, by its requirements.
 func offeringsOf(claim *karpenterv1.NodeClaim) (all []offeringKey) {
-	values := func(key string) []string {
-		for _, r := range claim.Spec.Requirements {
-			if r.Key == key && r.Operator == corev1.NodeSelectorOpIn {
-				return r.Values
-			}
-		}
-		return []string{""}
-	}
-	for _, name := range values(corev1.LabelInstanceTypeStable) {
-		for _, zone := range values(corev1.LabelTopologyZone) {
-			for _, capacityType := range values(simulate.CapacityTypeLabel) {
+	for _, name := range valuesOf(claim, corev1.LabelInstanceTypeStable) {
+		for _, zone := range valuesOf(claim, corev1.LabelTopologyZone) {
+			for _, capacityType := range valuesOf(claim, simulate.CapacityTypeLabel) {
 				all = append(all, offeringKey{claim.Labels[karpenterv1.NodePoolLabel], name, zone, capacityType})
 			}
 		}
 	}
 	return all
+}
+
+// valuesOf returns the values that a NodeClaim lists for a label, or one empty value if it lists none.
+func valuesOf(claim *karpenterv1.NodeClaim, key string) []string {
+	for _, r := range claim.Spec.Requirements {
+		if r.Key == key && r.Operator == corev1.NodeSelectorOpIn {
+			return r.Values
+		}
+	}
+	return []string{""}
 }
 
 // andWider returns the key, and the keys that stand for it among others.

@@ -11,7 +11,8 @@ import (
 
 // Options are an administrator's choices.
 type Options struct {
-	// InstanceTypes are all that the cloud has, as far as the provisioner knows.
+	// InstanceTypes are all that the cloud has, as far as the provisioner knows. For a type without
+	// offerings, Karpenter chooses the zone and the capacity type unless a pod needs one.
 	InstanceTypes []*simulate.InstanceType
 	// ExtendedResources also serves pods without claims that ask for a DeviceClass's resource.
 	ExtendedResources bool
@@ -31,8 +32,8 @@ func (o Options) Validate() error {
 		if it.Allocatable.Cpu().IsZero() || it.Allocatable.Memory().IsZero() || it.Allocatable.Pods().IsZero() {
 			return fmt.Errorf("instance type %s: give cpu, memory and pods as its allocatable", it.Name)
 		}
-		if len(it.Offerings) == 0 || slices.ContainsFunc(it.Offerings, func(o simulate.Offering) bool { return o.Zone == "" }) {
-			return fmt.Errorf("instance type %s: give its offerings, each with a zone and a capacityType", it.Name)
+		if slices.ContainsFunc(it.Offerings, func(o simulate.Offering) bool { return o.Zone == "" }) {
+			return fmt.Errorf("instance type %s: give each of its offerings a zone and a capacityType, or give no offerings", it.Name)
 		}
 	}
 	return nil

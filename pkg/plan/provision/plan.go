@@ -28,7 +28,7 @@ type round struct {
 	nominated map[types.UID]bool
 	// erred are the waiting pods with a SchedulerError, for which no node is launched.
 	erred []*corev1.Pod
-	pools map[string]*karpenterv1.NodePool
+	pools map[string]*poolView
 	// nodes are as the plan sees them, and claims are their NodeClaims, both by the node's name.
 	nodes      map[string]*corev1.Node
 	claims     map[string]*karpenterv1.NodeClaim
@@ -45,7 +45,7 @@ type round struct {
 func newRound(p *Provisioner, c *Cluster, pending map[types.UID]*corev1.Pod) *round {
 	return &round{
 		Provisioner: p, cluster: c, pending: pending, pods: map[string]*corev1.Pod{}, nominated: map[types.UID]bool{}, deferred: map[types.UID]bool{},
-		pools: map[string]*karpenterv1.NodePool{}, nodes: map[string]*corev1.Node{}, claims: map[string]*karpenterv1.NodeClaim{},
+		pools: map[string]*poolView{}, nodes: map[string]*corev1.Node{}, claims: map[string]*karpenterv1.NodeClaim{},
 	}
 }
 
@@ -181,6 +181,9 @@ func (r *round) useNodes(plan *simulate.Plan) {
 	for _, n := range plan.Nodes {
 		pods := r.newcomers(n.Pods)
 		if claim := r.claims[n.Name]; claim != nil && isReserved(claim) && len(pods) > 0 {
+			if r.undecided(claim) {
+				continue
+			}
 			more := *claim
 			more.Annotations = map[string]string{PodsAnnotation: uids(append(r.remaining(claim), pods...))}
 			message := fmt.Sprintf("NodeClaim %s has room for it: %s", claim.Name, offeringOf(claim))

@@ -65,7 +65,10 @@ type Cluster struct {
 	simulate.Input
 	// NodeClaims must be read from the API server, not from a cache that may lack the last one made.
 	NodeClaims []*karpenterv1.NodeClaim
-	NodePools  []*karpenterv1.NodePool
+	// NodePools are all of them, Karpenter's own too.
+	NodePools []*karpenterv1.NodePool
+	// EC2NodeClasses tell the zones of pools on AWS; they may be missing.
+	EC2NodeClasses []*karpenterv1.EC2NodeClass
 }
 
 // Step is a set of writes that belong together: at most one write, or Untaint and then Release.
@@ -110,6 +113,7 @@ const (
 	NodeReleased      Reason = "NodeReleased"
 	NodeConsolidated  Reason = "NodeConsolidated"
 	NodeAwaited       Reason = "NodeAwaited"
+	NodeInitialized   Reason = "NodeInitialized"
 	NoNodePlanned     Reason = "NoNodePlanned"
 	LaunchFailed      Reason = "LaunchFailed"
 	NodeNotReady      Reason = "NodeNotReady"
@@ -121,7 +125,7 @@ const (
 
 // The reasons by the type of their Events.
 var (
-	NormalReasons  = []Reason{NodePlanned, NodeAwaited, NodeLaunched, NodeReleased, NodeConsolidated}
+	NormalReasons  = []Reason{NodePlanned, NodeAwaited, NodeLaunched, NodeReleased, NodeConsolidated, NodeInitialized}
 	WarningReasons = []Reason{NoNodePlanned, LaunchFailed, NodeNotReady, NodeNotUsed, Misconfigured, PlanTimedOut, TolerationRefused}
 )
 

@@ -1,10 +1,10 @@
 {{- if .Values.provisioner.enabled }}
 {{- $it := list . "provisioner" }}
 {{- $name := include "apportion.nameOf" $it }}
-{{- if not .Values.newNodes.instanceTypes }}
-{{- fail "newNodes.instanceTypes: the provisioner needs the instance types that it may launch; see docs/guides/provisioner.md" }}
-{{- end }}
 {{ include "apportion.plannerDeployment" $it }}
+            {{- if not .Values.newNodes.instanceTypes }}
+            - --instance-types=
+            {{- end }}
             - --lease-namespace={{ .Release.Namespace }}
             - --extended-resources={{ .Values.provisioner.extendedResources }}
             - --consolidate={{ .Values.provisioner.consolidate }}
@@ -30,6 +30,8 @@
 {{ include "apportion.plannerAccount" $it }}
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
+  - {apiGroups: [karpenter.sh], resources: [nodeclaims/status], verbs: [patch]}
+  - {apiGroups: [karpenter.k8s.aws], resources: [ec2nodeclasses], verbs: [list]}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [list, create, patch]}
 ---
@@ -63,6 +65,9 @@ spec:
   matchConditions:
     - name: is-the-provisioner
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
+    # The policy {{ $name }}-initialize decides on those.
+    - name: does-not-initialize
+      expression: '!({{ include "apportion.initializesNode" . }})'
   variables:
     - {name: resource, expression: request.resource.resource}
     - {name: now, expression: dyn(object)}

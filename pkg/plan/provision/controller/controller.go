@@ -64,6 +64,7 @@ type Options struct {
 
 type controller struct {
 	provisioner *provision.Provisioner
+	initializer *provision.Initializer
 	cache       *live.Cache
 	typed       kubernetes.Interface
 	dynamic     dynamic.Interface
@@ -94,7 +95,7 @@ type planning struct {
 }
 
 func newController(o Options, typed kubernetes.Interface, dynamic dynamic.Interface, events record.EventRecorder) *controller {
-	c := &controller{provisioner: provision.New(o.Options), typed: typed, dynamic: dynamic, events: events, metrics: newMetrics(), now: o.Now}
+	c := &controller{provisioner: provision.New(o.Options), initializer: provision.NewInitializer(o.Options), typed: typed, dynamic: dynamic, events: events, metrics: newMetrics(), now: o.Now}
 	if c.now == nil {
 		c.now = time.Now
 	}
@@ -156,6 +157,7 @@ func (c *controller) lead(ctx context.Context) (err error) {
 	queue.Add(round)
 	return c.cache.Run(ctx, func(ctx context.Context) error {
 		defer c.planners.Wait()
+		go c.initializeNodes(ctx)
 		for {
 			if _, ended := queue.Get(); ended || ctx.Err() != nil {
 				return nil
@@ -258,9 +260,10 @@ func (c *controller) beginPlan(ctx context.Context) (err error) {
 	if cluster.NodeClaims, err = list[karpenterv1.NodeClaim](ctx, c.dynamic.Resource(karpenterv1.NodeClaims), ""); err != nil {
 		return fmt.Errorf("list NodeClaims: %w", err)
 	}
-	if cluster.NodePools, err = list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), provision.PoolLabel); err != nil {
+	if cluster.NodePools, err = list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), ""); err != nil {
 		return fmt.Errorf("list NodePools: %w", err)
 	}
+	cluster.EC2NodeClasses = c.ec2NodeClasses(ctx, cluster.NodePools)
 	objects, err := c.cache.Objects()
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@
 package karpenterv1
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -26,6 +28,22 @@ var (
 
 // NodePoolLabel names the pool of a NodeClaim or a node.
 const NodePoolLabel = "karpenter.sh/nodepool"
+
+// Labels that Karpenter gives a node when its NodeClaim's condition of that name becomes true.
+const (
+	RegisteredLabel  = "karpenter.sh/registered"
+	InitializedLabel = "karpenter.sh/initialized"
+)
+
+// ResourceNotRegistered is the reason of the condition Initialized while a node lacks a resource that
+// its NodeClaim requests.
+const ResourceNotRegistered = "ResourceNotRegistered"
+
+// The operators that Karpenter adds to those of node selectors.
+const (
+	OpGte corev1.NodeSelectorOperator = "Gte"
+	OpLte corev1.NodeSelectorOperator = "Lte"
+)
 
 // Conditions of a NodeClaim, in the order in which they become true.
 const (
@@ -78,6 +96,38 @@ type NodePool struct {
 		Limits corev1.ResourceList `json:"limits"`
 		Weight int32               `json:"weight"`
 	} `json:"spec"`
+	// MinValues is how many values of a label a NodeClaim should allow, by the requirements. Static says
+	// that the pool has replicas. Both are read from the spec, and not written.
+	MinValues map[string]int `json:"-"`
+	Static    bool           `json:"-"`
+}
+
+// UnmarshalJSON also fills MinValues and Static.
+func (p *NodePool) UnmarshalJSON(data []byte) error {
+	type fields NodePool
+	var more struct {
+		Spec struct {
+			Replicas *int64
+			Template struct {
+				Spec struct {
+					Requirements []struct {
+						Key       string
+						MinValues int
+					}
+				}
+			}
+		}
+	}
+	if err := errors.Join(json.Unmarshal(data, (*fields)(p)), json.Unmarshal(data, &more)); err != nil {
+		return err
+	}
+	p.MinValues, p.Static = map[string]int{}, more.Spec.Replicas != nil
+	for _, r := range more.Spec.Template.Spec.Requirements {
+		if r.MinValues > p.MinValues[r.Key] {
+			p.MinValues[r.Key] = r.MinValues
+		}
+	}
+	return nil
 }
 
 // Budget limits how many nodes of a pool are disrupted at once.

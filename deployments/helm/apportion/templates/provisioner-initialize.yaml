@@ -1,0 +1,58 @@
+{{- if .Values.provisioner.enabled }}
+{{- $name := include "apportion.nameOf" (list . "provisioner") }}
+# The provisioner marks Karpenter's own nodes as initialized if they wait for a resource that DRA
+# serves. This allows it those two marks, and nothing else on such nodes and NodeClaims.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-initialize
+  labels:
+    {{- include "apportion.labelsOf" (list . "provisioner") | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [nodes], operations: [UPDATE]}
+      - {apiGroups: [karpenter.sh], apiVersions: ["*"], resources: [nodeclaims/status], operations: [UPDATE]}
+  matchConditions:
+    - name: is-the-provisioner
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
+    - name: initializes
+      expression: request.resource.resource == "nodeclaims" || {{ include "apportion.initializesNode" . }}
+  variables:
+    - {name: now, expression: dyn(object)}
+    - {name: old, expression: dyn(oldObject)}
+  validations:
+    - expression: >-
+        request.resource.resource != "nodes" ||
+        variables.old.metadata.?labels[?"karpenter.sh/registered"].hasValue() && variables.now.spec == variables.old.spec &&
+        ["finalizers", "ownerReferences", "annotations"].all(field, variables.now.metadata[?field] == variables.old.metadata[?field]) &&
+        size(variables.now.metadata.labels) == size(variables.old.metadata.labels) + 1 &&
+        variables.old.metadata.labels.all(key, variables.now.metadata.labels[?key] == variables.old.metadata.labels[?key])
+      reason: Forbidden
+      message: the provisioner may change only one label, karpenter.sh/initialized, on Karpenter's own nodes
+    - expression: >-
+        request.resource.resource != "nodeclaims" ||
+        variables.old.?status.?conditions.orValue([]).exists(c, c.type == "Initialized" && c.reason == "ResourceNotRegistered") &&
+        [variables.now.status, variables.old.status].all(status, status.all(field,
+        field == "conditions" || variables.now.status[?field] == variables.old.status[?field])) &&
+        variables.now.status.conditions.filter(c, !(c.type in ["Initialized", "Ready"])).map(c, [c.type, c.status]) ==
+        variables.old.status.conditions.filter(c, !(c.type in ["Initialized", "Ready"])).map(c, [c.type, c.status])
+      reason: Forbidden
+      message: the provisioner may change only the conditions Initialized and Ready, of NodeClaims that wait for a resource
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-initialize
+  labels:
+    {{- include "apportion.labelsOf" (list . "provisioner") | nindent 4 }}
+spec:
+  policyName: {{ $name }}-initialize
+  validationActions: [Deny]
+{{- end }}
+
+{{- /* True in CEL for a request that gives a node Karpenter's label "initialized". */}}
+{{- define "apportion.initializesNode" -}}
+request.resource.resource == "nodes" && object.metadata.?labels[?"karpenter.sh/initialized"].hasValue() && !oldObject.metadata.?labels[?"karpenter.sh/initialized"].hasValue()
+{{- end }}

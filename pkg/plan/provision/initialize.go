@@ -1,0 +1,154 @@
+package provision
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	resourcehelpers "k8s.io/component-helpers/resource"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+
+	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+const (
+	// servedByDRA is the reason of the conditions that an Initializer sets.
+	servedByDRA = "ServedByDRA"
+	// holdTime is how long a node stays uninitialized while a pod that it may have been launched for
+	// is not bound. Karpenter launches another for that pod once it is initialized, so this is what
+	// keeps it to 16 machines a day.
+	holdTime = 90 * time.Minute
+)
+
+// Initializer keeps Karpenter's own GPU nodes from staying after their pods have ended.
+//
+// Karpenter initializes a node that it has launched for nvidia.com/gpu once the node has that resource
+// allocatable, which it never has where a DeviceClass serves the name. Until then Karpenter removes it
+// only when it expires, and takes its GPUs for free. The Initializer writes the two marks that
+// Karpenter would, which Karpenter then keeps. So it deletes nothing, and the pool's own rules of
+// disruption decide when the node goes.
+//
+// It is not safe for concurrent use.
+type Initializer struct {
+	drivers map[string]bool
+	// told are the NodeClaims that were reported.
+	told map[types.UID]bool
+}
+
+// Initialization is what to write about one of Karpenter's own NodeClaims, in this order.
+type Initialization struct {
+	// NodeClaim has new conditions; nil if they stay.
+	NodeClaim *karpenterv1.NodeClaim
+	// Node gets the label [karpenterv1.InitializedLabel]; nil if none does.
+	Node  *corev1.Node
+	Event Event
+}
+
+// NewInitializer returns an Initializer for the nodes on which the driver of the instance types runs.
+func NewInitializer(options Options) *Initializer {
+	i := &Initializer{drivers: map[string]bool{}}
+	for _, it := range options.InstanceTypes {
+		for _, template := range it.Templates {
+			i.drivers[template.Driver] = true
+		}
+	}
+	return i
+}
+
+// Check looks at Karpenter's own NodeClaims. From the cluster it needs only those, their nodes with
+// their slices, the DeviceClasses and the pending pods.
+func (i *Initializer) Check(c *Cluster) (all []Initialization) {
+	told := map[types.UID]bool{}
+	for _, claim := range c.NodeClaims {
+		initialized := meta.FindStatusCondition(claim.Status.Conditions, karpenterv1.Initialized)
+		if claim.Labels[OwnLabel] == "true" || claim.DeletionTimestamp != nil || initialized == nil {
+			continue
+		}
+		node := c.nodeOf(claim)
+		if node == nil {
+			continue
+		}
+		if initialized.Reason == servedByDRA && node.Labels[karpenterv1.InitializedLabel] == "" {
+			all = append(all, Initialization{Node: node})
+		}
+		// Karpenter checks resources last: with this reason the node is ready and has no startup taint.
+		awaited := awaitedResources(claim, node)
+		if initialized.Reason != karpenterv1.ResourceNotRegistered || len(awaited) == 0 || !c.classesServe(awaited...) {
+			continue
+		}
+		about, age := aboutKarpenter("NodeClaim", claim.Name, claim.UID), c.Now.Sub(claim.CreationTimestamp.Time)
+		var problem string
+		switch {
+		case !i.publishes(c, node):
+			problem = "neither a device plugin nor the DRA driver offers GPUs there, so Karpenter keeps it until it expires: see `apportion doctor " + node.Name + "`"
+		case age < holdTime && c.podAwaits(claim, node, awaited):
+			problem = fmt.Sprintf("a pod that it may have been launched for is not bound. It is marked as initialized once the pod is, or at the age of %s", holdTime)
+		default:
+			message := fmt.Sprintf("Node %s gets %s from DRA and never has it allocatable. It is marked as initialized, so that Karpenter can remove it", node.Name, awaited[0])
+			all = append(all, Initialization{NodeClaim: withInitialized(claim, c.Now), Node: node, Event: Event{NodeInitialized, message, about}})
+			continue
+		}
+		if told[claim.UID] = age > simulate.StartupTime; told[claim.UID] && !i.told[claim.UID] {
+			all = append(all, Initialization{Event: Event{Misconfigured, fmt.Sprintf("It waits for %s on node %s, but %s", awaited[0], node.Name, problem), about}})
+		}
+	}
+	i.told = told
+	return all
+}
+
+// awaitedResources are those that a NodeClaim requests and its node lacks, in order.
+func awaitedResources(claim *karpenterv1.NodeClaim, node *corev1.Node) []corev1.ResourceName {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(claim.Spec.Resources.Requests)), func(name corev1.ResourceName) bool {
+		requested, allocatable := claim.Spec.Resources.Requests[name], node.Status.Allocatable[name]
+		return requested.IsZero() || !allocatable.IsZero()
+	})
+}
+
+// classesServe says whether each of the resources is the extended resource of a DeviceClass.
+func (c *Cluster) classesServe(names ...corev1.ResourceName) bool {
+	return !slices.ContainsFunc(names, func(name corev1.ResourceName) bool {
+		return !slices.ContainsFunc(c.Classes, func(class *resourceapi.DeviceClass) bool {
+			return class.Spec.ExtendedResourceName != nil && *class.Spec.ExtendedResourceName == string(name)
+		})
+	})
+}
+
+func (i *Initializer) publishes(c *Cluster, node *corev1.Node) bool {
+	return slices.ContainsFunc(c.Slices, func(s *resourceapi.ResourceSlice) bool {
+		return i.drivers[s.Spec.Driver] && s.Spec.NodeName != nil && *s.Spec.NodeName == node.Name && len(s.Spec.Devices) > 0
+	})
+}
+
+// podAwaits says whether a pod is pending for which Karpenter may have made a NodeClaim.
+func (c *Cluster) podAwaits(claim *karpenterv1.NodeClaim, node *corev1.Node, resources []corev1.ResourceName) bool {
+	return slices.ContainsFunc(c.Pods, func(pod *corev1.Pod) bool {
+		if !simulate.Pending(pod) || pod.CreationTimestamp.After(claim.CreationTimestamp.Time) {
+			return false
+		}
+		requests := resourcehelpers.PodRequests(pod, resourcehelpers.PodResourcesOptions{})
+		matches, err := nodeaffinity.GetRequiredNodeAffinity(pod).Match(node)
+		return err == nil && matches && slices.ContainsFunc(resources, func(name corev1.ResourceName) bool {
+			wanted, launched := requests[name], claim.Spec.Resources.Requests[name]
+			return !wanted.IsZero() && wanted.AsApproximateFloat64() <= launched.AsApproximateFloat64()
+		})
+	})
+}
+
+// withInitialized returns a copy of a registered NodeClaim that is initialized, and with that ready.
+func withInitialized(claim *karpenterv1.NodeClaim, now time.Time) *karpenterv1.NodeClaim {
+	marked := *claim
+	marked.Status.Conditions = slices.Clone(claim.Status.Conditions)
+	for _, name := range []string{karpenterv1.Initialized, "Ready"} {
+		meta.SetStatusCondition(&marked.Status.Conditions, metav1.Condition{
+			Type: name, Status: metav1.ConditionTrue, Reason: servedByDRA, ObservedGeneration: claim.Generation, LastTransitionTime: metav1.NewTime(now),
+		})
+	}
+	return &marked
+}
