@@ -49,7 +49,8 @@ func UpForTests(ctx context.Context, values map[string]any, log io.Writer) (c *C
 	keep := options.Dir != ""
 	if !keep {
 		// Runs on different releases, and one on kind, can go on side by side.
-		options.Dir = strings.TrimSuffix("/var/lib/apportion-e2e-"+options.Kubernetes, "-")
+		release, _, _ := strings.Cut(options.Kubernetes, "-") // A candidate's suffix is too long for the sockets.
+		options.Dir = strings.TrimSuffix("/var/lib/apportion-e2e-"+release, "-")
 		if options.Kind {
 			options.Dir = "/var/lib/apportion-e2e-kind"
 		}

@@ -12,6 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
 // controlNodes are the device nodes that every container with a GPU has beside
@@ -201,6 +203,26 @@ func TestAdminAccessLooksOnBesideAnOwner(t *testing.T) {
 	s.deletePod("admin", metav1.DeleteOptions{})
 	if got := s.devices("owner", "work"); !slices.Equal(got, owner) {
 		t.Errorf("after that the owner sees %v, want %v", got, owner)
+	}
+}
+
+func TestAdminAccessNeedsNoAmountsFrom138(t *testing.T) {
+	version, err := client.Discovery().ServerVersion()
+	must(t, err)
+	if rules, err := allocator.RulesOf(version.GitVersion); err != nil || rules < allocator.Rules138 {
+		t.Skip("needs Kubernetes 1.38")
+	}
+	s := newSpace(t)
+	_, err = theCluster.RunKubectl(t.Context(), nil, "label", "namespace", s.name, "resource.kubernetes.io/admin-access=true")
+	must(t, err)
+	s.apply(allGPUs, nil)
+	s.apply(podOfTemplate, map[string]any{"Name": "owner", "Template": "all", "RestartPolicy": nil, "Node": nil})
+	s.running("owner")
+	s.apply(strings.Replace(adminClaim, `memory: "0"`, "{}", 1), nil)
+	s.apply(podOfTemplate, map[string]any{"Name": "admin", "Template": "admin", "RestartPolicy": nil, "Node": nil})
+	s.running("admin")
+	if owner, admin := s.devices("owner", "work"), s.devices("admin", "work"); len(owner) != 2 || !slices.Equal(owner, admin) {
+		t.Errorf("the owner sees %v, the administrator %v; want the same two", owner, admin)
 	}
 }
 
