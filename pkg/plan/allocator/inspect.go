@@ -1,9 +1,14 @@
 package allocator
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
 // Alternative is what a target to which claims were committed may still become.
@@ -33,4 +38,22 @@ func (a *Allocator) Alternatives(target string, instanceTypes ...string) []Alter
 		}
 	}
 	return alternatives
+}
+
+// SelectorFails says whether a CEL selector of the claims, or of their classes, fails on any device that
+// a node reaches. If none does, no [Dropped] of that node has an Expression for claims with the same
+// selectors, whatever else they ask for. The error is the context's.
+func (a *Allocator) SelectorFails(ctx context.Context, node *corev1.Node, claims []*resourceapi.ResourceClaim) (bool, error) {
+	if ctx.Err() != nil {
+		return false, fmt.Errorf("evaluating selectors on %s: %w", node.Name, context.Cause(ctx))
+	}
+	compiled, r := a.compile(claims), a.reach(reachKey{node: node}, node)
+	if compiled.err != nil || r.err != nil {
+		return false, nil // Allocate reports these, and evaluates nothing.
+	}
+	fails, err := solver.SelectorFails(ctx, r.pools, compiled.claims)
+	if err != nil {
+		return false, fmt.Errorf("evaluating selectors on %s: %w", node.Name, err)
+	}
+	return fails, nil
 }

@@ -85,7 +85,7 @@ type classCount struct {
 func (c *cluster) countClasses() (all []classCount) {
 	index := map[*podClass]int{}
 	for _, pod := range c.pending {
-		if pod.problem != "" {
+		if pod.problem != "" || pod.class.timedOut != "" {
 			continue
 		}
 		if _, known := index[pod.class]; !known {

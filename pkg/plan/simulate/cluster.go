@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/internal/natural"
@@ -30,8 +32,15 @@ type cluster struct {
 	// nodes are in their state before any plan, by name. Each plan has copies.
 	nodes []*target
 	// pending are the pods to be placed, in order.
-	pending []*podState
-	classes map[string]*podClass
+	pending  []*podState
+	classes  map[digest]*podClass
+	families map[digest]*podFamily
+	// selectorChecks are by the text of the selectors, and labelKeys by namespace.
+	selectorChecks map[string]*selectorCheck
+	labelKeys      map[string]sets.Set[string]
+	stopwatch      stopwatch
+	// work counts how often a pod was compared with a target.
+	work    int
 	daemons []*daemon
 	// clouds are those of the nodes; empty if new nodes may be in any.
 	clouds []string
@@ -68,7 +77,9 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 	}
 	c := &cluster{
 		in: new(*in), settings: settings, volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses), warnings: in.warnings(),
-		classes: map[string]*podClass{}, hardware: map[hardwareKey]*hardware{}, departing: map[types.UID]bool{},
+		families: map[digest]*podFamily{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
+		stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
+		classes:   map[digest]*podClass{}, hardware: map[hardwareKey]*hardware{}, departing: map[types.UID]bool{},
 		topologyKeys: []string{corev1.LabelTopologyZone},
 	}
 	for _, pod := range in.Pods {
@@ -83,11 +94,19 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 	if err := c.drain(); err != nil {
 		return nil, err
 	}
-	c.readNodes()
-	c.freeStranded()
+	c.in.Claims = boundedClaims(c.in.Claims)
+	if err := c.readNodes(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.freeStranded(ctx); err != nil {
+		return nil, err
+	}
 	c.readHeld()
 	c.claims = podclaims.NewIndex(c.in.Pods, c.in.Claims, c.in.ClaimTemplates, c.in.Classes)
 	for _, pod := range c.in.pendingPods() {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
 		c.pending = append(c.pending, c.newPod(pod))
 	}
 	c.estimator = demand.NewEstimator(c.claims, c.in.Classes, c.networkDevices)
@@ -108,7 +127,7 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 	return c, nil
 }
 
-func (c *cluster) readNodes() {
+func (c *cluster) readNodes(ctx context.Context) error {
 	published := map[string][]*resourceapi.ResourceSlice{}
 	for _, slice := range WithTaintRules(c.in.Slices, c.in.TaintRules) {
 		if node := slice.Spec.NodeName; node != nil {
@@ -130,6 +149,9 @@ func (c *cluster) readNodes() {
 		limits[node.Name] = volumes.Limits(node)
 	}
 	for i, node := range sorted(c.in.Nodes, func(a, b *corev1.Node) int { return natural.Compare(a.Name, b.Name) }) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		t := &target{index: i, name: node.Name, node: node, volumeLimits: limits[node.Name]}
 		for _, pod := range running[node.Name] {
 			c.addRunning(t, pod)
@@ -142,12 +164,13 @@ func (c *cluster) readNodes() {
 		t.devices = deviceset.New(append(deviceset.Newest(own), promised...))
 		c.slices, c.nodes = append(c.slices, own...), append(c.nodes, t)
 	}
+	return nil
 }
 
 func (c *cluster) addRunning(t *target, pod *corev1.Pod) {
 	rules, err := c.parseTopology(pod)
 	if err != nil {
-		c.warnings = append(c.warnings, fmt.Sprintf("Not taken into account: pod %s: %v", podclaims.NameOf(pod), err))
+		c.warnings = append(c.warnings, brief(fmt.Sprintf("Not taken into account: pod %s: %v", podclaims.NameOf(pod), err)))
 		rules = &topology.Pod{Pod: pod}
 	}
 	t.running = append(t.running, rules)
@@ -157,6 +180,9 @@ func (c *cluster) addRunning(t *target, pod *corev1.Pod) {
 func (c *cluster) parseTopology(pod *corev1.Pod) (*topology.Pod, error) {
 	rules, err := topology.Parse(pod)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.admitKeys(pod.Namespace, rules.Keys()); err != nil {
 		return nil, err
 	}
 	for _, key := range rules.Keys() {

@@ -15,6 +15,20 @@ import (
 
 // commit puts the pod where it was tried.
 func (p *planner) commit(a *attempt) error {
+	if p.policy != allocator.BestFit {
+		return p.reserve(a)
+	}
+	t, index, left := a.target, p.indexOf(a.target), p.slack(a)
+	if err := p.reserve(a); err != nil {
+		return err
+	}
+	t.left, p.comparisons = left, p.comparisons+comparisonsPerPod
+	index.setLikeness(t, likenessAfter(t, a))
+	return nil
+}
+
+// reserve gives the pod all that it takes of its target.
+func (p *planner) reserve(a *attempt) error {
 	t := a.target
 	if err := p.alloc.Commit(a.result); err != nil {
 		return fmt.Errorf("place pod %s on %s: %w", a.name, t.name, err)
@@ -24,6 +38,7 @@ func (p *planner) commit(a *attempt) error {
 		t.host = &topology.Host{Node: &corev1.Node{}, Planned: true}
 		p.topology.AddHost(t.host)
 		p.nodeClaims, p.byName[t.name] = append(p.nodeClaims, t), t
+		p.indexOfClaims.add(t)
 	}
 	pod := placedPod{pod: a.podState}
 	for _, claim := range a.result.Survivors[0].Placements[0].Claims {
@@ -45,6 +60,7 @@ func (p *planner) commit(a *attempt) error {
 		return nil
 	}
 	t.options, t.selectors = a.options, append(t.selectors, a.selectors...)
+	p.indexOfClaims.decide(t, a.selectors)
 	p.recharge(t)
 	if counted || !a.filter.Empty() {
 		p.pin(t)
@@ -57,6 +73,10 @@ func (p *planner) commit(a *attempt) error {
 
 // pin fixes the topology domains of a node claim, as other pods will depend on them.
 func (p *planner) pin(t *target) {
+	if t.pinned && t.labelsOf == t.options[0] {
+		return
+	}
+	t.labelsOf = t.options[0]
 	node := t.options[0].node.DeepCopy()
 	node.Name, node.Labels[corev1.LabelHostname] = t.name, t.name
 	p.topology.Relabel(t.host, node)

@@ -58,7 +58,7 @@ func (c *cluster) newDaemonPlacer() *daemonPlacer {
 }
 
 // allocate reserves devices for claims as kube-scheduler would, or says why it cannot.
-func (p *daemonPlacer) allocate(ctx context.Context, on allocator.Target, claims []*resourceapi.ResourceClaim) (devices []allocator.DeviceAllocation, refusal string, err error) {
+func (p *daemonPlacer) allocate(ctx context.Context, d *daemon, on allocator.Target, claims []*resourceapi.ResourceClaim) (devices []allocator.DeviceAllocation, refusal string, err error) {
 	if len(claims) == 0 {
 		return nil, "", nil
 	}
@@ -73,9 +73,16 @@ func (p *daemonPlacer) allocate(ctx context.Context, on allocator.Target, claims
 			own[i] = &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace, Name: claim.Name + "-" + on.ID}, Spec: claim.Spec}
 		}
 	}
-	result, err := p.alloc.Allocate(ctx, on, own)
+	var result *allocator.Result
+	err = p.limited(ctx, d.podState, func(ctx context.Context) (err error) {
+		result, err = p.alloc.Allocate(ctx, on, own)
+		return err
+	})
 	if err != nil {
 		return nil, "", fmt.Errorf("find devices for a DaemonSet: %w", err)
+	}
+	if result == nil {
+		return nil, d.class.timedOut, nil
 	}
 	if len(result.Survivors) == 0 {
 		return nil, result.Dropped[0].Reason, nil
@@ -114,7 +121,7 @@ func (p *daemonPlacer) onNewNode(ctx context.Context, o *launchOption, unknown m
 	on := allocator.Target{ID: newNodeHostname, InstanceTypes: []*allocator.InstanceType{{Name: o.instanceType.Name, Labels: o.Labels, Templates: pods.templates}}}
 	for _, d := range wanting {
 		claims, requests := d.claimsOn(nil, p.claims)
-		devices, refusal, err := p.allocate(ctx, on, claims)
+		devices, refusal, err := p.allocate(ctx, d, on, claims)
 		if err != nil {
 			return nil, err
 		}
@@ -225,7 +232,7 @@ func (p *daemonPlacer) addToNode(ctx context.Context, d *daemon, t *target) (dev
 	) != "" {
 		return nil, false, nil
 	}
-	devices, refusal, err := p.allocate(ctx, allocator.Target{ID: t.name, Node: t.node, InstanceTypes: t.starting}, claims)
+	devices, refusal, err := p.allocate(ctx, d, allocator.Target{ID: t.name, Node: t.node, InstanceTypes: t.starting}, claims)
 	if err != nil || refusal != "" {
 		return nil, false, err
 	}

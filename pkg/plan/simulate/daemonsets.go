@@ -45,6 +45,7 @@ func (c *cluster) readDaemonSets() {
 			continue
 		}
 		d := &daemon{podState: c.readPod(daemonPod(set)), set: podclaims.NameOf(set), onlyOn: set.Spec.Template.Spec.NodeName}
+		d.class = &podClass{} // for its time limit
 		if d.problem != "" {
 			c.warnings = append(c.warnings, fmt.Sprintf("Counted without devices: DaemonSet %s: %s", d.set, d.problem))
 			d.claims = nil

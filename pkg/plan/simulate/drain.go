@@ -16,6 +16,7 @@ import (
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 )
 
 // DoNotDisrupt is Karpenter's annotation for pods, nodes and NodeClaims that must stay.
@@ -69,14 +70,20 @@ func (c *cluster) drain() error {
 // consolidate finds nodes with devices whose pods all fit on other existing nodes. It tries the
 // nodes with the fewest pods first, and keeps any node on which the plan places pods.
 func (p *planner) consolidate(ctx context.Context) error {
+	var starting sieve.Set
+	for i, t := range p.nodeIndex().targets {
+		if t.starting != nil {
+			starting.Add(i)
+		}
+	}
 	for _, t := range sorted(p.nodes, func(a, b *target) int { return cmp.Compare(len(a.running), len(b.running)) }) {
 		if len(t.pods) > 0 || len(t.devices.Units) == 0 || t.starting != nil || t.node.DeletionTimestamp != nil || !p.cluster.settings.Consolidate(t.node) {
 			continue
 		}
 		pods, reason := p.cluster.movable(t)
-		removal := Removal{Node: t.name, Reason: reason}
+		removal := Removal{Node: t.name, Reason: brief(reason)}
 		if reason == "" {
-			if err := p.evacuate(ctx, t, pods, &removal); err != nil {
+			if err := p.evacuate(ctx, t, pods, &starting, &removal); err != nil {
 				return err
 			}
 		}
@@ -138,19 +145,25 @@ func (c *cluster) mustStay(pod *corev1.Pod) string {
 	return ""
 }
 
-// evacuate moves all pods off a node, or none.
-func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, removal *Removal) error {
+// evacuate moves all pods off a node, or none. They do not go to nodes that are starting.
+func (p *planner) evacuate(ctx context.Context, from *target, pods []*podState, starting *sieve.Set, removal *Removal) error {
 	alloc, users, before := p.alloc, maps.Clone(p.users), map[*target]target{}
 	p.alloc = alloc.Fork()
 	p.topology.SetGone(from.host, true)
-	ready := slices.DeleteFunc(slices.Clone(p.nodes), func(t *target) bool { return t.starting != nil })
 	for _, pod := range pods {
-		found, err := p.find(ctx, p.current(pod), ready)
+		var found *attempt
+		err := p.cluster.limited(ctx, pod, func(ctx context.Context) (err error) {
+			found, err = p.find(ctx, p.current(pod), p.nodeIndex(), starting)
+			return err
+		})
 		if err != nil {
 			return err
 		}
 		if found == nil {
 			removal.Reason, removal.Pods = fmt.Sprintf("pod %s fits on no other node", pod.name), nil
+			if pod.class.timedOut != "" {
+				removal.Reason = fmt.Sprintf("pod %s: %s", pod.name, pod.class.timedOut)
+			}
 			p.alloc, p.users = alloc, users
 			p.topology.SetGone(from.host, false)
 			for t, old := range before {
@@ -173,10 +186,11 @@ func (p *planner) restore(t *target, old target) {
 	for _, moved := range t.pods[len(old.pods):] {
 		p.topology.Remove(moved.pod.topology, t.host)
 	}
-	*t = old
-	for _, rejected := range p.rejected {
-		rejected.SetBit(rejected, t.index, 0)
+	if p.policy == allocator.BestFit {
+		p.nodeIndex().setLikeness(t, old.likeness)
 	}
+	*t = old
+	p.nodeIndex().forget(t)
 }
 
 // newUser says whether placing a pod adds to the pods for which a claim is reserved.

@@ -8,14 +8,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
-
-// CandidatesOfPlan is how many candidates a plan examines for its pods without a place before it
-// becomes brief. All of them, for many pods in a large cluster, would be millions.
-const CandidatesOfPlan = 20_000
 
 // Explanation says where one pod fits, where it does not, and why.
 type Explanation struct {
@@ -43,13 +39,21 @@ func Explain(ctx context.Context, in *Input, options Options, pods ...*corev1.Po
 	if err != nil {
 		return nil, err
 	}
+	if err := c.startStopwatch(ctx); err != nil {
+		return nil, err
+	}
+	pending := map[types.NamespacedName]*podState{}
+	for _, pod := range slices.Backward(c.pending) {
+		pending[pod.name] = pod
+	}
 	var all []*Explanation
-	for _, pod := range pods {
-		i := slices.IndexFunc(c.pending, func(p *podState) bool { return p.name == podclaims.NameOf(pod) })
-		if i < 0 {
+	for i, pod := range pods {
+		c.report(StageExamining, i, len(pods))
+		state := pending[podclaims.NameOf(pod)]
+		if state == nil {
 			return nil, fmt.Errorf("pod %s is not pending", podclaims.NameOf(pod))
 		}
-		e, err := c.explain(ctx, c.pending[i])
+		e, err := c.explain(ctx, state)
 		if err != nil {
 			return nil, err
 		}
@@ -64,19 +68,26 @@ func (c *cluster) explain(ctx context.Context, pod *podState) (_ *Explanation, e
 	}
 	p := c.empty
 	e := &Explanation{
-		Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: p.problem(pod), Nodes: []Candidate{}, InstanceTypes: []Candidate{}, Warnings: c.warnings,
+		Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: brief(p.problem(pod)), Nodes: []Candidate{}, InstanceTypes: []Candidate{}, Warnings: c.warnings,
 	}
 	if e.Reason != "" {
 		return e, nil
 	}
-	q := p.current(pod)
-	if e.Nodes, err = p.candidates(ctx, q, p.nodes...); err != nil {
+	var nodes, instanceTypes []Candidate
+	err = c.limited(ctx, pod, func(ctx context.Context) (err error) {
+		q := p.current(pod)
+		if nodes, err = p.candidates(ctx, q, p.nodes...); err != nil {
+			return err
+		}
+		instanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(c.options))
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
-	if e.InstanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(c.options)); err != nil {
-		return nil, err
+	if e.Reason = cmp.Or(pod.class.timedOut, nowhere(slices.Concat(nodes, instanceTypes))); e.Reason == "" {
+		e.Nodes, e.InstanceTypes = nodes, instanceTypes
 	}
-	e.Reason = nowhere(slices.Concat(e.Nodes, e.InstanceTypes))
 	return e, nil
 }
 
@@ -92,6 +103,10 @@ func nowhere(candidates []Candidate) string {
 func (p *planner) candidates(ctx context.Context, q *currentPod, targets ...*target) ([]Candidate, error) {
 	all := []Candidate{}
 	for _, t := range targets {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		p.cluster.work++
 		why := refusals{}
 		found, err := p.try(ctx, q, t, why)
 		if err != nil {
@@ -101,7 +116,7 @@ func (p *planner) candidates(ctx context.Context, q *currentPod, targets ...*tar
 			all = append(all, p.byInstanceType(t, found, why)...)
 			continue
 		}
-		c := Candidate{Kind: KindNode, Name: t.name, Fits: found != nil, Reason: why[nil].Reason, Unknown: why[nil].Unknown}
+		c := Candidate{Kind: KindNode, Name: t.name, Fits: found != nil, Reason: brief(why[nil].Reason), Unknown: why[nil].Unknown}
 		if c.Fits {
 			c.Claims = describeClaims(found.result.Survivors[0].Placements[0].Claims, t.devices, p.cluster.networkDevices)
 		}
@@ -126,41 +141,15 @@ func (p *planner) byInstanceType(t *target, found *attempt, why refusals) []Cand
 		}
 		c := &all[index[o.instanceType.Name]]
 		dropped, refused := why[o]
-		reason := cmp.Or(dropped.Reason, "it would cost more than was planned for it")
+		reason := cmp.Or(brief(dropped.Reason), "it would cost more than was planned for it")
 		switch {
 		case c.Fits:
 		case !refused && found != nil:
 			c.Fits, c.Reason, c.Unknown, c.Price = true, "", false, o.offering.Price
 			c.Claims = describeClaims(placementsOn(found.result, o.Name)[0].Claims, o.hardware.devices, p.cluster.networkDevices)
 		case !strings.Contains(c.Reason, reason):
-			c.Reason, c.Unknown = strings.TrimPrefix(c.Reason+"; or "+reason, "; or "), c.Unknown || dropped.Unknown
+			c.Reason, c.Unknown = brief(strings.TrimPrefix(c.Reason+"; or "+reason, "; or ")), c.Unknown || dropped.Unknown
 		}
 	}
 	return all
-}
-
-// whyNotPlaced explains the pods that are left, once for each class.
-func (p *planner) whyNotPlaced(ctx context.Context) (_ []NotPlaced, err error) {
-	all, first := []NotPlaced{}, map[*podClass]NotPlaced{}
-	for _, pod := range sorted(p.notPlaced, func(a, b *podState) int { return comparePods(a.pod, b.pod) }) {
-		n := NotPlaced{Namespace: pod.name.Namespace, Name: pod.name.Name, Reason: p.problem(pod), Priority: corehelpers.PodPriority(pod.pod)}
-		if n.Reason != "" {
-			all = append(all, n)
-			continue
-		}
-		q := p.current(pod)
-		if like, known := first[pod.class]; known && q.filter.Empty() {
-			n.Like, n.Reason = like.Name, like.Reason
-			all = append(all, n)
-			continue
-		}
-		if n.Candidates, err = p.candidates(ctx, q, slices.Concat(p.nodes, p.nodeClaims, []*target{p.newNodeClaim(p.cluster.options)})...); err != nil {
-			return nil, err
-		}
-		if n.Reason = nowhere(n.Candidates); q.filter.Empty() {
-			first[pod.class] = n
-		}
-		all = append(all, n)
-	}
-	return all, nil
 }

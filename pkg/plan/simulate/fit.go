@@ -58,6 +58,9 @@ func (p *planner) try(ctx context.Context, q *currentPod, t *target, why refusal
 		why.add(nil, reason)
 		return nil, nil
 	}
+	if err := p.readDevices(ctx, t); err != nil {
+		return nil, err
+	}
 	result, err := p.alloc.Allocate(ctx, allocator.Target{ID: t.name, Node: t.node, InstanceTypes: t.starting, NoReasons: why == nil}, claims)
 	if err != nil {
 		return nil, fmt.Errorf("place pod %s on node %s: %w", q.name, t.name, err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/big"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -12,6 +11,7 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 )
 
@@ -24,8 +24,12 @@ type planner struct {
 	// nodeClaims are those that were opened, in order.
 	nodes, nodeClaims []*target
 	byName            map[string]*target
-	// rejected has a bit for each target on which pods of a class did not fit.
-	rejected map[*podClass]*big.Int
+	// indexOfNodes is nil until nodeIndex is called.
+	indexOfNodes, indexOfClaims *targetIndex
+	// comparisons is how many more places best fit may compare freely.
+	comparisons int
+	// read are the nodes whose devices were read off the clock, by their index.
+	read sieve.Set
 	// spent is how much of each quota node claims take, and users is how many pods each claim gained.
 	spent map[string]float64
 	users map[types.NamespacedName]int
@@ -39,8 +43,10 @@ type planner struct {
 func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 	p := &planner{
 		cluster: c, policy: policy, topology: topology.New(c.in.Namespaces),
-		byName: map[string]*target{}, rejected: map[*podClass]*big.Int{}, spent: map[string]float64{}, users: map[types.NamespacedName]int{},
+		byName: map[string]*target{}, spent: map[string]float64{}, users: map[types.NamespacedName]int{},
+		indexOfClaims: newTargetIndex(), comparisons: firstComparisons,
 	}
+	p.indexOfClaims.planned = true
 	if c.empty != nil && c.empty.policy == policy {
 		p.alloc = c.empty.alloc.Fork()
 	} else if p.alloc, err = c.newAllocator(policy); err != nil {
@@ -103,11 +109,9 @@ func (p *planner) placeNominated(ctx context.Context) (others []*podState, err e
 func (p *planner) placeAll(ctx context.Context, pods []*podState, search func(context.Context, *currentPod) (*attempt, error)) (left []*podState, err error) {
 	for i, pod := range pods {
 		p.cluster.report(StagePlacing, i, len(pods))
-		var found *attempt
-		if p.problem(pod) == "" {
-			if found, err = search(ctx, p.current(pod)); err != nil {
-				return nil, err
-			}
+		found, err := p.placeOf(ctx, pod, search)
+		if err != nil {
+			return nil, err
 		}
 		if found == nil {
 			left = append(left, pod)
@@ -119,6 +123,18 @@ func (p *planner) placeAll(ctx context.Context, pods []*podState, search func(co
 	return left, nil
 }
 
+// placeOf runs a search within the pod's time.
+func (p *planner) placeOf(ctx context.Context, pod *podState, search searchFunc) (found *attempt, _ error) {
+	if p.problem(pod) != "" {
+		return nil, nil
+	}
+	err := p.cluster.limited(ctx, pod, func(ctx context.Context) (err error) {
+		found, err = search(ctx, p.current(pod))
+		return err
+	})
+	return found, err
+}
+
 // problem says why a pod cannot go anywhere, empty if it may.
 func (p *planner) problem(pod *podState) string {
 	for _, claim := range pod.claims {
@@ -126,5 +142,5 @@ func (p *planner) problem(pod *podState) string {
 			return fmt.Sprintf("ResourceClaim %s is reserved for %d pods already, which is the maximum", claim.Name, users)
 		}
 	}
-	return cmp.Or(pod.problem, pod.class.problem)
+	return cmp.Or(pod.problem, pod.class.problem, pod.class.timedOut)
 }

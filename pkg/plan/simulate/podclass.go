@@ -1,32 +1,42 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
-	"fmt"
+	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
 
 // podClass is a set of pods that are interchangeable, except for their rules on where other pods are.
 type podClass struct {
 	number int
-	// problem says why none of them can go anywhere.
-	problem string
-	// options are those on which one such pod fits alone. fractions has the minimum fraction of each option
-	// that the pod takes, in the dimension where it takes most.
+	family *podFamily
+	// pods counts them.
+	pods int
+	// problem says why none of them can go anywhere, and timedOut why they were given up after they had
+	// spent their time.
+	problem, timedOut string
+	spent             time.Duration
+	estimated         bool
+	// options are those on which one such pod fits alone. fractions has, by the index of each option, the
+	// minimum fraction that the pod takes in the dimension where it takes most; it is empty if there is none.
 	options   []*launchOption
-	fractions map[*launchOption]float64
+	fractions []float64
 	// minDemand is one pod's minimum demand on any node, and cost is what that is worth at the lowest price.
 	minDemand, cost demand.Demand
 	// size is the smallest of fractions. value is one pod's lowest cost on capacity that is not reserved.
 	size, value float64
-	// requests and devices are what demandOn needs: one pod's requests, and the demand of its claims.
+	// requests are one pod's on a new node.
 	requests corev1.ResourceList
-	devices  map[*hardware]demand.Demand
 	// cloud, unless empty, and fitsUsualType exclude some of the options that a pod fits on (clouds.go).
 	// inAnyCloud are the options before a cloud is chosen.
 	cloud         string
@@ -34,53 +44,128 @@ type podClass struct {
 	inAnyCloud    []*launchOption
 }
 
+// podFamily is the classes that differ only in their namespaces, their volumes and their requests for CPU,
+// memory and the like.
+type podFamily struct {
+	number, classes int
+	// devices is the demand of the claims on each hardware.
+	devices map[*hardware]demand.Demand
+}
+
 // classOf finds or makes a pod's class.
 func (c *cluster) classOf(pod *podState) *podClass {
-	alike := struct {
+	family := c.familyOf(pod)
+	key := keyOf(pod, struct {
+		Family             int
 		Namespace, Problem string
 		Requests           corev1.ResourceList
-		Claims             []any
-		Selectors          []*corev1.NodeSelector
-		Tolerations        []corev1.Toleration
 		Volumes            []volumes.Attachment
-		Ports              []corev1.ContainerPort
-	}{pod.name.Namespace, pod.problem, pod.load.Requests, nil, pod.selectors, pod.pod.Spec.Tolerations, pod.load.Volumes, pod.load.Ports}
-	for _, claim := range pod.claims {
-		if claim.Status.Allocation != nil || c.claims.Users(claim) > 1 {
-			alike.Claims = append(alike.Claims, claim.Name)
+	}{family.number, pod.name.Namespace, pod.problem, pod.load.Requests, pod.load.Volumes})
+	if c.classes[key] == nil {
+		c.classes[key] = &podClass{number: len(c.classes), family: family}
+		family.classes++
+	}
+	c.classes[key].pods++
+	return c.classes[key]
+}
+
+func (c *cluster) familyOf(pod *podState) *podFamily {
+	type claim struct {
+		// Name is set for a claim that has devices or other users, and Spec for any other.
+		Name string
+		Spec *resourceapi.ResourceClaimSpec
+	}
+	alike := struct {
+		Claims      []claim
+		Extended    corev1.ResourceList
+		Selectors   []*corev1.NodeSelector
+		Tolerations []corev1.Toleration
+		Ports       []corev1.ContainerPort
+	}{nil, extendedRequests(pod), pod.selectors, pod.pod.Spec.Tolerations, pod.load.Ports}
+	for _, own := range pod.claims {
+		if own.Status.Allocation != nil || c.claims.Users(own) > 1 {
+			alike.Claims = append(alike.Claims, claim{Name: podclaims.NameOf(own).String()})
 		} else {
-			alike.Claims = append(alike.Claims, claim.Spec)
+			alike.Claims = append(alike.Claims, claim{Spec: &own.Spec})
 		}
 	}
 	if pod.extendedClaim != nil {
-		alike.Claims = append(alike.Claims, pod.extendedClaim.Spec)
+		alike.Claims = append(alike.Claims, claim{Spec: &pod.extendedClaim.Spec})
 	}
-	key, err := json.Marshal(alike)
-	if err != nil {
-		key = []byte(pod.name.String()) // Then it is like no other.
+	key := keyOf(pod, alike)
+	if c.families[key] == nil {
+		c.families[key] = &podFamily{number: len(c.families), devices: map[*hardware]demand.Demand{}}
 	}
-	if c.classes[string(key)] == nil {
-		c.classes[string(key)] = &podClass{number: len(c.classes)}
-	}
-	return c.classes[string(key)]
+	return c.families[key]
 }
 
-// estimateClasses fills in the classes of the pending pods.
+// extendedRequests are a pod's requests for the resources that DeviceClasses serve.
+func extendedRequests(pod *podState) corev1.ResourceList {
+	requests := corev1.ResourceList{}
+	for _, name := range pod.extended {
+		requests[name] = pod.load.Requests[name]
+	}
+	return requests
+}
+
+// digest stands for some of a pod's properties.
+type digest [sha256.Size]byte
+
+func keyOf[T any](pod *podState, properties T) digest {
+	text, err := json.Marshal(properties)
+	if err != nil {
+		text = []byte(pod.name.String()) // Then it is like no other.
+	}
+	return sha256.Sum256(text)
+}
+
+// estimateClasses fills in the classes of the pending pods. Those with short selectors come first, so
+// that they are done when costly ones use up the time of their namespace.
 func (c *cluster) estimateClasses(ctx context.Context) error {
+	if err := c.startStopwatch(ctx); err != nil {
+		return err
+	}
+	var firsts []*podState
+	length := map[*podClass]int{}
 	for _, pod := range c.pending {
+		if _, seen := length[pod.class]; !seen {
+			firsts, length[pod.class] = append(firsts, pod), selectorLength(pod)
+		}
+	}
+	slices.SortStableFunc(firsts, func(a, b *podState) int { return cmp.Compare(length[a.class], length[b.class]) })
+	done := 0
+	for _, pod := range firsts {
+		c.report(StageExamining, done, len(c.pending))
 		if err := c.estimateClass(ctx, pod); err != nil {
 			return err
 		}
+		done += pod.class.pods
 	}
+	clear(c.stopwatch.namespaces)
 	return nil
 }
 
-func (c *cluster) estimateClass(ctx context.Context, pod *podState) (err error) {
-	k, p := pod.class, c.empty
-	if k.fractions != nil || pod.problem != "" {
+func selectorLength(pod *podState) (length int) {
+	for _, claim := range pod.claims {
+		for _, r := range alternativesOf(claim) {
+			for _, selector := range r.Selectors {
+				length += selector.Size()
+			}
+		}
+	}
+	return length
+}
+
+func (c *cluster) estimateClass(ctx context.Context, pod *podState) error {
+	if pod.class.estimated || pod.problem != "" {
 		return nil
 	}
-	k.fractions = map[*launchOption]float64{}
+	pod.class.estimated = true
+	return c.limited(ctx, pod, func(ctx context.Context) error { return c.estimate(ctx, pod) })
+}
+
+func (c *cluster) estimate(ctx context.Context, pod *podState) (err error) {
+	k, p := pod.class, c.empty
 	if k.problem, err = p.selectorFailure(ctx, pod); err != nil {
 		return err
 	}
@@ -89,50 +174,17 @@ func (c *cluster) estimateClass(ctx context.Context, pod *podState) (err error) 
 		return err
 	}
 	claims, requests := pod.claimsOn(nil, c.claims)
-	k.requests, k.devices = requests, map[*hardware]demand.Demand{}
 	for _, o := range found.options {
-		if k.devices[o.hardware] == nil {
-			k.devices[o.hardware] = c.estimator.OfClaims(ctx, claims, o.hardware.devices)
+		if k.family.devices[o.hardware] != nil {
+			continue
 		}
+		d := c.estimator.OfClaims(ctx, claims, o.hardware.devices)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		k.family.devices[o.hardware] = d
 	}
+	k.requests, k.fractions = requests, slices.Repeat([]float64{doesNotFit}, len(c.options))
 	k.setOptions(found.options)
 	return nil
-}
-
-// add records a pod's demand on an option.
-func (k *podClass) add(o *launchOption, d demand.Demand) {
-	part := 0.0
-	for _, of := range d {
-		part = max(part, of)
-	}
-	k.fractions[o] = part
-	if o.offering.Unavailable {
-		return
-	}
-	k.minDemand, k.size = demand.Min(k.minDemand, d), min(k.size, part)
-	if price := o.price(); price != unknownPrice {
-		cost := demand.Demand{}
-		cost.Add(d, price)
-		k.cost = demand.Min(k.cost, cost)
-		if o.offering.Count == nil {
-			k.value = min(k.value, price*part)
-		}
-	}
-}
-
-// selectorFailure looks for a node on which a selector of the pod's claims fails. kube-scheduler
-// then gives up on the pod for all nodes, so a new one would not help.
-func (p *planner) selectorFailure(ctx context.Context, pod *podState) (string, error) {
-	q := p.current(pod)
-	for _, t := range p.nodes {
-		why := refusals{}
-		if _, err := p.try(ctx, q, t, why); err != nil {
-			return "", err
-		}
-		if failed := why[nil].Expression; failed != "" && t.starting == nil {
-			return fmt.Sprintf("the selector `%s` fails on a device of node %s, and kube-scheduler then tries no other node: "+
-				"guard what a device may lack with has(), or write .?name.orValue(...)", failed, t.name), nil
-		}
-	}
-	return "", nil
 }

@@ -108,6 +108,9 @@ func (c *cluster) newPod(pod *corev1.Pod) *podState {
 
 // readPod fills in everything except the pod's class. It makes the claims that controllers would.
 func (c *cluster) readPod(pod *corev1.Pod) *podState {
+	if problem := c.beyondLimits(pod); problem != "" {
+		return &podState{pod: pod, name: podclaims.NameOf(pod), load: noderesources.LoadOf(pod, nil), problem: problem}
+	}
 	volumes := c.volumes.Of(pod)
 	p := &podState{
 		pod: pod, name: podclaims.NameOf(pod), load: noderesources.LoadOf(pod, volumes.Attachments), problem: volumes.Problem,
@@ -129,6 +132,13 @@ func (c *cluster) readPod(pod *corev1.Pod) *podState {
 	} else if p.claims, err = c.claims.Of(pod); err != nil {
 		p.problem = err.Error()
 	}
+	for _, claim := range p.claims {
+		if problem := oversizedClaim(claim); problem != "" {
+			p.problem, p.claims = problem, nil
+			break
+		}
+	}
+	p.problem = brief(p.problem)
 	return p
 }
 

@@ -3,6 +3,8 @@ package simulate
 import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
 // DefaultRequests defaults missing requests as the API server does: a container's to its limits, and
@@ -19,7 +21,7 @@ func DefaultRequests(pod *corev1.Pod) {
 	if own == nil || len(own.Limits) == 0 {
 		return
 	}
-	sums := resourcehelper.AggregateContainerRequests(pod, resourcehelper.PodResourcesOptions{})
+	sums := resourcehelper.AggregateContainerRequests(noderesources.BoundedPod(pod), resourcehelper.PodResourcesOptions{})
 	// Of huge pages, which cannot be overcommitted, the request is always the limit.
 	for _, name := range []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory} {
 		defaultRequest(own, name, sums)

@@ -1,23 +1,24 @@
 package simulate
 
 import (
+	"context"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 )
 
 // freeStranded does what kube-scheduler's PostFilter does for a pod that it cannot place: it
 // deletes the claim that an earlier attempt made for extended resources, and deallocates claims
 // that nobody else uses if no node that reaches their devices will take the pod.
-func (c *cluster) freeStranded() {
+func (c *cluster) freeStranded(ctx context.Context) error {
 	pending, wanting := map[types.UID]bool{}, map[types.NamespacedName][]*corev1.Pod{}
 	for _, pod := range c.in.Pods {
 		if Pending(pod) {
@@ -28,26 +29,41 @@ func (c *cluster) freeStranded() {
 		}
 	}
 	var claims []*resourceapi.ResourceClaim
+	nodes := newTargetIndex()
+	for _, t := range c.nodes {
+		nodes.add(t)
+	}
 	for _, claim := range c.in.Claims {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		if owner := metav1.GetControllerOfNoCopy(claim); owner != nil && pending[owner.UID] && claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] == "true" {
 			continue
 		}
-		if pods := wanting[podclaims.NameOf(claim)]; len(pods) > 0 && c.stranded(claim, pods) {
+		if pods := wanting[podclaims.NameOf(claim)]; len(pods) > 0 && stranded(claim, pods, nodes) {
 			claim = deallocated(claim)
 		}
 		claims = append(claims, claim)
 	}
 	c.in.Claims = claims
+	return nil
 }
 
-func (c *cluster) stranded(claim *resourceapi.ResourceClaim, pods []*corev1.Pod) bool {
+func stranded(claim *resourceapi.ResourceClaim, pods []*corev1.Pod, nodes *targetIndex) bool {
 	allocation, users := claim.Status.Allocation, claim.Status.ReservedFor
 	inUse := len(users) > 1 || len(users) == 1 && !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == users[0].UID })
 	if allocation == nil || allocation.NodeSelector == nil || inUse {
 		return false
 	}
-	for _, t := range c.nodes {
-		if reaches, err := corehelpers.MatchNodeSelectorTerms(t.node, allocation.NodeSelector); err != nil || !reaches {
+	var scan sieve.Scan
+	for _, r := range requiredValues(allocation.NodeSelector) {
+		nodes.skipOtherValues(&scan, r.Key, r.Values)
+	}
+	selector := nodeaffinity.NewLazyErrorNodeSelector(allocation.NodeSelector)
+	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return oversized(pod) != "" })
+	for i := range scan.Below(len(nodes.targets)) {
+		t := nodes.targets[i]
+		if reaches, err := selector.Match(t.node); err != nil || !reaches {
 			continue
 		}
 		for _, pod := range pods {

@@ -17,6 +17,10 @@ type target struct {
 	host  *topology.Host
 	load  noderesources.Load
 	pods  []placedPod
+	// position is its place in its index. left and likeness are kept with best fit.
+	position int
+	left     slack
+	likeness likeness
 
 	// node is nil for a node claim, as are the fields that follow it.
 	node *corev1.Node
@@ -36,6 +40,8 @@ type target struct {
 	charges []quotaCharge
 	// pinned says that all options are in the same topology domains.
 	pinned bool
+	// labelsOf is the option whose labels its host has, once it is pinned.
+	labelsOf *launchOption
 	// selectors are what pods and their devices ask of its labels.
 	selectors []*corev1.NodeSelector
 }

@@ -107,3 +107,16 @@ func outcomeOf(f *fit.Filter, d *Device, v *fit.Verdict) outcome {
 	}
 	return accepted
 }
+
+// SelectorFails says whether a selector of the claims fails on any device. The error is the context's.
+func SelectorFails(ctx context.Context, pools Pools, claims *Claims) (bool, error) {
+	s := &search{ctx: ctx}
+	for a := range claims.alternatives() {
+		for _, p := range pools.pools {
+			if m := s.match(p, a.filter); s.interrupted != nil || slices.Contains(m.outcomes, selectFails) {
+				return s.interrupted == nil, s.interrupted
+			}
+		}
+	}
+	return false, nil
+}

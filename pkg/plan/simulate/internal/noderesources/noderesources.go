@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -41,10 +42,11 @@ func LeftOver(allocatable, used corev1.ResourceList) corev1.ResourceList {
 	return left
 }
 
-// RequestsOf is what a pod takes from a node: what its containers request, and one pod.
+// RequestsOf is what a pod takes from a node: what its containers request, and one pod. Amounts
+// that are out of [Range] count as the nearest that is in it.
 func RequestsOf(pod *corev1.Pod) corev1.ResourceList {
 	// For a pod that runs, the kubelet may know better than the spec (KEP-1287).
-	requests := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{UseStatusResources: pod.Spec.NodeName != ""})
+	requests := resourcehelper.PodRequests(BoundedPod(pod), resourcehelper.PodResourcesOptions{UseStatusResources: pod.Spec.NodeName != ""})
 	requests[corev1.ResourcePods] = *resource.NewQuantity(1, resource.DecimalSI)
 	return requests
 }
@@ -148,4 +150,14 @@ func Ratio(part, whole resource.Quantity) float64 {
 		return 0
 	}
 	return part.AsApproximateFloat64() / whole.AsApproximateFloat64()
+}
+
+// AtMostLeft is what is left of a resource by the rules of [Needs.Lacking], or slightly more.
+func AtMostLeft(name corev1.ResourceName, allocatable, used corev1.ResourceList, unlimited []corev1.ResourceName) float64 {
+	total, named := allocatable[name]
+	if !named && slices.Contains(unlimited, name) {
+		return math.Inf(1)
+	}
+	const slop = 1 + 1e-9
+	return total.AsApproximateFloat64()*slop - new(used[name]).AsApproximateFloat64()
 }

@@ -1,0 +1,100 @@
+package deviceset
+
+import (
+	"slices"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+)
+
+// Room is the most that any one device has left of each of some capacities, for a request that names
+// just these. It returns false if no device can serve such a request. It may overestimate.
+func (s *Set) Room(h Holdings, names []resourceapi.QualifiedName) (most []float64, some bool) {
+	most = make([]float64, len(names))
+	left := make([]float64, len(names))
+	for _, u := range s.Units {
+		counters := u.countersLeft(h)
+		for i, device := range u.Devices {
+			consumed, held := h[u][u.IDs[i]]
+			if held && !ptr.Deref(device.AllowMultipleAllocations, false) || !held && !hasCounters(counters, device) {
+				continue
+			}
+			if !capacitiesLeft(u.Driver, device, consumed, names, left) {
+				continue
+			}
+			some = true
+			for k := range most {
+				most[k] = max(most[k], left[k])
+			}
+		}
+	}
+	return most, some
+}
+
+// slop keeps floating-point errors from making something look too small.
+const slop = 1 + 1e-9
+
+// countersLeft is nil for a unit without counters, or of which nothing is held.
+func (u *Unit) countersLeft(h Holdings) map[string]float64 {
+	if len(u.Counters) == 0 || len(h[u]) == 0 {
+		return nil
+	}
+	left := make(map[string]float64, len(u.Counters))
+	for name, counter := range u.Counters {
+		left[name] = counter.Value.AsApproximateFloat64() * slop
+	}
+	for i, device := range u.Devices {
+		if _, held := h[u][u.IDs[i]]; !held {
+			continue
+		}
+		for name, counter := range device.ConsumesCounters[0].Counters {
+			left[name] -= counter.Value.AsApproximateFloat64()
+		}
+	}
+	return left
+}
+
+func hasCounters(left map[string]float64, device *resourceapi.Device) bool {
+	if left == nil {
+		return true
+	}
+	for name, counter := range device.ConsumesCounters[0].Counters {
+		if amount := counter.Value.AsApproximateFloat64(); amount > 0 && left[name] < amount {
+			return false
+		}
+	}
+	return true
+}
+
+// capacitiesLeft writes what is left of the named capacities into left. It returns false if the device
+// lacks one, or if less is left of another than a request takes by default.
+func capacitiesLeft(driver string, device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity, names []resourceapi.QualifiedName, left []float64) bool {
+	short := func(name resourceapi.QualifiedName) string {
+		if domain, id, _ := strings.Cut(string(name), "/"); domain == driver {
+			return id
+		}
+		return string(name)
+	}
+	for k := range left {
+		left[k] = -1
+	}
+	for name, capacity := range device.Capacity {
+		used, named := consumed[name], false
+		amount := capacity.Value.AsApproximateFloat64()*slop - used.AsApproximateFloat64()
+		for k, wanted := range names {
+			if short(wanted) == short(name) {
+				left[k], named = max(left[k], amount, 0), true
+			}
+		}
+		byDefault := capacity.Value
+		if policy := capacity.RequestPolicy; policy != nil && policy.Default != nil {
+			byDefault = *policy.Default
+		}
+		if !named && !used.IsZero() && max(amount, 0) < byDefault.AsApproximateFloat64() {
+			return false
+		}
+	}
+	return !slices.Contains(left, -1)
+}
