@@ -1,9 +1,7 @@
 package main
 
 import (
-	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -11,6 +9,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
+	"apportion.dev/apportion/internal/userfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
 )
 
@@ -35,7 +34,7 @@ apportion convert -f time-slicing-config.yaml
 apportion convert -f time-slicing-config.yaml -o values
 # DeviceClasses for pods that ask for nvidia.com/mig-1g.10gb and nvidia.com/mig-3g.40gb
 apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: stoppable(func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 && len(converter.MIGProfiles) == 0 {
 				return command.Usagef("nothing to convert: specify a file with -f, or --mig-profiles")
 			}
@@ -43,24 +42,25 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 				return command.Usagef("--output %q is unknown; valid values: %s", output, strings.Join(convertOutputs, ", "))
 			}
 			for _, file := range files {
-				read := os.ReadFile
+				read := userfile.ReadFile
 				if file == "-" {
-					read = func(string) ([]byte, error) { return io.ReadAll(cmd.InOrStdin()) }
+					read = func(string) ([]byte, error) { return userfile.Read(cmd.InOrStdin()) }
 				}
 				data, err := read(file)
 				if err == nil {
 					err = converter.Read(data)
 				}
 				if err != nil {
-					return fmt.Errorf("convert %s: %w", file, err)
+					return command.Usagef("convert %s: %w", file, err)
 				}
 			}
 			text, err := converted(&converter, output)
-			if err == nil {
-				_, err = io.WriteString(cmd.OutOrStdout(), text)
+			if err != nil {
+				return command.Usage(err)
 			}
+			_, err = io.WriteString(cmd.OutOrStdout(), text)
 			return err
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&files, "filename", "f", nil, "A file of YAML or JSON, or - for the standard input; may be repeated.")

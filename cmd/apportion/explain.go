@@ -43,7 +43,7 @@ The exit status is 0 if the pod fits somewhere and 3 if it fits nowhere.`,
 apportion explain pod train-0 -n team-a
 # Would it fit on a new node of these types?
 apportion explain pod train-0 -n team-a --instance-types 'p5*'`,
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+		RunE: withProgress(o.progress, func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) }),
 	}
 	o.namespace = metav1.NamespaceDefault
 	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")
@@ -51,10 +51,11 @@ apportion explain pod train-0 -n team-a --instance-types 'p5*'`,
 }
 
 func (o *explainOptions) run(cmd *cobra.Command, name string) error {
-	in, warnings, err := o.input(cmd, true)
+	in, err := o.input(cmd, true)
 	if err != nil {
 		return err
 	}
+	warnings := append(in.unplannedLines(), in.warnings...)
 	has := func(namespace string) bool {
 		return slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Namespace == namespace && pod.Name == name })
 	}
@@ -66,9 +67,10 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	all, err := simulate.Explain(cmd.Context(), in, simulate.Options{
-		Policy: allocator.Policy(o.policy.value), KeepTerminating: true, Now: time.Now(),
+	all, err := simulate.Explain(cmd.Context(), in.Input, simulate.Options{
+		Policy: allocator.Policy(o.policy.value), KeepTerminating: true, Now: time.Now(), Progress: o.showPlanning,
 	}, pod)
+	o.progress.end()
 	if err != nil {
 		return err
 	}

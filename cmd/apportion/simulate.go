@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/kustomize"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -32,6 +35,7 @@ const errNotPlaced = command.Status(3)
 type planFlags struct {
 	clusterFlags
 	files             []string
+	kustomization     string
 	recursive         bool
 	instanceTypes     []string
 	zones             []string
@@ -46,13 +50,15 @@ type planFlags struct {
 	policy            *outputFlag
 	output            *outputFlag
 
+	// progress shows how far reading and planning are.
+	progress *progressLine
 	// connect makes the clients of the cluster that the flags name.
 	connect func(kubeconfig, context string) (*clients, error)
 }
 
 func newPlanFlags(connect func(kubeconfig, context string) (*clients, error)) planFlags {
 	return planFlags{
-		connect: connect, output: newOutputFlag("text", "json", "yaml"),
+		connect: connect, progress: &progressLine{}, output: newOutputFlag("text", "json", "yaml"),
 		policy: newOutputFlag(string(allocator.Predict), string(allocator.BestFit)),
 	}
 }
@@ -62,6 +68,7 @@ func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
 	o.addNewNodes(cmd)
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
+	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
@@ -108,8 +115,20 @@ func (o *planFlags) types(files *manifests.Objects) ([]*simulate.InstanceType, e
 
 // read loads the files.
 func (o *planFlags) read(cmd *cobra.Command, known []*schedulingv1.PriorityClass) (*manifests.Objects, error) {
-	files, err := manifests.Load(o.files, manifests.Options{
+	paths := o.files
+	if o.kustomization != "" {
+		if !manifests.HasKustomization(o.kustomization) {
+			return nil, command.Usagef("-k %s: this is not a local directory with a kustomization.yaml; specify other manifests with -f", o.kustomization)
+		}
+		paths = append(slices.Clone(paths), o.kustomization)
+	}
+	files, err := manifests.LoadContext(cmd.Context(), paths, manifests.Options{
 		Stdin: cmd.InOrStdin(), Recursive: o.recursive, Namespace: cmp.Or(o.namespace, metav1.NamespaceDefault), PriorityClasses: known,
+		Kustomize: func(ctx context.Context, dir string) ([]byte, error) {
+			o.progress.set("building the kustomization in %s", dir)
+			return kustomize.Build(ctx, dir)
+		},
+		Progress: func(file string, objects int) { o.progress.set("reading: %d objects, now in %s", objects, file) },
 	})
 	if err != nil {
 		return nil, command.Usage(err)
@@ -117,32 +136,53 @@ func (o *planFlags) read(cmd *cobra.Command, known []*schedulingv1.PriorityClass
 	return files, nil
 }
 
+// showPlanning is the planner's callback for progress.
+func (o *planFlags) showPlanning(p simulate.Progress) {
+	o.progress.set("%s: %d of %d", p.Stage, p.Done, p.Total)
+}
+
+// planInput is what a plan is made from.
+type planInput struct {
+	*simulate.Input
+	warnings []string
+	// unplanned are the objects of the files that no plan will have.
+	unplanned []simulate.Unplanned
+}
+
+// unplannedLines name the unplanned objects, for output that does not.
+func (in *planInput) unplannedLines() (lines []string) {
+	for _, u := range in.unplanned {
+		lines = append(lines, u.String())
+	}
+	return lines
+}
+
 // input puts together files, instance types and, if wanted, what the cluster has.
-func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*simulate.Input, []string, error) {
+func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) {
 	in := &simulate.Input{}
 	var warnings []string
 	var priorities []*schedulingv1.PriorityClass
 	if cluster {
 		c, err := o.connect(o.kubeconfig, o.context)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if !cmd.Flags().Changed("namespace") || o.namespace == "" {
 			o.namespace = cmp.Or(c.namespace, metav1.NamespaceDefault)
 		}
 		objects, err := live.Read(cmd.Context(), c.typed)
 		if err != nil {
-			return nil, nil, explainList(err)
+			return nil, explainList(err)
 		}
 		in, priorities, warnings = &objects.Input, objects.PriorityClasses, objects.Warnings
 	}
 	files, err := o.read(cmd, priorities)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	in.InstanceTypes, err = o.types(files)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if !cluster {
 		files.AddClasses(manifests.ClassesFor(o.driverName, files.Slices, in.InstanceTypes))
@@ -150,9 +190,9 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*simulate.Input, []
 	files.MergeInto(in)
 	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
 	if err := in.Validate(); err != nil {
-		return nil, nil, command.Usage(err)
+		return nil, command.Usage(err)
 	}
-	return in, append(warnings, files.Warnings()...), nil
+	return &planInput{in, append(warnings, files.Warnings()...), files.Unplanned}, nil
 }
 
 // simulateOptions are the flags of "simulate".
@@ -171,7 +211,7 @@ func newSimulateCommand(connect func(kubeconfig, context string) (*clients, erro
 exist and on new ones, and shows the new nodes: what they may become, the pods on them,
 their devices, and what stays unused. For a pod without a place it shows why.
 
-Deployments, StatefulSets, ReplicaSets and Jobs count as the pods that they create. Without
+Files are read as kubectl reads them. Workloads count as the pods that they create. Without
 --cluster, the DeviceClasses of the driver need not be among the files.
 
 The flags about partitions and shares are the kubelet plugin's, and describe new nodes.
@@ -179,17 +219,20 @@ The flags about partitions and shares are the kubelet plugin's, and describe new
 With policy predict, devices are those that kube-scheduler will choose. With best-fit, pods
 go where they leave least, which never costs more.
 
-The exit status is 3 if a pod has no place.`,
+The exit status is 3 if a pod has no place or an object that asks for GPUs is not
+planned, and 2 if a file is faulty or the files have no objects.`,
 		Example: `# Which nodes would these manifests need?
 apportion simulate -f manifests/ --instance-types 'p5*,g6*'
 # The same with prices, zones and CPUs of instance types in a file
 apportion simulate -f manifests/ --instance-types types.yaml --policy best-fit
+# An overlay of kustomize
+apportion simulate -k overlays/production
 # What does the cluster need for its pending pods, and for this one beside them?
 apportion simulate --cluster -f pod.yaml
 # Where would the pods of this node go? Which nodes can be removed?
 apportion simulate --cluster --drain node-7
 apportion simulate --cluster --consolidate`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		RunE: withProgress(o.progress, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	o.add(cmd, `Namespace of objects in files that name none; with --cluster the context's, otherwise "default".`)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from what the cluster has now.")
@@ -199,22 +242,28 @@ apportion simulate --cluster --consolidate`,
 }
 
 func (o *simulateOptions) run(cmd *cobra.Command) error {
-	if len(o.files) == 0 && !o.cluster {
+	if len(o.files) == 0 && o.kustomization == "" && !o.cluster {
 		return command.Usagef("nothing to simulate: specify manifests with -f, or --cluster")
 	}
-	in, warnings, err := o.input(cmd, o.cluster)
+	in, err := o.input(cmd, o.cluster)
 	if err != nil {
 		return err
 	}
-	options := simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Drain: o.drain}
+	options := simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Drain: o.drain, Progress: o.showPlanning}
 	if o.consolidate {
 		options.Consolidate = func(*corev1.Node) bool { return true }
 	}
-	plan, err := simulate.Make(cmd.Context(), in, options)
+	plan, err := simulate.Make(cmd.Context(), in.Input, options)
+	o.progress.end()
 	if err != nil {
 		return err
 	}
-	if err := warn(cmd.ErrOrStderr(), append(warnings, plan.Warnings...)); err != nil {
+	plan.Unplanned = in.unplanned
+	warnings := slices.Concat(in.warnings, plan.Warnings)
+	if o.output.value != "text" {
+		warnings = append(warnings, in.unplannedLines()...)
+	}
+	if err := warn(cmd.ErrOrStderr(), warnings); err != nil {
 		return err
 	}
 	if o.output.value == "text" {
@@ -222,7 +271,7 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 	} else {
 		err = display.PrintObject(cmd.OutOrStdout(), o.output.value, plan)
 	}
-	if err == nil && plan.Totals.NotPlaced > 0 {
+	if err == nil && plan.Totals.NotPlaced+len(plan.Unplanned) > 0 {
 		return errNotPlaced
 	}
 	return err

@@ -42,7 +42,7 @@ apportion templates
 apportion templates --instance-type p5.48xlarge --driver-version 580.95.05 --cuda-driver-version 13.0 -o yaml
 # And one of my own?
 apportion templates --types my-types.yaml --instance-type dgx-h100`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		RunE: stoppable(func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&o.instanceTypes, "instance-type", nil, "Names of instance types to show, separated by commas; all are listed if empty.")

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/userfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -41,6 +42,9 @@ func (c *Converter) readTexts(configMap string, from settings, path string) erro
 		content := texts[name]
 		if text, ok := content.(string); ok {
 			content = nil
+			if err := userfile.CheckAliases([]byte(text)); err != nil {
+				return fmt.Errorf("config %s: %w", name, err)
+			}
 			if err := yaml.Unmarshal([]byte(text), &content); err != nil {
 				return fmt.Errorf("config %s: %w", name, err)
 			}

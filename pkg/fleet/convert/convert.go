@@ -3,18 +3,15 @@
 package convert
 
 import (
-	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/userfile"
 )
 
 const convertible = "a device plugin's config, ConfigMap, DaemonSet or Helm values, a ClusterPolicy or its Helm values, a mig-parted config, a Node, a ResourceQuota or a ClusterQueue"
@@ -44,25 +41,40 @@ type Converter struct {
 
 // Read takes the documents of a file. One of a kind that it does not know is skipped with a note.
 func (c *Converter) Read(data []byte) error {
-	text := transform.NewReader(bytes.NewReader(data), unicode.BOMOverride(transform.Nop))
-	decoder, found := yaml.NewYAMLOrJSONDecoder(text, 4096), 0
-	for {
-		var document settings
-		err := decoder.Decode(&document)
-		switch {
-		case errors.Is(err, io.EOF) && found == 0:
-			return errors.New("it has no settings")
-		case errors.Is(err, io.EOF):
-			return nil
-		case err == nil && len(document) == 0:
-			continue
-		case err == nil:
-			err = c.document(document, "")
+	text, err := userfile.Text(data)
+	if err != nil {
+		return err
+	}
+	found := false
+	for d, err := range userfile.Documents(text) {
+		if err != nil {
+			return err
 		}
-		if found++; err != nil {
-			return fmt.Errorf("document %d: %w", found, err)
+		document, err := c.decode(d)
+		if err == nil && len(document) > 0 {
+			found, err = true, c.document(document, "")
+		}
+		if err != nil {
+			return fmt.Errorf("document %d: %w", d.Number, err)
 		}
 	}
+	if !found {
+		return errors.New("it has no settings")
+	}
+	return nil
+}
+
+// decode reads a document as kubectl and Helm do, with a note for what does not count there.
+func (c *Converter) decode(d userfile.Document) (document settings, err error) {
+	raw, warnings, err := d.JSON()
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range warnings {
+		c.notes.add(fmt.Sprintf("document %d", d.Number), "%s", warning)
+	}
+	err = json.Unmarshal(raw, &document)
+	return document, err
 }
 
 // document converts an object, or a file of settings. The items of a typed list have no kind.

@@ -38,6 +38,7 @@ func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	}
 	files, err := manifests.Load([]string{"-"}, manifests.Options{
 		Stdin: bytes.NewReader(q.Manifests), StdinName: "the manifests", Namespace: q.Namespace, PriorityClasses: o.PriorityClasses, Untrusted: true,
+		MayBeEmpty: true, // A question may be about a drain alone.
 	})
 	if err != nil {
 		return nil, err

@@ -112,11 +112,11 @@ func TestWhatIsRefused(t *testing.T) {
 			{"POST", api + "what-if?drain=none", "", token, 400, `no node "none"`},
 			{"POST", api + "what-if", "{apiVersion: apps/v1, kind: Deployment, metadata: {name: d}, spec: {replicas: 2000000000}}", token, 400, "at most 1000"},
 			{"POST", api + "what-if", "[&a " + strings.Repeat("x", 1e4) + strings.Repeat(", *a", 2000) + "]", token, 400, "aliases"},
-			{"POST", api + "what-if", "--- |\n [&a " + strings.Repeat("x", 1e4) + strings.Repeat(", *a", 2000) + "]", token, 400, "aliases"},
+			{"POST", api + "what-if", "--- |\n [&a " + strings.Repeat("x", 1e4) + strings.Repeat(", *a", 2000) + "]", token, 400, "not a Kubernetes object"},
 			{"POST", api + "what-if", "{apiVersion: apps/v1, kind: Deployment, metadata: {name: d}, spec: {replicas: 999, template: {spec: {containers: [" + strings.Repeat("{},", 1000) + "]}}}}", token, 400, "999 pods"},
 			{"POST", api + "what-if", pod + `{overhead: {cpu: "1e-2000000000"}}}`, token, 400, "huge exponent"},
 			{"POST", api + "what-if", strings.Repeat(pod+"{}}\n---\n", 1001), token, 400, "1000 objects"},
-			{"POST", api + "what-if", "{apiVersion: v1, kind: List, items: [{apiVersion: v1, kind: List}]}", token, 400, "a list in a list"},
+			{"POST", api + "what-if", strings.Repeat("{kind: List, items: [", 33) + strings.Repeat("]}", 33), token, 400, "lists in each other"},
 		} {
 			time.Sleep(time.Second)
 			got := ask(h, test.method, test.url, test.body, token, test.header)

@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"apportion.dev/apportion/internal/userfile"
 )
 
 // ParseCSV reads a list of fields as dcgm-exporter has them: lines of the form "name,
@@ -14,7 +16,10 @@ import (
 // each once and in the order of the file. Types and help texts are not used: known fields
 // have their own. A line with fewer than three entries is an error that names it.
 func ParseCSV(from io.Reader) (known, unknown []string, err error) {
-	file, err := io.ReadAll(from)
+	file, err := userfile.Read(from)
+	if err == nil {
+		file, err = userfile.Text(file)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the list of fields: %w", err)
 	}

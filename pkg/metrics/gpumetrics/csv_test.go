@@ -69,3 +69,17 @@ DCGM_FI_DRIVER_VERSION,        label, Driver Version
 		})
 	}
 }
+
+func TestAListSavedElsewhereKeepsAllFields(t *testing.T) {
+	const list = "DCGM_FI_DEV_SM_CLOCK, gauge, Clock.\n# A comment\nDCGM_FI_DEV_GPU_TEMP, gauge, Temperature.\n"
+	for name, text := range map[string]string{
+		"CR":              strings.ReplaceAll(list, "\n", "\r"),
+		"byte order mark": "\ufeff" + list,
+		"UTF-16":          "\xff\xfe" + strings.Join(strings.Split(list, ""), "\x00") + "\x00",
+	} {
+		known, unknown, err := ParseCSV(strings.NewReader(text))
+		if got := strings.Join(known, " "); err != nil || unknown != nil || got != "DCGM_FI_DEV_SM_CLOCK DCGM_FI_DEV_GPU_TEMP" {
+			t.Errorf("%s: %q, unknown %q, %v", name, got, unknown, err)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
+	"apportion.dev/apportion/internal/userfile"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 
@@ -94,7 +95,10 @@ func LoadFile(path string) (types []InstanceType, err error) {
 // these types only. Unknown fields are an error, as are values that would describe an impossible
 // node. The error is a single line.
 func Load(r io.Reader) ([]InstanceType, error) {
-	data, err := io.ReadAll(r)
+	data, err := userfile.Read(r)
+	if err == nil {
+		data, err = userfile.Single(data)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,25 +1,21 @@
 package manifests
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
-	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 // Options say how files are read.
@@ -33,44 +29,36 @@ type Options struct {
 	Namespace string
 	// PriorityClasses are the classes that are known besides those in the files.
 	PriorityClasses []*schedulingv1.PriorityClass
-	// Untrusted refuses input that would take a lot of memory or time to decode.
+	// Untrusted lowers the limits on memory and time, and refuses any path but "-".
 	Untrusted bool
+	// MayBeEmpty allows input without objects, which otherwise is [ErrNoObjects].
+	MayBeEmpty bool
+	// Kustomize builds the kustomization of a directory. Without it, one is an error.
+	Kustomize func(ctx context.Context, dir string) ([]byte, error)
+	// Progress, if not nil, is called for each object with its file and the number read so far.
+	Progress func(file string, objects int)
 }
 
-// Load reads files, folders and, for "-", standard input. In a folder it reads the files that end
-// in .yaml, .yml or .json, as kubectl does. Errors name the file, document and line.
+// Load reads files, patterns of files, folders and, for "-", standard input, as kubectl does. In a
+// folder it reads the files that end in .yaml, .yml or .json, unless it has a kustomization. Errors
+// name the file, document and line.
 func Load(paths []string, options Options) (*Objects, error) {
 	return LoadContext(context.Background(), paths, options)
 }
 
-// ErrNoObjects is for input that has nothing but comments and empty lists.
+// ErrNoObjects is for paths that have nothing but comments and empty lists.
 var ErrNoObjects = errors.New("no objects were read")
 
-// LoadContext is like [Load], and stops when ctx ends.
+// LoadContext is like [Load], and stops when ctx ends. A read that is blocked then stays behind until
+// it returns.
 func LoadContext(ctx context.Context, paths []string, options Options) (*Objects, error) {
 	o := &Objects{seen: map[string]string{}}
 	if options.Untrusted {
 		o.budget = &budget{}
 	}
-	for _, path := range paths {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if path == "-" {
-			if err := o.read(cmp.Or(options.StdinName, "standard input"), options.Stdin, options.Namespace); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		files, err := filesOf(path, options.Recursive)
-		if err != nil {
-			return nil, err
-		}
-		for _, file := range files {
-			if err := o.readFile(file, options.Namespace); err != nil {
-				return nil, err
-			}
-		}
+	l := &loader{into: o, options: options, repeatable: map[[sha256.Size]byte]bool{}}
+	if err := l.readAll(ctx, paths); err != nil {
+		return nil, err
 	}
 	if err := o.makePods(ctx); err != nil {
 		return nil, err
@@ -78,188 +66,134 @@ func LoadContext(ctx context.Context, paths []string, options Options) (*Objects
 	return o, o.setDefaults(options.PriorityClasses)
 }
 
-// filesOf gives the manifests that a path stands for, in the order of their names.
-func filesOf(path string, recursive bool) ([]string, error) {
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no file or directory %s", path)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read manifests: %w", err)
-	}
-	if !info.IsDir() {
-		return []string{path}, nil
-	}
-	var files []string
-	err = filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && name != path && !recursive:
-			return fs.SkipDir
-		case !entry.IsDir() && isManifest(name):
-			files = append(files, name)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read manifests: %w", err)
-	}
-	if len(files) == 0 {
-		return nil, fmt.Errorf("directory %s has no .yaml, .yml or .json file: specify another, or add --recursive to read its subdirectories", path)
-	}
-	return files, nil
+// loader reads files into Objects.
+type loader struct {
+	into    *Objects
+	options Options
+	// objects and bytes count what was read.
+	objects, bytes int
+	// repeatable are the hashes of the objects that count once however often they appear.
+	repeatable map[[sha256.Size]byte]bool
+	// hasNewerFields says that an object of a dump had unknown fields.
+	hasNewerFields bool
 }
 
-func isManifest(name string) bool {
-	switch filepath.Ext(name) {
-	case ".yaml", ".yml", ".json":
-		return true
-	}
-	return false
-}
-
-func (o *Objects) readFile(path, namespace string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("read manifests: %w", err)
-	}
-	return errors.Join(o.read(path, file, namespace), file.Close())
-}
-
-func (o *Objects) read(name string, from io.Reader, namespace string) error {
-	data, err := io.ReadAll(from)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
-	}
-	for _, d := range split(data) {
-		where := fmt.Sprintf("%s, document %d (line %d)", name, d.number, d.line)
-		if err := o.budget.document(d.text); err != nil {
-			return fmt.Errorf("%s: %w", where, err)
-		}
-		raw, err := yaml.YAMLToJSONStrict(d.text)
+func (l *loader) readAll(ctx context.Context, paths []string) error {
+	var empty []string
+	for _, path := range paths {
+		sources, err := sourcesOf(path, l.options)
 		if err != nil {
-			// Parse it again at its position in the file, to get the right line numbers.
-			_, err = yaml.YAMLToJSONStrict(append(bytes.Repeat([]byte("\n"), d.line-1), d.text...))
-			return fmt.Errorf("%s, document %d: %w", name, d.number, err)
-		}
-		if err := o.add(raw, nil, where, namespace); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// document is one document of a YAML file.
-type document struct {
-	text []byte
-	// number and line count from 1; line is the first line that is not blank or a comment.
-	number, line int
-}
-
-// split cuts a file into documents, without those that hold nothing but comments.
-func split(data []byte) []document {
-	var documents []document
-	current := document{}
-	flush := func() {
-		if current.line > 0 {
-			current.number = len(documents) + 1
-			documents = append(documents, current)
-		}
-		current = document{}
-	}
-	line := 0
-	for text := range bytes.Lines(data) {
-		line++
-		trimmed := bytes.TrimSpace(text)
-		if bytes.HasPrefix(text, []byte("---")) && (len(trimmed) == 3 || text[3] == ' ') {
-			flush()
-			continue
-		}
-		if current.line == 0 && (len(trimmed) == 0 || trimmed[0] == '#') {
-			continue
-		}
-		if current.line == 0 {
-			current.line = line
-		}
-		current.text = append(current.text, text...)
-	}
-	flush()
-	return documents
-}
-
-// add adds an object, or the items of a list. An item without a kind gets it from the list.
-func (o *Objects) add(raw []byte, listed *metav1.TypeMeta, where, namespace string) error {
-	var head struct {
-		metav1.TypeMeta `json:",inline"`
-		Metadata        struct {
-			Name         string `json:"name"`
-			GenerateName string `json:"generateName"`
-		} `json:"metadata"`
-		Items []json.RawMessage `json:"items"`
-	}
-	if err := json.Unmarshal(raw, &head); err != nil {
-		return fmt.Errorf("%s: this is not a Kubernetes object: %w", where, err)
-	}
-	if head.Kind == "" && head.APIVersion == "" && listed != nil {
-		head.TypeMeta = *listed
-	}
-	if head.Kind == "" || head.APIVersion == "" {
-		return fmt.Errorf("%s: apiVersion or kind is missing", where)
-	}
-	if kind, isList := strings.CutSuffix(head.Kind, "List"); isList {
-		if listed != nil && o.budget != nil {
-			return fmt.Errorf("%s: a list in a list: list its items directly", where)
-		}
-		items := metav1.TypeMeta{APIVersion: head.APIVersion, Kind: kind}
-		if kind == "" {
-			items = metav1.TypeMeta{}
-		}
-		for i, item := range head.Items {
-			if err := o.add(item, &items, fmt.Sprintf("%s, item %d", where, i+1), namespace); err != nil {
+		before := l.objects
+		for _, s := range sources {
+			if err := l.read(ctx, s); err != nil {
 				return err
 			}
 		}
+		if l.objects == before {
+			empty = append(empty, nameOf(path, l.options))
+		}
+	}
+	if len(empty) == 0 || l.options.MayBeEmpty {
 		return nil
 	}
-	name := head.Metadata.Name
-	if name == "" {
-		name = head.Metadata.GenerateName
+	if l.objects == 0 {
+		return fmt.Errorf("%w from %s: specify manifests, or check the command that wrote them", ErrNoObjects, strings.Join(empty, ", "))
 	}
-	if !known(head.TypeMeta) {
-		return o.addOther(head.TypeMeta, name, raw, where, namespace)
-	}
-	if err := o.budget.object(raw); err != nil {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	object, err := decode(raw, head.TypeMeta)
-	if err != nil {
-		return fmt.Errorf("%s: %s %s: %w", where, head.Kind, name, err)
-	}
-	return o.keep(object, where, namespace)
+	l.into.note("No objects were read from " + strings.Join(empty, ", "))
+	return nil
 }
 
-// decode gives the object in the newest version of its API.
-func decode(raw []byte, meta metav1.TypeMeta) (runtime.Object, error) {
-	gvk := meta.GroupVersionKind()
-	object, _, err := strict.Decode(raw, &gvk, nil)
+func (l *loader) read(ctx context.Context, s source) error {
+	text, err := s.text(ctx)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	return userfile.Objects(s.name, text, func(object userfile.Object) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := l.count(object.JSON); err != nil {
+			return fmt.Errorf("%s: %w", object.Where, err)
+		}
+		if l.options.Progress != nil {
+			l.options.Progress(s.name, l.objects)
+		}
+		return l.add(object)
+	}, l.into.note)
+}
+
+// add adds an object that is not a list.
+func (l *loader) add(object userfile.Object) error {
+	o, where := l.into, object.Where
+	if object.GroupVersionKind().Group == kustomizeGroup {
+		return fmt.Errorf(`%s: a %s is not a manifest: specify the output of "kubectl kustomize", or its directory with -k`, where, object.Kind)
+	}
+	meta, err := identify(object.JSON)
+	if err != nil {
+		return fmt.Errorf("%s: %s: %w", where, object.Kind, err)
+	}
+	name := cmp.Or(meta.Name, meta.GenerateName)
+	if !known(object.TypeMeta) {
+		return o.addOther(object.TypeMeta, name, object.JSON, where, l.options.Namespace)
+	}
+	if meta.Name != "" && l.isRepeated(object) {
+		return nil
+	}
+	decoded, unknown, err := decode(object.JSON, object.TypeMeta)
 	switch {
-	case runtime.IsNotRegisteredError(err):
-		return nil, fmt.Errorf("version %s is not known: write it in a version that the API server serves", meta.APIVersion)
-	case runtime.IsStrictDecodingError(err):
-		return nil, fmt.Errorf("%s: correct or remove what is named", strings.TrimPrefix(err.Error(), "strict decoding error: "))
 	case err != nil:
-		return nil, err
+		return fmt.Errorf("%s: %s %s: %w", where, object.Kind, name, err)
+	case unknown != "" && (meta.UID == "" || meta.ResourceVersion == ""):
+		return fmt.Errorf("%s: %s %s: %s: correct or remove what is named", where, object.Kind, name, unknown)
+	case unknown != "" && !l.hasNewerFields:
+		// An API server has accepted them, so they are of a newer version and not mistakes.
+		l.hasNewerFields = true
+		o.note(fmt.Sprintf("Unknown fields of objects from a cluster are ignored, first in %s: %s", where, unknown))
 	}
-	return newest(object)
+	if pod, isPod := decoded.(*corev1.Pod); isPod && !simulate.Pending(pod) {
+		o.notPending++
+	}
+	if meta, hasMeta := decoded.(metav1.Object); hasMeta {
+		meta.SetManagedFields(nil) // They are much of a dump.
+	}
+	return o.keep(decoded, where, l.options.Namespace)
 }
 
-// decodeInto decodes a part of an object whose kind is not in the scheme. It checks amounts, and
-// ignores unknown fields.
-func decodeInto(raw []byte, into any) error {
-	raw, err := userfile.Checked(raw, into)
-	if err != nil {
-		return err
+// identity is the metadata that is read of an object of any kind.
+type identity struct {
+	Name            string `json:"name"`
+	GenerateName    string `json:"generateName"`
+	Namespace       string `json:"namespace"`
+	UID             string `json:"uid"`
+	ResourceVersion string `json:"resourceVersion"`
+}
+
+func identify(raw []byte) (identity, error) {
+	var object struct {
+		Metadata identity `json:"metadata"`
 	}
-	return utiljson.Unmarshal(raw, into)
+	if err := utiljson.Unmarshal(raw, &object); err != nil {
+		return identity{}, explainType(err)
+	}
+	return object.Metadata, object.Metadata.check()
+}
+
+// sharedKinds are those that several files often bring along, each for its own pods.
+var sharedKinds = map[string]bool{
+	"Namespace": true, "DeviceClass": true, "PriorityClass": true, "StorageClass": true,
+	"ResourceClaimTemplate": true, "PersistentVolume": true, "PersistentVolumeClaim": true,
+}
+
+// isRepeated says whether such an object was read before, with the same content. Applying it again
+// would change nothing.
+func (l *loader) isRepeated(object userfile.Object) bool {
+	if !sharedKinds[object.Kind] {
+		return false
+	}
+	hash := sha256.Sum256(append([]byte(object.Kind), object.JSON...))
+	repeated := l.repeatable[hash]
+	l.repeatable[hash] = true
+	return repeated
 }

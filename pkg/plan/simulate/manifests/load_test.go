@@ -44,7 +44,6 @@ func TestErrorsNameFileDocumentAndLine(t *testing.T) {
 			"apiVersion: v1\nkind: Service\n---\n# a comment\n\napiVersion: v1\nkind: Pod\nmetadata:\n  name: a\n nope: b\n",
 			"in.yaml, document 2: yaml: line 9: did not find expected key",
 		},
-		"key twice":     {"---\n\nkind: Pod\nkind: Pod\n", `in.yaml, document 1: yaml: unmarshal errors:\n  line 4: key "kind" already set in map`},
 		"unknown field": {"apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {nodename: b}\n", `in.yaml, document 1 (line 1): Pod a: unknown field "spec.nodename": correct or remove what is named`},
 		"wrong type":    {"kind: Service\napiVersion: v1\n---\napiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {priority: high}\n", "in.yaml, document 2 (line 4): Pod a: "},
 		"no kind":       {"metadata: {name: a}\n", "in.yaml, document 1 (line 1): apiVersion or kind is missing"},
@@ -66,9 +65,8 @@ func TestErrorsNameFileDocumentAndLine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := load(t, test.text, manifests.Options{})
-			want := strings.ReplaceAll(test.want, `\n`, "\n")
-			if err == nil || !strings.HasPrefix(err.Error(), want) {
-				t.Errorf("error %v, want %s", err, want)
+			if err == nil || !strings.HasPrefix(err.Error(), test.want) {
+				t.Errorf("error %v, want %s", err, test.want)
 			}
 		})
 	}

@@ -39,6 +39,7 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	in.DisruptionBudgets = merge(in.DisruptionBudgets, o.DisruptionBudgets)
 	in.VolumeClaims = merge(o.VolumeClaims, in.VolumeClaims) // Applying one does not unbind it.
 	in.Pods = mergeKeeping(in.Pods, o.Pods, keepPlace)
+	o.checkNodeNames(in.Nodes)
 }
 
 // mergeClasses gives classes from the files the creation times that applying them would: of two

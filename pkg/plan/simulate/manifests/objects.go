@@ -45,6 +45,9 @@ type Objects struct {
 	budget *budget
 	// notPending counts the pods of the files that are on a node or finished.
 	notPending int
+	// notes are warnings about the files' text; moreNotes counts those beyond maxNotes.
+	notes     []string
+	moreNotes int
 }
 
 // Ignored is an object that does not matter here, or one that asks for no GPUs and whose pods cannot
@@ -58,7 +61,7 @@ type Unplanned = simulate.Unplanned
 
 // Warnings say what else there is to know about the files, in one line each.
 func (o *Objects) Warnings() []string {
-	warnings := slices.Clone(o.aboutWorkloads)
+	warnings := append(o.readingWarnings(), o.aboutWorkloads...)
 	if ignored := o.ignored(); ignored != "" {
 		warnings = append(warnings, ignored)
 	}

@@ -1,11 +1,8 @@
 package manifests
 
 import (
-	"errors"
+	"encoding/json"
 	"fmt"
-	"regexp"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // Limits for [Options.Untrusted]. A small input can expand a lot: through YAML aliases, replicas,
@@ -18,37 +15,10 @@ const (
 	itemBytes, valueBytes = 512, 32
 )
 
-// hugeQuantity matches JSON strings such as "1e-2000000000", which take hours to round.
-var hugeQuantity = regexp.MustCompile(`"[^"\w]*[0-9.]*[eE][+-]?[0-9]{5,}[^"\w]*"`)
-
 // budget counts what untrusted manifests take. A nil one allows everything.
 type budget struct{ bytes, objects int }
 
-// document is called before anything expands the document's aliases.
-func (b *budget) document(text []byte) error {
-	if b == nil {
-		return nil
-	}
-	var root yaml.Node
-	if err := yaml.Unmarshal(text, &root); err != nil {
-		return err
-	}
-	for queue := []*yaml.Node{&root}; len(queue) > 0; queue = queue[1:] {
-		n, each := queue[0], valueBytes
-		if n.Kind == yaml.SequenceNode {
-			each = itemBytes
-		}
-		if b.bytes += len(n.Value) + each*len(n.Content); b.bytes > maxDecodedBytes {
-			return errors.New("decoded, the manifests take more than 16 MiB: use fewer aliases and shorter lists")
-		}
-		if queue = append(queue, n.Content...); n.Alias != nil {
-			queue = append(queue, n.Alias)
-		}
-	}
-	return nil
-}
-
-// object is called before the object's JSON is decoded.
+// object is called once for each object, before its JSON is decoded into Go types.
 func (b *budget) object(raw []byte) error {
 	if b == nil {
 		return nil
@@ -56,8 +26,28 @@ func (b *budget) object(raw []byte) error {
 	if b.objects++; b.objects > maxObjects {
 		return fmt.Errorf("specify at most %d objects", maxObjects)
 	}
-	if value := hugeQuantity.Find(raw); value != nil {
-		return fmt.Errorf("%.40s reads as a number with a huge exponent: write another value", value)
+	var value any
+	if err := json.Unmarshal(raw, &value); err != nil {
+		return err
+	}
+	if b.bytes += decodedBytes(value); b.bytes > maxDecodedBytes {
+		return fmt.Errorf("decoded, the manifests take more than %d MiB: use fewer aliases and shorter lists", maxDecodedBytes>>20)
 	}
 	return nil
+}
+
+func decodedBytes(value any) (n int) {
+	switch value := value.(type) {
+	case string:
+		return len(value)
+	case []any:
+		for _, item := range value {
+			n += itemBytes + decodedBytes(item)
+		}
+	case map[string]any:
+		for key, entry := range value {
+			n += 2*valueBytes + len(key) + decodedBytes(entry)
+		}
+	}
+	return n
 }

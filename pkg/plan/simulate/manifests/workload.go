@@ -38,9 +38,6 @@ func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where,
 		o.harmless = append(o.harmless, Ignored{Kind: meta.Kind, Name: name})
 		return nil
 	}
-	if err := o.budget.object(raw); err != nil {
-		return fmt.Errorf("%s: %w", where, err)
-	}
 	var head struct {
 		Metadata metav1.ObjectMeta `json:"metadata"`
 	}

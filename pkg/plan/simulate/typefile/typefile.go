@@ -7,6 +7,7 @@ package typefile
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,6 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/userfile"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
@@ -150,9 +152,12 @@ func find(argument string) ([]catalog.InstanceType, error) {
 // readFile reads a file of instance types. It returns the types that the file describes or adds
 // details to, and the file's entries.
 func readFile(name string) ([]catalog.InstanceType, []entry, error) {
-	data, err := os.ReadFile(name)
+	data, err := userfile.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil, errors.New("there is no such file")
+	}
+	if err == nil {
+		data, err = userfile.Single(data)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -205,7 +210,10 @@ func readEntry(fields map[string]any) (e entry, isOwn bool, err error) {
 			delete(fields, name)
 		}
 	}
-	data, err := yaml.Marshal(taken)
+	data, err := json.Marshal(taken)
+	if err == nil {
+		data, err = userfile.Checked(data, &e)
+	}
 	if err != nil {
 		return e, false, err
 	}
@@ -217,6 +225,11 @@ func readEntry(fields map[string]any) (e entry, isOwn bool, err error) {
 		return e, false, errors.New("name is missing")
 	case e.Price < 0:
 		return e, false, fmt.Errorf("%s: price %v is negative", e.Name, e.Price)
+	}
+	for _, driver := range slices.Sorted(maps.Keys(e.VolumeLimits)) {
+		if e.VolumeLimits[driver] < 0 {
+			return e, false, fmt.Errorf("%s: the volume limit of %s is negative", e.Name, driver)
+		}
 	}
 	for i, o := range e.Offerings {
 		if err := checkOffering(o); err != nil {

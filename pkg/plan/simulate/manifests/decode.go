@@ -1,0 +1,56 @@
+package manifests
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+
+	"apportion.dev/apportion/internal/userfile"
+)
+
+// decode gives an object of the scheme in the newest version of its API. Unknown names the fields
+// that were left out, if any.
+func decode(raw []byte, meta metav1.TypeMeta) (object runtime.Object, unknown string, err error) {
+	gvk := meta.GroupVersionKind()
+	if object, err = scheme.New(gvk); err != nil {
+		return nil, "", fmt.Errorf("version %s is not known: write it in a version that the API server serves", meta.APIVersion)
+	}
+	if raw, err = userfile.Checked(raw, object); err != nil {
+		return nil, "", err
+	}
+	_, _, err = strict.Decode(raw, &gvk, object)
+	if runtime.IsStrictDecodingError(err) {
+		unknown = fmt.Sprintf("%.500s", strings.TrimPrefix(err.Error(), "strict decoding error: "))
+	} else if err != nil {
+		return nil, "", explainType(err)
+	}
+	object.GetObjectKind().SetGroupVersionKind(gvk) // An item of a typed list has none.
+	object, err = newest(object)
+	return object, unknown, err
+}
+
+// decodeInto decodes a part of an object whose kind is not in the scheme. It checks amounts, and
+// ignores unknown fields.
+func decodeInto(raw []byte, into any) error {
+	raw, err := userfile.Checked(raw, into)
+	if err != nil {
+		return err
+	}
+	return explainType(utiljson.Unmarshal(raw, into))
+}
+
+// explainType adds the way out to the most common wrong type: YAML reads true, no and 80 as other
+// things than text.
+func explainType(err error) error {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if ok && wrong.Type.Kind() == reflect.String && (wrong.Value == "bool" || wrong.Value == "number") {
+		return fmt.Errorf("%s has a %s where text is needed: put the value in quotes", wrong.Field, wrong.Value)
+	}
+	return err
+}
