@@ -130,7 +130,8 @@ func (p *Provisioner) observe(at look) (steps []Step) {
 		if !isReserved(claim) {
 			continue
 		}
-		if listed[claim.Name] = claim; p.reserved[claim.Name] == nil {
+		listed[claim.Name] = claim
+		if p.reserved[claim.Name] == nil {
 			p.reserved[claim.Name] = &launch{launchRecord: launchRecord{Name: claim.Name, Since: at.Now, Launched: claim.Is(karpenterv1.Launched)}}
 		}
 	}
@@ -245,7 +246,8 @@ func (p *Provisioner) blame(at look, l *launch, how failure) string {
 			continue
 		}
 		s := p.pauses.failed(at.Now, l, id, how, at.pending)
-		if counted[s] = true; p.pauses.until(s).After(end) {
+		counted[s] = true
+		if p.pauses.until(s).After(end) {
 			end = p.pauses.until(s)
 		}
 	}
@@ -265,7 +267,8 @@ func (l *launch) event(at look, reason Reason, what string) Event {
 	}
 	offering := l.Offering.key()
 	if l.claim != nil {
-		if offering = offeringOf(l.claim); about == nil {
+		offering = offeringOf(l.claim)
+		if about == nil {
 			about = aboutKarpenter("NodeClaim", l.Name, l.claim.UID)
 		}
 	}

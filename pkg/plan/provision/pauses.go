@@ -19,10 +19,11 @@ const (
 	forgetAfter = 24 * time.Hour
 	// freeChanges is how often a workload ends its pause by asking for something else.
 	freeChanges = 3
-	// With suspectsOfShape suspects of one shape in a namespace, all its pods of that shape are
-	// suspect, and with suspectsOfNamespace all its pods.
+	// With suspectsOfShape suspects of one shape in a namespace, all its pods of that shape are suspect.
+	// With suspectsOfNamespace, or goneOfNamespace whose pods are gone, all its pods are.
 	suspectsOfShape     = 2
-	suspectsOfNamespace = 8
+	suspectsOfNamespace = 10
+	goneOfNamespace     = 5
 )
 
 // pause is the time for which something is left out. It is stored.
@@ -98,10 +99,10 @@ func (p *pauses) ready(key offeringKey) {
 // suspectOf returns the suspect that a pod is or stands in for, nil if there is none.
 func (p *pauses) suspectOf(id identity, pending map[types.UID]*corev1.Pod) *suspect {
 	var neighbours, alike []*suspect
-	replaces := false
+	replaces, gone := false, 0
 	for _, s := range p.suspects {
 		switch {
-		case s.sameOwner(id):
+		case s.sameOwner(id), s.Pod == id.Pod:
 			return s
 		case s.Namespace != id.Namespace || s.Excused:
 			continue
@@ -109,12 +110,15 @@ func (p *pauses) suspectOf(id identity, pending map[types.UID]*corev1.Pod) *susp
 			alike, replaces = append(alike, s), replaces || pending[s.Pod] == nil
 		}
 		neighbours = append(neighbours, s)
+		if pending[s.Pod] == nil {
+			gone++
+		}
 	}
 	byEnd := func(a, b *suspect) int { return a.Until.Compare(b.Until) }
 	switch {
 	case replaces || len(alike) >= suspectsOfShape:
 		return slices.MaxFunc(alike, byEnd)
-	case len(neighbours) >= suspectsOfNamespace:
+	case len(neighbours) >= suspectsOfNamespace || gone >= goneOfNamespace:
 		return slices.MaxFunc(neighbours, byEnd)
 	}
 	return nil
@@ -157,18 +161,25 @@ func (p *pauses) failed(now time.Time, l *launch, id identity, how failure, pend
 	case s.sameShape(id) && pending[s.Pod] == nil:
 		s.Pod = id.Pod
 	}
-	if s.Excused = false; s.covers(l) {
+	s.Excused = false
+	if s.covers(l) {
 		return s
 	}
-	if s.Failures, s.Pool = s.Failures+1, ""; how == neverReady {
+	s.Failures, s.Pool = s.Failures+1, ""
+	if how == neverReady {
 		s.Pool = l.Offering.Pool
 	}
 	for _, other := range p.suspects {
-		if other != s && s.takesTurnsWith(other) {
+		switch {
+		case other == s || !s.takesTurnsWith(other):
+		case other.covers(l):
 			s.Failures = max(s.Failures, other.Failures)
+		default:
+			s.Failures = max(s.Failures, other.Failures+1)
 		}
 	}
-	if s.pause = pauseAfter(s.Failures, now); s.Failures == 1 && how != refusedNode {
+	s.pause = pauseAfter(s.Failures, now)
+	if s.Failures == 1 && how != refusedNode {
 		s.Until = now // It may be chance, and the next offering may do.
 	}
 	return s

@@ -57,7 +57,8 @@ func (s *store) read(ctx context.Context, now time.Time) error {
 			klog.FromContext(ctx).Error(err, "Pauses start from scratch", "configMap", klog.KObj(found))
 		}
 	}
-	if s.checked = now; !first {
+	s.checked = now
+	if !first {
 		return nil
 	}
 	record, err := s.provisioner.Record()
