@@ -5,6 +5,7 @@ package kwok
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,6 +37,7 @@ import (
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
@@ -56,6 +58,7 @@ type object = map[string]any
 type Rig struct {
 	*testing.T
 	dir     string
+	options Options
 	Central *cluster.Central
 	Client  kubernetes.Interface
 	Types   []*simulate.InstanceType
@@ -94,16 +97,27 @@ func (r Rig) Until(what string, done func() (bool, any)) {
 	}))
 }
 
+// Options are what differs from a plain Rig.
+type Options struct {
+	// Program is a package of the main module that takes the place of cmd/apportion-provisioner, and has its name.
+	Program string
+	// Devices may change what the driver publishes on a node. It must not change the template in place.
+	Devices func(*corev1.Node, allocator.Template) allocator.Template
+}
+
 // New starts the control plane and Karpenter, and installs the chart.
-func New(t *testing.T) Rig {
-	r := Rig{T: t}
+func New(t *testing.T) Rig { return NewWith(t, Options{}) }
+
+// NewWith is [New] with options.
+func NewWith(t *testing.T, options Options) Rig {
+	r := Rig{T: t, options: options}
 	var err error
 	r.dir, err = os.MkdirTemp("", "pr-") // short, as a cluster's folder must be
 	r.Must(err)
 	r.Central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: r.dir, Log: os.Stderr})
 	r.Must(err)
 	t.Cleanup(func() { r.Must(r.Central.Stop()) })
-	r.goTool("build", "-C", root, "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", r.dir, "./cmd/apportion-provisioner")
+	r.goTool("build", "-C", root, "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", r.dir, cmp.Or(options.Program, "./cmd/apportion-provisioner"))
 	r.goTool("build", "-C", karpenterModule, "-buildvcs=false", "-ldflags=-s -w", "-o", r.dir, "sigs.k8s.io/karpenter/kwok")
 	r.Client = kubernetes.NewForConfigOrDie(r.Central.Config)
 	r.Types, err = typefile.Load([]string{TypeFile}, typefile.Options{})
@@ -178,7 +192,11 @@ func (r Rig) playNodes() {
 		_, err := r.Client.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, []byte(kubeletStatus), metav1.PatchOptions{}, "status")
 		for _, it := range slices.Concat(r.Types, unlisted) {
 			if err == nil && it.Name == node.Labels[corev1.LabelInstanceTypeStable] {
-				_, err = workload.Publish(ctx, r.Client, it.Templates[0], node)
+				template := it.Templates[0]
+				if r.options.Devices != nil {
+					template = r.options.Devices(node, template)
+				}
+				_, err = workload.Publish(ctx, r.Client, template, node)
 			}
 		}
 		if err != nil && ctx.Err() == nil {
