@@ -88,14 +88,21 @@ func (d *draft) place(ctx context.Context, pods []*podState, search searchFunc) 
 	return left, err
 }
 
-// placeRest places the last pods anywhere, and sums up the draft.
-func (d *draft) placeRest(ctx context.Context, pods []*podState) (err error) {
-	// A pod may have an affinity for one that comes after it.
+// placeInRounds tries the pods that are left again, as a rule may wait for a pod that comes later.
+func (d *draft) placeInRounds(ctx context.Context, pods []*podState, search searchFunc) (left []*podState, err error) {
 	for before := math.MaxInt; len(pods) < before; {
 		before = len(pods)
-		if pods, err = d.place(ctx, pods, d.anywhere); err != nil {
-			return err
+		if pods, err = d.place(ctx, pods, search); err != nil {
+			return nil, err
 		}
+	}
+	return pods, nil
+}
+
+// placeRest places the last pods anywhere, and sums up the draft.
+func (d *draft) placeRest(ctx context.Context, pods []*podState) (err error) {
+	if pods, err = d.placeInRounds(ctx, pods, d.anywhere); err != nil {
+		return err
 	}
 	d.left, d.notPlaced = pods, append(d.notPlaced, pods...)
 	for _, pod := range d.notPlaced {

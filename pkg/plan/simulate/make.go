@@ -125,11 +125,7 @@ func (s *comparison) run(ctx context.Context) error {
 	if !c.pricesDiffer() {
 		return nil
 	}
-	cheaper, err := s.best.repacked(ctx)
-	if cheaper != nil && cheaper.compare(s.best) < 0 {
-		s.best = cheaper
-	}
-	return err
+	return s.repack(ctx)
 }
 
 // try makes a draft, and keeps it if it is the best so far.

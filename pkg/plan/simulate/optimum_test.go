@@ -141,8 +141,9 @@ func (p *puzzle) emptySeats() (seats []seat) {
 // optimum tries every assignment. With policy predict, a task that fits on a node that exists goes to one.
 func (p *puzzle) optimum(policy allocator.Policy) score {
 	best := score{missed: []int32{math.MaxInt32}}
-	var try func(next int, seats []seat, sofar score)
-	try = func(next int, seats []seat, sofar score) {
+	// last is the seat of the task before.
+	var try func(next, last int, seats []seat, sofar score)
+	try = func(next, last int, seats []seat, sofar score) {
 		if sofar.compare(best) >= 0 {
 			return
 		}
@@ -153,13 +154,16 @@ func (p *puzzle) optimum(policy allocator.Policy) score {
 			return
 		}
 		t, bound := p.tasks[next], false
+		if next == 0 || t != p.tasks[next-1] || len(p.nodes) > 0 {
+			last = 0 // Otherwise the two could change places, so one order is enough.
+		}
 		put := func(seats []seat, i int, price float64) bool {
-			if !p.takes(seats, i, t) {
+			if i < last || !p.takes(seats, i, t) {
 				return false
 			}
 			seats = slices.Clone(seats)
 			seats[i].tasks = append(slices.Clip(seats[i].tasks), t)
-			try(next+1, seats, score{sofar.missed, sofar.price + price})
+			try(next+1, i, seats, score{sofar.missed, sofar.price + price})
 			return true
 		}
 		for i := range seats {
@@ -176,9 +180,9 @@ func (p *puzzle) optimum(policy allocator.Policy) score {
 				put(more, len(seats), o.price)
 			}
 		}
-		try(next+1, seats, score{append(slices.Clip(sofar.missed), t.priority), sofar.price})
+		try(next+1, math.MaxInt, seats, score{append(slices.Clip(sofar.missed), t.priority), sofar.price})
 	}
-	try(0, p.emptySeats(), score{})
+	try(0, 0, p.emptySeats(), score{})
 	return best
 }
 
@@ -366,7 +370,6 @@ func TestPlansAreNearTheOptimum(t *testing.T) {
 						excess := (got.price - want.price) / got.price
 						dearer, sum, worst = dearer+1, sum+excess, max(worst, excess)
 					}
-					t.Logf("MISS seed %d: %v for %v: %+v\n%s", seed, got, want, *p, strings.Join(outline(plan), "\n"))
 				}
 				t.Logf("of %d plans, %d place fewer pods than they could and %d are dearer; %.2f %% of a price is too much on average, %.0f %% at worst",
 					cases, fewerPods, dearer, 100*sum/cases, 100*worst)

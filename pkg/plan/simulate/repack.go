@@ -31,8 +31,8 @@ type bin struct {
 	pods []*podState
 	// options are nil for a node that exists.
 	options []*launchOption
-	// name is the target's, as soon as there is one.
-	name string
+	// was is its target in the draft, nil for a bin that repacking has made.
+	was *target
 	// waste is its price less the lowest at which its pods could be had.
 	waste float64
 }
@@ -50,6 +50,7 @@ type podKind struct {
 // repacker improves one draft.
 type repacker struct {
 	*draft
+	*effort
 	kinds    map[*podState]podKind
 	position map[*podState]int
 	// domains are those of the options.
@@ -59,20 +60,45 @@ type repacker struct {
 	// next is the planner of the new draft. Before that, its allocator checks bins; checked has the answers.
 	next    *planner
 	checked map[string]int
-	work    int
 	saved   bool
 }
 
-// repacked returns a draft with cheaper node claims for the same pods, nil if it finds none.
-func (d *draft) repacked(ctx context.Context) (_ *draft, err error) {
-	r := &repacker{
-		draft: d, kinds: map[*podState]podKind{}, position: map[*podState]int{}, domains: map[*launchOption]string{},
+func (d *draft) newRepacker(used *effort) *repacker {
+	return &repacker{
+		draft: d, effort: used, kinds: map[*podState]podKind{}, position: map[*podState]int{}, domains: map[*launchOption]string{},
 		charged: maps.Clone(d.spent), checked: map[string]int{},
 	}
+}
+
+// repack replaces the best draft with cheaper ones, as far as it finds any.
+func (s *comparison) repack(ctx context.Context) error {
+	var used effort
+	cheaper, err := s.best.repacked(ctx, &used)
+	if err != nil {
+		return err
+	}
+	if cheaper != nil && cheaper.compare(s.best) < 0 {
+		s.best = cheaper
+	}
+	for s.cluster.small() {
+		if cheaper, err = s.best.withPodMoved(ctx, &used); cheaper == nil || err != nil {
+			return err
+		}
+		s.best = cheaper
+	}
+	return nil
+}
+
+// anyDomain lets bins be repacked together wherever they are.
+func anyDomain(_, _ *bin) int { return 0 }
+
+// repacked returns a draft with cheaper node claims for the same pods, nil if it finds none.
+func (d *draft) repacked(ctx context.Context, used *effort) (*draft, error) {
+	r := d.newRepacker(used)
 	fixed, movable := r.bins()
 	byDomain := func(a, b *bin) int { return cmp.Compare(r.domains[a.options[0]], r.domains[b.options[0]]) }
 	// First within domains, which is all that pods with rules can use; then the most wasteful of all.
-	for _, apart := range []func(a, b *bin) int{byDomain, func(_, _ *bin) int { return 0 }} {
+	for _, apart := range []func(a, b *bin) int{byDomain, anyDomain} {
 		slices.SortStableFunc(movable, func(a, b *bin) int { return cmp.Or(apart(a, b), cmp.Compare(b.waste, a.waste)) })
 		var all []*bin
 		for len(movable) > 0 {
@@ -102,22 +128,19 @@ func (r *repacker) bins() (fixed, movable []*bin) {
 			r.domains[o] += o.node.Labels[key] + "/"
 		}
 	}
-	byDomains := r.hasRulesBeyondHosts()
 	for _, t := range slices.Concat(r.nodes, r.nodeClaims) {
-		b := &bin{options: t.options}
+		b := &bin{options: t.options, was: t}
 		for _, placed := range t.pods {
 			b.pods = append(b.pods, placed.pod)
-		}
-		if t.node != nil {
-			b.name = t.name
 		}
 		if t.node != nil || t.options[0].price() == unknownPrice || slices.ContainsFunc(b.pods, c.tiedToNode) {
 			fixed = append(fixed, b)
 			continue
 		}
 		for _, pod := range b.pods {
-			kind := podKind{class: pod.class, rules: r.topology.Role(pod.topology), weight: t.options[0].pool().Weight}
-			if kind.rules != "" && byDomains || len(c.networkDevices.Units) > 0 {
+			role, byDomains := r.topology.Role(pod.topology)
+			kind := podKind{class: pod.class, rules: role, weight: t.options[0].pool().Weight}
+			if byDomains || len(c.networkDevices.Units) > 0 {
 				kind.domain = r.domains[t.options[0]]
 			}
 			r.kinds[pod] = kind
@@ -126,22 +149,6 @@ func (r *repacker) bins() (fixed, movable []*bin) {
 		movable = append(movable, b)
 	}
 	return fixed, movable
-}
-
-// hasRulesBeyondHosts says whether any pod spreads, attracts or repels by another label than the host name.
-func (r *repacker) hasRulesBeyondHosts() bool {
-	beyond := func(key string) bool { return key != corev1.LabelHostname }
-	for _, t := range r.nodes {
-		for _, pod := range t.running {
-			if slices.ContainsFunc(pod.Keys(), beyond) {
-				return true
-			}
-		}
-	}
-	hasAny := func(pod *podState) bool {
-		return pod.topology != nil && slices.ContainsFunc(pod.topology.Keys(), beyond)
-	}
-	return slices.ContainsFunc(r.cluster.pending, hasAny) || slices.ContainsFunc(r.cluster.daemons, func(d *daemon) bool { return hasAny(d.podState) })
 }
 
 // tiedToNode says whether a pod may have to share its node with certain others.
@@ -216,32 +223,46 @@ func (r *repacker) charge(bins []*bin, times float64) {
 
 // replay places the pods of the draft again, on their bins. One that does not fit there goes anywhere.
 func (r *repacker) replay(ctx context.Context, bins []*bin) (*draft, error) {
-	binOf := map[*podState]*bin{}
+	binOf, names := map[*podState]*bin{}, map[*bin]string{}
 	for _, b := range bins {
 		for _, pod := range b.pods {
 			binOf[pod] = b
 		}
+		if b.options == nil {
+			names[b] = b.was.name
+		}
+	}
+	if err := r.startNext(); err != nil {
+		return nil, err
 	}
 	d := &draft{planner: r.next}
+	r.next = nil
 	if _, err := d.placeNominated(ctx); err != nil {
 		return nil, err
 	}
-	left, err := d.place(ctx, r.order, func(ctx context.Context, q *currentPod) (*attempt, error) {
+	left, err := d.placeInRounds(ctx, r.order, func(ctx context.Context, q *currentPod) (*attempt, error) {
 		b := binOf[q.podState]
-		t := d.byName[b.name]
+		t := d.byName[names[b]]
 		if t == nil {
 			t = d.newNodeClaim(slices.Clone(b.options))
 			t.budget = b.options[0].price()
 		}
 		found, err := d.try(ctx, q, t, nil)
-		if found == nil && err == nil {
-			return d.anywhere(ctx, q)
+		if found != nil {
+			names[b] = t.name
 		}
-		b.name = t.name
 		return found, err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return d, d.placeRest(ctx, append(left, r.left...))
+}
+
+// startNext makes the planner of the next draft, unless there is one.
+func (r *repacker) startNext() (err error) {
+	if r.next == nil {
+		r.next, err = r.cluster.newPlanner(r.policy)
+	}
+	return err
 }

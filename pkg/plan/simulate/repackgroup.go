@@ -244,10 +244,8 @@ func (r *repacker) fitting(ctx context.Context, b *bin) (n int, err error) {
 	if n, known := r.checked[string(key)]; known {
 		return n, nil
 	}
-	if r.next == nil {
-		if r.next, err = r.cluster.newPlanner(r.policy); err != nil {
-			return 0, err
-		}
+	if err := r.startNext(); err != nil {
+		return 0, err
 	}
 	on := allocator.Target{ID: newNodeHostname, InstanceTypes: []*allocator.InstanceType{&b.options[0].InstanceType}}
 	defer r.next.alloc.Forget(on.ID)

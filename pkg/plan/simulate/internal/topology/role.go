@@ -3,17 +3,24 @@ package topology
 import (
 	"fmt"
 	"slices"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 // Role is equal for pods that have the same rules and that the same rules select, whatever other
-// labels they have. It is empty for a pod that no rule concerns.
-func (c *Cluster) Role(p *Pod) string {
+// labels they have. It is empty for a pod that no rule concerns. byDomains says that one of the rules
+// goes by another label than the host name.
+func (c *Cluster) Role(p *Pod) (role string, byDomains bool) {
 	var parts []string
+	keys := p.Keys()
 	for _, t := range slices.Concat(c.selecting(&c.selected, p), c.selecting(&c.repelling, p)) {
 		parts = append(parts, t.id)
+		for _, term := range t.terms {
+			keys = append(keys, term.key)
+		}
 	}
-	if len(parts) == 0 && !p.Constrained() {
-		return ""
+	if len(keys) == 0 {
+		return "", false
 	}
 	slices.Sort(parts)
 	for _, s := range p.spread {
@@ -25,7 +32,7 @@ func (c *Cluster) Role(p *Pod) string {
 	for _, t := range p.anti {
 		parts = append(parts, "anti "+t.id)
 	}
-	return fmt.Sprintf("%q", parts)
+	return fmt.Sprintf("%q", parts), slices.ContainsFunc(keys, func(key string) bool { return key != corev1.LabelHostname })
 }
 
 // Counts says whether the rules of an expected pod select a pod.
