@@ -267,12 +267,12 @@ func TestSpreadOpensNoNodeToLeaveItHalfUsed(t *testing.T) {
 	}
 	// Only four pods make a large node the cheaper one: 4.6 against 5.2, and 3.9 for three.
 	runPlanCases(t, map[string]planCase{
-		"two in each zone":      {[]string{replicasOf(6, "w", "whole", "", byZone)}, types, nodes(0, 6), `"price": 7.8`},
-		"four, three and three": {[]string{replicasOf(10, "w", "whole", "", byZone)}, types, nodes(1, 6), ""},
-		"101 in each zone":      {[]string{replicasOf(303, "w", "whole", "", byZone)}, types, nodes(75, 3), ""},
-		"a StatefulSet":         {[]string{strings.Replace(replicasOf(18, "w", "whole", "", byZone), "Deployment", "StatefulSet", 1)}, types, nodes(3, 6), ""},
-		"by rack":               {[]string{replicasOf(12, "w", "whole", "", spread("rack", 1))}, racks, nodes(2, 4), ""},
-		"two on each host":      {[]string{replicasOf(8, "w", "whole", "", spread(corev1.LabelHostname, 2))}, types, nodes(0, 8), ""},
+		"two in each zone":   {[]string{replicasOf(6, "w", "whole", "", byZone)}, types, nodes(0, 6), `"price": 7.8`},
+		"one zone gets four": {[]string{replicasOf(10, "w", "whole", "", byZone)}, types, nodes(1, 6), ""},
+		"101 in each zone":   {[]string{replicasOf(303, "w", "whole", "", byZone)}, types, nodes(75, 3), ""},
+		"a StatefulSet":      {[]string{strings.Replace(replicasOf(18, "w", "whole", "", byZone), "Deployment", "StatefulSet", 1)}, types, nodes(3, 6), ""},
+		"by rack":            {[]string{replicasOf(12, "w", "whole", "", spread("rack", 1))}, racks, nodes(2, 4), ""},
+		"two on each host":   {[]string{replicasOf(8, "w", "whole", "", spread(corev1.LabelHostname, 2))}, types, nodes(0, 8), ""},
 		"two apps that repel": {
 			[]string{replicasOf(3, "v", "whole", "", ruleOn("podAntiAffinity", "v", corev1.LabelHostname)), replicasOf(3, "w", "whole", "", ruleOn("podAntiAffinity", "w", corev1.LabelHostname))},
 			types, nodes(0, 6), "",
