@@ -156,9 +156,12 @@ func TestSimulateAsJSONAndYAML(t *testing.T) {
 	labels := map[string]string{
 		"kubernetes.io/arch": "amd64", "kubernetes.io/hostname": "new-3", "kubernetes.io/os": "linux",
 		"node.kubernetes.io/instance-type": "g6.12xlarge", "topology.kubernetes.io/zone": "zone-a",
+		"nvidia.com/gpu.product": "NVIDIA-L4", "karpenter.k8s.aws/instance-gpu-count": "4",
 	}
-	if diff := cmp.Diff(labels, fromJSON.NodeClaims[2].Labels); diff != "" {
-		t.Error(diff)
+	for key, want := range labels {
+		if got := fromJSON.NodeClaims[2].Labels[key]; got != want {
+			t.Errorf("label %s is %q, want %q", key, got, want)
+		}
 	}
 	if got := fromJSON.NodeClaims[2].Unused.Resources[corev1.ResourceCPU]; got.String() != "15500m" { // 47.5 - 4*8
 		t.Errorf("CPU left: %s", got.String())

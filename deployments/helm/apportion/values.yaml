@@ -12,7 +12,7 @@ image:
 # Secrets in the release's namespace for pulling the image.
 imagePullSecrets: []
 
-# Name of the DRA driver, and of the DeviceClass for GPUs. The class for MIG partitions has the same name with "mig" as its first part. With gpu.nvidia.com, manifests written for NVIDIA's own driver work unchanged.
+# Name of the DRA driver, and of the DeviceClass for GPUs. The class for MIG partitions has the same name with "mig" as its first part. With gpu.nvidia.com, manifests written for NVIDIA's own driver work, with the exceptions in docs/reference/driver.md.
 driverName: gpu.apportion.dev
 # Extended resource that pods written for the device plugin request, served with GPUs of this driver; empty turns it off. Needs the feature gate DRAExtendedResource, which is on from Kubernetes 1.36.
 extendedResourceName: nvidia.com/gpu

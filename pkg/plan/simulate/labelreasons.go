@@ -47,7 +47,7 @@ func (o *launchOption) selectorRefusal(selector *corev1.NodeSelector) string {
 	case possible && !passesUndecided:
 		return ""
 	case undecided != "":
-		return undecided
+		return o.instanceType.Label(undecided).Undecided
 	case unmet != nil && catalog.Managed(unmet.Key) && unmet.Key != CapacityTypeLabel:
 		return o.mismatch(unmet)
 	}
@@ -58,7 +58,7 @@ func (o *launchOption) selectorRefusal(selector *corev1.NodeSelector) string {
 type termMatch struct {
 	// unmet is the first requirement that cannot hold.
 	unmet *corev1.NodeSelectorRequirement
-	// undecided is the reason for the first undecided label, and needsUndecided says that the term
+	// undecided is the first undecided label, and needsUndecided says that the term
 	// fails if such labels are absent.
 	undecided      string
 	needsUndecided bool
@@ -74,9 +74,9 @@ func (o *launchOption) match(term corev1.NodeSelectorTerm) termMatch {
 		if len(values) == 0 {
 			holds = r.Operator == corev1.NodeSelectorOpNotIn || r.Operator == corev1.NodeSelectorOpDoesNotExist
 		}
-		switch reason := o.undecided[r.Key]; {
-		case reason != "":
-			m.undecided, m.needsUndecided = cmp.Or(m.undecided, reason), m.needsUndecided || !holds
+		switch {
+		case o.undecided[r.Key]:
+			m.undecided, m.needsUndecided = cmp.Or(m.undecided, r.Key), m.needsUndecided || !holds
 		case known && !holds:
 			return termMatch{unmet: &term.MatchExpressions[i]}
 		case !known || len(values) > 1:

@@ -100,16 +100,15 @@ func labelsOf(it *InstanceType, offering Offering, selected selection) map[strin
 	return labels
 }
 
-// undecidedAmong returns the reason for each label that a set has as absent only because nothing is
-// known of it.
-func (it *InstanceType) undecidedAmong(labels map[string][]string) map[string]string {
-	reasons := map[string]string{}
+// undecidedAmong returns the labels that a set has as absent only because nothing is known of them.
+func (it *InstanceType) undecidedAmong(labels map[string][]string) map[string]bool {
+	undecided := map[string]bool{}
 	for key, values := range labels {
-		if len(values) == 0 {
-			reasons[key] = it.Label(key).Undecided
+		if len(values) == 0 && it.Label(key).Undecided != "" {
+			undecided[key] = true
 		}
 	}
-	return reasons
+	return undecided
 }
 
 // split makes a set of labels for each combination of values of some keys.

@@ -32,8 +32,8 @@ type launchOption struct {
 	hints   []hint
 	// varying are the labels in which the options of its instance type differ.
 	varying []string
-	// undecided says which of its absent labels are in truth unknown, and why.
-	undecided map[string]string
+	// undecided are those of its absent labels that are in truth unknown.
+	undecided map[string]bool
 	// room is what is left of a node after DaemonSet pods.
 	room    corev1.ResourceList
 	charges []quotaCharge
@@ -165,11 +165,16 @@ func (o *launchOption) pool() NodePool {
 	return *o.instanceType.Pool
 }
 
+// size is how much of a resource its nodes have. A cloud that reserves more of it has no smaller nodes.
+func (it *InstanceType) size(name corev1.ResourceName) float64 {
+	return max(amount(it.Capacity[name]), amount(it.Allocatable[name]))
+}
+
 // compareOptions orders by the pool's weight, then by price, then the smallest first: by devices,
 // their memory, CPU and memory.
 func compareOptions(a, b *launchOption) int {
 	size := func(name corev1.ResourceName) int {
-		return cmp.Compare(amount(a.instanceType.Allocatable[name]), amount(b.instanceType.Allocatable[name]))
+		return cmp.Compare(a.instanceType.size(name), b.instanceType.size(name))
 	}
 	return cmp.Or(
 		cmp.Compare(b.pool().Weight, a.pool().Weight), cmp.Compare(a.price(), b.price()),

@@ -35,7 +35,7 @@ func (p *planner) chooseLabels(ctx context.Context, t *target) (node *corev1.Nod
 			return nil, nil, fmt.Errorf("no value of label %s suits all pods of node claim %s: give instance types the labels that their nodes have", key, t.name)
 		}
 	}
-	node, required = t.options[0].node.DeepCopy(), p.decided(t)
+	node, required = t.options[0].node.DeepCopy(), append(p.decided(t), askedGPUNames(t)...)
 	node.Name, node.Labels[corev1.LabelHostname] = t.name, t.name
 	for i, key := range keys {
 		if len(chosen[i].Values) == 0 {
@@ -53,37 +53,42 @@ func (p *planner) chooseLabels(ctx context.Context, t *target) (node *corev1.Nod
 			}
 		}
 	}
-	for _, r := range requirementsOf(t.selectors) {
-		if _, has := node.Labels[r.Key]; has && r.Operator == corev1.NodeSelectorOpIn {
-			if _, asked := t.options[0].instanceType.valuesNamingGPU(r.Key, r.Values); asked && t.options[0].instanceType.Pool == nil {
-				required = append(required, r.Key)
-			}
-		}
-	}
 	slices.Sort(required)
 	return node, slices.Compact(required), nil
 }
 
-// decided returns the labels for which the node claim rules out some of the instance type's values,
-// or that the label is absent.
+// decided returns the labels of a node claim for which it rules out some of what its instance type
+// offers: another value, or no such label.
 func (p *planner) decided(t *target) (keys []string) {
-	first, own := t.options[0], sets.New[*launchOption]()
+	first := t.options[0]
+	var kept []*launchOption
 	for _, o := range t.options {
 		if o.instanceType == first.instanceType {
-			own.Insert(o)
+			kept = append(kept, o)
 		}
 	}
-	siblings := p.cluster.siblings[first.instanceType]
-	if len(own) == len(siblings) {
-		return nil
-	}
-	for _, key := range first.varying {
-		allowed := sets.New[string]()
-		for o := range own {
-			allowed.Insert(o.valueOf(key))
+	for _, o := range p.cluster.options {
+		if o.instanceType != first.instanceType || slices.Contains(kept, o) {
+			continue
 		}
-		if _, has := first.node.Labels[key]; has && slices.ContainsFunc(siblings, func(o *launchOption) bool { return !allowed.Has(o.valueOf(key)) }) {
-			keys = append(keys, key)
+		for key := range first.node.Labels {
+			if !slices.ContainsFunc(kept, func(own *launchOption) bool { return slices.Equal(own.Labels[key], o.Labels[key]) }) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+// askedGPUNames returns the administrator's labels by which the pods of a node claim name its GPU.
+func askedGPUNames(t *target) (keys []string) {
+	first := t.options[0]
+	for _, r := range requirementsOf(t.selectors) {
+		if _, has := first.node.Labels[r.Key]; !has || r.Operator != corev1.NodeSelectorOpIn {
+			continue
+		}
+		if _, applies := first.instanceType.valuesNamingGPU(r.Key, r.Values); applies {
+			keys = append(keys, r.Key)
 		}
 	}
 	return keys
