@@ -222,7 +222,7 @@ func NoSpot(w http.ResponseWriter, request *http.Request, next http.Handler) {
 	if request.Method == http.MethodPost && strings.HasSuffix(request.URL.Path, "/nodeclaims") {
 		body, err := io.ReadAll(request.Body)
 		if err == nil && bytes.Contains(body, []byte(`"spot"`)) {
-			body = bytes.Replace(body, []byte(`"default"`), []byte(`"missing"`), 1)
+			body = bytes.Replace(body, []byte(`"name":"default"`), []byte(`"name":"missing"`), 1)
 		}
 		request.Body = io.NopCloser(bytes.NewReader(body))
 	}

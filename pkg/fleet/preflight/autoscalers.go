@@ -110,7 +110,7 @@ func (c *cluster) karpenter() []Finding {
 	}
 	const (
 		effect = " Karpenter waits for allocatable nvidia.com/gpu on a node that it has launched for such a pod. Without a device plugin the node is never initialized, and stays when it is empty until it expires, by default after 30 days."
-		remedy = "Install with provisioner.enabled=true, and keep GPUs out of these pools with a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
+		remedy = "Install with provisioner.enabled=true, and either hand these pools to the provisioner alone or give them a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
 			"Without the provisioner, keep the device plugin there, with the label " + keepNodes + " in the pool's template."
 	)
 	return append(
