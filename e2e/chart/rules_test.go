@@ -15,7 +15,12 @@ import (
 // readRules are the rules as a Prometheus without the operator reads them.
 func readRules(t *testing.T) ruleFile {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(chartDir, "rules", "apportion.yaml"))
+	return readRuleFile(t, "apportion.yaml")
+}
+
+func readRuleFile(t *testing.T, name string) ruleFile {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(chartDir, "rules", name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +59,7 @@ func knownMetrics(t *testing.T) map[string][]string {
 			cells[i] = strings.TrimSpace(cells[i])
 		}
 		// | plugin | port | metric | labels (values) | is |
-		if len(cells) == 6 && cells[1] == "plugin" {
+		if len(cells) == 6 && (cells[1] == "plugin" || cells[1] == "provisioner") {
 			labels := regexp.MustCompile(`\w+`).FindAllString(regexp.MustCompile(`\(.*?\)`).ReplaceAllString(cells[4], ""), -1)
 			known[strings.Trim(cells[3], "`")] = slices.Concat(targetLabels, labels)
 		}

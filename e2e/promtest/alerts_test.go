@@ -12,12 +12,17 @@ import (
 // expressionsOfAlerts are those of the chart's alerts, by name.
 func expressionsOfAlerts(t *testing.T) map[string]string {
 	t.Helper()
+	return expressionsIn(t, "apportion.yaml")
+}
+
+func expressionsIn(t *testing.T, name string) map[string]string {
+	t.Helper()
 	var file struct {
 		Groups []struct {
 			Rules []struct{ Alert, Expr string }
 		}
 	}
-	data, err := os.ReadFile("../../deployments/helm/apportion/rules/apportion.yaml")
+	data, err := os.ReadFile("../../deployments/helm/apportion/rules/" + name)
 	if err == nil {
 		err = yaml.Unmarshal(data, &file)
 	}

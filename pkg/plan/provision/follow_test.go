@@ -52,6 +52,15 @@ func TestThrottlingRunsToKarpentersDeadlineAndBansNothing(t *testing.T) {
 	w.after(299*time.Second, "LaunchFailed", "NodePlanned a in a")
 }
 
+func TestAPoolWhoseNodeClassIsNotReadyIsSkipped(t *testing.T) {
+	w := newWorld(t, "a")
+	w.NodePools[0].Status.Conditions = []metav1.Condition{{Type: "NodeClassReady", Status: metav1.ConditionFalse, Message: "no subnets"}}
+	w.after(0, "Misconfigured", "NoNodePlanned")
+	// Only a launch can mend this one.
+	w.NodePools[0].Status.Conditions = []metav1.Condition{{Type: "NodeRegistrationHealthy", Status: metav1.ConditionFalse}}
+	w.after(0, "NodePlanned a in a")
+}
+
 func TestTheAPIServersClockDoesNotMatter(t *testing.T) {
 	for _, behind := range []time.Duration{time.Minute, time.Hour, -time.Hour} {
 		w := newWorld(t, "a")

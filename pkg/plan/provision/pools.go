@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -155,6 +156,12 @@ func (p *poolView) inCloud(it *simulate.InstanceType) bool {
 func (p *poolView) checkUsable(types []*simulate.InstanceType) error {
 	if p.Static {
 		return errors.New("it has replicas, so Karpenter would delete every further node: remove them")
+	}
+	// Karpenter would delete its NodeClaims as if there were no capacity.
+	for _, c := range p.Status.Conditions {
+		if c.Status == metav1.ConditionFalse && (c.Type == "NodeClassReady" || c.Type == "ValidationSucceeded") {
+			return fmt.Errorf("its condition %s is False: %s", c.Type, c.Message)
+		}
 	}
 	if p.nodeClassGroup() == autoModeGroup && slices.ContainsFunc(types, func(it *simulate.InstanceType) bool { return len(it.Offerings) == 0 }) {
 		return errors.New("EKS Auto Mode does not support DRA: use Karpenter with an EC2NodeClass")

@@ -96,6 +96,9 @@ type NodePool struct {
 		Limits corev1.ResourceList `json:"limits"`
 		Weight int32               `json:"weight"`
 	} `json:"spec"`
+	Status struct {
+		Conditions []metav1.Condition `json:"conditions,omitempty"`
+	} `json:"status"`
 	// MinValues is how many values of a label a NodeClaim should allow, by the requirements. Static says
 	// that the pool has replicas. Both are read from the spec, and not written.
 	MinValues map[string]int `json:"-"`
