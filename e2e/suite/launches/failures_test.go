@@ -41,18 +41,9 @@ func failures(r *rig) {
 	scarce.UntilPods(1)
 	refused.Event("LaunchFailed", "spot is not allowed here")
 	refused.UntilPods(1)
-	refused.WantNodes("g6.4xlarge zone-b on-demand")
 	frozen.Event("TolerationRefused", "tolerations are frozen here")
 
-	// As in AKS, its node cannot lose a label.
 	protected.UntilPods(1)
-	protected.WantNodes("g6.4xlarge zone-a spot")
-	node, err := r.Client.CoreV1().Nodes().Get(r.Context(), protected.Pods()[0].Spec.NodeName, metav1.GetOptions{})
-	r.Must(err)
-	if node.Labels["apportion.dev/reserved"] == "" || node.Annotations["karpenter.sh/do-not-disrupt"] != "" {
-		r.Errorf("the protected node has %v and %v, want the label but not do-not-disrupt", node.Labels, node.Annotations)
-	}
-
 	r.reach(fenced, karpenterv1.Registered)
 	first := r.reach(large, karpenterv1.Initialized)
 	r.Until("the large pod has its turn", func() (bool, any) {
@@ -62,10 +53,19 @@ func failures(r *rig) {
 	r.pass(16 * time.Minute)
 	fenced.Event("NodeNotReady", "gpu.apportion.dev/device-plugin=active")
 	large.Event("NodeNotUsed", "no other node for 3m0s")
+	refused.WantNodes("g6.4xlarge zone-b on-demand")
+	// As in AKS, this node cannot lose a label.
+	protected.WantNodes("g6.4xlarge zone-a spot")
+	node, err := r.Client.CoreV1().Nodes().Get(r.Context(), protected.Pods()[0].Spec.NodeName, metav1.GetOptions{})
+	r.Must(err)
+	if node.Labels["apportion.dev/reserved"] == "" || node.Annotations["karpenter.sh/do-not-disrupt"] != "" {
+		r.Errorf("the protected node has %v and %v, want the label but not do-not-disrupt", node.Labels, node.Annotations)
+	}
 	r.Until("the unused machine is gone", func() (bool, any) { return len(r.NodeClaims("case=large")) == 0, nil })
 
 	r.restart()
-	if r.pass(time.Minute); len(r.NodeClaims("case=large")) > 0 {
+	r.pass(time.Minute)
+	if len(r.NodeClaims("case=large")) > 0 {
 		r.Error("the restart has ended the pause")
 	}
 	r.Kubectl("", "delete", "configmap/apportion-provisioner-pauses")
@@ -91,10 +91,10 @@ func failures(r *rig) {
 func without(r *rig) {
 	used, left := r.NewSpace("used"), r.badImage("left")
 	used.Create(used.Pod("first", "two"))
-	left.Create(left.Pod("pod", "one"))
 	r.begin("idle-again")
 	used.UntilPods(1)
 	r.Until("its node is released", func() (bool, any) { return used.Released(), nil })
+	left.Create(left.Pod("pod", "one"))
 	r.reach(left, karpenterv1.Launched)
 	r.Must(r.process.Stop(os.Kill))
 

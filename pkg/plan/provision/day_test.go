@@ -20,9 +20,9 @@ import (
 
 const day = 24 * time.Hour
 
-// cloud plays Karpenter, kube-scheduler and the workloads' controllers around a provisioner, minute by
+// site plays Karpenter, kube-scheduler and the workloads' controllers around a provisioner, minute by
 // minute. Its instance types are described with 8 CPUs and have 4, so a pod that asks for 6 never binds.
-type cloud struct {
+type site struct {
 	*world
 	minute int
 	// image says what becomes of a machine.
@@ -48,8 +48,8 @@ const (
 	fenced
 )
 
-func newCloud(t *testing.T) *cloud {
-	c := &cloud{world: newWorld(t), launches: map[string][]int{}, events: map[provision.Reason]int{}}
+func newSite(t *testing.T) *site {
+	c := &site{world: newWorld(t), launches: map[string][]int{}, events: map[provision.Reason]int{}}
 	for i := range 11 {
 		more := *c.options.InstanceTypes[0]
 		more.Name = fmt.Sprint("m", i)
@@ -66,7 +66,7 @@ func newCloud(t *testing.T) *cloud {
 }
 
 // pod adds a pod with a new UID. Its owner is a kind and a name, or nothing.
-func (c *cloud) pod(namespace, name string, milliCPU int, owner ...string) *corev1.Pod {
+func (c *site) pod(namespace, name string, milliCPU int, owner ...string) *corev1.Pod {
 	c.made++
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(fmt.Sprintf("uid-%05d", c.made))}}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "c", ResourceClaimTemplateName: new("one")}}
@@ -80,7 +80,7 @@ func (c *cloud) pod(namespace, name string, milliCPU int, owner ...string) *core
 }
 
 // every says whether it is time for a controller to act, and deletes its waiting pods then.
-func (c *cloud) every(minutes int) bool {
+func (c *site) every(minutes int) bool {
 	if c.minute%minutes != 0 {
 		return false
 	}
@@ -88,7 +88,7 @@ func (c *cloud) every(minutes int) bool {
 	return true
 }
 
-func (c *cloud) karpenter() {
+func (c *site) karpenter() {
 	for _, claim := range slices.Clone(c.NodeClaims) {
 		age, node := c.Now.Sub(claim.CreationTimestamp.Time), c.node(claim.Name)
 		empty := !slices.ContainsFunc(c.Pods, func(pod *corev1.Pod) bool { return pod.Spec.NodeName == claim.Name })
@@ -111,7 +111,7 @@ func (c *cloud) karpenter() {
 	}
 }
 
-func (c *cloud) boot(claim *karpenterv1.NodeClaim) {
+func (c *site) boot(claim *karpenterv1.NodeClaim) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: claim.Name}, Spec: corev1.NodeSpec{ProviderID: claim.Name, Taints: slices.Concat(claim.Spec.Taints, claim.Spec.StartupTaints)}}
 	node.Status.Allocatable = corev1.ResourceList{"cpu": resource.MustParse("4"), "pods": resource.MustParse("9")}
 	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
@@ -127,21 +127,21 @@ func (c *cloud) boot(claim *karpenterv1.NodeClaim) {
 	}
 }
 
-func (c *cloud) node(name string) *corev1.Node {
+func (c *site) node(name string) *corev1.Node {
 	if i := slices.IndexFunc(c.Nodes, func(n *corev1.Node) bool { return n.Name == name }); i >= 0 {
 		return c.Nodes[i]
 	}
 	return nil
 }
 
-func (c *cloud) remove(name string) {
+func (c *site) remove(name string) {
 	c.NodeClaims = slices.DeleteFunc(c.NodeClaims, func(claim *karpenterv1.NodeClaim) bool { return claim.Name == name })
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(n *corev1.Node) bool { return n.Name == name })
 	c.Slices = slices.DeleteFunc(c.Slices, func(s *resourceapi.ResourceSlice) bool { return *s.Spec.NodeName == name })
 	c.Pods = slices.DeleteFunc(c.Pods, func(pod *corev1.Pod) bool { return pod.Spec.NodeName == name })
 }
 
-func (c *cloud) schedule() {
+func (c *site) schedule() {
 	for _, node := range c.Nodes {
 		free := int64(4000)
 		for _, pod := range c.Pods {
@@ -160,8 +160,8 @@ func (c *cloud) schedule() {
 	}
 }
 
-// snapshot shares nothing with the cloud that either side changes.
-func (c *cloud) snapshot() *provision.Cluster {
+// snapshot shares nothing with the site that either side changes.
+func (c *site) snapshot() *provision.Cluster {
 	own := c.Cluster
 	own.Now, own.Nodes, own.Pods, own.NodeClaims = c.Now.Add(c.skew), nil, nil, nil
 	for _, node := range c.Nodes {
@@ -182,7 +182,7 @@ func cloneClaim(claim *karpenterv1.NodeClaim) *karpenterv1.NodeClaim {
 	return &clone
 }
 
-func (c *cloud) write(steps []provision.Step) {
+func (c *site) write(steps []provision.Step) {
 	claim := func(like *karpenterv1.NodeClaim) *karpenterv1.NodeClaim {
 		return c.NodeClaims[slices.IndexFunc(c.NodeClaims, func(claim *karpenterv1.NodeClaim) bool { return claim.Name == like.Name })]
 	}
@@ -210,12 +210,12 @@ func (c *cloud) write(steps []provision.Step) {
 }
 
 // outage says whether the provisioner is down in a minute, and else how far its next clock is off.
-type outage func(c *cloud) (down bool, skew time.Duration)
+type outage func(c *site) (down bool, skew time.Duration)
 
-func never(*cloud) (bool, time.Duration) { return false, 0 }
+func never(*site) (bool, time.Duration) { return false, 0 }
 
 // run lets time pass. workloads is called each minute.
-func (c *cloud) run(length time.Duration, workloads func(*cloud), outage outage) {
+func (c *site) run(length time.Duration, workloads func(*site), outage outage) {
 	for end := c.minute + int(length/time.Minute); c.minute < end; c.minute++ {
 		c.Now = c.Now.Add(time.Minute)
 		workloads(c)
@@ -247,7 +247,7 @@ func (w *world) must(err error) {
 }
 
 // worstDay is the largest number of a namespace's launches in any 24 hours.
-func (c *cloud) worstDay(namespace string) (most int) {
+func (c *site) worstDay(namespace string) (most int) {
 	minutes := c.launches[namespace]
 	for i, first := range minutes {
 		n, _ := slices.BinarySearch(minutes, first+24*60)
@@ -256,31 +256,31 @@ func (c *cloud) worstDay(namespace string) (most int) {
 	return most
 }
 
-func once(add func(*cloud)) func(*cloud) {
-	return func(c *cloud) {
+func once(add func(*site)) func(*site) {
+	return func(c *site) {
 		if c.minute == 0 {
 			add(c)
 		}
 	}
 }
 
-func replaced(minutes int, add func(*cloud)) func(*cloud) {
-	return func(c *cloud) {
+func replaced(minutes int, add func(*site)) func(*site) {
+	return func(c *site) {
 		if c.every(minutes) {
 			add(c)
 		}
 	}
 }
 
-func onePod(c *cloud) { c.pod("team", "pod", 6000) }
+func onePod(c *site) { c.pod("team", "pod", 6000) }
 
-func jobsPod(c *cloud) { c.pod("team", fmt.Sprint("job-", c.made), 6000, "Job", "job") }
+func jobsPod(c *site) { c.pod("team", fmt.Sprint("job-", c.made), 6000, "Job", "job") }
 
-func cronJobsPod(c *cloud) {
+func cronJobsPod(c *site) {
 	c.pod("team", fmt.Sprint("cron-", c.made), 6000, "Job", fmt.Sprint("cron-", 29_700_000+c.minute))
 }
 
-func fourPods(c *cloud) {
+func fourPods(c *site) {
 	for i := range 4 {
 		c.pod([]string{"team", "other"}[i%2], fmt.Sprint("pod-", i), 6000+i)
 	}
@@ -290,7 +290,7 @@ func fourPods(c *cloud) {
 var vainDays = map[string]struct {
 	image     image
 	squatter  corev1.PodPhase
-	workloads func(*cloud)
+	workloads func(*site)
 	most      int
 }{
 	"a type is described too large":        {workloads: once(onePod), most: 11},
@@ -300,10 +300,10 @@ var vainDays = map[string]struct {
 	"a Job's next pod before each node":    {workloads: replaced(1, jobsPod), most: 11},
 	"a CronJob's next Job":                 {workloads: replaced(5, cronJobsPod), most: 11},
 	"a bare pod is made again":             {workloads: replaced(4, onePod), most: 11},
-	"with another name":                    {workloads: replaced(9, func(c *cloud) { c.pod("team", fmt.Sprint("p", c.made), 6000) }), most: 11},
-	"with other requests":                  {workloads: replaced(9, func(c *cloud) { c.pod("team", "pod", 6000+c.made%2000) }), most: 14},
-	"with another name and other requests": {workloads: replaced(9, func(c *cloud) { c.pod("team", fmt.Sprint("p", c.made), 6000+c.made%2000) }), most: 2*5 + 9},
-	"a Deployment of five": {most: 5 + 10, workloads: once(func(c *cloud) {
+	"with another name":                    {workloads: replaced(9, func(c *site) { c.pod("team", fmt.Sprint("p", c.made), 6000) }), most: 11},
+	"with other requests":                  {workloads: replaced(9, func(c *site) { c.pod("team", "pod", 6000+c.made%2000) }), most: 14},
+	"with another name and other requests": {workloads: replaced(9, func(c *site) { c.pod("team", fmt.Sprint("p", c.made), 6000+c.made%2000) }), most: 2*5 + 9},
+	"a Deployment of five": {most: 5 + 10, workloads: once(func(c *site) {
 		for i := range 5 {
 			c.pod("team", fmt.Sprint("web-", i), 6000, "ReplicaSet", "web")
 		}
@@ -318,10 +318,10 @@ var vainDays = map[string]struct {
 var outages = map[string]outage{
 	"running": never,
 	// Each new process has a clock that is up to ten minutes ahead or behind.
-	"restarting": func(c *cloud) (bool, time.Duration) {
+	"restarting": func(c *site) (bool, time.Duration) {
 		return c.minute%13 == 12, time.Duration(c.minute*7%21-10) * time.Minute
 	},
-	"down whenever Karpenter gives up": func(c *cloud) (bool, time.Duration) {
+	"down whenever Karpenter gives up": func(c *site) (bool, time.Duration) {
 		return c.minute%20 > 2 && c.image != works && c.image != fenced || c.minute%20 > 9, 0
 	},
 }
@@ -330,7 +330,7 @@ func TestADayOfMachinesInVainIsBounded(t *testing.T) {
 	for name, test := range vainDays {
 		for state, outage := range outages {
 			t.Run(name+", "+state, func(t *testing.T) {
-				c := newCloud(t)
+				c := newSite(t)
 				c.image, c.squatter = test.image, test.squatter
 				c.run(day, test.workloads, outage)
 				machines := len(c.launches["team"]) + len(c.launches["other"])
@@ -350,7 +350,7 @@ func TestADayOfMachinesInVainIsBounded(t *testing.T) {
 func TestAWeekCostsEightMachinesADay(t *testing.T) {
 	for _, name := range []string{"a CronJob's next Job", "a bad image, and Karpenter is first"} {
 		t.Run(name, func(t *testing.T) {
-			c := newCloud(t)
+			c := newSite(t)
 			c.image = vainDays[name].image
 			c.run(7*day, vainDays[name].workloads, outages["restarting"])
 			t.Logf("%d machines", len(c.launches["team"]))
@@ -362,11 +362,11 @@ func TestAWeekCostsEightMachinesADay(t *testing.T) {
 }
 
 func TestABadPodDelaysNoOtherPod(t *testing.T) {
-	c := newCloud(t)
+	c := newSite(t)
 	c.run(5*time.Hour, replaced(7, jobsPod), never)
 	for _, namespace := range []string{"other", "team"} {
 		pod := c.pod(namespace, "good", 4000)
-		c.run(6*time.Minute, func(*cloud) {}, never)
+		c.run(6*time.Minute, func(*site) {}, never)
 		if pod.Spec.NodeName == "" {
 			t.Fatalf("the pod in %s is not bound: %v", namespace, c.launches)
 		}
@@ -379,9 +379,9 @@ func TestABadPodDelaysNoOtherPod(t *testing.T) {
 }
 
 func TestAllPodsGetTheirNodesSoonAfterOneDoes(t *testing.T) {
-	c := newCloud(t)
+	c := newSite(t)
 	c.image = karpenterWins
-	pods := once(func(c *cloud) {
+	pods := once(func(c *site) {
 		for i := range 12 {
 			c.pod([]string{"team", "other"}[i%2], fmt.Sprint("pod-", i), 4000, "Job", fmt.Sprint("job", i%4))
 		}
@@ -406,19 +406,19 @@ func TestAllPodsGetTheirNodesSoonAfterOneDoes(t *testing.T) {
 }
 
 func TestACorrectedPodDoesNotWaitOutItsPause(t *testing.T) {
-	c := newCloud(t)
+	c := newSite(t)
 	c.run(90*time.Minute, once(onePod), never)
 	c.Pods = nil
 	pod := c.pod("team", "pod", 4000)
-	if c.run(6*time.Minute, func(*cloud) {}, never); pod.Spec.NodeName == "" {
+	if c.run(6*time.Minute, func(*site) {}, never); pod.Spec.NodeName == "" {
 		t.Errorf("it is not bound: %v", c.launches)
 	}
 }
 
 func TestAWorkloadThatFillsItsMachinesIsNotPaused(t *testing.T) {
-	c := newCloud(t)
+	c := newSite(t)
 	// Two are planned for each node, and one fits.
-	c.run(30*time.Minute, once(func(c *cloud) {
+	c.run(30*time.Minute, once(func(c *site) {
 		for i := range 8 {
 			c.pod("team", fmt.Sprint("web-", i), 3000, "ReplicaSet", "web")
 		}
@@ -429,9 +429,9 @@ func TestAWorkloadThatFillsItsMachinesIsNotPaused(t *testing.T) {
 }
 
 func TestABadPodBesideGoodOnesIsPausedAllTheSame(t *testing.T) {
-	c := newCloud(t)
+	c := newSite(t)
 	var bad *corev1.Pod
-	c.run(time.Hour, once(func(c *cloud) {
+	c.run(time.Hour, once(func(c *site) {
 		bad = c.pod("team", "bad", 6000)
 		c.pod("team", "good", 1000)
 	}), never)
@@ -442,8 +442,8 @@ func TestABadPodBesideGoodOnesIsPausedAllTheSame(t *testing.T) {
 }
 
 func TestAGangGetsAllItsMachinesAtOnce(t *testing.T) {
-	c := newCloud(t)
-	c.run(day, once(func(c *cloud) {
+	c := newSite(t)
+	c.run(day, once(func(c *site) {
 		for i := range 3 {
 			c.pod("team", fmt.Sprint("rank-", i), 6000, "Job", "job").Spec.SchedulerName = "volcano"
 		}
