@@ -269,7 +269,7 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 	if o.output.value == "text" {
 		err = report.Plan(cmd.OutOrStdout(), plan)
 	} else {
-		err = display.PrintObject(cmd.OutOrStdout(), o.output.value, plan)
+		err = report.PlanObject(cmd.OutOrStdout(), o.output.value, plan)
 	}
 	if err == nil && plan.Totals.NotPlaced+len(plan.Unplanned) > 0 {
 		return errNotPlaced

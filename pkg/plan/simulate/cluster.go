@@ -35,10 +35,12 @@ type cluster struct {
 	pending  []*podState
 	classes  map[digest]*podClass
 	families map[digest]*podFamily
-	// selectorChecks are by the text of the selectors, and labelKeys by namespace.
+	// selectorChecks are by the text of the selectors.
 	selectorChecks map[string]*selectorCheck
-	labelKeys      map[string]sets.Set[string]
-	stopwatch      stopwatch
+	// namedKeys are the labels of nodes that pods name, and labelKeys the same by namespace.
+	namedKeys sets.Set[string]
+	labelKeys map[string]sets.Set[string]
+	stopwatch stopwatch
 	// work counts how often a pod was compared with a target.
 	work    int
 	daemons []*daemon
@@ -78,8 +80,8 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 	c := &cluster{
 		in: new(*in), settings: settings, volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses), warnings: in.warnings(),
 		families: map[digest]*podFamily{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
-		stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
-		classes:   map[digest]*podClass{}, hardware: map[hardwareKey]*hardware{}, departing: map[types.UID]bool{},
+		namedKeys: sets.New[string](), stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
+		classes: map[digest]*podClass{}, hardware: map[hardwareKey]*hardware{}, departing: map[types.UID]bool{},
 		topologyKeys: []string{corev1.LabelTopologyZone},
 	}
 	for _, pod := range in.Pods {

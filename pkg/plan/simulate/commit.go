@@ -77,8 +77,14 @@ func (p *planner) pin(t *target) {
 		return
 	}
 	t.labelsOf = t.options[0]
-	node := t.options[0].node.DeepCopy()
-	node.Name, node.Labels[corev1.LabelHostname] = t.name, t.name
+	node := &corev1.Node{Spec: t.labelsOf.node.Spec}
+	node.Name, node.Labels = t.name, map[string]string{}
+	for key, value := range t.labelsOf.node.Labels {
+		if p.cluster.namedKeys.Has(key) || key == corev1.LabelTopologyZone { // The others would only take memory.
+			node.Labels[key] = value
+		}
+	}
+	node.Labels[corev1.LabelHostname] = t.name
 	p.topology.Relabel(t.host, node)
 	t.pinned = true
 	p.keepOptions(t, func(o *launchOption) bool {

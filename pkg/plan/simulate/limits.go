@@ -171,6 +171,7 @@ func (c *cluster) admitKeys(namespace string, keys []string) error {
 	default:
 		c.labelKeys[namespace].Insert(added...)
 	}
+	c.namedKeys.Insert(added...)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
@@ -50,6 +51,8 @@ type podFamily struct {
 	number, classes int
 	// devices is the demand of the claims on each hardware.
 	devices map[*hardware]demand.Demand
+	// options are those that suit it, by the set of options that are large enough for a class.
+	options map[string][]*launchOption
 }
 
 // classOf finds or makes a pod's class.
@@ -94,7 +97,7 @@ func (c *cluster) familyOf(pod *podState) *podFamily {
 	}
 	key := keyOf(pod, alike)
 	if c.families[key] == nil {
-		c.families[key] = &podFamily{number: len(c.families), devices: map[*hardware]demand.Demand{}}
+		c.families[key] = &podFamily{number: len(c.families), devices: map[*hardware]demand.Demand{}, options: map[string][]*launchOption{}}
 	}
 	return c.families[key]
 }
@@ -169,22 +172,51 @@ func (c *cluster) estimate(ctx context.Context, pod *podState) (err error) {
 	if k.problem, err = p.selectorFailure(ctx, pod); err != nil {
 		return err
 	}
-	found, err := p.tryOptions(ctx, &currentPod{podState: pod}, p.newNodeClaim(nil), c.options, nil)
-	if found == nil {
+	options, err := c.optionsFor(ctx, pod)
+	if len(options) == 0 {
 		return err
 	}
+	_, k.requests = pod.claimsOn(nil, c.claims)
+	k.fractions = slices.Repeat([]float64{doesNotFit}, len(c.options))
+	k.setOptions(options)
+	return nil
+}
+
+// optionsFor returns the options on which a pod fits alone, and notes its family's demand on them.
+func (c *cluster) optionsFor(ctx context.Context, pod *podState) ([]*launchOption, error) {
+	family, t := pod.class.family, c.empty.newNodeClaim(nil)
 	claims, requests := pod.claimsOn(nil, c.claims)
-	for _, o := range found.options {
-		if k.family.devices[o.hardware] != nil {
+	needs := noderesources.NeedsOf(requests, nil)
+	// What tells the classes of a family apart only decides which options are large enough.
+	var large []*launchOption
+	key := make([]byte, (len(c.options)+7)/8)
+	for _, o := range c.options {
+		if needs.Lacking(o.room, unlimited) == nil && o.daemonRefusal(pod, t) == "" {
+			large = append(large, o)
+			key[o.index/8] |= 1 << (o.index % 8)
+		}
+	}
+	if known, is := family.options[string(key)]; is {
+		return known, nil
+	}
+	found, err := c.empty.tryOptions(ctx, &currentPod{podState: pod}, t, large, nil)
+	if err != nil {
+		return nil, err
+	}
+	var options []*launchOption
+	if found != nil {
+		options = found.options
+	}
+	for _, o := range options {
+		if family.devices[o.hardware] != nil {
 			continue
 		}
 		d := c.estimator.OfClaims(ctx, claims, o.hardware.devices)
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		}
-		k.family.devices[o.hardware] = d
+		family.devices[o.hardware] = d
 	}
-	k.requests, k.fractions = requests, slices.Repeat([]float64{doesNotFit}, len(c.options))
-	k.setOptions(found.options)
-	return nil
+	family.options[string(key)] = options
+	return options, nil
 }

@@ -243,6 +243,9 @@ func notPlacedTexts(pods []simulate.NotPlaced) []string {
 		for _, line := range Reasons(pod.Reason, pod.Candidates) {
 			text += "  " + display.Visible(line) + "\n"
 		}
+		if pod.Omitted > 0 {
+			text += fmt.Sprintf("  and %d more candidates, which \"apportion explain\" lists\n", pod.Omitted)
+		}
 		key := cmp.Or(keyOf[pod.Namespace+"/"+pod.Like], strings.ReplaceAll(text, pod.Name, ""))
 		if names[key] == nil {
 			keys, texts = append(keys, key), append(texts, text)
