@@ -181,8 +181,9 @@ bench-operator: ## Measure the operator on 200 nodes that are only objects.
 	cd e2e && go test -run '^$$' -bench . -benchtime 10x ./suite/operator
 
 .PHONY: bench-scheduler
-bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish. Takes half an hour.
-	cd bench/allocator && go run . -scheduler -short
+bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish, in 1.37 and 1.38. Takes 45 minutes.
+	cd bench/kube138 && $(GO_138) build -o $(abspath $(BIN))/ ./cmd/schedulercost
+	cd bench/allocator && go run . -scheduler -kube138 $(abspath $(BIN))/schedulercost
 	cd e2e && go run ./cmd/schedulerbench
 
 .PHONY: demo

@@ -29,6 +29,8 @@ import (
 type options struct {
 	short bool
 	run   *regexp.Regexp
+	// kube138 is the program that measures the allocator of Kubernetes 1.38, or empty.
+	kube138 string
 }
 
 func (o options) plan() measure.Plan {
@@ -63,6 +65,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	only := flags.String("run", "", "measure only rows whose name matches this regular expression")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this file")
 	ofScheduler := flags.Bool("scheduler", false, "measure what a pod costs on each node, by what nodes publish, instead of comparing allocators")
+	kube138 := flags.String("kube138", "", "with -scheduler, also measure Kubernetes 1.38 with this program, built from bench/kube138/cmd/schedulercost")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -70,7 +73,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("-run: %w", err)
 	}
-	o := options{short: *short, run: pattern}
+	o := options{short: *short, run: pattern, kube138: *kube138}
 	if _, err := fmt.Fprintf(out, "%s\nCommand: %s\n\n", machine(), strings.TrimSpace("cd bench/allocator && go run . "+strings.Join(args, " "))); err != nil {
 		return err
 	}
@@ -78,7 +81,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){command, warm, cold, bestFit, byPrice}
 	if *ofScheduler {
 		parts = parts[:0:0]
-		parts = append(parts, selectors, scheduler)
+		parts = append(parts, headline, scheduler, selectors)
 	}
 	if *profile != "" {
 		f, err := os.Create(*profile)

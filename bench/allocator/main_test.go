@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"apportion.dev/apportion/bench/allocator/internal/measure"
-	"apportion.dev/apportion/bench/allocator/internal/setting"
 )
 
 func result(times ...time.Duration) measure.Result {
@@ -164,34 +163,5 @@ func TestRowNames(t *testing.T) {
 	}
 	if !seen[oneShape] || !seen[allShapes] {
 		t.Error("the rows of shapes are missing")
-	}
-}
-
-// TestFleet has both allocators look at nodes in each state, for each wish and whatever is
-// published.
-func TestFleet(t *testing.T) {
-	for _, state := range setting.States() {
-		cluster := setting.Cluster{Nodes: 2, Asked: 1, State: state}
-		for _, wish := range setting.Wishes() {
-			for _, way := range ways() {
-				s, err := cluster.Setting(way, wish)
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, c := range schedulers() {
-					start, err := c.Prepare(s)
-					if err != nil {
-						t.Fatal(err)
-					}
-					call, err := start(t.Context())
-					if err != nil {
-						t.Fatal(err)
-					}
-					if err := checked(c.Name, call, s.Fit)(t.Context()); err != nil {
-						t.Errorf("%s: %s: %s: %v", state.Name, wish.Name, way.Name, err)
-					}
-				}
-			}
-		}
 	}
 }

@@ -2,7 +2,15 @@ module apportion.dev/apportion/bench/kube138
 
 go 1.27.3
 
+// Only bench/allocator/kubescheduler is compiled from these.
+replace (
+	apportion.dev/apportion => ../..
+	apportion.dev/apportion/bench/allocator => ../allocator
+	apportion.dev/apportion/pkg/plan/catalog/karpenter => ../../pkg/plan/catalog/karpenter
+)
+
 require (
+	apportion.dev/apportion/bench/allocator v0.0.0
 	k8s.io/api v0.38.0
 	k8s.io/dynamic-resource-allocation v0.38.0
 )
@@ -34,7 +42,7 @@ require (
 	github.com/prometheus/common v0.73.1 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/spf13/cobra v1.10.2 // indirect
-	github.com/spf13/pflag v1.0.10 // indirect
+	github.com/spf13/pflag v1.1.0 // indirect
 	github.com/x448/float16 v0.8.4 // indirect
 	go.opentelemetry.io/otel v1.48.0 // indirect
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect

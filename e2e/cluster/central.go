@@ -33,12 +33,13 @@ type Central struct {
 	// may read /readyz, /metrics and /debug/pprof/ below it.
 	Scheduler string
 
-	dir, bin  string
+	// kube is the path of the program of e2e/kube.
+	dir, kube string
 	processes []*child.Process // in the order in which they were started
 }
 
 // StartCentral starts etcd and the API server in an empty folder, and returns when the
-// server is ready. It uses the options Dir, SourceDir, BinDir and Log. Stop must be called.
+// server is ready. It uses the options Dir, SourceDir, BinDir, Kubernetes and Log. Stop must be called.
 func StartCentral(ctx context.Context, o Options, apiServerFlags ...string) (_ *Central, err error) {
 	if o, err = o.withDefaults(); err != nil {
 		return nil, err
@@ -47,14 +48,17 @@ func StartCentral(ctx context.Context, o Options, apiServerFlags ...string) (_ *
 	if err := b.folder(); err != nil {
 		return nil, err
 	}
+	if err := b.kubernetes(ctx, o.Kubernetes); err != nil {
+		return nil, err
+	}
 	for _, t := range tools() {
-		if t.name == kube || t.name == etcd {
+		if t.name == etcd {
 			if err := b.tool(ctx, t); err != nil {
 				return nil, err
 			}
 		}
 	}
-	c := &Central{dir: o.Dir, bin: o.BinDir}
+	c := &Central{dir: o.Dir, kube: filepath.Join(o.BinDir, kubeProgram(o.Kubernetes))}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Stop())
@@ -77,7 +81,7 @@ func StartCentral(ctx context.Context, o Options, apiServerFlags ...string) (_ *
 	if err != nil {
 		return nil, err
 	}
-	if err := c.start(apiServer, filepath.Join(o.BinDir, kube), append([]string{apiServer, "--etcd-servers=" + clients, "--bind-address=127.0.0.1", "--secure-port=" + port,
+	if err := c.start(apiServer, c.kube, append([]string{apiServer, "--etcd-servers=" + clients, "--bind-address=127.0.0.1", "--secure-port=" + port,
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=" + serviceRange, "--authorization-mode=RBAC", "--allow-privileged",
 		// Both need a controller manager, which makes service accounts and removes taints.
 		"--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
@@ -108,7 +112,7 @@ func (c *Central) StartScheduler(ctx context.Context) error {
 		return err
 	}
 	c.Scheduler = "https://" + ports[0]
-	return c.start(scheduler, filepath.Join(c.bin, kube), scheduler, "--kubeconfig="+c.Kubeconfig(),
+	return c.start(scheduler, c.kube, scheduler, "--kubeconfig="+c.Kubeconfig(),
 		"--authentication-kubeconfig="+c.Kubeconfig(), "--authorization-kubeconfig="+c.Kubeconfig(),
 		"--authorization-always-allow-paths=/metrics,/readyz,/debug/pprof/*", "--bind-address=127.0.0.1", "--secure-port="+port, "--leader-elect=false")
 }
@@ -116,7 +120,7 @@ func (c *Central) StartScheduler(ctx context.Context) error {
 // StartControllers starts a controller manager with nothing but the named ones.
 func (c *Central) StartControllers(names ...string) error {
 	const program = "kube-controller-manager"
-	return c.start(program, filepath.Join(c.bin, kube), program, "--kubeconfig="+c.Kubeconfig(), "--controllers="+strings.Join(names, ","),
+	return c.start(program, c.kube, program, "--kubeconfig="+c.Kubeconfig(), "--controllers="+strings.Join(names, ","),
 		"--secure-port=0", "--leader-elect=false", "--kube-api-qps=500", "--kube-api-burst=500")
 }
 
@@ -125,7 +129,7 @@ func (c *Central) Kubeconfig() string { return c.file("kubeconfig") }
 
 // RunKubectl is [Cluster.RunKubectl] for this API server.
 func (c *Central) RunKubectl(ctx context.Context, input []byte, arguments ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, kube), append([]string{"kubectl", "--kubeconfig=" + c.Kubeconfig(), "--cache-dir=" + c.file("cache")}, arguments...)...)
+	cmd := exec.CommandContext(ctx, c.kube, append([]string{"kubectl", "--kubeconfig=" + c.Kubeconfig(), "--cache-dir=" + c.file("cache")}, arguments...)...)
 	cmd.Stdin = bytes.NewReader(input)
 	return output(cmd)
 }

@@ -34,9 +34,15 @@ func main() {
 	atOnce := flag.Int("at-once", 8, "how many claims are prepared at the same time, and how many GPUs there are for them, 1 to 16")
 	dir := flag.String("dir", os.TempDir(), "where the plugin's folders are made; its disk is part of what is measured")
 	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
+	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
+	var err error
+	if *onlyOrders && *plugin != "" {
+		err = orders(ctx, *plugin, *dir)
+	} else {
+		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -98,6 +104,9 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time
 		return err
 	}
 	if err := publishing(ctx, program, dir); err != nil {
+		return err
+	}
+	if err := orders(ctx, program, dir); err != nil {
 		return err
 	}
 	return requests(ctx, program, dir, func() error {

@@ -1,6 +1,6 @@
 // Command schedulerbench measures what the real kube-scheduler pays for what nodes
-// publish: with all partitions, without, and with those for which there is room. The nodes and
-// pods are objects without kubelets.
+// publish: with all partitions, without, and with those for which there is room, in both orders.
+// The nodes and pods are objects without kubelets.
 //
 //	go run ./cmd/schedulerbench --nodes 500 --pods 200
 //
@@ -33,6 +33,8 @@ type options struct {
 	dir string
 	// only are the states and ways to measure, all if it is empty.
 	only string
+	// kubernetes is the release whose programs are run.
+	kubernetes string
 }
 
 func main() {
@@ -42,6 +44,7 @@ func main() {
 	flag.IntVar(&o.events, "events", 1, "how many claims end on full nodes while pods wait")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
 	flag.StringVar(&o.only, "run", "", "measure only rows whose names have this in them")
+	flag.StringVar(&o.kubernetes, "kubernetes", cluster.KubernetesVersion, "the release of Kubernetes, which is compiled the first time")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -57,6 +60,7 @@ func ways() []busynodes.Way {
 		{Name: "no partitions", Policy: devicemodel.Policy{NoPartitions: true}},
 		{Name: "all partitions", Unavailable: true},
 		{Name: "partitions with room"},
+		{Name: "whole GPUs first, with room", Policy: devicemodel.Policy{WholeGPUsFirst: true}},
 		{Name: "2 profiles, with room", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}}},
 	}
 }
@@ -66,7 +70,7 @@ func run(ctx context.Context, o options) error {
 		return errors.New("--nodes, --pods and --events must be at least 1, and there must be as many nodes and pods as events")
 	}
 	fmt.Printf("kube-scheduler %s, %d nodes of 8 H100, %d pods that want one GPU each, %d claims end on full nodes; %s/%s, %d CPUs\n\n",
-		cluster.KubernetesVersion, o.nodes, o.pods, o.events, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
+		o.kubernetes, o.nodes, o.pods, o.events, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "nodes\tpublished\tCPU seconds\tratio\tattempts\tCPU ms an attempt\tslices written")
 	for _, full := range []bool{false, true} {
@@ -105,7 +109,7 @@ func measure(ctx context.Context, o options, way busynodes.Way, full bool) (_ re
 	if err != nil {
 		return result{}, err
 	}
-	central, err := cluster.StartCentral(ctx, cluster.Options{Dir: dir, Log: os.Stderr})
+	central, err := cluster.StartCentral(ctx, cluster.Options{Dir: dir, Kubernetes: o.kubernetes, Log: os.Stderr})
 	if err != nil {
 		return result{}, errors.Join(err, os.RemoveAll(dir))
 	}

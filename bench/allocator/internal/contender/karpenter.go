@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/karpenter/pkg/scheduling/dynamicresources"
 
 	"apportion.dev/apportion/bench/allocator/internal/setting"
+	"apportion.dev/apportion/bench/allocator/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/catalog/karpenter"
 )
 
@@ -127,7 +128,7 @@ func nodeClaims(s setting.Setting, types []*cloudprovider.InstanceType) []nodeCl
 // classReader has all that Karpenter's allocator reads from an API server, at no cost.
 type classReader struct {
 	client.Client
-	classes classLister
+	classes kubescheduler.Classes
 }
 
 func (r classReader) Get(_ context.Context, key client.ObjectKey, object client.Object, _ ...client.GetOption) error {

@@ -5,7 +5,9 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/bench/allocator/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/busynodes"
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
@@ -19,8 +21,42 @@ type State struct {
 	Room bool
 }
 
-// States returns the states that are measured.
-func States() []State {
+// Case is a claim on nodes in some state.
+type Case struct {
+	State State
+	Wish  Wish
+}
+
+// Name is a few words for a table.
+func (c Case) Name() string { return c.State.Name + ": " + c.Wish.Name }
+
+// heldWhole is a node of which claims hold the first GPUs, as kube-scheduler gives them out.
+func heldWhole(gpus int) []busynodes.Use {
+	uses := make([]busynodes.Use, busynodes.GPUs)
+	for i := range gpus {
+		uses[i].Whole = true
+	}
+	return uses
+}
+
+// amongBusy is a node with some GPUs held, in a cluster that is seven eighths full.
+func amongBusy(gpus int) State {
+	return State{Name: fmt.Sprintf("%d of 8 held", gpus), Uses: heldWhole(gpus), Others: heldWhole(7), Room: gpus < busynodes.GPUs}
+}
+
+// idle is a cluster without claims.
+func idle() State {
+	return State{Name: "idle cluster", Uses: heldWhole(0), Others: heldWhole(0), Room: true}
+}
+
+// Headline is one GPU on a node with 0, 4 or 7 of 8 held, in a cluster that is seven eighths full.
+func Headline() []Case {
+	gpu := Wishes()[0]
+	return []Case{{amongBusy(0), gpu}, {amongBusy(4), gpu}, {amongBusy(7), gpu}}
+}
+
+// OtherCases are other claims in that cluster, and other clusters.
+func OtherCases() []Case {
 	whole := busynodes.Use{Whole: true}
 	shares := busynodes.Use{Shares: []resource.Quantity{resource.MustParse("30Gi"), resource.MustParse("40Gi")}}
 	small := busynodes.Use{}
@@ -28,19 +64,13 @@ func States() []State {
 		small.Partitions = append(small.Partitions, busynodes.Partition{Profile: "1g.10gb", Start: start})
 	}
 	large := busynodes.Use{Partitions: []busynodes.Partition{{Profile: "3g.40gb", Start: 0}, {Profile: "3g.40gb", Start: 4}}}
-	of := func(uses ...busynodes.Use) []busynodes.Use {
-		return append(uses, make([]busynodes.Use, busynodes.GPUs-len(uses))...)
-	}
-	full := of(whole, whole, whole, whole, whole, whole, whole, whole)
-	half, mixed := of(whole, whole, whole, whole), of(whole, whole, shares, shares, small, large)
-	allMixed := of(whole, whole, whole, shares, shares, small, small, large)
-	return []State{
-		{Name: "free", Uses: of(), Others: of(), Room: true},
-		{Name: "free among full ones", Uses: of(), Others: full, Room: true},
-		{Name: "half full", Uses: half, Others: half, Room: true},
-		{Name: "full", Uses: full, Others: full},
-		{Name: "half full, mixed", Uses: mixed, Others: mixed, Room: true},
-		{Name: "full, mixed", Uses: allMixed, Others: allMixed},
+	uses := []busynodes.Use{whole, whole, whole, shares, shares, small, small, large}
+	mixed := State{Name: "full, mixed", Uses: uses, Others: uses}
+	wishes := Wishes()
+	gpu, share, partition, all := wishes[0], wishes[1], wishes[2], wishes[3]
+	return []Case{
+		{amongBusy(0), share}, {amongBusy(0), partition}, {amongBusy(0), all},
+		{amongBusy(8), gpu}, {amongBusy(8), partition}, {mixed, gpu}, {idle(), gpu},
 	}
 }
 
@@ -64,8 +94,7 @@ func Wishes() []Wish {
 		{"GPU", Request("gpu", GPUs, 1)},
 		{"share", share},
 		{"partition", partition},
-		// kube-scheduler makes this claim for nvidia.com/gpu: 1.
-		{"nvidia.com/gpu", Request("container-0-request-0", GPUs, 1)},
+		{"8 GPUs", Request("gpu", GPUs, busynodes.GPUs)},
 	}
 }
 
@@ -84,7 +113,7 @@ func (c Cluster) Setting(way busynodes.Way, wish Wish) (Setting, error) {
 	}
 	names := make([]string, c.Nodes)
 	for i := range names {
-		names[i] = fmt.Sprintf("node-%d", i)
+		names[i] = busyNodeName(i)
 	}
 	s := Setting{Classes: Classes(), Claims: []*resourceapi.ResourceClaim{Claim("pod", wish.Request)}, Allocated: busynodes.NewAllocated()}
 	uses, others := way.Uses(c.State.Uses), way.Uses(c.State.Others)
@@ -101,11 +130,43 @@ func (c Cluster) Setting(way busynodes.Way, wish Wish) (Setting, error) {
 	return s, nil
 }
 
+// ForKubeScheduler is [Cluster.Setting] with the allocations as claims have them, which every release
+// of Kubernetes can read.
+func (c Cluster) ForKubeScheduler(way busynodes.Way, wish Wish) (kubescheduler.Cluster, error) {
+	s, err := Cluster{Nodes: c.Asked, Asked: c.Asked, State: c.State}.Setting(way, wish)
+	if err != nil {
+		return kubescheduler.Cluster{}, err
+	}
+	inventory, err := busynodes.Inventory()
+	if err != nil {
+		return kubescheduler.Cluster{}, err
+	}
+	cluster := kubescheduler.Cluster{Name: way.Name, Classes: s.Classes, Nodes: s.Nodes, Slices: s.Slices, Pods: s.Pods(64), Fit: s.Fit}
+	// Without a name, the results have only what follows the node's name in that of a pool.
+	asked, others := way.Results("", inventory, way.Uses(c.State.Uses)), way.Results("", inventory, way.Uses(c.State.Others))
+	for i := range c.Nodes {
+		results := others
+		if i < c.Asked {
+			results = asked
+		}
+		for _, result := range results {
+			result.Pool = busyNodeName(i) + result.Pool
+			if len(result.ConsumedCapacity) > 0 {
+				result.ShareID = new(types.UID(fmt.Sprint(len(cluster.Held))))
+			}
+			cluster.Held = append(cluster.Held, result)
+		}
+	}
+	return cluster, nil
+}
+
+func busyNodeName(i int) string { return fmt.Sprintf("node-%d", i) }
+
 // RealNode is one free node of 8 H100 as the driver publishes it, and the wish of that name.
 func RealNode(wish string) (Setting, error) {
 	for _, w := range Wishes() {
 		if w.Name == wish {
-			return Cluster{Nodes: 1, Asked: 1, State: States()[0]}.Setting(busynodes.Way{}, w)
+			return Cluster{Nodes: 1, Asked: 1, State: idle()}.Setting(busynodes.Way{}, w)
 		}
 	}
 	return Setting{}, fmt.Errorf("there is no wish %q", wish)
