@@ -32,6 +32,8 @@ type doctorOptions struct {
 	driverRoot string
 	// neighbours is what readCluster has found beside the GPUNodes.
 	neighbours doctor.Warnings
+	// schedulerCost follows the report of a large cluster.
+	schedulerCost string
 }
 
 func newDoctorCommand(s surroundings) *cobra.Command {
@@ -42,6 +44,7 @@ func newDoctorCommand(s surroundings) *cobra.Command {
 		Long: `Prints the cluster's GPUNodes, and each node's problems. It also checks the plugin's pods,
 because a plugin that has died cannot update its GPUNode. With --local it asks the plugin on
 this node, or reads the hardware if the plugin does not answer, and needs no API server.
+A large cluster is also told what its partitions cost kube-scheduler, and what to set.
 
 The exit status is 3 if a node with GPUs is not ready.`,
 		Example: `# All nodes
@@ -58,7 +61,7 @@ apportion doctor --local`,
 				return err
 			}
 			text, ready := o.neighbours.Report(nodes)
-			if _, err := io.WriteString(cmd.OutOrStdout(), text); err != nil || ready {
+			if _, err := io.WriteString(cmd.OutOrStdout(), text+o.schedulerCost); err != nil || ready {
 				return err
 			}
 			return errNotReady
@@ -115,6 +118,11 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 	}
 	if len(gpuNodes) == 0 {
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
+	}
+	if len(args) == 0 {
+		if o.schedulerCost, err = doctor.SchedulerCost(cmd.Context(), c.typed, o.driver.Name, gpuNodes); err != nil {
+			warnings = append(warnings, "What partitions cost kube-scheduler was not checked: "+err.Error())
+		}
 	}
 	return gpuNodes, warn(cmd.ErrOrStderr(), warnings)
 }

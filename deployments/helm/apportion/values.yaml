@@ -49,7 +49,7 @@ partitions:
   replicas: []
   # Publish partitions even while claims leave no room for them. Set it if Kueue queues jobs with partitions or cluster-autoscaler adds nodes for them; docs/guides/large-clusters.md has what it costs kube-scheduler.
   publishUnavailable: false
-  # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time from Kubernetes 1.38 on. A request that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
+  # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
   wholeGPUsFirst: false
 # Shares of GPUs and of partitions.
 sharing:

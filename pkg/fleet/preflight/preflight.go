@@ -59,6 +59,7 @@ const (
 	OtherSchedulers   Name = "other-schedulers"
 	Preemption        Name = "preemption"
 	Quotas            Name = "quotas"
+	SchedulerCost     Name = "scheduler-cost"
 )
 
 type check struct {
@@ -94,6 +95,7 @@ var checks = []check{
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods}},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}},
+	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true},
 }
 
 // Names returns the names of all checks, in the order in which they run.

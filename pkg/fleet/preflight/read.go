@@ -146,6 +146,9 @@ func (r *reader) readDRA(ctx context.Context, driver string) {
 		options := metav1.ListOptions{FieldSelector: resourceapi.ResourceSliceSelectorDriver + "=" + name, Limit: slicePageSize}
 		r.ok(ResourceSlices, each(ctx, api.ResourceSlices().List, options, func(slice *resourceapi.ResourceSlice) error {
 			pools.add(slice)
+			if slice.Spec.Driver == driver {
+				r.published.Add(slice)
+			}
 			return nil
 		}))
 	}

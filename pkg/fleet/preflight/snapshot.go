@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
 )
 
 // Source is something that is read from the cluster.
@@ -55,6 +56,8 @@ type Snapshot struct {
 	Classes    []resourceapi.DeviceClass
 	// Pools are those of this driver and of NVIDIA's DRA driver.
 	Pools []Pool
+	// published is what the slices under the name of this driver cost kube-scheduler.
+	published schedulercost.Tally
 	// Autoscaler is true if cluster-autoscaler has written its status.
 	Autoscaler bool
 

@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/client-go/kubernetes"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
+)
+
+// slicePageSize keeps an answer of the API server to some megabytes.
+const slicePageSize = 100
+
+// SchedulerCost returns a paragraph to follow the report, with what a driver's partitions cost
+// kube-scheduler and what to set. It is empty for a cluster that is small or set well. nodes are all
+// GPUNodes; only if they have many GPUs are the cluster's version and its ResourceSlices read.
+func SchedulerCost(ctx context.Context, client kubernetes.Interface, driver string, nodes []fleet.GPUNode) (string, error) {
+	gpus := 0
+	for _, node := range nodes {
+		gpus += int(node.Status.GPUs)
+	}
+	if gpus < schedulercost.LargeGPUs {
+		return "", nil
+	}
+	version, err := client.Discovery().ServerVersion()
+	if err != nil {
+		return "", fmt.Errorf("read the cluster's version: %w", err)
+	}
+	var tally schedulercost.Tally
+	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, driver).String(), Limit: slicePageSize}
+	for more := true; more; more = options.Continue != "" {
+		page, err := client.ResourceV1().ResourceSlices().List(ctx, options)
+		if err != nil {
+			return "", fmt.Errorf("list ResourceSlices: %w", err)
+		}
+		for i := range page.Items {
+			tally.Add(&page.Items[i])
+		}
+		options.Continue = page.Continue
+	}
+	advice, costly := schedulercost.Advise(version.GitVersion, tally.Nodes())
+	if !costly {
+		return "", nil
+	}
+	return fmt.Sprintf("\nkube-scheduler\n  %s\n  Nodes: %s\n  %s\n", advice.Cost, display.Line(display.Some(advice.Nodes, 3)), advice.Remedy), nil
+}

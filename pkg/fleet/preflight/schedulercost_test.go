@@ -1,0 +1,73 @@
+package preflight
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/version"
+)
+
+func TestTheSchedulersCostBeforeTheInstallation(t *testing.T) {
+	const (
+		hopper         = "nvidia.com/mig.capable=true,nvidia.com/gpu.family=hopper"
+		upgrade, order = "upgrade to Kubernetes 1.38", "Set partitions.wholeGPUsFirst=true"
+	)
+	for _, tc := range []struct {
+		name, version string
+		nodes         int
+		labels        string
+		gateOff       string
+		// want is in the remedy, or empty for no finding.
+		want string
+	}{
+		{"1.37", "v1.37.2", 100, hopper, "", upgrade},
+		{"1.38", "v1.38.0", 100, hopper, "", order},
+		{"small", "v1.37.2", 60, hopper, "", ""},
+		{"no partitions before 1.36", "v1.35.3", 100, hopper, "", ""},
+		{"the gate of partitions is off", "v1.37.2", 100, hopper, gatePartitions, ""},
+		{"the gate of shares is off", "v1.37.2", 100, hopper, gateShares, order},
+		{"no MIG", "v1.37.2", 100, "nvidia.com/mig.capable=false,nvidia.com/gpu.family=ada-lovelace", "", ""},
+		{"an A100 stays whole", "v1.37.2", 100, "nvidia.com/mig.capable=true,nvidia.com/gpu.family=ampere", "", ""},
+		{"replicas stay whole", "v1.37.2", 100, hopper + ",nvidia.com/gpu.replicas=4,nvidia.com/gpu.count=8", "", ""},
+		{"an administrator's partitions", "v1.37.2", 100, hopper + ",nvidia.com/gpu.product=NVIDIA-H100-80GB-HBM3-MIG-1g.10gb", "", ""},
+		{"only the product", "v1.38.0", 100, "nvidia.com/gpu.product=NVIDIA-H100-80GB-HBM3", "", order},
+		{"GKE", "v1.38.0-gke.1", 100, "cloud.google.com/gke-accelerator=nvidia-h100-mega-80gb", "", order},
+		{"GKE's RTX", "v1.38.0-gke.1", 100, "cloud.google.com/gke-accelerator=nvidia-rtx-pro-6000", "", order},
+		{"GKE's A100", "v1.38.0-gke.1", 100, "cloud.google.com/gke-accelerator=nvidia-tesla-a100", "", ""},
+		{"Karpenter", "v1.38.0", 100, "karpenter.k8s.aws/instance-gpu-name=b200", "", order},
+		{"an unknown product", "v1.37.2", 100, "", "", ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s, o := state{}.snapshot(t)
+			s.Version, s.Gates = version.Info{GitVersion: tc.version}, map[string]bool{gatePartitions: true, gateShares: true}
+			s.Gates[tc.gateOff] = false
+			nodeLabels, err := labels.ConvertSelectorToLabelsMap(tc.labels)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range tc.nodes {
+				s.Nodes = append(s.Nodes, corev1.Node{
+					ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("node-", i), Labels: nodeLabels},
+					Status:     corev1.NodeStatus{Allocatable: corev1.ResourceList{gpuResource: resource.MustParse("8")}},
+				})
+			}
+			r := Check(s, o)
+			found := slices.DeleteFunc(r.Findings, func(f Finding) bool { return f.Check != SchedulerCost })
+			if tc.want == "" {
+				if !slices.Contains(r.Passed, SchedulerCost) {
+					t.Errorf("the check did not pass: %+v", found)
+				}
+				return
+			}
+			if len(found) != 1 || found[0].Severity != Warning || found[0].Count != tc.nodes || !strings.Contains(found[0].Remedy, tc.want) {
+				t.Errorf("got %+v, want a warning about %d nodes with %q", found, tc.nodes, tc.want)
+			}
+		})
+	}
+}
