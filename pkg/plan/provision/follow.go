@@ -219,17 +219,22 @@ func (p *Provisioner) othersStart(now time.Time, l *launch) bool {
 	return false
 }
 
-// finish ends the launch of a node that is ready. Only the plan's pods count: others may have ended, or
-// tolerate everything and be on every node.
+// finish ends the launch of a node that is ready. Only the plan's pods make it a success: others may
+// have ended, or tolerate everything and be on every node.
 func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
 	release := Step{Release: l.claim, Event: Event{NodeReleased, "Node " + node.Name + " is open to all pods", aboutKarpenter("NodeClaim", l.Name, l.claim.UID)}}
 	if hasTaint(node, ReservedTaint) {
 		release.Untaint, release.Taint = node, ReservedTaint
 	}
+	taken := false
 	for _, pod := range at.Pods {
-		if pod.Spec.NodeName == node.Name && l.awaits(pod) {
+		switch {
+		case pod.Spec.NodeName != node.Name:
+		case l.awaits(pod):
 			l.Used = true
 			release.Bound++
+		case usesDevices(pod):
+			taken = true
 		}
 	}
 	if l.Failed {
@@ -245,6 +250,8 @@ func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
 		if len(l.Pods) > 0 {
 			return []Step{{Event: p.notUsed(at, l, refusedNode, "got only some of its pods: compare its instance type with what kube-scheduler says")}, release}
 		}
+	case waiting && taken:
+		return []Step{{Event: p.notUsed(at, l, missedNode, "got none of its pods, but another with a claim that tolerates its taints")}, release}
 	case waiting:
 		if lacks := p.lacks(at, l.claim, node); lacks != "" {
 			return l.giveUp(p.notReady(at, l, "is no longer ready: "+lacks))
@@ -257,6 +264,12 @@ func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
 		}
 	}
 	return []Step{release}
+}
+
+// usesDevices says whether a pod is a reason to keep a node with GPUs.
+func usesDevices(pod *corev1.Pod) bool {
+	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	return !ended && !simulate.EndsWithNode(pod) && (len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil)
 }
 
 func hasTaint(node *corev1.Node, key string) bool {

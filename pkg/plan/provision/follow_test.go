@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/internal/compat/samples"
@@ -194,6 +195,15 @@ func TestANodeWhosePodIsNoLongerNamedIsNotDeleted(t *testing.T) {
 	w.restart()
 	w.after(0, "admit b")
 	w.after(2*time.Minute, "NodeNotUsed", released)
+}
+
+func TestANodeThatAnotherPodsClaimTookStaysAndItsOwnPodGetsTheNext(t *testing.T) {
+	w := newWorld(t, "a")
+	w.after(0, "NodePlanned a in a")
+	w.initialize()
+	w.addTenant("b")
+	w.Pods[1].Spec.NodeName, w.Nodes[0].Status.Allocatable["pods"] = "node", resource.MustParse("1")
+	w.after(2*time.Minute, "NodeNotUsed", released, "NodePlanned a in a")
 }
 
 func TestAPodThatIsBoundElsewhereIsNoFailure(t *testing.T) {

@@ -142,7 +142,7 @@ const (
 	neverReady failure = iota
 	// refusedNode: the node was there, and the pod's scheduler did not take it.
 	refusedNode
-	// missedNode: the pod or the node went away first.
+	// missedNode: the pod or the node went away first, or another pod took the node.
 	missedNode
 )
 
