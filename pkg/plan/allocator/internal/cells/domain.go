@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 )
 
 type pointKind int
@@ -162,11 +163,11 @@ func (a *axis) openPoints() []point {
 		a.addBetween(low, math.MaxInt64)
 	}
 	example := "other"
-	if a.key == corev1.LabelHostname {
+	if a.key == corev1.LabelHostname && len(a.thresholds) == 0 { // With thresholds, requirements name the example.
 		example = NewNodeName
 	}
-	for slices.Contains(a.mentioned, example) {
-		example += "-other"
+	for n, word := 2, example; a.mentions(example); n++ {
+		example = word + "-" + strconv.Itoa(n)
 	}
 	a.open = append(a.open, point{kind: other, text: example})
 	if a.key != corev1.LabelHostname {
@@ -175,17 +176,23 @@ func (a *axis) openPoints() []point {
 	return a.open
 }
 
-// addBetween adds the integers between low and high, if there are any. The example gets leading
-// zeros if a selector mentions its plain form.
+// mentions needs a.mentioned to be sorted.
+func (a *axis) mentions(text string) bool {
+	_, found := slices.BinarySearch(a.mentioned, text)
+	return found
+}
+
+// addBetween adds the integers between low and high, if a label can have one that no selector
+// mentions. The example gets leading zeros if a selector mentions its plain form.
 func (a *axis) addBetween(low, high int64) {
-	if high-low < 2 {
-		return
+	for n := low; n < high-1; n++ {
+		for example := strconv.FormatInt(n+1, 10); len(example) <= content.LabelValueMaxLength; example = "0" + example {
+			if !a.mentions(example) {
+				a.open = append(a.open, point{kind: between, text: example, low: low, high: high})
+				return
+			}
+		}
 	}
-	example := strconv.FormatInt(low+1, 10)
-	for slices.Contains(a.mentioned, example) {
-		example = "0" + example
-	}
-	a.open = append(a.open, point{kind: between, text: example, low: low, high: high})
 }
 
 // describe turns points into requirements that allow all of want and none of avoid; points
