@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"apportion.dev/apportion/internal/display"
 )
@@ -286,7 +287,11 @@ func (s missingPods) pods(r *reading) (pods []*corev1.Pod) {
 			ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Labels: union(s.template.Labels), Annotations: s.template.Annotations, OwnerReferences: owner},
 			Spec:       s.template.Spec, Status: corev1.PodStatus{Phase: corev1.PodPending},
 		}
-		if s.each(i, pod); exists[pod.Name] {
+		s.each(i, pod)
+		if len(pod.Name) > len(r.Name)+validation.DNS1123SubdomainMaxLength {
+			r.fail("the name of its part %.20q... is too long for the names of pods: shorten it", s.role)
+		}
+		if exists[pod.Name] {
 			continue
 		}
 		for _, key := range revisionLabels {

@@ -54,6 +54,10 @@ func (w *llmWorkload) merge(patch *llmWorkload) {
 
 // llmInferenceService has the pods that serve the model, without those of its router.
 func llmInferenceService(r *reading, o *llmObject) []podSet {
+	if r.Annotations[kserveGroup+"/exp-dra-device-class"] != "" {
+		r.unknown = "its claims come from experimental annotations: specify resourceClaims in its template instead"
+		return nil
+	}
 	var main llmWorkload
 	var prefill *llmWorkload
 	merge := func(o *llmObject) {

@@ -81,8 +81,7 @@ type knativeServiceObject struct {
 	} `json:"spec"`
 }
 
-// knativeService follows Knative Serving 1.24. It has the pods with which a revision starts, and at
-// least one.
+// knativeService has the pods with which a revision starts, and at least one.
 func knativeService(r *reading, o *knativeServiceObject) []podSet {
 	template, count := o.Spec.Template, int64(1)
 	for _, key := range []string{"min-scale", "minScale", "initial-scale", "initialScale"} {
