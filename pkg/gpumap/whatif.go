@@ -1,6 +1,7 @@
 package gpumap
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -59,11 +60,16 @@ func WhatIfOf(driver string, in *simulate.Input, plan *simulate.Plan, sees Viewe
 		}
 	}
 	if !sees("") {
-		hideOthers(plan, sees)
+		hideOthers(plan, NamespacesOf(in), sees)
 	}
+	limitReasons(plan.NotPlaced)
 	for _, n := range plan.NotPlaced {
 		if n.Like == "" {
-			w.Reasons[n.Namespace+"/"+n.Name] = report.Reasons(n.Reason, n.Candidates)
+			lines := report.Reasons(n.Reason, n.Candidates)
+			if n.Omitted > 0 {
+				lines = append(lines, fmt.Sprintf("%d more candidates are not listed", n.Omitted))
+			}
+			w.Reasons[n.Namespace+"/"+n.Name] = lines
 		}
 	}
 	return w
@@ -91,7 +97,7 @@ func plannedClaims(pods []simulate.Pod) (claims []*resourceapi.ResourceClaim) {
 }
 
 // hideOthers takes other tenants' names out of a plan, and the labels that their pods select.
-func hideOthers(plan *simulate.Plan, sees Viewer) {
+func hideOthers(plan *simulate.Plan, namespaces Namespaces, sees Viewer) {
 	hide := func(pods []simulate.Pod) (hidden bool) {
 		for i := range pods {
 			if !sees(pods[i].Namespace) {
@@ -112,5 +118,6 @@ func hideOthers(plan *simulate.Plan, sees Viewer) {
 	for i := range plan.NotPlaced {
 		n := &plan.NotPlaced[i]
 		n.Candidates = slices.DeleteFunc(n.Candidates, func(c simulate.Candidate) bool { return c.Kind == simulate.KindNodeClaim })
+		n.Reason, n.Candidates = namespaces.hide(n.Reason, sees), namespaces.hideIn(n.Candidates, sees)
 	}
 }

@@ -399,11 +399,15 @@ map:
   groupHeader: "X-Forwarded-Groups"
   # Peers that may reach the map, enforced by a NetworkPolicy; if empty, there is no policy. Its metrics on port 8081 stay open to all.
   allowFrom: []
-  # Resources of the map's container.
+  # Resources of the map's container. A what-if that would exceed the memory limit is refused; allow 600Mi for every 1,000 nodes.
   resources:
     requests:
       cpu: 50m
-      memory: 128Mi
+      memory: 192Mi
+    limits:
+      memory: 2Gi
+  # Priority class of the map's pods.
+  priorityClassName: ""
   # Labels of the nodes on which the map may run; empty means all Linux nodes.
   nodeSelector: {}
   # Taints that the map's pods tolerate.

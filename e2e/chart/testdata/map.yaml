@@ -573,7 +573,7 @@ spec:
         - name: map
           image: "apportion.dev/apportion:dev"
           imagePullPolicy: IfNotPresent
-          resources: {"requests":{"cpu":"50m","memory":"128Mi"}}
+          resources: {"limits":{"memory":"2Gi"},"requests":{"cpu":"50m","memory":"192Mi"}}
           securityContext:
             privileged: false
             allowPrivilegeEscalation: false
@@ -601,6 +601,10 @@ spec:
           env:
             # Most of the heap is packed objects, which cost the collector little.
             - {name: GOGC, value: "25"}
+            # What-ifs and explanations stop before they reach it. Without a limit, it is the node's memory.
+            - name: GOMEMLIMIT
+              valueFrom:
+                resourceFieldRef: {resource: limits.memory}
           lifecycle:
             preStop:
               # Proxies may send requests until they know that it ends.

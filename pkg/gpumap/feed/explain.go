@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -52,10 +53,13 @@ func (f *Feed) keepExplaining(ctx context.Context) {
 }
 
 func (f *Feed) explainAll(ctx context.Context) error {
-	unplaced, err := f.cache.Objects(live.Unplaced)
+	ctx, stop := withinMemory(ctx)
+	defer stop()
+	unplaced, err := f.cache.Objects(live.Unplaced, live.Common)
 	if err != nil {
 		return err
 	}
+	namespaces := gpumap.NamespacesOf(&unplaced.Input)
 	seen, why := map[string]bool{}, map[string]*gpumap.Why{}
 	pods := slices.DeleteFunc(waiting(&unplaced.Input), func(pod *corev1.Pod) bool {
 		defer func() { seen[replicaKey(pod)] = true }()
@@ -67,10 +71,10 @@ func (f *Feed) explainAll(ctx context.Context) error {
 	for some := range slices.Chunk(pods, podsAtOnce) {
 		all, err := f.explain(ctx, some)
 		if err != nil {
-			return err
+			return cmp.Or(context.Cause(ctx), err)
 		}
 		for i, e := range all {
-			why[replicaKey(some[i])] = gpumap.WhyOf(e)
+			why[replicaKey(some[i])] = namespaces.Why(e)
 		}
 		f.change(func() { f.why = maps.Clone(why) })
 	}
@@ -85,7 +89,7 @@ func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod) ([]*simulate.Exp
 		return nil, err
 	}
 	base.Pods, base.InstanceTypes = pods, f.options.InstanceTypes
-	nodes, options := f.allNodes(), simulate.Options{KeepTerminating: true, Now: time.Now()}
+	nodes, options := f.allNodes(), simulate.Options{KeepTerminating: true, Now: time.Now(), PodTimeLimit: podTimeLimit}
 	names, step := slices.SortedFunc(maps.Keys(nodes), natural.Compare), nodesAtOnce
 	if f.dependsOnAllNodes(&base.Input) || slices.ContainsFunc(names, func(name string) bool { return nodes[name].repels }) {
 		step = max(1, len(names))

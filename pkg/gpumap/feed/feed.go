@@ -53,6 +53,7 @@ type Feed struct {
 	options  Options
 	cache    *live.Cache
 	gpuNodes cache.Store
+	makePlan func(context.Context, *simulate.Input, simulate.Options) (*simulate.Plan, error)
 	// toMap and toExplain wake the goroutines that map and explain.
 	toMap, toExplain chan struct{}
 	// unplaced has the taint rules, and the pods without a node that want devices. It belongs to update.
@@ -81,7 +82,7 @@ type mapped struct {
 // initial read of the cluster are the same as for [live.Read].
 func Run(ctx context.Context, o Options, use func(context.Context, *Feed) error) (err error) {
 	f := &Feed{
-		options: o, toMap: make(chan struct{}, 1), toExplain: make(chan struct{}, 1), successor: make(chan struct{}), current: &gpumap.Map{},
+		options: o, makePlan: simulate.Make, toMap: make(chan struct{}, 1), toExplain: make(chan struct{}, 1), successor: make(chan struct{}), current: &gpumap.Map{},
 		unplaced: &live.Objects{}, dirty: map[string]bool{live.Unplaced: true}, nodes: map[string]*mapped{}, warnings: map[string]string{}, usage: map[string]gpumap.Usage{},
 	}
 	if f.cache, err = live.NewCache(ctx, o.Client, f.touch); err != nil {

@@ -33,8 +33,9 @@ type exporter struct{ namespace, name, address, port string }
 
 func (f *Feed) exporterAmong(pods []*corev1.Pod) *exporter {
 	for _, pod := range pods {
-		// The chart's name may be overridden, so if a namespace is given, match on that instead.
-		ours := pod.Namespace == f.options.ExporterNamespace || f.options.ExporterNamespace == "" && pod.Labels["app.kubernetes.io/name"] == "apportion"
+		// The chart's name may be overridden, so if a namespace is given, match on that instead. Labels
+		// are anybody's to set, but the host's PID namespace is only for those who are trusted with nodes.
+		ours := pod.Namespace == f.options.ExporterNamespace || f.options.ExporterNamespace == "" && pod.Spec.HostPID && pod.Labels["app.kubernetes.io/name"] == "apportion"
 		if !ours || pod.Labels["app.kubernetes.io/component"] != "exporter" || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil {
 			continue
 		}

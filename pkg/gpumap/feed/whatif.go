@@ -6,9 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/catalog"
@@ -29,14 +32,74 @@ type Question struct {
 	Drain     []string
 }
 
+// errPlan stands for an error of the planner, which may name anybody's pod.
+var errPlan = errors.New("no plan can be made: check the manifests' objects that have no namespace; those who may list all pods are told more")
+
+const (
+	// podTimeLimit keeps one tenant's pending pod from taking the time of all others' plans and explanations.
+	podTimeLimit = 3 * time.Second
+	// maxCandidates is how many reasons a what-if keeps for one pod.
+	maxCandidates = 30
+)
+
 // WhatIf answers as "apportion simulate --cluster" does. It decodes the whole cluster, so callers
-// should ask one question at a time.
+// should ask one question at a time. Under GOMEMLIMIT, it may return [ErrMemory].
 func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpumap.WhatIf, error) {
+	ctx, stop := withinMemory(ctx)
+	defer stop()
+	answer, err := f.whatIf(ctx, q, sees)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return answer, err
+}
+
+func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpumap.WhatIf, error) {
+	files, err := f.load(ctx, q, sees)
+	if err != nil {
+		return nil, err
+	}
+	templates, err := catalog.FromObjects(files.Templates)
+	if err != nil {
+		return nil, err
+	}
+	o, err := f.cache.Objects()
+	if err != nil {
+		return nil, err
+	}
+	files.MergeInto(&o.Input)
+	o.InstanceTypes = typefile.AddTemplates(f.options.InstanceTypes, templates, nil)
+	drain, err := nodesToDrain(q.Drain, o.Nodes)
+	if err := cmp.Or(err, o.Validate()); err != nil {
+		return nil, err
+	}
+	plan, err := f.makePlan(ctx, &o.Input, simulate.Options{Now: time.Now(), Drain: drain, PodTimeLimit: podTimeLimit, MaxCandidates: maxCandidates})
+	if err != nil && !sees("") {
+		klog.FromContext(ctx).Info("A what-if failed, and its viewer was not told why", "err", gpumap.Shortened(err.Error()))
+		return nil, errPlan
+	}
+	if err != nil {
+		return nil, err
+	}
+	plan.Unplanned = files.Unplanned
+	answer := gpumap.WhatIfOf(f.options.Driver, &o.Input, plan, sees)
+	answer.Warn(append(files.Warnings(), plan.Warnings...))
+	if err := gpumap.CheckSize(plan); err != nil {
+		return nil, err
+	}
+	return answer, nil
+}
+
+// load reads the manifests, which may be empty, and checks that the viewer may ask about them.
+func (f *Feed) load(ctx context.Context, q Question, sees gpumap.Viewer) (*manifests.Objects, error) {
+	if q.Namespace != "" && len(validation.IsDNS1123Label(q.Namespace)) > 0 {
+		return nil, fmt.Errorf("%.63q is not the name of a namespace: correct it", q.Namespace)
+	}
 	o, err := f.cache.Objects(live.Common)
 	if err != nil {
 		return nil, err
 	}
-	files, err := manifests.Load([]string{"-"}, manifests.Options{
+	files, err := manifests.LoadContext(ctx, []string{"-"}, manifests.Options{
 		Stdin: bytes.NewReader(q.Manifests), StdinName: "the manifests", Namespace: q.Namespace, PriorityClasses: o.PriorityClasses, Untrusted: true,
 		MayBeEmpty: true, // A question may be about a drain alone.
 	})
@@ -44,38 +107,40 @@ func (f *Feed) WhatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 		return nil, err
 	}
 	// Objects in the manifests replace the cluster's, and so could leak information about them.
-	for _, namespace := range append(probedNamespaces(files.Pods), files.UsedNamespaces...) {
+	for _, namespace := range append(probedNamespaces(&files.Input), files.UsedNamespaces...) {
 		if !sees(namespace) {
 			return nil, fmt.Errorf("namespace %.63s: %w", cmp.Or(namespace, "(all, by a namespaceSelector)"), ErrForbidden)
 		}
 	}
-	templates, err := catalog.FromObjects(files.Templates)
-	if err != nil {
-		return nil, err
+	return files, nil
+}
+
+// nodesToDrain has each name once.
+func nodesToDrain(names []string, nodes []*corev1.Node) ([]string, error) {
+	exists := map[string]bool{}
+	for _, node := range nodes {
+		exists[node.Name] = true
 	}
-	if o, err = f.cache.Objects(); err != nil {
-		return nil, err
+	for _, name := range names {
+		if !exists[name] {
+			return nil, fmt.Errorf("there is no node %.253q to drain", name)
+		}
 	}
-	files.MergeInto(&o.Input)
-	o.InstanceTypes = typefile.AddTemplates(f.options.InstanceTypes, templates, nil)
-	plan, err := simulate.Make(ctx, &o.Input, simulate.Options{Now: time.Now(), Drain: q.Drain})
-	if ctx.Err() != nil {
-		return nil, ctx.Err() // The plan's error names the pod being placed, which may be anybody's.
-	}
-	if err != nil {
-		return nil, err
-	}
-	answer := gpumap.WhatIfOf(f.options.Driver, &o.Input, plan, sees)
-	answer.Warnings = append(files.Warnings(), plan.Warnings...)
-	return answer, nil
+	return slices.Compact(slices.Sorted(slices.Values(names))), nil
 }
 
 // probedNamespaces returns the namespaces whose pods a plan could reveal through the affinities of
-// the given pods. The empty name stands for all namespaces.
-func probedNamespaces(pods []*corev1.Pod) (names []string) {
+// the given pods and DaemonSets. The empty name stands for all namespaces.
+func probedNamespaces(in *simulate.Input) (names []string) {
+	var affinities []*corev1.Affinity
+	for _, pod := range in.Pods {
+		affinities = append(affinities, pod.Spec.Affinity)
+	}
+	for _, set := range in.DaemonSets {
+		affinities = append(affinities, set.Spec.Template.Spec.Affinity)
+	}
 	var terms []corev1.PodAffinityTerm
-	for _, pod := range pods {
-		a := pod.Spec.Affinity
+	for _, a := range slices.Compact(affinities) { // Replicas share theirs.
 		if a != nil && a.PodAffinity != nil {
 			terms = append(terms, a.PodAffinity.RequiredDuringSchedulingIgnoredDuringExecution...)
 		}

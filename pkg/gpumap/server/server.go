@@ -37,6 +37,8 @@ const (
 	// streamTime ends a stream of events, so that its viewer's rights are checked again.
 	streamTime = 5 * time.Minute
 	maxStreams = 200
+	// maxAnswers is how many what-ifs are held in memory for viewers who read slowly.
+	maxAnswers = 4
 	// stopTime is for requests in flight when the server stops.
 	stopTime = 3 * time.Second
 
@@ -55,7 +57,8 @@ type server struct {
 	// questions and planning limit what-ifs: in rate, and to one at a time.
 	questions *rate.Limiter
 	planning  sync.Mutex
-	streams   atomic.Int32
+	// streams and answers count the event streams and the what-ifs that are being answered.
+	streams, answers atomic.Int32
 }
 
 // Handler answers requests for loopback names and for the given hosts. It refuses all others, which
@@ -182,47 +185,4 @@ func write(w io.Writer, before string, change gpumap.Change, after string) error
 	}
 	fmt.Fprintf(out, "],%s%s", rest[1:], after)
 	return out.Flush()
-}
-
-func (s *server) postWhatIf(w http.ResponseWriter, r *http.Request, sees gpumap.Viewer) error {
-	answer, err := s.whatIf(w, r, sees)
-	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	switch {
-	case err == nil:
-		return json.NewEncoder(w).Encode(answer)
-	case tooLarge:
-		http.Error(w, "the manifests are larger than 1 MiB", http.StatusRequestEntityTooLarge)
-	case errors.Is(err, errBusy):
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, err.Error(), http.StatusTooManyRequests)
-	case errors.Is(err, feed.ErrForbidden):
-		http.Error(w, err.Error(), http.StatusForbidden)
-	case errors.Is(err, context.DeadlineExceeded):
-		http.Error(w, "the plan takes too long: use apportion simulate --cluster", http.StatusServiceUnavailable)
-	case errors.Is(err, context.Canceled):
-		http.Error(w, "the map is stopping: try again", http.StatusServiceUnavailable)
-	default:
-		http.Error(w, err.Error(), http.StatusBadRequest)
-	}
-	return nil
-}
-
-var errBusy = errors.New("too many what-ifs at once: try again in a moment")
-
-func (s *server) whatIf(w http.ResponseWriter, r *http.Request, sees gpumap.Viewer) (*gpumap.WhatIf, error) {
-	if !s.questions.Allow() {
-		return nil, errBusy
-	}
-	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxManifestBytes))
-	if err != nil {
-		return nil, err
-	}
-	if !s.planning.TryLock() {
-		return nil, errBusy
-	}
-	defer s.planning.Unlock()
-	ctx, cancel := context.WithTimeout(r.Context(), requestTime)
-	defer cancel()
-	query := r.URL.Query()
-	return s.source.WhatIf(ctx, feed.Question{Manifests: text, Namespace: cmp.Or(query.Get("namespace"), "default"), Drain: query["drain"]}, sees)
 }

@@ -144,7 +144,7 @@ func TestWhatIsRefused(t *testing.T) {
 			}
 		}
 		for _, action := range client.Actions() {
-			if verb := action.GetVerb(); verb != "list" && verb != "watch" {
+			if verb := action.GetVerb(); verb != "list" && verb != "watch" && action.GetResource().Resource != "version" {
 				t.Errorf("the cluster was asked to %s %s", verb, action.GetResource())
 			}
 		}

@@ -5,6 +5,15 @@
 {{- if and .Values.map.trustedProxies (not .Values.map.allowFrom) }}
 {{- fail "map.trustedProxies: any pod in these networks could claim to be any user; name the proxy's pods in map.allowFrom" }}
 {{- end }}
+{{- /* The API server refuses a request above the limit, so a larger one raises the default limit. */}}
+{{- $resources := .Values.map.resources | default dict }}
+{{- $request := get ($resources.requests | default dict) "memory" | toString }}
+{{- $units := dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 }}
+{{- $unit := regexFind "[A-Za-z]*$" $request }}
+{{- $bytes := mulf (trimSuffix $unit $request | float64) (get $units $unit | default 1) }}
+{{- if and (eq (get ($resources.limits | default dict) "memory" | toString) "2Gi") (gt $bytes 2147483648.0) }}
+{{- $_ := set $resources.limits "memory" $request }}
+{{- end }}
 {{ include "apportion.plannerDeployment" $it }}
             - --shared
             - --port=8080
@@ -22,6 +31,10 @@
           env:
             # Most of the heap is packed objects, which cost the collector little.
             - {name: GOGC, value: "25"}
+            # What-ifs and explanations stop before they reach it. Without a limit, it is the node's memory.
+            - name: GOMEMLIMIT
+              valueFrom:
+                resourceFieldRef: {resource: limits.memory}
           lifecycle:
             preStop:
               # Proxies may send requests until they know that it ends.

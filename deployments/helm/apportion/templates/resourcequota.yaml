@@ -1,5 +1,5 @@
 {{- $used := list .Values.priorityClassName }}
-{{- range list .Values.webhook .Values.operator .Values.provisioner }}
+{{- range list .Values.webhook .Values.operator .Values.provisioner .Values.map }}
 {{- if .enabled }}{{ $used = append $used .priorityClassName }}{{ end }}
 {{- end }}
 {{- $classes := list }}

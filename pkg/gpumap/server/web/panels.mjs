@@ -120,6 +120,7 @@ function outcome({plan, warnings, reasons}) {
   const section = (title, all, draw) => all.length ? html`<h2>${title}</h2>${some(all, item => html`<div class="card">${draw(item)}</div>`)}` : nothing;
   return html`
     ${lines(warnings)}
+    ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
     ${section('New nodes', plan.nodeClaims, node => html`<h3>${node.instanceType} <small>${node.labels?.['topology.kubernetes.io/zone']} price ${node.price ?? 'unknown'}</small></h3>${pods(node)}`)}
     ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: node.name})}</h3>${pods(node)}`)}
     ${section('Would not fit', plan.notPlaced, pod => html`<h3>${pod.namespace}/${pod.name}</h3>${lines(reasons[pod.namespace + '/' + pod.name] ?? ['as ' + pod.like])}`)}`;
