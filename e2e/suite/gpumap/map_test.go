@@ -225,6 +225,9 @@ func whatIf(r rig) {
 		}
 		r.Log(lines[len(lines)-1])
 	}
+	r.must(r.page.Drop("{apiVersion: argoproj.io/v1alpha1, kind: Workflow, metadata: {name: w}, spec: {templates: [{container: {resources: {limits: {nvidia.com/gpu: 1}}}}]}}"))
+	r.asideSays("Workflow default/w")
+	r.asideSays("1 object not planned")
 	r.must(r.page.Drop(string(manifests)))
 	compare()
 	r.until(`$('.block.planned[title^="default/embed-0: share of 6Gi"]')`)

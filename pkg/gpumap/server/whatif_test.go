@@ -167,6 +167,25 @@ func TestAWhatIfNamesWhatItCannotPlan(t *testing.T) {
 	})
 }
 
+func TestAPodThatRulesOutManyValuesFailsNoPlan(t *testing.T) {
+	var words, numbers []string
+	for i := range 63 {
+		zeros := strings.Repeat("0", i)
+		words, numbers = append(words, strings.Repeat("x", i%60)+"true"), append(numbers, `"`+zeros+`3"`, `"`+zeros+`5"`)
+	}
+	follow(t, func(t *testing.T, _ *fake.Clientset, f *feed.Feed) {
+		for _, requirements := range []string{
+			"{key: k, operator: Exists}, {key: k, operator: NotIn, values: [" + strings.Join(words[1:60], ", ") + `, "true"]}`,
+			`{key: k, operator: Gt, values: ["2"]}, {key: k, operator: Lt, values: ["6"]}, {key: k, operator: NotIn, values: ["4", ` + strings.Join(numbers, ", ") + "]}",
+		} {
+			got := post(f, tenant, "", pod+"{affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: ["+requirements+"]}]}}}}}")
+			if got.Code != 200 || !strings.Contains(got.Body.String(), "1 on 1 new node") {
+				t.Errorf("%.60s: %d %.500s", requirements, got.Code, got.Body)
+			}
+		}
+	})
+}
+
 // whatIfs is a source that answers with a function.
 type whatIfs func() (*gpumap.WhatIf, error)
 

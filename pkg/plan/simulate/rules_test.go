@@ -100,7 +100,7 @@ func TestAnAffinityOfIntegersDoesNotEndThePlan(t *testing.T) {
 		`{key: k, operator: Gt, values: ["2"]}, {key: k, operator: NotIn, values: ["3"]}`:                                        "4",
 		`{key: k, operator: Lt, values: ["9"]}, {key: k, operator: NotIn, values: ["8", "7"]}`:                                   "6",
 		`{key: k, operator: Gt, values: ["2"]}, {key: k, operator: Lt, values: ["4"]}, {key: k, operator: NotIn, values: ["3"]}`: "03",
-		`{key: k, operator: Exists}, {key: k, operator: NotIn, values: ["true"]}`:                                                "xtrue",
+		`{key: k, operator: Exists}, {key: k, operator: NotIn, values: ["true"]}`:                                                "true-2",
 	} {
 		in := withPods(2, machine("m", 1, "", gpus(2)...))
 		set(t, &in.Pods[0].Spec, "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: ["+requirements+"]}]}}}")

@@ -160,11 +160,19 @@ func valuesFor(key string, requirements []corev1.NodeSelectorRequirement) []stri
 		}
 	}
 	isNamed := sets.New(named...)
-	unnamed := func(prefix, text string) string {
-		for isNamed.Has(text) {
-			text = prefix + text
+	word := "true"
+	for n := 2; isNamed.Has(word); n++ {
+		word = "true-" + strconv.Itoa(n)
+	}
+	// spelled is the first integer from n on that has a spelling which is not named.
+	spelled := func(n, step int64) string {
+		for ; ; n += step {
+			for text := strconv.FormatInt(n, 10); len(text) <= validation.LabelValueMaxLength; text = "0" + text {
+				if !isNamed.Has(text) {
+					return text
+				}
+			}
 		}
-		return text
 	}
 	for _, r := range requirements {
 		step := steps[r.Operator]
@@ -173,13 +181,13 @@ func valuesFor(key string, requirements []corev1.NodeSelectorRequirement) []stri
 			continue
 		}
 		// If every integer of a range is ruled out by name, "03" is still between 2 and 4.
-		padded = append(padded, unnamed("0", strconv.FormatInt(n+step, 10)))
+		padded = append(padded, spelled(n+step, step))
 		for n += step; isNamed.Has(strconv.FormatInt(n, 10)); {
 			n += step
 		}
 		integers = append(integers, strconv.FormatInt(n, 10))
 	}
-	all := slices.Concat(named, []string{unnamed("x", "true")}, integers, padded)
+	all := slices.Concat(named, []string{word}, integers, padded)
 	return oneOfEachClass(slices.DeleteFunc(all, func(value string) bool { return len(validation.IsValidLabelValue(value)) > 0 }), requirements)
 }
 
