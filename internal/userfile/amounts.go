@@ -38,6 +38,22 @@ func Checked(raw []byte, target any) ([]byte, error) {
 	return json.Marshal(value)
 }
 
+// Explain words the errors of decoding JSON that come from quotes: YAML reads true, no and 80 as other
+// things than text, and "80" as text. Other errors, and nil, stay as they are.
+func Explain(err error) error {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
+	}
+	switch zero := reflect.Zero(wrong.Type); {
+	case zero.Kind() == reflect.String && (wrong.Value == "bool" || wrong.Value == "number"):
+		return fmt.Errorf("%s has a %s where text is needed: put the value in quotes", wrong.Field, wrong.Value)
+	case wrong.Value == "string" && (zero.CanInt() || zero.CanUint() || zero.CanFloat()):
+		return fmt.Errorf("%s has text where a number is needed: write it like 2, without quotes or a unit", wrong.Field)
+	}
+	return err
+}
+
 // fault is a wrong value. Its path is built on the way up, so right values cost no text.
 type fault struct {
 	path string

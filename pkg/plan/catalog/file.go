@@ -113,7 +113,10 @@ func Load(r io.Reader) ([]InstanceType, error) {
 func parse(data []byte) ([]InstanceType, error) {
 	var f file
 	if err := yaml.UnmarshalStrict(data, &f); err != nil {
-		return nil, oneLine(err)
+		return nil, oneLine(userfile.Explain(err))
+	}
+	if f.Cloud == "" && len(f.InstanceTypes) == 0 {
+		return nil, errors.New("it has no cloud and no instanceTypes")
 	}
 	if err := f.check(); err != nil {
 		return nil, err

@@ -1,10 +1,7 @@
 package manifests
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,7 +25,7 @@ func decode(raw []byte, meta metav1.TypeMeta) (object runtime.Object, unknown st
 	if runtime.IsStrictDecodingError(err) {
 		unknown = fmt.Sprintf("%.500s", strings.TrimPrefix(err.Error(), "strict decoding error: "))
 	} else if err != nil {
-		return nil, "", explainType(err)
+		return nil, "", userfile.Explain(err)
 	}
 	object.GetObjectKind().SetGroupVersionKind(gvk) // An item of a typed list has none.
 	object, err = newest(object)
@@ -42,15 +39,5 @@ func decodeInto(raw []byte, into any) error {
 	if err != nil {
 		return err
 	}
-	return explainType(utiljson.Unmarshal(raw, into))
-}
-
-// explainType adds the way out to the most common wrong type: YAML reads true, no and 80 as other
-// things than text.
-func explainType(err error) error {
-	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
-	if ok && wrong.Type.Kind() == reflect.String && (wrong.Value == "bool" || wrong.Value == "number") {
-		return fmt.Errorf("%s has a %s where text is needed: put the value in quotes", wrong.Field, wrong.Value)
-	}
-	return err
+	return userfile.Explain(utiljson.Unmarshal(raw, into))
 }

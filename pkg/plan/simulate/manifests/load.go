@@ -175,7 +175,7 @@ func identify(raw []byte) (identity, error) {
 		Metadata identity `json:"metadata"`
 	}
 	if err := utiljson.Unmarshal(raw, &object); err != nil {
-		return identity{}, explainType(err)
+		return identity{}, userfile.Explain(err)
 	}
 	return object.Metadata, object.Metadata.check()
 }

@@ -34,7 +34,8 @@ func (o *Objects) addWorkload(object runtime.Object, meta *metav1.ObjectMeta, wh
 func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where, namespace string) error {
 	gk := meta.GroupVersionKind().GroupKind()
 	isWorkload, namespaced := workloads.Known(gk)
-	if !isWorkload && workloads.Harmless(gk) {
+	misspelled := gk.Group == "" && !scheme.Recognizes(meta.GroupVersionKind()) // Such as v1 Deployment.
+	if !isWorkload && !misspelled && workloads.Harmless(gk) {
 		o.harmless = append(o.harmless, Ignored{Kind: meta.Kind, Name: name})
 		return nil
 	}

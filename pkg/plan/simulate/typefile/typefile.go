@@ -218,7 +218,7 @@ func readEntry(fields map[string]any) (e entry, isOwn bool, err error) {
 		return e, false, err
 	}
 	if err := yaml.UnmarshalStrict(data, &e); err != nil {
-		return e, false, oneLine(err)
+		return e, false, oneLine(userfile.Explain(err))
 	}
 	switch {
 	case e.Name == "":
