@@ -28,11 +28,13 @@ func command(ctx context.Context, o options, out, progress io.Writer) (missed []
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	program, priced := filepath.Join(dir, "apportion"), filepath.Join(dir, "types.json")
-	build := exec.CommandContext(ctx, "go", "build", "-C", "../..", "-tags=grpcnotrace", "-o", program, "./cmd/apportion")
-	build.Stderr = progress
+	program, err := buildProgram(ctx, dir, progress)
+	if err != nil {
+		return nil, err
+	}
+	priced := filepath.Join(dir, "types.json")
 	types, err := json.Marshal(trace.PricedCatalog())
-	if err := errors.Join(err, build.Run(), os.WriteFile(priced, types, 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(priced, types, 0o600)); err != nil {
 		return nil, err
 	}
 	t := newTable("apportion simulate", "CPU", "memory", "target")
@@ -63,6 +65,14 @@ func command(ctx context.Context, o options, out, progress io.Writer) (missed []
 		}
 	}
 	return missed, t.write(out, "The program over the whole catalog, for whole GPUs, partitions and shares; median of 5 runs.")
+}
+
+// buildProgram builds apportion into a directory, and returns its path.
+func buildProgram(ctx context.Context, dir string, progress io.Writer) (string, error) {
+	program := filepath.Join(dir, "apportion")
+	build := exec.CommandContext(ctx, "go", "build", "-C", "../..", "-tags=grpcnotrace", "-o", program, "./cmd/apportion")
+	build.Stderr = progress
+	return program, build.Run()
 }
 
 type usage struct {

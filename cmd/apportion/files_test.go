@@ -207,3 +207,11 @@ func TestTheProgramDoesNotImportPlugin(t *testing.T) {
 		t.Errorf("it has the package plugin, or go list failed: %v", err)
 	}
 }
+
+func TestALargeHeapIsCollectedMoreOften(t *testing.T) {
+	for mebibytes, want := range map[uint64]int{0: 100, 384: 100, 512: 50, 640: 20, 4000: 20} {
+		if got := garbagePercent(mebibytes << 20); got != want {
+			t.Errorf("%d MiB in use: %d%%, want %d%%", mebibytes, got, want)
+		}
+	}
+}

@@ -30,13 +30,17 @@ func stoppable(run func(cmd *cobra.Command, args []string) error) func(*cobra.Co
 	}
 }
 
-// withProgress is like stoppable, and shows the command's progress if stderr is a terminal.
-func withProgress(line *progressLine, run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+// longRun is like stoppable, for a command whose input may be large. It saves memory, and shows
+// progress if stderr is a terminal.
+func longRun(line *progressLine, run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if width, _, ok := terminalSize(cmd.ErrOrStderr()); ok {
 			line.start(cmd.ErrOrStderr(), width)
 		}
 		defer line.end()
+		ctx, cancel := context.WithCancel(cmd.Context())
+		defer cancel()
+		go saveMemory(ctx)
 		return stoppable(run)(cmd, args)
 	}
 }

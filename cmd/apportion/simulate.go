@@ -232,7 +232,7 @@ apportion simulate --cluster -f pod.yaml
 # Where would the pods of this node go? Which nodes can be removed?
 apportion simulate --cluster --drain node-7
 apportion simulate --cluster --consolidate`,
-		RunE: withProgress(o.progress, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
+		RunE: longRun(o.progress, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	o.add(cmd, `Namespace of objects in files that name none; with --cluster the context's, otherwise "default".`)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from what the cluster has now.")

@@ -215,7 +215,7 @@ func TestLoadRefusesMistakesInOneLine(t *testing.T) {
 		`product "x100": brand "NVIDIA" is`:                                   replace("brand: Nvidia", "brand: NVIDIA"),
 		"computeCapability \"9\" is not of the form \"9.0\"; memory.totalMiB": strings.Replace(replace(`"9.0"`, `"9"`), "totalMiB: 20000", "totalMiB: 0", 1),
 		`product "x100" appears twice`:                                        replace("instanceTypes:", strings.Split(strings.Split(ownFile, "products:\n")[1], "instanceTypes:")[0]+"instanceTypes:"),
-		"error converting YAML":                                               "cloud: [",
+		"yaml: line 1":                                                        "cloud: [",
 	} {
 		_, err := Load(strings.NewReader(text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {

@@ -60,6 +60,7 @@ func LoadContext(ctx context.Context, paths []string, options Options) (*Objects
 	if err := l.readAll(ctx, paths); err != nil {
 		return nil, err
 	}
+	o.seen = nil // For a dump it is large.
 	if err := o.makePods(ctx); err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func TestWhatNoAPIServerTakesIsRefusedAtOnce(t *testing.T) {
 		"{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: d}, spec: {template: " + halfGPU + "}}":                                           "0.5 is a fraction",
 		"{apiVersion: kubeflow.org/v1, kind: PyTorchJob, metadata: {name: j}, spec: {pytorchReplicaSpecs: {Worker: {template: " + halfGPU + "}}}}": "0.5 is a fraction",
 		"{apiVersion: v1, kind: Node, metadata: {name: a}, status: {allocatable: {cpu: '1e-2000000000'}}}":                                         "huge exponent",
-		"{apiVersion: batch/v1, kind: Job, metadata: {name: j}, spec: {parallelism: '2'}}": "spec.parallelism has text where a number is needed",
+		"{apiVersion: batch/v1, kind: Job, metadata: {name: j}, spec: {parallelism: '2'}}":                                                         "spec.parallelism has text where a number is needed",
 		replicasText("w", -1):                                                                   "spec.replicas: -1 is negative",
 		replicasText("w", 2_000_000_000):                                                        "stands for 2000000000 pods: specify at most 100000 replicas",
 		replicasText("a", 60_000) + replicasText("b", 60_000):                                   "the files stand for 120000 pods to place: specify at most 100000",
