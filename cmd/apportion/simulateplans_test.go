@@ -265,6 +265,13 @@ func TestSpreadOpensNoNodeToLeaveItHalfUsed(t *testing.T) {
 	nodes := func(large, small int) string {
 		return strings.TrimSpace(strings.Repeat("g6.12xlarge:4 ", large) + strings.Repeat("g6.4xlarge:1 ", small))
 	}
+	// Each zone gets one share of each app, and an L4 holds two.
+	var apps []string
+	for i := range 6 {
+		app := fmt.Sprint("app", i)
+		apps = append(apps, replicasOf(3, app, "share", fmt.Sprintf("resources: {requests: {cpu: %dm}}", 100+i), strings.Replace(byZone, "app: w", "app: "+app, 1)))
+	}
+	runPlanCases(t, map[string]planCase{"six apps": {apps, types, strings.TrimSpace(strings.Repeat("g6.4xlarge:2 ", 9)), ""}})
 	// Only four pods make a large node the cheaper one: 4.6 against 5.2, and 3.9 for three.
 	runPlanCases(t, map[string]planCase{
 		"two in each zone":   {[]string{replicasOf(6, "w", "whole", "", byZone)}, types, nodes(0, 6), `"price": 7.8`},

@@ -12,20 +12,28 @@
 //
 // # Algorithm
 //
-// [Make] works in five steps:
+// [Make] works in six steps:
 //
 //  1. Read the input once (cluster.go). Each node becomes a target. Each instance type becomes one
-//     launch option for each of its offerings and topology domains, sorted by preference
-//     (launchoptions.go).
+//     launch option for each of its offerings and topology domains, and for each value of a label
+//     that decides which DaemonSets run, sorted by preference (launchoptions.go). The pods of
+//     DaemonSets take their part of nodes and options before any other pod (daemonpods.go).
 //  2. Group the pending pods into classes of interchangeable pods (podclass.go). For each class, find
-//     the options on which one pod fits alone, and estimate the fraction of each that it takes.
-//  3. Place the pods one at a time (planner.go, search.go): on a node, else on a node claim that is
-//     open already, else on a new one. A node claim starts with all options and loses those that
-//     cannot hold its pods together (fit.go, commit.go). A placed pod is never moved.
-//  4. Turn each node claim into its first remaining option, choose the labels that are still open
-//     (settle.go), and explain the pods that are left (explain.go).
-//  5. Repeat steps 3 and 4 with other strategies, and keep the best plan (make.go). The first is
-//     first fit in kube-scheduler's order; another gives each node claim a budget (price.go).
+//     the options on which one pod fits alone, and estimate the fraction of each that it takes. Keep
+//     those of one cloud, and last resorts only if nothing else is left (clouds.go).
+//  3. Make a draft: place the pods one at a time (draft.go, planner.go, search.go), on a node, else on
+//     a node claim that is open already, else on a new one. A node claim starts with all options and
+//     loses those that cannot hold its pods together (fit.go, commit.go). Within a draft, a placed
+//     pod is never moved.
+//  4. Make more drafts where they can help, and keep the best (make.go). The first is first fit in
+//     kube-scheduler's order. If prices differ, one gives each node claim a budget (price.go). If
+//     something ran short, others serve the pods with the fewest places first (scarce.go).
+//  5. If prices differ, look for cheaper nodes for the pods of a few node claims at a time, and make
+//     a draft that uses them (repack.go).
+//  6. Turn each node claim of the best draft into its first remaining option, choose the labels that
+//     are still open (settle.go), and explain the pods that are left (notplaced.go).
+//
+// The number of drafts is bounded, and the searches that need many are for small inputs only.
 //
 // [Explain] stops after step 2, and tries one pod on every target.
 package simulate

@@ -18,13 +18,8 @@ import (
 // just their pods, each of which stays in its topology domains. If that saves anything, the pods are
 // placed once more, in the same order, on those nodes.
 
-const (
-	// maxGroupSteps limits the node claims that are repacked together: to nine different pods, or to
-	// 198 that are alike.
-	maxGroupSteps = 20_000
-	// maxRepackWork ends repacking after about a second of CPU time.
-	maxRepackWork = 200_000_000
-)
+// maxRepackWork ends repacking after about a second of CPU time.
+const maxRepackWork = 200_000_000
 
 // bin is a node claim that is yet to be made, or a node that exists.
 type bin struct {
@@ -40,7 +35,7 @@ type bin struct {
 // podKind is equal for pods that are interchangeable when repacking.
 type podKind struct {
 	class *podClass
-	// rules is equal for pods that rules between pods treat alike, and empty if none concerns them.
+	// rules is equal for pods that rules by host name treat alike, and empty if none concerns them.
 	rules string
 	// domain is where the pod has to stay, empty if it may move. It stays in pools of the same weight.
 	domain string
@@ -138,9 +133,9 @@ func (r *repacker) bins() (fixed, movable []*bin) {
 			continue
 		}
 		for _, pod := range b.pods {
-			role, byDomains := r.topology.Role(pod.topology)
-			kind := podKind{class: pod.class, rules: role, weight: t.options[0].pool().Weight}
-			if byDomains || len(c.networkDevices.Units) > 0 {
+			role := r.topology.Role(pod.topology)
+			kind := podKind{class: pod.class, rules: role.OnHosts, weight: t.options[0].pool().Weight}
+			if role.InDomains != "" || len(c.networkDevices.Units) > 0 {
 				kind.domain = r.domains[t.options[0]]
 			}
 			r.kinds[pod] = kind
@@ -174,7 +169,7 @@ func lowestPrice(bins ...*bin) (price float64) {
 func (r *repacker) nextGroup(bins []*bin, apart func(a, b *bin) int) *group {
 	g := &group{index: map[podKind]int{}}
 	for i, b := range bins {
-		if i > 0 && (apart(bins[0], b) != 0 || g.stepsWith(b, r.kinds) > maxGroupSteps) {
+		if i > 0 && (apart(bins[0], b) != 0 || !repack.Exact(g.countsWith(b, r.kinds))) {
 			break
 		}
 		g.add(b, r.kinds)
@@ -188,7 +183,7 @@ func (r *repacker) improve(ctx context.Context, g *group) ([]*bin, error) {
 		return nil, fmt.Errorf("repack node claims: %w", err)
 	}
 	price := priceOfBins(g.bins)
-	if r.work > maxRepackWork || repack.Steps(g.counts()) > maxGroupSteps || price <= lowestPrice(g.bins...)+rounding {
+	if r.work > maxRepackWork || price <= lowestPrice(g.bins...)+rounding {
 		return g.bins, nil
 	}
 	r.charge(g.bins, -1)

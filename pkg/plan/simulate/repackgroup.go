@@ -44,8 +44,8 @@ func (g *group) counts() (counts []int) {
 	return counts
 }
 
-// stepsWith is what solving would take with one more bin.
-func (g *group) stepsWith(b *bin, kinds map[*podState]podKind) float64 {
+// countsWith is the same with one more bin, and the new kinds in any order.
+func (g *group) countsWith(b *bin, kinds map[*podState]podKind) []int {
 	counts, others := g.counts(), map[podKind]int{}
 	for _, pod := range b.pods {
 		if i, known := g.index[kinds[pod]]; known {
@@ -54,7 +54,7 @@ func (g *group) stepsWith(b *bin, kinds map[*podState]podKind) float64 {
 			others[kinds[pod]]++
 		}
 	}
-	return repack.Steps(slices.AppendSeq(counts, maps.Values(others)))
+	return slices.AppendSeq(counts, maps.Values(others))
 }
 
 // cheaperBins returns bins for the pods of a group that cost less than a price, nil if it finds none.
@@ -92,20 +92,21 @@ func (r *repacker) problemOf(g *group, price float64) (problem repack.Problem, o
 		instanceType *InstanceType
 		daemons      *daemonPods
 		stock        int
-		// kinds has a bit for each kind that may go there. A group has no more than nine.
-		kinds uint
+		// kinds has a 1 for each kind that may go there.
+		kinds string
 	}
 	seen, stocks, dimensions := map[alike]bool{}, map[string]int{}, map[string]int{}
 	for _, o := range sorted(r.cluster.options, func(a, b *launchOption) int { return cmp.Compare(a.price(), b.price()) }) {
 		if o.price() > price || o.offering.Unavailable || r.exceededBy([]*bin{{options: []*launchOption{o}}}) != "" {
 			continue
 		}
-		key := alike{instanceType: o.instanceType, daemons: o.daemons, stock: repack.Unlimited}
+		allowed := make([]byte, len(g.kinds))
 		for i, kind := range g.kinds {
 			if r.allows(kind, o) {
-				key.kinds |= 1 << i
+				allowed[i] = 1
 			}
 		}
+		key := alike{o.instanceType, o.daemons, repack.Unlimited, string(allowed)}
 		if o.offering.Count != nil {
 			reservation := o.charges[0]
 			if _, known := stocks[reservation.quota]; !known {
@@ -114,12 +115,12 @@ func (r *repacker) problemOf(g *group, price float64) (problem repack.Problem, o
 			}
 			key.stock = stocks[reservation.quota]
 		}
-		if key.kinds == 0 || seen[key] {
+		if !slices.Contains(allowed, 1) || seen[key] {
 			continue
 		}
 		option := repack.Option{Price: o.price(), Stock: key.stock, Sizes: make([][]float64, len(g.kinds))}
 		for i, kind := range g.kinds {
-			if key.kinds&(1<<i) != 0 {
+			if allowed[i] == 1 {
 				option.Sizes[i] = dense(kind.class.demandOn(o), dimensions)
 				r.work += 100 // for the maps of a demand
 			}

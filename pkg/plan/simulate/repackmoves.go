@@ -5,6 +5,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+
+	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 )
 
 // Spread leaves some choice of domains: which zones get a pod more than the others, for example.
@@ -21,16 +23,20 @@ func (d *draft) withPodMoved(ctx context.Context, used *effort) (*draft, error) 
 	r := d.newRepacker(used)
 	fixed, movable := r.bins()
 	slices.SortStableFunc(movable, func(a, b *bin) int { return cmp.Compare(b.waste, a.waste) })
-	tried := map[podKind]bool{}
+	type alike struct {
+		podKind
+		role topology.Role
+	}
+	tried := map[alike]bool{}
 	for _, from := range movable {
 		for _, pod := range from.pods {
-			kind := r.kinds[pod]
+			kind := alike{r.kinds[pod], r.topology.Role(pod.topology)}
 			if kind.domain == "" || tried[kind] {
 				continue
 			}
 			tried[kind] = true
 			for _, domain := range r.otherDomains(pod, from) {
-				if used.moves >= maxMoves {
+				if used.moves >= maxMoves || used.work > maxRepackWork {
 					return nil, nil
 				}
 				moved, err := r.move(ctx, pod, from, domain, fixed, movable)

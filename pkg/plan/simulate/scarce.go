@@ -48,11 +48,7 @@ func (s *comparison) serveScarceFirst(ctx context.Context) error {
 		return err
 	}
 	ways := []strategy{{policy: allocator.Predict, byPrice: c.pricesDiffer(), scarcity: &order}}
-	if !c.small() {
-		_, err := s.try(ctx, ways[0])
-		return err
-	}
-	if c.pricesDiffer() { // Where nodes are limited, the largest hold the most.
+	if c.pricesDiffer() && c.small() { // Where nodes are limited, the largest hold the most.
 		ways = append(ways, strategy{policy: allocator.Predict, scarcity: &order})
 	}
 	if corehelpers.PodPriority(c.pending[0].pod) != corehelpers.PodPriority(c.pending[len(c.pending)-1].pod) {
@@ -66,18 +62,21 @@ func (s *comparison) serveScarceFirst(ctx context.Context) error {
 	return s.tryInRounds(ctx, ways, order.misses)
 }
 
-// tryInRounds tries strategies until the best draft has all pods. Each round moves the pods forward
-// that the last draft left out, and ends the search if they were the only ones left out before.
+// tryInRounds tries strategies until the best draft has all pods. For a small input, further rounds
+// move the pods forward that the last draft left out, for as long as those change.
 func (s *comparison) tryInRounds(ctx context.Context, ways []strategy, misses map[*podClass]int) (err error) {
 	var before []*podState
 	for range maxScarceRounds {
 		var last *draft
 		for _, way := range ways {
+			if way.scarcity.acrossPriorities && len(s.best.left) == 0 { // Only a place is worth that, not a price.
+				break
+			}
 			if last, err = s.try(ctx, way); err != nil {
 				return err
 			}
 		}
-		if len(s.best.left) == 0 || slices.Equal(last.left, before) {
+		if !s.cluster.small() || len(s.best.left) == 0 || slices.Equal(last.left, before) {
 			break
 		}
 		before = last.left

@@ -1,5 +1,6 @@
 // Package repack finds the cheapest nodes for a few pods, exactly, by dynamic programming over the
 // subsets of the pods. Pods of one kind are interchangeable, so a subset is a count for each kind.
+// For more pods it compares several first fits.
 //
 // It knows sizes and prices, and nothing of Kubernetes. Sizes are estimates: the caller has to check
 // the answer, and can rule out what proves wrong.
@@ -53,18 +54,22 @@ const (
 	none       = -1
 )
 
-// Steps is the number of pairs of a subset and a part of it, to which the time of [Solve] is
-// proportional.
-func Steps(pods []int) float64 {
-	steps := 1.0
+// Exact says whether there are so few subsets that [Solve] tries them all: up to nine pods of
+// different kinds, or 198 of one.
+func Exact(pods []int) bool {
+	const maxSteps = 20_000
+	steps := 1.0 // pairs of a subset and a part of it
 	for _, n := range pods {
 		steps *= float64(n+1) * float64(n+2) / 2
 	}
-	return steps
+	return steps <= maxSteps
 }
 
-// Solve returns the cheapest nodes that hold all pods, nil if there are none. work counts its steps.
+// Solve returns cheap nodes that hold all pods, nil if it finds none. work counts its steps.
 func Solve(p Problem) (nodes []Node, work int) {
+	if !Exact(p.Pods) {
+		return firstFit(p)
+	}
 	s := newSolver(p)
 	rounds := []round{s.extend(nil, s.cheapest(Unlimited))}
 	for stock, left := range p.Stocks {

@@ -3,36 +3,45 @@ package topology
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 )
 
 // Role is equal for pods that have the same rules and that the same rules select, whatever other
-// labels they have. It is empty for a pod that no rule concerns. byDomains says that one of the rules
-// goes by another label than the host name.
-func (c *Cluster) Role(p *Pod) (role string, byDomains bool) {
-	var parts []string
-	keys := p.Keys()
-	for _, t := range slices.Concat(c.selecting(&c.selected, p), c.selecting(&c.repelling, p)) {
-		parts = append(parts, t.id)
-		for _, term := range t.terms {
-			keys = append(keys, term.key)
+// labels they have. Each part is empty if no such rule concerns the pod.
+type Role struct {
+	// OnHosts stands for the rules by host name, and InDomains for those by other labels.
+	OnHosts, InDomains string
+}
+
+// Role returns the role of a pod among the expected and the placed ones.
+func (c *Cluster) Role(p *Pod) Role {
+	var onHosts, inDomains []string
+	add := func(key, rule string) {
+		if key == corev1.LabelHostname {
+			onHosts = append(onHosts, rule)
+		} else {
+			inDomains = append(inDomains, rule)
 		}
 	}
-	if len(keys) == 0 {
-		return "", false
+	for _, t := range slices.Concat(c.selecting(&c.selected, p), c.selecting(&c.repelling, p)) {
+		for _, term := range t.terms {
+			add(term.key, t.id)
+		}
 	}
-	slices.Sort(parts)
 	for _, s := range p.spread {
-		parts = append(parts, fmt.Sprint("spread ", s.id, s.MaxSkew))
+		add(s.key, fmt.Sprint("spread ", s.MaxSkew, s.id))
 	}
 	for _, t := range p.affinity {
-		parts = append(parts, "affinity "+t.id)
+		add(t.key, "affinity "+t.id)
 	}
 	for _, t := range p.anti {
-		parts = append(parts, "anti "+t.id)
+		add(t.key, "anti "+t.id)
 	}
-	return fmt.Sprintf("%q", parts), slices.ContainsFunc(keys, func(key string) bool { return key != corev1.LabelHostname })
+	slices.Sort(onHosts)
+	slices.Sort(inDomains)
+	return Role{strings.Join(onHosts, "\n"), strings.Join(inDomains, "\n")}
 }
 
 // Counts says whether the rules of an expected pod select a pod.
