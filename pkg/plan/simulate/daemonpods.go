@@ -136,7 +136,13 @@ func (p *daemonPlacer) onNewNode(ctx context.Context, o *launchOption, unknown m
 		if len(devices) > 0 {
 			pods.templates, pods.held = holding(pods.templates, devices), append(pods.held, heldOf(devices)...)
 			pods.holders = append(pods.holders, d.set.String())
-			pods.demand.Add(p.estimator.OfClaims(ctx, claims, o.hardware.devices), 1)
+			err := p.limited(ctx, d.podState, func(ctx context.Context) error {
+				pods.demand.Add(p.estimator.OfClaims(ctx, claims, o.hardware.devices), 1)
+				return ctx.Err()
+			})
+			if err != nil {
+				return nil, err
+			}
 		}
 	}
 	if p.alloc != nil {
