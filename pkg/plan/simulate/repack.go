@@ -18,8 +18,8 @@ import (
 // just their pods, each of which stays in its topology domains. If that saves anything, the pods are
 // placed once more, in the same order, on those nodes.
 
-// maxRepackWork ends repacking after about a second of CPU time.
-const maxRepackWork = 200_000_000
+// Repacking ends after so many steps, of which 200 million take about a second.
+const baseRepackWork, repackWorkPerPod = 20_000_000, 4000
 
 // bin is a node claim that is yet to be made, or a node that exists.
 type bin struct {
@@ -95,16 +95,19 @@ func (d *draft) repacked(ctx context.Context, used *effort) (*draft, error) {
 	// First within domains, which is all that pods with rules can use; then the most wasteful of all.
 	for _, apart := range []func(a, b *bin) int{byDomain, anyDomain} {
 		slices.SortStableFunc(movable, func(a, b *bin) int { return cmp.Or(apart(a, b), cmp.Compare(b.waste, a.waste)) })
-		var all []*bin
+		var groups []*group
 		for len(movable) > 0 {
 			g := r.nextGroup(movable, apart)
+			groups, movable = append(groups, g), movable[len(g.bins):]
+		}
+		// If the work runs out, it has gone to the worst.
+		for _, g := range sorted(groups, func(a, b *group) int { return cmp.Compare(b.bins[0].waste, a.bins[0].waste) }) {
 			bins, err := r.improve(ctx, g)
 			if err != nil {
 				return nil, err
 			}
-			all, movable = append(all, bins...), movable[len(g.bins):]
+			movable = append(movable, bins...)
 		}
-		movable = all
 	}
 	if !r.saved {
 		return nil, nil
@@ -183,7 +186,7 @@ func (r *repacker) improve(ctx context.Context, g *group) ([]*bin, error) {
 		return nil, fmt.Errorf("repack node claims: %w", err)
 	}
 	price := priceOfBins(g.bins)
-	if r.work > maxRepackWork || price <= lowestPrice(g.bins...)+rounding {
+	if r.exhausted() || price <= lowestPrice(g.bins...)+rounding {
 		return g.bins, nil
 	}
 	r.charge(g.bins, -1)
@@ -198,6 +201,10 @@ func (r *repacker) improve(ctx context.Context, g *group) ([]*bin, error) {
 	}
 	r.charge(bins, 1)
 	return bins, nil
+}
+
+func (r *repacker) exhausted() bool {
+	return r.work > baseRepackWork+repackWorkPerPod*len(r.cluster.pending)
 }
 
 func priceOfBins(bins []*bin) (price float64) {

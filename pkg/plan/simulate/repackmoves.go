@@ -36,7 +36,7 @@ func (d *draft) withPodMoved(ctx context.Context, used *effort) (*draft, error) 
 			}
 			tried[kind] = true
 			for _, domain := range r.otherDomains(pod, from) {
-				if used.moves >= maxMoves || used.work > maxRepackWork {
+				if used.moves >= maxMoves || r.exhausted() {
 					return nil, nil
 				}
 				moved, err := r.move(ctx, pod, from, domain, fixed, movable)
