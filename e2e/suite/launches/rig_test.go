@@ -4,6 +4,8 @@ package launches
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +15,8 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,6 +29,7 @@ import (
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )
 
 func TestLaunches(t *testing.T) {
@@ -37,7 +42,7 @@ func TestLaunches(t *testing.T) {
 		run  func(*rig)
 	}{{"failures", failures}, {"a day", aDay}, {"without the provisioner", without}} {
 		t.Run(test.name, func(t *testing.T) {
-			r := &rig{Rig: base, clock: filepath.Join(t.TempDir(), "ahead")}
+			r := &rig{Rig: base, clock: filepath.Join(t.TempDir(), "ahead"), created: map[string]int{}}
 			r.T = t
 			r.Kubectl("", "delete", "--ignore-not-found", "configmap/apportion-provisioner-pauses")
 			r.setClock(0)
@@ -62,16 +67,28 @@ func fence(node *corev1.Node, template allocator.Template) allocator.Template {
 	return template
 }
 
-// scarceSpot lets the case "scarce" find no capacity for spot.
-func scarceSpot(w http.ResponseWriter, request *http.Request, next http.Handler) {
-	if request.Method == http.MethodPost {
-		body, err := io.ReadAll(request.Body)
-		if request.Body = io.NopCloser(bytes.NewReader(body)); err == nil && bytes.Contains(body, []byte(`"scarce"`)) {
-			kwok.NoSpot(w, request, next)
-			return
-		}
+// between counts the NodeClaims that the provisioner asks for, and lets the case "scarce" find no
+// capacity for spot.
+func (r *rig) between(w http.ResponseWriter, request *http.Request, next http.Handler) {
+	if request.Method != http.MethodPost || !strings.HasSuffix(request.URL.Path, "/nodeclaims") {
+		next.ServeHTTP(w, request)
+		return
 	}
-	next.ServeHTTP(w, request)
+	var claim karpenterv1.NodeClaim
+	body, err := io.ReadAll(request.Body)
+	if err := errors.Join(err, json.Unmarshal(body, &claim)); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	request.Body = io.NopCloser(bytes.NewReader(body))
+	r.mutex.Lock()
+	r.created[claim.Labels["case"]]++
+	r.mutex.Unlock()
+	if claim.Labels["case"] == "scarce" {
+		kwok.NoSpot(w, request, next)
+	} else {
+		next.ServeHTTP(w, request)
+	}
 }
 
 // rig has one provisioner at a time, and its clock.
@@ -82,6 +99,9 @@ type rig struct {
 	process        *child.Process
 	// idle has a pod that never gets a node, so that a plan is due whenever the clock has moved.
 	idle kwok.Space
+	// created counts NodeClaims by their case.
+	created map[string]int
+	mutex   sync.Mutex
 }
 
 func (r *rig) setClock(ahead time.Duration) {
@@ -99,7 +119,7 @@ func (r *rig) restart() {
 	r.Must(err)
 	r.metrics = listener.Addr().String()
 	r.Must(listener.Close())
-	r.process = r.StartProvisioner(scarceSpot, "--instance-types=testdata/types.yaml", "--ahead="+r.clock, "--metrics-address="+r.metrics)
+	r.process = r.StartProvisioner(r.between, "--instance-types=testdata/types.yaml", "--ahead="+r.clock, "--metrics-address="+r.metrics)
 	r.Until("the provisioner has planned", func() (bool, any) { return r.plans() > 0, nil })
 }
 

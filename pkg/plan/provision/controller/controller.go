@@ -291,8 +291,10 @@ func (c *controller) endPlan(ctx context.Context) error {
 	}
 	c.planning = nil
 	steps, err := c.provisioner.EndPlan(plan.Planning)
-	c.metrics.planning.Observe(time.Since(plan.began).Seconds())
-	return errors.Join(err, c.doAll(ctx, steps))
+	took := time.Since(plan.began)
+	err = errors.Join(err, c.doAll(ctx, steps))
+	c.metrics.planning.Observe(took.Seconds())
+	return err
 }
 
 func list[T any](ctx context.Context, client dynamic.ResourceInterface, labelSelector string) ([]*T, error) {
