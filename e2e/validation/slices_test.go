@@ -125,6 +125,7 @@ func policies(node inventory.Node) map[string]devicemodel.Policy {
 		"exclusive":     {NoShares: true, TaintDomain: driverName},
 		"no partitions": {NoPartitions: true},
 		"neither":       {NoPartitions: true, NoShares: true},
+		"whole first":   {WholeGPUsFirst: true},
 		"sharing":       {Sharing: devicemodel.SharingPolicy{MaxShares: 3, MinMemory: 5<<30 + 1, ReservedMemory: 12345}},
 		"one share":     {Sharing: devicemodel.SharingPolicy{MaxShares: 1, MinMemory: 1 << 60}},
 		"claimed":       claimed,
