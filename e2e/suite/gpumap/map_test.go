@@ -274,7 +274,7 @@ func hostile(r rig) {
 	eval[bool](r, "$$('aside .link').find(link => link.textContent.includes('hacked')).click(), true")
 	r.must(chromedp.Do(r.page, chromedp.Reload())) // Now it is in the URL, too.
 	harmless()
-	r.must(r.page.Drop(podWith(1, fmt.Sprintf("name: %q, namespace: %[1]q, labels: {%[1]q: %[1]q}", payload)) + "\n---\n" + podWith(30, fmt.Sprintf("name: %q", payload))))
+	r.must(r.page.Drop(podWith(1, fmt.Sprintf("name: %q, namespace: %.63[1]q, labels: {%[1]q: %[1]q}", payload)) + "\n---\n" + podWith(30, fmt.Sprintf("name: %q", payload))))
 	harmless()
 }
 
