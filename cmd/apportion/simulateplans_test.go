@@ -334,6 +334,34 @@ func TestAPlanStaysInOneCloudAndAvoidsLastResorts(t *testing.T) {
 	})
 }
 
+func TestAZoneOrRegionTellsTheCloud(t *testing.T) {
+	in := func(key, place string) []string {
+		return []string{replicasOf(1, "w", "whole", "", "nodeSelector: {topology.kubernetes.io/"+key+": "+place+"}")}
+	}
+	three := []string{"--instance-types", "g4dn.xlarge,g2-standard-4,Standard_NC4as_T4_v3"}
+	either := []string{replicasOf(1, "w", "whole", "", nodeTerm("matchExpressions: [{key: topology.kubernetes.io/zone, operator: In, values: [us-east-1a, us-central1-a]}]"))}
+	runPlanCases(t, map[string]planCase{
+		"a zone of Google":  {in("zone", "us-central1-a"), three, "g2-standard-4:1", ""},
+		"a region of Azure": {in("region", "eastus"), three, "Standard_NC4as_T4_v3:1", ""},
+		"a zone of AWS":     {in("zone", "us-east-1a"), three, "g4dn.xlarge:1", ""},
+		"any other name":    {in("zone", "zone-1"), []string{"--instance-types", "g4dn.xlarge"}, "g4dn.xlarge:1", ""},
+		"no type of it":     {in("zone", "eastus-1"), []string{"--instance-types", "g4dn.xlarge"}, "not placed:1", "zone=eastus-1, which is in another cloud"},
+		"one of two":        {either, []string{"--instance-types", "g2-standard-4"}, "g2-standard-4:1", `zone": "us-central1-a"`},
+		"the flag":          {[]string{replicasOf(1, "w", "whole", "", "")}, append(slices.Clone(three), "--zones", "us-central1-a"), "g2-standard-4:1", ""},
+	})
+}
+
+func TestTheReasonSaysHowAResourceOfTheDevicePluginIsServed(t *testing.T) {
+	wanting := func(name string) []string {
+		return []string{replicasOf(1, "w", "", "resources: {limits: {nvidia.com/"+name+": 1}}", "")}
+	}
+	a100 := []string{"--instance-types", "p4d.24xlarge"}
+	planCase{wanting("mig-1g.5gb"), a100, "not placed:1", "no DeviceClass serves nvidia.com/mig-1g.5gb: add the class that `apportion convert --mig-profiles 1g.5gb` writes"}.run(t)
+	planCase{append(wanting("mig-1g.5gb"), ok(t, "convert", "--mig-profiles", "1g.5gb")), a100, "p4d.24xlarge:1", ""}.run(t, "--mig-mode")
+	planCase{wanting("gpu.shared"), a100, "not placed:1", "it needs --sharing-replicas and --sharing-rename"}.run(t)
+	planCase{wanting("gpu.shared"), a100, "p4d.24xlarge:1", ""}.run(t, "--sharing-replicas", "2", "--sharing-rename")
+}
+
 func TestTheReasonNamesMIGMode(t *testing.T) {
 	slice, a100 := []string{replicasOf(1, "w", "slice", "", "")}, []string{"--instance-types", "p4d.24xlarge"}
 	planCase{slice, a100, "not placed:1", "it would fit with --mig-mode"}.run(t)

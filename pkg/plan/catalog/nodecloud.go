@@ -1,20 +1,55 @@
 package catalog
 
 import (
+	"regexp"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 )
 
-// cloudSigns are how each cloud marks its nodes: the scheme of spec.providerID, and the domains of
-// the labels that its managed Kubernetes writes.
+// compass is how the names of regions give a direction.
+const compass = `(?:north|south|east|west|central)+`
+
+// cloudSigns are how each cloud marks its nodes: the scheme of spec.providerID, the domains of the
+// labels that its managed Kubernetes writes, and the names of its regions and zones.
 var cloudSigns = []struct {
 	cloud, scheme string
 	domains       []string
+	places        *regexp.Regexp
 }{
-	{"aws", "aws", []string{"eks.amazonaws.com", "karpenter.k8s.aws", "topology.k8s.aws", "topology.ebs.csi.aws.com"}},
-	{"azure", "azure", []string{"kubernetes.azure.com", "karpenter.azure.com", "topology.disk.csi.azure.com"}},
-	{"gcp", "gce", []string{"cloud.google.com", "topology.gke.io"}},
+	{
+		AWS, "aws", []string{"eks.amazonaws.com", "karpenter.k8s.aws", "topology.k8s.aws", "topology.ebs.csi.aws.com"},
+		regexp.MustCompile(`^[a-z]{2}(?:-gov)?-` + compass + `-[0-9]+(?:[a-z]|-.+)?$`),
+	},
+	{
+		Azure, "azure", []string{"kubernetes.azure.com", "karpenter.azure.com", "topology.disk.csi.azure.com"},
+		regexp.MustCompile(`^(?:` + compass + `(?:us|europe|asia|india)|(?:australia|brazil|canada|chile|france|germany|indonesia|israel|italy|japan|korea|` +
+			`malaysia|mexico|newzealand|norway|poland|qatar|southafrica|spain|sweden|switzerland|uae|uk)` + compass + `)[0-9]?(?:-[0-9])?$`),
+	},
+	{
+		GCP, "gce", []string{"cloud.google.com", "topology.gke.io"},
+		regexp.MustCompile(`^(?:africa|asia|australia|europe|me|northamerica|southamerica|us)-` + compass + `[0-9]+(?:-[a-z0-9]+)?$`),
+	},
+}
+
+// CloudOfPlace says which of the catalog's clouds has regions or zones with names of this form,
+// empty for any other name.
+func CloudOfPlace(name string) string {
+	for _, signs := range cloudSigns {
+		if signs.places.MatchString(name) {
+			return signs.cloud
+		}
+	}
+	return ""
+}
+
+// InOtherCloud says whether a region or zone is unmistakably not in one of the catalog's clouds.
+func InOtherCloud(cloud, place string) bool {
+	if _, public := clouds[cloud]; !public {
+		return false
+	}
+	of := CloudOfPlace(place)
+	return of != "" && of != cloud
 }
 
 // CloudOfNode says in which of the catalog's clouds a node runs, empty if it does not tell.

@@ -23,3 +23,18 @@ func TestCloudOfNode(t *testing.T) {
 		}
 	}
 }
+
+func TestCloudOfPlace(t *testing.T) {
+	for want, names := range map[string][]string{
+		"aws":   {"us-east-1", "us-east-1a", "ap-southeast-2b", "us-gov-west-1a", "us-west-2-lax-1a"},
+		"azure": {"eastus", "eastus2-1", "southcentralus-3", "westeurope", "germanywestcentral-2", "uksouth"},
+		"gcp":   {"us-central1", "us-central1-a", "europe-west4-b", "asia-northeast1-c"},
+		"":      {"a", "zone-1", "zone-a", "rack1-2", "west-1", "on-premises", "0", ""},
+	} {
+		for _, name := range names {
+			if got := catalog.CloudOfPlace(name); got != want {
+				t.Errorf("%q: %q, want %q", name, got, want)
+			}
+		}
+	}
+}

@@ -29,6 +29,7 @@ func (c *cluster) readClouds() {
 	if len(offered) < 2 {
 		return
 	}
+	c.offeredClouds = offered
 	for _, node := range c.in.Nodes {
 		cloud := cmp.Or(catalog.CloudOfNode(node), ofType[node.Labels[corev1.LabelInstanceTypeStable]])
 		if offered[cloud] && !slices.Contains(c.clouds, cloud) {
@@ -38,12 +39,17 @@ func (c *cluster) readClouds() {
 	slices.Sort(c.clouds)
 }
 
-// foreign says why a node of an option cannot join the cluster, empty if it can.
+// foreign says why no node of an option can be had for the cluster, empty if one can. Zones that are
+// given for the types of several clouds count only for those of their own.
 func (c *cluster) foreign(o *launchOption) string {
-	if cloud := o.instanceType.Cloud; len(c.clouds) == 0 || cloud == "" || slices.Contains(c.clouds, cloud) {
-		return ""
+	cloud, zone := o.instanceType.Cloud, o.node.Labels[corev1.LabelTopologyZone]
+	switch {
+	case c.offeredClouds[catalog.CloudOfPlace(zone)] && catalog.InOtherCloud(cloud, zone):
+		return "zone " + zone + " is in another cloud"
+	case len(c.clouds) > 0 && cloud != "" && !slices.Contains(c.clouds, cloud):
+		return "it is in another cloud than the cluster's nodes (" + strings.Join(c.clouds, ", ") + ")"
 	}
-	return "it is in another cloud than the cluster's nodes (" + strings.Join(c.clouds, ", ") + ")"
+	return ""
 }
 
 // exclusion says why pods of a class do not get an option on which they fit, empty if they may.
@@ -97,10 +103,10 @@ func (c *cluster) countClasses() (all []classCount) {
 }
 
 // excludeTypes takes the types of foreign clouds from each class, and last resorts if others are left.
-func (c *cluster) excludeTypes(classes []classCount) {
+func excludeTypes(classes []classCount) {
 	for _, k := range classes {
-		k.fitsUsualType = slices.ContainsFunc(k.options, func(o *launchOption) bool { return !o.instanceType.LastResort && c.foreign(o) == "" })
-		k.narrowTo(k.options, func(o *launchOption) bool { return c.foreign(o) == "" && k.exclusion(o) == "" })
+		k.fitsUsualType = slices.ContainsFunc(k.options, func(o *launchOption) bool { return !o.instanceType.LastResort && o.foreign == "" })
+		k.narrowTo(k.options, func(o *launchOption) bool { return o.foreign == "" && k.exclusion(o) == "" })
 		k.inAnyCloud = k.options
 	}
 }

@@ -46,6 +46,8 @@ type cluster struct {
 	daemons []*daemon
 	// clouds are those of the nodes; empty if new nodes may be in any.
 	clouds []string
+	// offeredClouds are those of the instance types, if there are several.
+	offeredClouds map[string]bool
 	// takenNames are what no node claim may be called.
 	takenNames map[string]bool
 	// slices are the slices to search, with taint rules applied; starting are the slices that

@@ -36,4 +36,16 @@
 // The number of drafts is bounded, and the searches that need many are for small inputs only.
 //
 // [Explain] stops after step 2, and tries one pod on every target.
+//
+// # Files
+//
+//	API      input, plan, progress, unplanned, requests
+//	step 1   cluster, pods, limits, rules, taintrules, stranded, starting, target; launchoptions with
+//	         labels, typelabels and gpuwords; daemonsets, daemonpods
+//	step 2   podclass, classmeasures, selectors, clouds
+//	step 3   draft, planner, timelimit; search with index, room, likeness and bestfit; opening, fit,
+//	         quota, commit
+//	step 4   make, price, scarce
+//	step 5   repack, repackgroup, repackmoves
+//	step 6   drain, finish, settle, fallbacks, unused, bound; notplaced, explain, labelreasons, hints
 package simulate

@@ -114,7 +114,7 @@ func (p *planner) openOptions(q *currentPod, t *target, why refusals) (open []*l
 			continue
 		}
 		if reason := q.class.exclusion(o); fits && reason != "" && (t.host == nil || !p.cluster.mustFollow(q.podState)) {
-			why.add(o, cmp.Or(p.cluster.foreign(o), reason))
+			why.add(o, cmp.Or(o.foreign, reason))
 			continue
 		}
 		var residents []*topology.Pod
@@ -142,7 +142,11 @@ func (p *planner) tryOptions(ctx context.Context, q *currentPod, t *target, opti
 		if why == nil && needs.Lacking(o.room, unlimited) != nil {
 			continue // without the cost of putting it in words
 		}
-		reason := cmp.Or(q.untolerated(o.instanceType.Taints), o.labelRefusal(q.selectors), needs.Shortage(o.room, unlimited), ports, o.daemonRefusal(q.podState, t))
+		var unserved string
+		if why != nil {
+			unserved = unservedResource(requests, o.room)
+		}
+		reason := cmp.Or(q.untolerated(o.instanceType.Taints), o.labelRefusal(q.selectors), unserved, needs.Shortage(o.room, unlimited), ports, o.daemonRefusal(q.podState, t))
 		if reason != "" {
 			why.add(o, reason)
 			continue

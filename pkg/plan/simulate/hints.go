@@ -3,8 +3,11 @@ package simulate
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -49,4 +52,23 @@ func (p *planner) withHint(ctx context.Context, dropped allocator.Dropped, o *la
 		}
 	}
 	return dropped, nil
+}
+
+// unservedResource explains a request for one of the device plugin's resources that comes neither from
+// a DeviceClass nor from a new node's allocatable; empty if there is none.
+func unservedResource(requests, allocatable corev1.ResourceList) string {
+	for _, name := range slices.Sorted(maps.Keys(requests)) {
+		short, ofPlugin := strings.CutPrefix(string(name), "nvidia.com/")
+		if _, listed := allocatable[name]; listed || !ofPlugin || new(requests[name]).IsZero() {
+			continue
+		}
+		wayOut := "add one with this extendedResourceName"
+		if profile, isPartition := strings.CutPrefix(short, "mig-"); isPartition {
+			wayOut = "add the class that `apportion convert --mig-profiles " + strings.TrimSuffix(profile, ".shared") + "` writes"
+		} else if short == "gpu.shared" {
+			wayOut = "it needs --sharing-replicas and --sharing-rename, and in a cluster the extended classes"
+		}
+		return fmt.Sprintf("no DeviceClass serves %s: %s", name, wayOut)
+	}
+	return ""
 }

@@ -48,6 +48,8 @@ func (o *launchOption) selectorRefusal(selector *corev1.NodeSelector) string {
 		return ""
 	case undecided != "":
 		return o.instanceType.Label(undecided).Undecided
+	case unmet != nil && o.Labels[unmet.Key] == nil && o.asksForOtherCloud(*unmet):
+		return fmt.Sprintf("the pod selects %s=%s, which is in another cloud", unmet.Key, unmet.Values[0])
 	case unmet != nil && catalog.Managed(unmet.Key) && unmet.Key != CapacityTypeLabel:
 		return o.mismatch(unmet)
 	}
@@ -77,13 +79,39 @@ func (o *launchOption) match(term corev1.NodeSelectorTerm) termMatch {
 		switch {
 		case o.undecided[r.Key]:
 			m.undecided, m.needsUndecided = cmp.Or(m.undecided, r.Key), m.needsUndecided || !holds
-		case known && !holds:
+		case known && !holds, !known && o.asksForOtherCloud(r):
 			return termMatch{unmet: &term.MatchExpressions[i]}
 		case !known || len(values) > 1:
 			m.open = true
 		}
 	}
 	return m
+}
+
+// asksForOtherCloud says whether a requirement allows only zones or regions of other clouds than the option's.
+func (o *launchOption) asksForOtherCloud(r corev1.NodeSelectorRequirement) bool {
+	return r.Operator == corev1.NodeSelectorOpIn && len(r.Values) > 0 && catalog.FollowsZone(r.Key) &&
+		!slices.ContainsFunc(r.Values, func(place string) bool { return !catalog.InOtherCloud(o.instanceType.Cloud, place) })
+}
+
+// ownPlacesFirst returns requirements in which the zones and regions of other clouds come last.
+func (o *launchOption) ownPlacesFirst(requirements []corev1.NodeSelectorRequirement) []corev1.NodeSelectorRequirement {
+	requirements = slices.Clone(requirements)
+	for i, r := range requirements {
+		if !catalog.FollowsZone(r.Key) {
+			continue
+		}
+		var own, others []string
+		for _, place := range r.Values {
+			if catalog.InOtherCloud(o.instanceType.Cloud, place) {
+				others = append(others, place)
+			} else {
+				own = append(own, place)
+			}
+		}
+		requirements[i].Values = append(own, others...)
+	}
+	return requirements
 }
 
 // allowsValue says whether a valid requirement holds for a label that has a value.

@@ -30,6 +30,8 @@ type launchOption struct {
 	node    *corev1.Node
 	daemons *daemonPods
 	hints   []hint
+	// foreign says why its cloud rules it out, empty if it does not.
+	foreign string
 	// varying are the labels in which the options of its instance type differ.
 	varying []string
 	// undecided are those of its absent labels that are in truth unknown.
@@ -100,7 +102,7 @@ func (c *cluster) makeOptions(ctx context.Context, daemons *daemonPlacer) error 
 	c.siblings = map[*InstanceType][]*launchOption{}
 	for i, o := range c.options {
 		o.index, o.Name = i, strconv.Itoa(i)
-		o.hints = c.hintsFor(o)
+		o.hints, o.foreign = c.hintsFor(o), c.foreign(o)
 		c.siblings[o.instanceType] = append(c.siblings[o.instanceType], o)
 	}
 	for _, siblings := range c.siblings {

@@ -57,7 +57,7 @@ func (c *cluster) small() bool {
 // nodes, so for a small input it plans in each cloud that differs in nothing else.
 func (c *cluster) planInOneCloud(ctx context.Context) (winner *comparison, _ error) {
 	classes := c.countClasses()
-	c.excludeTypes(classes)
+	excludeTypes(classes)
 	ranks := rankClouds(classes)
 	orders := [][]cloudRank{ranks}
 	for i := 1; i < len(ranks) && c.small(); i++ {

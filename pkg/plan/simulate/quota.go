@@ -13,8 +13,8 @@ func (p *planner) unavailable(t *target, o *launchOption) string {
 	if o.offering.Unavailable {
 		return "it is not available now"
 	}
-	if reason := p.cluster.foreign(o); reason != "" {
-		return reason
+	if o.foreign != "" {
+		return o.foreign
 	}
 	if quota := p.exceeded(t, o); quota != "" {
 		return quota + " leaves no room for it"

@@ -148,7 +148,7 @@ func dense(values map[string]float64, dimensions map[string]int) []float64 {
 // allows says whether pods of a kind may get an option.
 func (r *repacker) allows(kind podKind, o *launchOption) bool {
 	_, fits := kind.class.fractionOf(o)
-	return fits && kind.class.exclusion(o) == "" && r.cluster.foreign(o) == "" &&
+	return fits && kind.class.exclusion(o) == "" && o.foreign == "" &&
 		o.pool().Weight == kind.weight && (kind.domain == "" || kind.domain == r.domains[o])
 }
 

@@ -133,6 +133,7 @@ func (p *planner) choices(t *target) (keys []string, values [][]*string) {
 	for _, a := range p.alloc.Alternatives(t.name, first.Name) {
 		requirements = append(requirements, a.Requirements...)
 	}
+	requirements = first.ownPlacesFirst(requirements)
 	for _, r := range requirements {
 		if _, declared := first.Labels[r.Key]; !declared && known[r.Key] == nil {
 			known[r.Key] = []*string{nil}
