@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -155,11 +156,32 @@ func (l *loader) add(object userfile.Object) error {
 	}
 	if pod, isPod := decoded.(*corev1.Pod); isPod && !simulate.Pending(pod) {
 		o.notPending++
+		if len(o.Pods) > 0 {
+			shareEqualParts(pod, o.Pods[len(o.Pods)-1])
+		}
 	}
 	if meta, hasMeta := decoded.(metav1.Object); hasMeta {
 		meta.SetManagedFields(nil) // They are much of a dump.
 	}
 	return o.keep(decoded, where, l.options.Namespace)
+}
+
+// shareEqualParts saves half the memory of a dump, in which the replicas of a workload follow each
+// other. What is shared gets the same defaults in both pods, and is not changed otherwise.
+func shareEqualParts(pod, previous *corev1.Pod) {
+	share(&pod.Labels, previous.Labels)
+	share(&pod.Spec.Tolerations, previous.Spec.Tolerations)
+	share(&pod.Spec.Containers, previous.Spec.Containers)
+	for i := range min(len(pod.Spec.Containers), len(previous.Spec.Containers)) {
+		share(&pod.Spec.Containers[i].Resources, previous.Spec.Containers[i].Resources)
+		share(&pod.Spec.Containers[i].Env, previous.Spec.Containers[i].Env)
+	}
+}
+
+func share[T any](part *T, other T) {
+	if reflect.DeepEqual(*part, other) {
+		*part = other
+	}
 }
 
 // identity is the metadata that is read of an object of any kind.

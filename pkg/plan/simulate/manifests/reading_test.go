@@ -137,6 +137,20 @@ func TestAMisspelledKindThatAsksForGPUsIsNotPlanned(t *testing.T) {
 	}
 }
 
+func TestPodsOfADumpKeepTheirOwnRequests(t *testing.T) {
+	var text strings.Builder
+	for i, resources := range []string{"limits: {cpu: 1}", "limits: {cpu: 1}", "limits: {cpu: 1}, requests: {cpu: 500m}", "limits: {cpu: 2}"} {
+		text.WriteString(podText(fmt.Sprint("p", i), "spec: {nodeName: a, containers: [{resources: {"+resources+"}}]}"))
+	}
+	var got []string
+	for _, pod := range mustLoad(t, text.String()).Pods {
+		got = append(got, pod.Spec.Containers[0].Resources.Requests.Cpu().String())
+	}
+	if diff := cmp.Diff([]string{"1", "1", "500m", "2"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestLoadingStopsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	read := 0
