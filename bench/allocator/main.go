@@ -77,8 +77,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if _, err := fmt.Fprintf(out, "%s\nCommand: %s\n\n", machine(), strings.TrimSpace("cd bench/allocator && go run . "+strings.Join(args, " "))); err != nil {
 		return err
 	}
-	// command comes first, as a child's peak memory starts from that of its parent.
-	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){command, dump, warm, cold, bestFit, byPrice}
+	// The parts that run the program come first, as a child's peak memory starts from that of its parent.
+	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){command, grow, dump, warm, cold, bestFit, byPrice}
 	if *ofScheduler {
 		parts = parts[:0:0]
 		parts = append(parts, headline, scheduler, selectors)

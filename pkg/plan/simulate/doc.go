@@ -48,4 +48,13 @@
 //	step 4   make, price, scarce
 //	step 5   repack, repackgroup, repackmoves
 //	step 6   drain, finish, settle, fallbacks, unused, bound; notplaced, explain, labelreasons, hints
+//
+// # Cost
+//
+// A search passes over the targets that are known to refuse a pod (index.go): by its class, by its
+// family of classes, by the room that was left (room.go), by labels, and by rules between pods. With
+// best fit it tries one of the targets that are alike (likeness.go).
+//
+// Pods are untrusted. Their sizes are limited (limits.go), and so is their time if the caller asks for
+// it (timelimit.go); only then does a plan depend on the clock.
 package simulate

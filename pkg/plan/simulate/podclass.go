@@ -36,6 +36,8 @@ type podClass struct {
 	minDemand, cost demand.Demand
 	// size is the smallest of fractions. value is one pod's lowest cost on capacity that is not reserved.
 	size, value float64
+	// need is nil until a search asks for it.
+	need *need
 	// requests are one pod's on a new node.
 	requests corev1.ResourceList
 	// cloud, unless empty, and fitsUsualType exclude some of the options that a pod fits on (clouds.go).

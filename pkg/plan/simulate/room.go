@@ -34,6 +34,16 @@ type need struct {
 type needKind string
 
 func (p *planner) needOf(pod *podState) *need {
+	if p.cluster.sharesClaim(pod) { // Then it depends on whether another pod came first.
+		return p.currentNeed(pod)
+	}
+	if pod.class.need == nil {
+		pod.class.need = p.currentNeed(pod)
+	}
+	return pod.class.need
+}
+
+func (p *planner) currentNeed(pod *podState) *need {
 	n := &need{}
 	for _, name := range slices.Sorted(maps.Keys(pod.load.Requests)) {
 		if request := pod.load.Requests[name]; request.Sign() > 0 && !slices.Contains(pod.extended, name) {

@@ -47,7 +47,7 @@ func (p *planner) anywhere(ctx context.Context, q *currentPod) (*attempt, error)
 
 // With best fit, a plan may compare firstComparisons places, and comparisonsPerPod more for each pod.
 // While these are used up, it only tries targets that are fuller than the best so far.
-const firstComparisons, comparisonsPerPod = 20_000, 2
+const firstComparisons, comparisonsPerPod = 20_000, 1
 
 // find returns the first target on which a pod fits or, with best fit, the one with the least left over.
 // It leaves out those in a set, which may be nil.

@@ -117,6 +117,9 @@ func (a Amount) Times(step Amount, limit int) int {
 
 // Float is the amount in units, approximately.
 func (a Amount) Float() float64 {
+	if a.huge == nil && a.hi >= 0 {
+		return (float64(a.hi)*(1<<64) + float64(a.lo)) / nanos
+	}
 	f, _ := new(big.Float).SetInt(a.bigInt()).Float64()
 	return f / nanos
 }
