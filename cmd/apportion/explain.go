@@ -43,7 +43,7 @@ The exit status is 0 if the pod fits somewhere and 3 if it fits nowhere.`,
 apportion explain pod train-0 -n team-a
 # Would it fit on a new node of these types?
 apportion explain pod train-0 -n team-a --instance-types 'p5*'`,
-		RunE: longRun(o.progress, func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) }),
+		RunE: longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) }),
 	}
 	o.namespace = metav1.NamespaceDefault
 	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")

@@ -32,7 +32,7 @@ func stoppable(run func(cmd *cobra.Command, args []string) error) func(*cobra.Co
 
 // longRun is like stoppable, for a command whose input may be large. It saves memory, and shows
 // progress if stderr is a terminal.
-func longRun(line *progressLine, run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+func longRun(line *progressLine, memory *memorySaver, run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if width, _, ok := terminalSize(cmd.ErrOrStderr()); ok {
 			line.start(cmd.ErrOrStderr(), width)
@@ -40,7 +40,7 @@ func longRun(line *progressLine, run func(cmd *cobra.Command, args []string) err
 		defer line.end()
 		ctx, cancel := context.WithCancel(cmd.Context())
 		defer cancel()
-		go saveMemory(ctx)
+		go memory.run(ctx)
 		return stoppable(run)(cmd, args)
 	}
 }

@@ -5,16 +5,39 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 // heapGoal is the size in bytes that the heap should keep to, if what is in use allows it.
 const heapGoal = 768 << 20
 
-// saveMemory collects garbage more often while the heap is large, until ctx ends. By default the heap
+// manyPending is the number of pods from which a plan makes so much garbage that to collect it more
+// often would multiply its CPU time.
+const manyPending = 10_000
+
+// memorySaver trades CPU time for memory.
+type memorySaver struct{ off atomic.Bool }
+
+// planFor turns it off if many of the pods are pending.
+func (s *memorySaver) planFor(pods []*corev1.Pod) {
+	pending := 0
+	for _, pod := range pods {
+		if simulate.Pending(pod) {
+			pending++
+		}
+	}
+	s.off.Store(pending >= manyPending)
+}
+
+// run collects garbage more often while the heap is large, until ctx ends. By default the heap
 // grows to twice what is in use, and the dump of a large cluster is hundreds of MiB. A fixed limit
 // would have the collector run without pause for a still larger input.
-func saveMemory(ctx context.Context) {
+func (s *memorySaver) run(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
@@ -28,7 +51,11 @@ func saveMemory(ctx context.Context) {
 		case <-ticker.C:
 		}
 		metrics.Read(inUse)
-		if next := garbagePercent(inUse[0].Value.Uint64()); next != percent {
+		next := garbagePercent(inUse[0].Value.Uint64())
+		if s.off.Load() {
+			next = 100
+		}
+		if next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}

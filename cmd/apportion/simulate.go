@@ -200,6 +200,7 @@ type simulateOptions struct {
 	planFlags
 	cluster, consolidate bool
 	drain                []string
+	memory               memorySaver
 }
 
 func newSimulateCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
@@ -232,7 +233,7 @@ apportion simulate --cluster -f pod.yaml
 # Where would the pods of this node go? Which nodes can be removed?
 apportion simulate --cluster --drain node-7
 apportion simulate --cluster --consolidate`,
-		RunE: longRun(o.progress, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
+		RunE: longRun(o.progress, &o.memory, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	o.add(cmd, `Namespace of objects in files that name none; with --cluster the context's, otherwise "default".`)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from what the cluster has now.")
@@ -253,6 +254,7 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 	if o.consolidate {
 		options.Consolidate = func(*corev1.Node) bool { return true }
 	}
+	o.memory.planFor(in.Pods)
 	plan, err := simulate.Make(cmd.Context(), in.Input, options)
 	o.progress.end()
 	if err != nil {
