@@ -72,6 +72,13 @@ func TestTheDocumentHasAColumnForEachVersion(t *testing.T) {
 	}
 }
 
+func TestAFeatureStaysOnWhenItsGateIsRemoved(t *testing.T) {
+	got := featureTable([]run{{Kubernetes: "v1.37.2", Gates: map[string]bool{"DynamicResourceAllocation": true}}, {Kubernetes: "v1.38.0"}})
+	if want := "(`DynamicResourceAllocation`) | on | on, no gate |\n"; !strings.Contains(got, want) {
+		t.Errorf("%s\nlacks %q", got, want)
+	}
+}
+
 func TestTheDocumentIsThatOfTheResults(t *testing.T) {
 	runs, err := read("../../..")
 	if err != nil {
