@@ -32,9 +32,11 @@ type cluster struct {
 	// nodes are in their state before any plan, by name. Each plan has copies.
 	nodes []*target
 	// pending are the pods to be placed, in order.
-	pending  []*podState
-	classes  map[digest]*podClass
-	families map[digest]*podFamily
+	pending []*podState
+	classes map[digest]*podClass
+	// fewClasses is up to how many classes it costs less to try each on a target than to measure its room.
+	fewClasses int
+	families   map[digest]*podFamily
 	// selectorChecks are by the text of the selectors.
 	selectorChecks map[string]*selectorCheck
 	// namedKeys are the labels of nodes that pods name, and labelKeys the same by namespace.
@@ -80,7 +82,8 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 		settings.Cache = allocator.NewCache()
 	}
 	c := &cluster{
-		in: new(*in), settings: settings, volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses), warnings: in.warnings(),
+		fewClasses: 16,
+		in:         new(*in), settings: settings, volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses), warnings: in.warnings(),
 		families: map[digest]*podFamily{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
 		namedKeys: sets.New[string](), stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
 		classes: map[digest]*podClass{}, hardware: map[hardwareKey]*hardware{}, departing: map[types.UID]bool{},

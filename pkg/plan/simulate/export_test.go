@@ -34,6 +34,7 @@ func CheckSearch(ctx context.Context, in *Input, policy allocator.Policy, byPric
 	if err := c.estimateClasses(ctx); err != nil {
 		return err
 	}
+	c.fewClasses = 1 // Small inputs measure room too.
 	p, err := c.newPlanner(policy)
 	if err != nil {
 		return err

@@ -133,7 +133,7 @@ func (s *search) visit(ctx context.Context, t *target) (*attempt, error) {
 	if all {
 		s.refused.Add(t.position)
 	}
-	if all && len(p.cluster.classes) == 1 {
+	if all && len(p.cluster.classes) <= p.cluster.fewClasses {
 		return nil, nil
 	}
 	room := p.roomOf(t, s.need)
