@@ -61,9 +61,7 @@ func NewCache(ctx context.Context, client kubernetes.Interface, changed func(par
 			w.watch = c.withVersion(client, k.watch, changed)
 		}
 		source := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{ListWithContextFunc: k.list, WatchFuncWithContext: w.startWatch}, client)
-		w.informer = cache.NewSharedIndexInformer(source, k.new(), 0, cache.Indexers{
-			partIndex: func(item any) ([]string, error) { return []string{item.(*packed).part}, nil },
-		})
+		w.informer = cache.NewSharedIndexInformer(source, k.new(), 0, indexers())
 		var err error
 		w.handler, err = w.informer.AddEventHandler(notify(changed))
 		if err := errors.Join(err, w.informer.SetTransform(new(packer).pack)); err != nil {
@@ -133,6 +131,9 @@ func (c *Cache) StaleSince() (since time.Time) {
 	return since
 }
 
+// Warnings name the kinds that the user may not list, and that the cache therefore lacks.
+func (c *Cache) Warnings() []string { return slices.Clone(c.warnings) }
+
 // PartOfClaim is the part that has a ResourceClaim, empty if there is no such claim.
 func (c *Cache) PartOfClaim(name types.NamespacedName) string { return c.watched[0].partOf(name) }
 
@@ -149,7 +150,7 @@ func (w *watched) partOf(name types.NamespacedName) string {
 // Objects decodes some parts, or the whole cluster if none is named. The objects are in the API
 // server's order and belong to the caller, except that devices share maps.
 func (c *Cache) Objects(parts ...string) (*Objects, error) {
-	o, u := &Objects{Warnings: slices.Clone(c.warnings)}, newUnpacker()
+	o, u := &Objects{Warnings: c.Warnings()}, newUnpacker()
 	o.KubernetesVersion = *c.version.Load()
 	for _, w := range c.watched {
 		var items []any

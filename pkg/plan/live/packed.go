@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -24,6 +25,7 @@ type packed struct {
 	namespace, name, version, part string
 	data                           []byte
 	dict                           *s2.Dict
+	summary
 }
 
 // GetObjectMeta has what informers need.
@@ -56,7 +58,7 @@ func (k *packer) pack(item any) (any, error) {
 	if !ok {
 		return item, nil // packed already
 	}
-	p := &packed{namespace: o.GetNamespace(), name: o.GetName(), version: o.GetResourceVersion(), part: partOf(o)}
+	p := &packed{namespace: o.GetNamespace(), name: o.GetName(), version: o.GetResourceVersion(), part: partOf(o), summary: summaryOf(o)}
 	prune(o)
 	// Without the version, an update that touches only pruned fields gives the same bytes.
 	o.SetResourceVersion("")
@@ -93,13 +95,19 @@ func partOf(o object) string {
 	return Common
 }
 
+var keptAnnotations = []string{
+	simulate.DoNotDisrupt,
+	"cluster-autoscaler.kubernetes.io/safe-to-evict",
+	corev1.MirrorPodAnnotationKey,
+	resourceapi.ExtendedResourceClaimAnnotation,
+	reservation.Annotation,
+}
+
 // prune drops fields that are large, secret or change often, and that affect neither plans nor who
 // holds what.
 func prune(o object) {
 	o.SetManagedFields(nil)
-	maps.DeleteFunc(o.GetAnnotations(), func(key, _ string) bool {
-		return key != simulate.DoNotDisrupt && key != resourceapi.ExtendedResourceClaimAnnotation
-	})
+	maps.DeleteFunc(o.GetAnnotations(), func(key, _ string) bool { return !slices.Contains(keptAnnotations, key) })
 	switch o := o.(type) {
 	case *corev1.Node:
 		conditions := slices.DeleteFunc(o.Status.Conditions, func(c corev1.NodeCondition) bool { return c.Type != corev1.NodeReady })
@@ -110,7 +118,8 @@ func prune(o object) {
 	case *corev1.Pod:
 		prunePod(&o.Spec)
 		o.Status.Conditions = slices.DeleteFunc(o.Status.Conditions, func(c corev1.PodCondition) bool {
-			return c.Type != corev1.PodResizePending && (c.Type != corev1.PodScheduled || c.Status == corev1.ConditionTrue)
+			// Disruption budgets protect pods that are ready.
+			return c.Type != corev1.PodReady && c.Type != corev1.PodResizePending && (c.Type != corev1.PodScheduled || c.Status == corev1.ConditionTrue)
 		})
 		for i := range o.Status.ContainerStatuses {
 			s := &o.Status.ContainerStatuses[i]
