@@ -52,7 +52,8 @@ func layOut(name Name, gpu inventory.GPU, policy Policy) layout {
 	}
 	for _, p := range possible {
 		_, isClaimed := claimed[p.name]
-		if fitting[p.name] || offered && !isClaimed && policy.offers(p.profile.Name) {
+		p.offered = offered && policy.offers(p.profile.Name)
+		if fitting[p.name] || p.offered && !isClaimed {
 			l.partitions = append(l.partitions, p)
 		}
 	}

@@ -40,6 +40,8 @@ type Model struct {
 
 	byName         map[string]int
 	wholeGPUsFirst bool
+	// offers has an entry for the name of each GPU with MIG.
+	offers map[string][]offer
 }
 
 // Device is one device with the facts that a driver needs to prepare it.
@@ -128,7 +130,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 
 	names := gpuNames(gpus)
 	domains := nvlinkDomains(node)
-	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst}
+	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst, offers: map[string][]offer{}}
 	seen := map[string]string{}
 	shared := sharedMaps{}
 	for i, gpu := range gpus {
@@ -194,6 +196,7 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 		m.Devices = append(m.Devices, d)
 	}
 	onDemand := map[string]Device{} // by profile
+	var offered []offer
 	for _, p := range l.partitions {
 		d, known := onDemand[p.profile.Name]
 		if !known || p.uuid != "" {
@@ -206,6 +209,12 @@ func (m *Model) addGPU(name Name, node inventory.Node, gpu inventory.GPU, l layo
 		d = p.place(d)
 		d.OnDemand = p.uuid == "" && !p.claimed
 		add(d, shared.counters(p), p.instances, p.claimed)
+		if p.offered {
+			offered = withOffer(offered, p, d)
+		}
+	}
+	if gpu.MIG.Capable != nil && *gpu.MIG.Capable {
+		m.offers[name.String()] = unlessWithheld(offered, gpu, policy, node.Changing)
 	}
 	if l.whole {
 		s := policy.wholeService(sharing, l.partitions)

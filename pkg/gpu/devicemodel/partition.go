@@ -28,6 +28,8 @@ type partition struct {
 	instances []int
 	// claimed is true if it holds a claim, and missing if somebody else has since destroyed it.
 	claimed, missing bool
+	// offered is true if it is made on demand, and published also without a claim.
+	offered bool
 }
 
 // Limits of a profile, far above those of any hardware. A profile above them was not read

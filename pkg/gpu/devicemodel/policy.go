@@ -84,6 +84,8 @@ type Policy struct {
 	Fenced map[string]string
 	// NotReady maps the UUIDs of GPUs to the value of their taint [TaintNotReady].
 	NotReady map[string]string
+	// Cordoned are the names of the GPUs ("gpu-4f3a1b2c") whose devices have the taint [TaintCordoned].
+	Cordoned []string
 }
 
 // ForDriver returns the policy with what follows from the DRA driver's name.

@@ -97,7 +97,12 @@ func (p Policy) partitionService(sharing SharingPolicy, part partition) service 
 	if i := slices.IndexFunc(p.PartitionReplicas, func(r PartitionReplicas) bool { return isProfile(profile, r.Profile) }); i >= 0 {
 		own.Replicas, own.Rename = p.PartitionReplicas[i].Replicas, p.PartitionReplicas[i].Rename
 	}
-	return own.serve("nvidia.com/mig-" + strings.ReplaceAll(profile, "+", "."))
+	return own.serve(partitionResource(profile))
+}
+
+// partitionResource is the extended resource of a profile under [MIGStrategyMixed].
+func partitionResource(profile string) string {
+	return "nvidia.com/mig-" + strings.ReplaceAll(profile, "+", ".")
 }
 
 // isSingle says whether a partition serves [ResourceGPU]. One that is made on demand does only where

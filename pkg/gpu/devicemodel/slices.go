@@ -13,6 +13,8 @@ import (
 type Slice struct {
 	SharedCounters []resourceapi.CounterSet
 	Devices        []resourceapi.Device
+	// Annotations are those of the object; see [Model.Annotated].
+	Annotations map[string]string
 }
 
 // Slices returns the pool's slices in publishing order: first those of the

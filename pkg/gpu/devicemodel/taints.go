@@ -1,6 +1,7 @@
 package devicemodel
 
 import (
+	"slices"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -29,6 +30,9 @@ const (
 	// TaintNotReady is on the devices of a GPU for which no claim could be prepared now. Its value
 	// is the reason in the node's GPUNode, its effect NoSchedule.
 	TaintNotReady = "not-ready"
+	// TaintCordoned is on the devices of a GPU in [Policy.Cordoned], with which nothing is wrong. It has
+	// no value, and its effect is NoSchedule. No device is withheld in its place.
+	TaintCordoned = "cordoned"
 )
 
 // healthEffect is the effect of the taint for an action; empty if there is no taint.
@@ -74,6 +78,9 @@ func (d *Device) blame(policy Policy, changing string, status health.Status, cla
 	// It is no Problem: pods that run are not affected, and Prepare finds out for itself.
 	if value := policy.NotReady[d.GPUUUID]; value != "" {
 		taint(TaintNotReady, value, resourceapi.DeviceTaintEffectNoSchedule)
+	}
+	if !policy.NoTaints && len(policy.Cordoned) > 0 && slices.Contains(policy.Cordoned, d.Name.Whole().String()) {
+		taint(TaintCordoned, "", resourceapi.DeviceTaintEffectNoSchedule)
 	}
 	d.Health = status
 	if effect := policy.healthEffect(status.Action); effect != "" {

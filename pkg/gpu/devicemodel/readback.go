@@ -1,0 +1,212 @@
+package devicemodel
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+// publishedGPU is what a pool's slices have of one GPU.
+type publishedGPU struct {
+	name Name
+	// counters is its counter set, nil if it has none.
+	counters amounts
+	// whole is nil if it is not published as a whole.
+	whole      *resourceapi.Device
+	partitions []publishedPartition
+	// offers are its on-demand partitions, and stated says whether the node says so.
+	offers []offer
+	stated bool
+}
+
+// publishedPartition is a device, and what it shows of the partition that it is.
+type publishedPartition struct {
+	partition
+	api *resourceapi.Device
+}
+
+// publishedPool is what a pool's slices have, by GPU in publishing order.
+type publishedPool struct {
+	gpus           []*publishedGPU
+	wholeGPUsFirst bool
+}
+
+// readPool is false for a pool with a device that no model has.
+func readPool(published []Slice) (publishedPool, bool) {
+	var pool publishedPool
+	for _, slice := range published {
+		if len(slice.SharedCounters) == 0 {
+			continue
+		}
+		all, stated := statedOffers(slice)
+		pool.wholeGPUsFirst = pool.wholeGPUsFirst || all.WholeGPUsFirst
+		for _, set := range slice.SharedCounters {
+			name, err := Parse(set.Name)
+			if err != nil || name.IsPartition() {
+				return pool, false
+			}
+			gpu := pool.gpu(name)
+			gpu.counters, gpu.offers, gpu.stated = amountsOf(set.Counters), all.of(set.Name), stated
+		}
+	}
+	for _, slice := range published {
+		for i := range slice.Devices {
+			if !pool.add(&slice.Devices[i]) {
+				return pool, false
+			}
+		}
+	}
+	return pool, true
+}
+
+func (p *publishedPool) gpu(name Name) *publishedGPU {
+	i := slices.IndexFunc(p.gpus, func(gpu *publishedGPU) bool { return gpu.name == name })
+	if i < 0 {
+		i, p.gpus = len(p.gpus), append(p.gpus, &publishedGPU{name: name})
+	}
+	return p.gpus[i]
+}
+
+// add is false for a device that no model has.
+func (p *publishedPool) add(d *resourceapi.Device) bool {
+	name, err := Parse(d.Name)
+	if err != nil {
+		return false
+	}
+	gpu := p.gpu(name.Whole())
+	if !name.IsPartition() {
+		gpu.whole = d
+		return true
+	}
+	p.wholeGPUsFirst = p.wholeGPUsFirst || gpu.whole != nil
+	takes := consumedBy(d)
+	size := 0
+	for counter := range takes {
+		if strings.HasPrefix(counter, memorySlicePrefix) {
+			size++
+		}
+	}
+	amount := func(name resourceapi.QualifiedName) int { return int(capacityOf(d, name)) }
+	profile := offer{
+		Profile: name.Profile, MemoryMiB: uint64(max(0, capacityOf(d, CapacityMemory)) / mebibyte),
+		Multiprocessors: amount(CapacityMultiprocessors), CopyEngines: amount(CapacityCopyEngines), Decoders: amount(CapacityDecoders),
+		Encoders: amount(CapacityEncoders), JPEGEngines: amount(CapacityJPEGEngines), OFAEngines: amount(CapacityOFAEngines),
+	}.profile()
+	gpu.partitions = append(gpu.partitions, publishedPartition{api: d, partition: partition{
+		name: name, profile: profile, placement: inventory.MIGPlacement{Start: name.Start, Size: size}, takes: takes, uuid: textOf(d, AttributeUUID),
+	}})
+	return true
+}
+
+// profile is the offer's profile without its placements. The counter set has the limit of its
+// instances, where one is needed.
+func (o offer) profile() inventory.MIGProfile {
+	digits, _, _ := strings.Cut(o.Profile, "g")
+	computeSlices, err := strconv.Atoi(digits)
+	if err != nil {
+		return inventory.MIGProfile{} // It is not usable.
+	}
+	return inventory.MIGProfile{
+		Name: o.Profile, Slices: computeSlices, MemoryMiB: o.MemoryMiB, MaxInstances: maxInstances,
+		Multiprocessors: o.Multiprocessors, CopyEngines: o.CopyEngines, Decoders: o.Decoders, Encoders: o.Encoders, JPEGEngines: o.JPEGEngines, OFAEngines: o.OFAEngines,
+	}
+}
+
+func consumedBy(d *resourceapi.Device) amounts {
+	if len(d.ConsumesCounters) == 0 {
+		return nil
+	}
+	return amountsOf(d.ConsumesCounters[0].Counters)
+}
+
+func textOf(d *resourceapi.Device, name resourceapi.QualifiedName) string {
+	return ptr.Deref(d.Attributes[name].StringValue, "")
+}
+
+func replicasOf(d *resourceapi.Device) int {
+	return int(ptr.Deref(d.Attributes[AttributeReplicas].IntValue, 0))
+}
+
+func capacityOf(d *resourceapi.Device, name resourceapi.QualifiedName) int64 {
+	value := d.Capacity[name].Value
+	return value.Value()
+}
+
+// sharesOf is [Device.MaxShares].
+func sharesOf(d *resourceapi.Device) int {
+	if !ptr.Deref(d.AllowMultipleAllocations, false) {
+		return 0
+	}
+	return int(capacityOf(d, CapacityShares))
+}
+
+// sample is one of the GPU's devices, nil if none is published.
+func (g *publishedGPU) sample() *resourceapi.Device {
+	if g.whole == nil && len(g.partitions) > 0 {
+		return g.partitions[0].api
+	}
+	return g.whole
+}
+
+// uuid is the GPU's, empty in a file that leaves it out.
+func (g *publishedGPU) uuid() string {
+	if g.whole != nil {
+		return textOf(g.whole, AttributeUUID)
+	}
+	return textOf(g.sample(), AttributeParentUUID)
+}
+
+// common are the attributes of all its devices.
+func (g *publishedGPU) common() attributes {
+	common := attributes{}
+	maps.Copy(common, g.sample().Attributes)
+	for _, own := range []resourceapi.QualifiedName{
+		AttributeType, AttributeUUID, AttributeParentUUID, AttributeProfile, AttributeNVLinkDomain, AttributeMIGCapable,
+		AttributeMemoryEnforcement, AttributeReplicas, AttributeExtendedResource,
+	} {
+		delete(common, own)
+	}
+	return common
+}
+
+// taints are those of a partition that does not exist. One that exists may be missing, or in worse
+// health than its GPU, so without the whole GPU the healthiest stands in for it.
+func (g *publishedGPU) taints() []resourceapi.DeviceTaint {
+	if g.whole != nil {
+		return g.whole.Taints
+	}
+	is := func(key string) func(resourceapi.DeviceTaint) bool {
+		return func(t resourceapi.DeviceTaint) bool { return t.Key == key || strings.HasSuffix(t.Key, "/"+key) }
+	}
+	severity := func(p publishedPartition) int {
+		i := slices.IndexFunc(p.api.Taints, is(TaintHealth))
+		if i < 0 {
+			return -1
+		}
+		return slices.Index(health.Actions(), health.Action(p.api.Taints[i].Value))
+	}
+	healthiest := slices.MinFunc(g.partitions, func(a, b publishedPartition) int { return cmp.Compare(severity(a), severity(b)) })
+	return slices.DeleteFunc(slices.Clone(healthiest.api.Taints), is(TaintMissing))
+}
+
+// left is what the GPU's published devices among the named ones leave of its counters.
+func (g *publishedGPU) left(held map[string]bool) amounts {
+	left := maps.Clone(g.counters)
+	if g.whole != nil && held[g.whole.Name] {
+		left.subtract(consumedBy(g.whole))
+	}
+	for _, p := range g.partitions {
+		if held[p.api.Name] {
+			left.subtract(p.takes)
+		}
+	}
+	return left
+}

@@ -1,0 +1,100 @@
+// Package withdrawn gives a node's ResourceSlices back the partitions that the node has withdrawn
+// because claims leave no room for them. A search for room needs them to see what evicting a pod
+// would make possible.
+//
+// It is pure. It knows pools and allocations, and leaves what a device is to package devicemodel.
+package withdrawn
+
+import (
+	"cmp"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+)
+
+// Restorer restores the nodes of one cluster, one at a time. It is for one goroutine.
+type Restorer struct {
+	claims []*resourceapi.ResourceClaim
+	// held has the names of each pool's allocated devices. It is nil until it is needed.
+	held    map[poolID]map[string]bool
+	devices devicemodel.Restorer
+}
+
+type poolID struct{ driver, name string }
+
+// New returns a Restorer for a cluster with these claims. It does no work yet.
+func New(claims []*resourceapi.ResourceClaim) *Restorer { return &Restorer{claims: claims} }
+
+// Restore returns the slices of a node with nothing withdrawn. They must be as published, without the
+// taints of DeviceTaintRules. The result has one slice for each of them, in the same order: the same
+// pointer where the pool lacks nothing, is not complete or is another driver's. It shares memory with
+// the input and with other results.
+//
+// assumed is true if a device was added that the node may not offer, because its slices do not say
+// which partitions it does. Nobody may be evicted for such a device.
+func (r *Restorer) Restore(published []*resourceapi.ResourceSlice) (full []*resourceapi.ResourceSlice, assumed bool) {
+	full = slices.Clone(published)
+	for id, members := range completePools(published) {
+		contents := make([]devicemodel.Slice, len(members))
+		for i, member := range members {
+			slice := published[member]
+			contents[i] = devicemodel.Slice{SharedCounters: slice.Spec.SharedCounters, Devices: slice.Spec.Devices, Annotations: slice.Annotations}
+		}
+		restored, guessed := r.devices.Restore(contents, id.driver, r.heldIn(id))
+		assumed = assumed || guessed
+		for i, content := range restored {
+			slice := *published[members[i]]
+			slice.Spec.Devices = content.Devices
+			full[members[i]] = &slice
+		}
+	}
+	return full, assumed
+}
+
+// completePools returns the indices of the slices of each pool's latest generation, in the order in
+// which kube-scheduler tries them.
+func completePools(published []*resourceapi.ResourceSlice) map[poolID][]int {
+	pools := map[poolID][]int{}
+	for i, slice := range published {
+		id := poolID{slice.Spec.Driver, slice.Spec.Pool.Name}
+		switch known := pools[id]; {
+		case len(known) == 0 || slice.Spec.Pool.Generation > published[known[0]].Spec.Pool.Generation:
+			pools[id] = []int{i}
+		case slice.Spec.Pool.Generation == published[known[0]].Spec.Pool.Generation:
+			pools[id] = append(known, i)
+		}
+	}
+	for id, members := range pools {
+		if int64(len(members)) != published[members[0]].Spec.Pool.ResourceSliceCount {
+			delete(pools, id)
+		}
+		slices.SortStableFunc(members, func(a, b int) int { return cmp.Compare(published[a].Name, published[b].Name) })
+	}
+	return pools
+}
+
+func (r *Restorer) heldIn(pool poolID) map[string]bool {
+	if r.held != nil {
+		return r.held[pool]
+	}
+	r.held = map[poolID]map[string]bool{}
+	for _, claim := range r.claims {
+		if claim.Status.Allocation == nil {
+			continue
+		}
+		for _, result := range claim.Status.Allocation.Devices.Results {
+			if ptr.Deref(result.AdminAccess, false) {
+				continue
+			}
+			id := poolID{result.Driver, result.Pool}
+			if r.held[id] == nil {
+				r.held[id] = map[string]bool{}
+			}
+			r.held[id][result.Device] = true
+		}
+	}
+	return r.held[pool]
+}
