@@ -19,6 +19,8 @@ import (
 // methods may be called concurrently.
 type Allocator struct {
 	*loop
+	// cluster is what the cluster's claims hold.
+	cluster *solver.Usage
 
 	mutex sync.RWMutex
 	// generation counts the changes since New; a result from another generation is stale.
@@ -45,7 +47,6 @@ type loop struct {
 	local map[poolKey]string
 	// someShared says that there is a pool that several nodes may reach.
 	someShared bool
-	cluster    *solver.Usage
 	// reaches, compiled and holdings are shared between calls.
 	reaches  table[reachKey, *reach]
 	compiled table[claimsKey, *compiledClaims]
@@ -85,8 +86,8 @@ func New(options Options) (*Allocator, error) {
 		classes:  make(map[string]*resourceapi.DeviceClass, len(options.Classes)),
 		snapshot: solver.NewSnapshot(options.Cache.fit, options.Slices),
 		local:    localPools(options.Slices),
-		cluster:  solver.NewUsage(options.Allocated),
 	}
+	a.cluster = solver.NewUsage(options.Allocated)
 	a.usage = a.cluster
 	for _, node := range a.local {
 		a.someShared = a.someShared || node == ""

@@ -15,7 +15,7 @@ import (
 func (a *Allocator) Fork() *Allocator {
 	a.mutex.RLock()
 	defer a.mutex.RUnlock()
-	fork := &Allocator{loop: a.loop, targets: make(map[string]*target, len(a.targets)), placed: maps.Clone(a.placed)}
+	fork := &Allocator{loop: a.loop, cluster: a.cluster, targets: make(map[string]*target, len(a.targets)), placed: maps.Clone(a.placed)}
 	for id, t := range a.targets {
 		own := *t
 		own.claims = slices.Clone(t.claims)

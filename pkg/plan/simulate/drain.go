@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/display"
@@ -70,6 +69,7 @@ func (c *cluster) drain() error {
 // consolidate finds nodes with devices whose pods all fit on other existing nodes. It tries the
 // nodes with the fewest pods first, and keeps any node on which the plan places pods.
 func (p *planner) consolidate(ctx context.Context) error {
+	budgets := NewBudgets(p.cluster.in.DisruptionBudgets)
 	var starting sieve.Set
 	for i, t := range p.nodeIndex().targets {
 		if t.starting != nil {
@@ -80,7 +80,7 @@ func (p *planner) consolidate(ctx context.Context) error {
 		if len(t.pods) > 0 || len(t.devices.Units) == 0 || t.starting != nil || t.node.DeletionTimestamp != nil || !p.cluster.settings.Consolidate(t.node) {
 			continue
 		}
-		pods, reason := p.cluster.movable(t)
+		pods, reason := p.cluster.movable(t, budgets)
 		removal := Removal{Node: t.name, Reason: brief(reason)}
 		if reason == "" {
 			if err := p.evacuate(ctx, t, pods, &starting, &removal); err != nil {
@@ -93,7 +93,7 @@ func (p *planner) consolidate(ctx context.Context) error {
 }
 
 // movable returns the pods that need another place if a node goes, or why the node must stay.
-func (c *cluster) movable(t *target) (pods []*podState, reason string) {
+func (c *cluster) movable(t *target, budgets *Budgets) (pods []*podState, reason string) {
 	if t.node.Annotations[DoNotDisrupt] == "true" {
 		return nil, "it has the annotation " + DoNotDisrupt
 	}
@@ -106,7 +106,7 @@ func (c *cluster) movable(t *target) (pods []*podState, reason string) {
 			continue
 		}
 		state := c.readPod(evicted(pod.Pod))
-		if reason := cmp.Or(c.mustStay(pod.Pod), state.problem); reason != "" {
+		if reason := cmp.Or(cmp.Or(mustStay(pod.Pod), budgets.Check(pod.Pod)).String(), state.problem); reason != "" {
 			return nil, fmt.Sprintf("pod %s: %s", state.name, reason)
 		}
 		for i, claim := range state.claims {
@@ -118,31 +118,6 @@ func (c *cluster) movable(t *target) (pods []*podState, reason string) {
 		pods = append(pods, state)
 	}
 	return sorted(pods, func(a, b *podState) int { return comparePods(a.pod, b.pod) }), ""
-}
-
-func (c *cluster) mustStay(pod *corev1.Pod) string {
-	if value := pod.Annotations[DoNotDisrupt]; value != "" && value != "false" { // It may be a duration.
-		return "it has the annotation " + DoNotDisrupt
-	}
-	if metav1.GetControllerOfNoCopy(pod) == nil {
-		return "no controller would make it again"
-	}
-	budgets := 0
-	for _, budget := range c.in.DisruptionBudgets {
-		if budget.Namespace != pod.Namespace {
-			continue
-		}
-		if selector, err := metav1.LabelSelectorAsSelector(budget.Spec.Selector); err == nil && !selector.Matches(labels.Set(pod.Labels)) {
-			continue
-		}
-		if budget.Status.DisruptionsAllowed <= 0 {
-			return "PodDisruptionBudget " + budget.Name + " allows no disruption"
-		}
-		if budgets++; budgets > 1 {
-			return "it has several PodDisruptionBudgets, so it cannot be evicted"
-		}
-	}
-	return ""
 }
 
 // evacuate moves all pods off a node, or none. They do not go to nodes that are starting.

@@ -42,7 +42,7 @@ type Input struct {
 	Volumes        []*corev1.PersistentVolume
 	StorageClasses []*storagev1.StorageClass
 	CSINodes       []*storagev1.CSINode
-	// DisruptionBudgets keep nodes from being consolidated.
+	// DisruptionBudgets keep pods from being evicted, and so nodes from being consolidated.
 	DisruptionBudgets []*policyv1.PodDisruptionBudget
 	// InstanceTypes are what new nodes may become. Their names are unique within a pool.
 	InstanceTypes []*InstanceType

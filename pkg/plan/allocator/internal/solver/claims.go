@@ -221,6 +221,13 @@ func (c *compiler) alternative(r *request, spec *resourceapi.ResourceClaim, a *a
 	return nil
 }
 
+// FilterOf returns what a request without admin access asks of each device. It fails as [Compile] does.
+func FilterOf(cache *fit.Cache, rules Rules, api *resourceapi.DeviceSubRequest, classes map[string]*resourceapi.DeviceClass) (*fit.Filter, error) {
+	c, a := &compiler{cache: cache, classes: classes, claims: &Claims{rules: rules, claims: []*claim{{}}}}, &alternative{}
+	err := c.alternative(&request{}, &resourceapi.ResourceClaim{}, a, api)
+	return a.filter, err
+}
+
 func (c *compiler) constraint(api resourceapi.DeviceConstraint) error {
 	result := constraint{}
 	switch {

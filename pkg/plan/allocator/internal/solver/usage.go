@@ -83,6 +83,15 @@ func (u *Usage) With(choices []Choice) *Usage {
 	return u.plus(leaf)
 }
 
+// Closing adds devices that nobody can get, and that take nothing of their counters.
+func (u *Usage) Closing(devices []schedulerapi.DeviceID) *Usage {
+	leaf := make(usageLeaf)
+	for _, id := range devices {
+		leaf.add(id, deviceUsage{exclusive: true})
+	}
+	return u.plus(leaf)
+}
+
 // Sum adds up usages. Amounts that appear in several usages count several times; devices, and
 // what they charge to counters, count once.
 func Sum(usages ...*Usage) *Usage {

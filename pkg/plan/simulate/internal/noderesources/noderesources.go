@@ -74,6 +74,27 @@ func (l Load) With(more Load) Load {
 	return Load{Plus(l.Requests, more.Requests), slices.Concat(l.Volumes, more.Volumes), slices.Concat(l.Ports, more.Ports)}
 }
 
+// Without undoes [Load.With].
+func (l Load) Without(less Load) Load {
+	requests := l.Requests.DeepCopy()
+	for name, quantity := range less.Requests {
+		left := requests[name]
+		left.Sub(quantity)
+		requests[name] = left
+	}
+	return Load{requests, withoutOnce(l.Volumes, less.Volumes), withoutOnce(l.Ports, less.Ports)}
+}
+
+// withoutOnce leaves out one item of all for each of less.
+func withoutOnce[T comparable](all, less []T) []T {
+	for _, item := range less {
+		if i := slices.Index(all, item); i >= 0 {
+			all = slices.Concat(all[:i], all[i+1:])
+		}
+	}
+	return all
+}
+
 // Need is a request, and its sum with what is used.
 type Need struct {
 	name         corev1.ResourceName

@@ -149,6 +149,20 @@ func (f Filter) Allows(labels map[string]string, nodeClaim string) bool {
 	return true
 }
 
+// Split returns the checks that the departure of other pods can only help with, and those of the
+// pod's affinity, which need other pods.
+func (f Filter) Split() (apart, together Filter) {
+	apart, together = Filter{cluster: f.cluster, pod: f.pod}, Filter{cluster: f.cluster, pod: f.pod}
+	for _, c := range f.Checks {
+		if c.kind == attracted {
+			together.Checks = append(together.Checks, c)
+		} else {
+			apart.Checks = append(apart.Checks, c)
+		}
+	}
+	return apart, together
+}
+
 // Refusal says why the pod may not go to a node with these labels, empty if it may. nodeClaim is
 // the name of a node that is only planned, which is also its hostname.
 func (f Filter) Refusal(labels map[string]string, nodeClaim string) string {

@@ -1,0 +1,53 @@
+package allocator
+
+import (
+	"context"
+	"fmt"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
+
+	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
+)
+
+// WithAllocated returns an Allocator for the same slices and classes, in which nothing is committed,
+// claims hold other devices, and no request gets one of the closed devices. It is for nodes that are
+// initialized. Slices are not read again, so the cost grows only with the arguments.
+func (a *Allocator) WithAllocated(allocated schedulerapi.AllocatedState, closed ...schedulerapi.DeviceID) *Allocator {
+	usage := solver.NewUsage(allocated).Closing(closed)
+	return &Allocator{loop: a.loop, cluster: usage, usage: usage, targets: map[string]*target{}, placed: map[types.NamespacedName]string{}}
+}
+
+// Offer is what a device of which nothing is held can do for a request.
+type Offer struct {
+	// Suits says that the request may get the device, whatever its taints.
+	Suits bool
+	// Fails says that the allocation ends with an error if it reaches the device.
+	Fails bool
+	// Consumed is what a share takes of each capacity.
+	Consumed map[resourceapi.QualifiedName]resource.Quantity
+}
+
+// Offer judges one device of a driver for a request without admin access. The error is the context's,
+// or says why no node can serve the request, such as for a missing class.
+func (a *Allocator) Offer(ctx context.Context, request *resourceapi.DeviceSubRequest, driver string, device *resourceapi.Device) (Offer, error) {
+	filter, err := solver.FilterOf(a.options.Cache.fit, a.options.Rules, request, a.classes)
+	if err != nil {
+		return Offer{}, err
+	}
+	content := a.options.Cache.fit.Content(driver, device)
+	verdict, err := filter.Judge(ctx, content)
+	if err != nil {
+		return Offer{}, fmt.Errorf("evaluating selectors on device %s: %w", device.Name, err)
+	}
+	offer := Offer{Suits: verdict.Fits, Fails: verdict.SelectErr != nil || verdict.CapacityErr != nil}
+	if len(verdict.Consumed) > 0 {
+		offer.Consumed = make(map[resourceapi.QualifiedName]resource.Quantity, len(verdict.Consumed))
+	}
+	for i := range verdict.Consumed {
+		offer.Consumed[content.Capacities[i].Name] = verdict.Consumed[i].Quantity.DeepCopy()
+	}
+	return offer, nil
+}

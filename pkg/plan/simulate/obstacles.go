@@ -1,0 +1,117 @@
+package simulate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// SafeToEvict is the cluster autoscaler's annotation. With the value "false", a pod must stay.
+const SafeToEvict = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+
+// Obstacle is what keeps a pod from being evicted or moved. The zero value is none.
+type Obstacle struct {
+	Kind ObstacleKind `json:"kind,omitempty"`
+	// Name is that of the annotation, claim or PodDisruptionBudget, for kinds that have one.
+	Name string `json:"name,omitempty"`
+}
+
+// ObstacleKind says why a pod stays.
+type ObstacleKind string
+
+// The kinds of obstacles.
+const (
+	ObstacleBare           ObstacleKind = "NoController"
+	ObstacleEndsWithNode   ObstacleKind = "EndsWithNode"
+	ObstacleJob            ObstacleKind = "Job"
+	ObstacleAnnotation     ObstacleKind = "Annotation"
+	ObstacleNodeAnnotation ObstacleKind = "NodeAnnotation"
+	ObstacleNamedClaim     ObstacleKind = "NamedClaim"
+	ObstacleNotReady       ObstacleKind = "NotReady"
+	ObstacleBudget         ObstacleKind = "Budget"
+	ObstacleSeveralBudgets ObstacleKind = "SeveralBudgets"
+)
+
+// String is a clause about the pod, empty if there is no obstacle.
+func (o Obstacle) String() string {
+	switch o.Kind {
+	case ObstacleBare:
+		return "no controller would make it again"
+	case ObstacleEndsWithNode:
+		return "it belongs to its node, as a DaemonSet's pod or a static pod"
+	case ObstacleJob:
+		return "it runs to completion, and its work would be lost"
+	case ObstacleAnnotation:
+		return "it has the annotation " + o.Name
+	case ObstacleNodeAnnotation:
+		return "its node has the annotation " + o.Name
+	case ObstacleNamedClaim:
+		return "its replacement would keep the devices of ResourceClaim " + o.Name
+	case ObstacleNotReady:
+		return "it is not ready"
+	case ObstacleBudget:
+		return "PodDisruptionBudget " + o.Name + " allows no disruption"
+	case ObstacleSeveralBudgets:
+		return "it has several PodDisruptionBudgets, so it cannot be evicted"
+	}
+	return string(o.Kind)
+}
+
+// MoveRules say which pods may be moved.
+type MoveRules struct {
+	// Jobs allows pods that run to completion, whose work so far is lost.
+	Jobs bool
+}
+
+// Obstacle says what keeps a pod from being moved while its node stays open to other pods. To move a
+// pod is to evict it so that its controller replaces it. For disruption budgets see [Budgets].
+func (r MoveRules) Obstacle(pod *corev1.Pod, node *corev1.Node) Obstacle {
+	if EndsWithNode(pod) {
+		return Obstacle{Kind: ObstacleEndsWithNode}
+	}
+	if obstacle := mustStay(pod); obstacle.Kind != "" {
+		return obstacle
+	}
+	// The replacement would join a named claim before that is deallocated.
+	named := slices.IndexFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool { return c.ResourceClaimName != nil })
+	switch {
+	case pod.Annotations[SafeToEvict] == "false":
+		return Obstacle{ObstacleAnnotation, SafeToEvict}
+	case node.Annotations[DoNotDisrupt] == "true":
+		return Obstacle{ObstacleNodeAnnotation, DoNotDisrupt}
+	case named >= 0:
+		return Obstacle{ObstacleNamedClaim, *pod.Spec.ResourceClaims[named].ResourceClaimName}
+	case !r.Jobs && runsToCompletion(pod):
+		return Obstacle{Kind: ObstacleJob}
+	case pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodPending || unready(pod):
+		return Obstacle{Kind: ObstacleNotReady}
+	}
+	return Obstacle{}
+}
+
+// mustStay says what keeps a pod even on a node that is to go.
+func mustStay(pod *corev1.Pod) Obstacle {
+	if value := pod.Annotations[DoNotDisrupt]; value != "" && value != "false" { // It may be a duration.
+		return Obstacle{ObstacleAnnotation, DoNotDisrupt}
+	}
+	if metav1.GetControllerOfNoCopy(pod) == nil {
+		return Obstacle{Kind: ObstacleBare}
+	}
+	return Obstacle{}
+}
+
+// runsToCompletion is for a pod with a controller. Training operators and workflow engines make pods
+// without a Job.
+func runsToCompletion(pod *corev1.Pod) bool {
+	return strings.HasSuffix(metav1.GetControllerOfNoCopy(pod).Kind, "Job") || cmp.Or(pod.Spec.RestartPolicy, corev1.RestartPolicyAlways) != corev1.RestartPolicyAlways
+}
+
+// unready is false for a pod without the condition, such as one from a file.
+func unready(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
+	})
+}
