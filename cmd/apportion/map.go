@@ -32,8 +32,8 @@ func (o *feedFlags) add(cmd *cobra.Command, namespaceUsage string) {
 
 // follow maps the cluster while use runs.
 func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.Feed) error) error {
-	if u, err := url.Parse(o.feed.Prometheus); o.feed.Prometheus != "" && (err != nil || u.Host == "") {
-		return command.Usagef("--prometheus %q is not a URL; write it like http://localhost:9090", o.feed.Prometheus)
+	if err := checkPrometheus(o.feed.Prometheus); err != nil {
+		return err
 	}
 	c, err := o.connect(o.kubeconfig, o.context)
 	if err != nil {

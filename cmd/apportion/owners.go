@@ -17,6 +17,7 @@ type ownersOptions struct {
 	shown                report.Options
 	socket               string
 	watch, allNamespaces bool
+	idle                 idleFlags
 	surroundings
 }
 
@@ -34,7 +35,10 @@ with --socket, of the node on which it runs, from the node driver itself.
 GPUS is the part of a GPU that is held, MEMORY the memory of that part. A claim that
 several pods use has a line for each. In a terminal that is too narrow for the table,
 its columns stand below each other. --by sums up the parts of GPUs, and SHARE is the
-percentage of all GPUs, or of a node's.`,
+percentage of all GPUs, or of a node's.
+
+--idle shows who does not use what they hold, and for how long, as the exporter has
+measured it.`,
 		Example: `# Who holds what?
 apportion owners
 # Who is on this GPU, or on a partition of it?
@@ -43,6 +47,8 @@ apportion owners --gpu GPU-4f3a1b2c-8d0e-4c55-9d3b-0f6a7c1e2d34
 apportion owners --pod team-a/train-0 -o wide
 # How much does each team use, and how much is free?
 apportion owners --by namespace
+# Who has held a GPU for two hours without using it?
+apportion owners --idle --for 2h
 # On a node, without the API server
 apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/ownership.sock`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,6 +70,7 @@ apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/o
 	flags.Var(by, "by", "Sum up by namespace, workload or node.")
 	flags.VarP(output, "output", "o", "Output format.")
 	flags.BoolVarP(&o.watch, "watch", "w", false, "Print again after every change.")
+	o.idle.add(flags)
 	return cmd
 }
 
@@ -79,6 +86,9 @@ func (o *ownersOptions) complete(cmd *cobra.Command) error {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
 			return command.Usagef("--%s is empty: specify a value, or omit the flag", name)
 		}
+	}
+	if err := o.idle.check(cmd); err != nil {
+		return err
 	}
 	if !o.allNamespaces {
 		o.shown.Namespace = o.namespace
@@ -103,6 +113,9 @@ func (o *ownersOptions) run(cmd *cobra.Command) error {
 	source, err := o.source()
 	if err != nil {
 		return err
+	}
+	if o.idle.enabled {
+		return o.shown.ShowIdle(cmd.Context(), source, o.idle.measuring(source), cmd.OutOrStdout(), cmd.ErrOrStderr())
 	}
 	if o.watch {
 		return o.shown.Watch(cmd.Context(), source, cmd.OutOrStdout())

@@ -137,6 +137,7 @@ func TestRulesAreOfMetricsThatExist(t *testing.T) {
 	want := []string{
 		"ApportionExporterDown", "ApportionExporterMissing", "ApportionSamplesStale", "ApportionNVMLUnusable",
 		"ApportionOwnershipStale", "ApportionOwnershipErrors", "ApportionGPULost", "ApportionGPUXid", "ApportionGPUMemoryDefect",
+		"ApportionGPUIdle",
 		"ApportionMemoryOverrun", "ApportionSharesNotMeasured",
 	}
 	if diff := cmp.Diff(want, alerts); diff != "" {
@@ -179,5 +180,18 @@ func TestPrometheusRuleIsTheFile(t *testing.T) {
 	got := only[*prometheusRule](t, exporterObjects(t, Release{Name: "prod", Namespace: "gpus"}, monitored)).Spec
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestTheHoursOfTheIdleAlertCanBeSet(t *testing.T) {
+	rules := only[*prometheusRule](t, exporterObjects(t, Release{Name: "prod", Namespace: "gpus"}, "exporter: {prometheusRule: {enabled: true, idleHours: 24}}")).Spec.Groups[1].Rules
+	var expression string
+	for _, rule := range rules {
+		if rule.Alert == "ApportionGPUIdle" {
+			expression = rule.Expr
+		}
+	}
+	if !strings.HasSuffix(expression, "> 24 * 3600") {
+		t.Errorf("the alert is %q", expression)
 	}
 }

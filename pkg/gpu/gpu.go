@@ -13,6 +13,9 @@ const MemoryLimitsSince = 615
 // AddressingModeSince is the branch of NVIDIA's driver that introduced nvmlDeviceGetAddressingMode.
 const AddressingModeSince = 580
 
+// IdleBelow is the utilization, 0 to 1, under which a GPU or a part of one counts as idle.
+const IdleBelow = 0.05
+
 var uuid = regexp.MustCompile(`^GPU-[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 
 // IsUUID says whether s has the form of a GPU's UUID ("GPU-4f3a1b2c-..."), as NVML writes it. A

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/common/model"
+
+	"apportion.dev/apportion/pkg/gpu"
 )
 
 // The metrics that usage is read from. Apportion's exporter and dcgm-exporter both have them.
@@ -18,12 +20,9 @@ const (
 	UsageQuery = `max by (__name__, UUID, GPU_I_ID, GPU_I_PROFILE) ({__name__=~"` + gpuUtilization + "|" + engineActive + "|" + memoryUsed + `"})`
 )
 
-const (
-	idleBelow = 0.05
-	// computeSlices is the number of compute slices on most GPUs with MIG. On those with four, such as
-	// the A30, the utilization of partitions comes out too low.
-	computeSlices = 7
-)
+// computeSlices is the number of compute slices on most GPUs with MIG. On those with four, such as
+// the A30, the utilization of partitions comes out too low.
+const computeSlices = 7
 
 // UsageOf groups samples by the UUIDs of their GPUs. For a GPU without series of its own, it adds
 // up the series of its partitions.
@@ -63,7 +62,7 @@ func UsageOf(samples model.Vector) map[string]Usage {
 		if u.Utilization == nil {
 			u.Utilization = get(engineActive, 1)
 		}
-		if u.Idle = u.Utilization != nil && *u.Utilization < idleBelow; u != (Usage{}) {
+		if u.Idle = u.Utilization != nil && *u.Utilization < gpu.IdleBelow; u != (Usage{}) {
 			usage[string(key.uuid)] = u
 		}
 	}

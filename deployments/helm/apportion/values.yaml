@@ -249,6 +249,8 @@ exporter:
     enabled: false
     # Additional labels of the PrometheusRule, by which a Prometheus may select it.
     labels: {}
+    # Hours for which a claim may hold a GPU without using it before ApportionGPUIdle fires.
+    idleHours: 2
   # The ConfigMap with dashboards, which Grafana's dashboard sidecar loads.
   dashboard:
     # Create a ConfigMap with dashboards for Grafana's dashboard sidecar.

@@ -20,6 +20,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/scrape"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/plan/live"
@@ -73,7 +74,7 @@ type Feed struct {
 type mapped struct {
 	// node is nil for a node without GPUs.
 	node     *gpumap.Node
-	exporter *exporter
+	exporter *scrape.Exporter
 	// repels says that a pod on this node keeps pods off other nodes.
 	repels bool
 }
@@ -253,7 +254,7 @@ func (f *Feed) mapNode(nodes map[string]*mapped, name string) error {
 	} else if found {
 		status = item.(*fleet.GPUNode).Status
 	}
-	now := &mapped{exporter: f.exporterAmong(o.Pods), repels: slices.ContainsFunc(o.Pods, repelsFromOtherNodes)}
+	now := &mapped{exporter: f.scraper().Among(o.Pods), repels: slices.ContainsFunc(o.Pods, repelsFromOtherNodes)}
 	// A claim is allocated before its pod is bound.
 	o.Pods, o.TaintRules = append(o.Pods, f.unplaced.Pods...), f.unplaced.TaintRules
 	now.node = gpumap.NodeOf(f.options.Driver, name, &o.Input, status)

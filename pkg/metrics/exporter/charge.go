@@ -28,6 +28,7 @@ type account struct {
 	gpu    gpumetrics.GPUIdentity
 
 	amount
+	idleness idleness
 	// totals are the totals that it counts toward, nil before its GPU is known.
 	totals []*total
 	// holds is the number of its holds that have not ended; ended is when the end of the last was heard of.
@@ -167,7 +168,7 @@ func (c *charger) setHolds(g *gpuCharge, order []accountKey, held map[accountKey
 		}
 		a := c.account(key, o.Device)
 		a.holds++
-		a.ended = time.Time{}
+		a.ended, a.idleness = time.Time{}, idleness{}
 		g.holds = append(g.holds, hold{account: a, owner: o, from: earliest(from, at)})
 	}
 	g.makeRoom(before, at)

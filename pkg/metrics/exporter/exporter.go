@@ -167,6 +167,7 @@ func (e *Exporter) Update(sample gpumetrics.Sample) {
 	before := e.views
 	e.views = e.look(sample, usages)
 	e.charge(sample, usages)
+	e.noteIdle(sample, usages)
 	if e.accounts != e.charger.version || !slices.Equal(before, e.views) {
 		e.accounts, e.families = e.charger.version, e.arrange()
 	}

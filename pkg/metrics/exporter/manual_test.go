@@ -82,7 +82,7 @@ func own(t *testing.T, families []*dto.MetricFamily) string {
 	var rows strings.Builder
 	rows.WriteString("| Metric | Type | Meaning | Labels |\n|---|---|---|---|\n")
 	for _, m := range []metric{
-		shareMemoryUsed, shareMemoryLimit, shareSMUtil, ownerInfo, allocatedTime, unallocatedTime, energy,
+		shareMemoryUsed, shareMemoryLimit, shareSMUtil, ownerInfo, allocatedTime, unallocatedTime, idleTime, energy,
 		namespaceTime, namespaceEnergy, workloadTime, workloadEnergy, deviceUp, xidErrors,
 		ownershipAge, ownershipErrors, ownershipGeneration, sampleAge, nvmlProblem,
 	} {

@@ -327,7 +327,7 @@ func (e *Exporter) otherSeries() []*series {
 	return all
 }
 
-// accountSeries are an account's counters of time and energy.
+// accountSeries are an account's counters of time and energy, and how long it has been idle.
 func (e *Exporter) accountSeries(a *account) []*series {
 	l, seconds := e.gpuLabels(&a.gpu), &unallocatedTime
 	if !a.nobody() {
@@ -343,5 +343,9 @@ func (e *Exporter) accountSeries(a *account) []*series {
 	return []*series{
 		{metric: seconds, labels: set, value: func() (float64, bool) { return a.seconds, a.timed }},
 		{metric: &energy, labels: set, value: func() (float64, bool) { return a.joules, a.metered }},
+		{metric: &idleTime, labels: set, value: func() (float64, bool) {
+			seconds, measured := a.idleness.seconds()
+			return seconds, measured && a.holds > 0
+		}},
 	}
 }

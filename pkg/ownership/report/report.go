@@ -103,6 +103,11 @@ func (o *Options) Show(ctx context.Context, source Source, out, notes io.Writer)
 	if len(owners) == 0 && o.forPeople() && o.By == "" {
 		said = append(said, o.nothing())
 	}
+	return printNotes(notes, said...)
+}
+
+// printNotes prints those that are not empty.
+func printNotes(notes io.Writer, said ...string) error {
 	for _, note := range said {
 		if note == "" {
 			continue

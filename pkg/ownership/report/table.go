@@ -62,6 +62,10 @@ func (o *Options) problem(v View) string {
 	if o.By != "" {
 		problems = append(problems, uncounted(o.selected(v)))
 	}
+	return joinProblems(problems...)
+}
+
+func joinProblems(problems ...string) string {
 	return strings.Join(slices.DeleteFunc(problems, func(p string) bool { return p == "" }), "; ")
 }
 

@@ -111,6 +111,16 @@ groups:
           description: >-
             {{ $labels.modelName }} {{ $labels.UUID }} at {{ $labels.pci_bus_id }} has no more
             spare rows for errors of its memory, and is to be replaced.
+      # The chart sets the hours. No waiting: the metric is a duration itself.
+      - alert: ApportionGPUIdle
+        expr: min by (Hostname, namespace, claim, pod, device) (apportion_idle_seconds) > 2 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.claim }} holds a GPU that it does not use.'
+          description: >-
+            Claim {{ $labels.claim }} has left {{ $labels.device }} on {{ $labels.Hostname }} idle
+            for {{ $value | humanizeDuration }}. Ask its owner to release it, or to request a share.
       # These two are of the plugin's metrics. Not by instance: a plugin's successor reports the
       # same overrun. No waiting: the plugin has confirmed it, and an eviction soon ends it.
       - alert: ApportionMemoryOverrun

@@ -36,7 +36,8 @@ metadata:
     {{- end }}
 spec:
   {{- $job := printf "job=%q" (include "apportion.exporter" $) }}
-  {{- $.Files.Get "rules/apportion.yaml" | trim | replace "job=\"apportion-exporter\"" $job | nindent 2 }}
+  {{- $idle := printf "> %v * 3600" (.prometheusRule.idleHours | default 2) }}
+  {{- $.Files.Get "rules/apportion.yaml" | trim | replace "job=\"apportion-exporter\"" $job | replace "> 2 * 3600" $idle | nindent 2 }}
 {{- end }}
 {{- if and .enabled .dashboard.enabled }}
 ---
