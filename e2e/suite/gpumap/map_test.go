@@ -133,7 +133,7 @@ func TestTheMap(t *testing.T) {
 		run  func(rig)
 	}{
 		{"pods are where nvidia-smi says", holders}, {"a pending pod", pending}, {"what if", whatIf}, {"reload, back and keys", views},
-		{"a claim ends", claimEnds}, {"hostile names", hostile}, {"a lost GPU", lostGPU},
+		{"idle owners", idleOwners}, {"a claim ends", claimEnds}, {"hostile names", hostile}, {"a lost GPU", lostGPU},
 		{"no errors and no other hosts", clean}, {"two users in the cluster", twoUsers}, {"the server ends", serverEnds},
 	} {
 		t.Run(test.name, func(t *testing.T) {
