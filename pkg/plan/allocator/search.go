@@ -168,6 +168,16 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 	if g, ok := s.groups[key]; ok {
 		return g, nil
 	}
+	g, err := s.solve(r, s.usageOf(r, before))
+	if err != nil {
+		return nil, err
+	}
+	s.groups[key] = g
+	return g, nil
+}
+
+// usageOf is all that is taken of what a node reaches.
+func (s *search) usageOf(r *reach, before *taken) *solver.Usage {
 	usages := []*solver.Usage{s.usage}
 	if before != nil {
 		usages = append(usages, before.usage())
@@ -175,16 +185,10 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 	if r.held != nil {
 		usages = append(usages, r.held)
 	}
-	usage := s.usage
-	if len(usages) > 1 {
-		usage = solver.Sum(usages...)
+	if len(usages) == 1 {
+		return s.usage
 	}
-	g, err := s.solve(r, usage)
-	if err != nil {
-		return nil, err
-	}
-	s.groups[key] = g
-	return g, nil
+	return solver.Sum(usages...)
 }
 
 // solve runs the solver. It returns only the context's error; other errors go into the group.

@@ -16,28 +16,16 @@ var noInstanceType = &instanceType{number: -1}
 // runNode searches for a node that exists.
 func (s *search) runNode() (*Result, error) {
 	result := s.newResult()
-	var (
-		name   string
-		t      = noInstanceType
-		key    = reachKey{node: s.on.Node}
-		before *taken
-	)
-	if len(s.on.InstanceTypes) > 0 {
-		name = s.on.InstanceTypes[0].Name
-		t = s.types[0]
-		key.set = t.set
-	}
+	t := s.typeOfNode()
+	name := t.name
 	drop := func(d Dropped) (*Result, error) {
 		d.InstanceType = name
 		result.Dropped = []Dropped{d}
 		return result, nil
 	}
-	if s.state != nil {
-		alternatives := s.state.ofType(t)
-		if len(alternatives) == 0 {
-			return drop(Dropped{Reason: goneReason})
-		}
-		before = alternatives[0].taken
+	key, before, exists := s.ofNode()
+	if !exists {
+		return drop(Dropped{Reason: goneReason})
 	}
 	if s.claims.err != nil {
 		return drop(Dropped{Reason: s.claims.err.Error(), Err: true})
@@ -57,6 +45,28 @@ func (s *search) runNode() (*Result, error) {
 	result.Survivors = []Survivor{{InstanceType: name, Placements: placements, Unlike: o.group.unlike}}
 	result.commit.places = []place{{instanceType: t, verdict: &verdict{placements: placements, taken: []*taken{o.taken}}}}
 	return result, nil
+}
+
+func (s *search) typeOfNode() *instanceType {
+	if len(s.types) == 0 {
+		return noInstanceType
+	}
+	return s.types[0]
+}
+
+// ofNode says what the target's node reaches, and what commits have taken of it. It is false if the
+// node's instance type was released.
+func (s *search) ofNode() (key reachKey, before *taken, exists bool) {
+	t := s.typeOfNode()
+	key = reachKey{node: s.on.Node, set: t.set}
+	if s.state == nil {
+		return key, nil, true
+	}
+	alternatives := s.state.ofType(t)
+	if len(alternatives) == 0 {
+		return key, nil, false
+	}
+	return key, alternatives[0].taken, true
 }
 
 func (s *search) nodeMismatch() string {

@@ -69,6 +69,8 @@ type cluster struct {
 	// empty is a plan that stays without pods.
 	empty    *planner
 	warnings []string
+	// withdrawals is nil until a diagnosis needs it.
+	withdrawals *withdrawals
 }
 
 func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, err error) {

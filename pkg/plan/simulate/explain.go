@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
@@ -24,6 +25,8 @@ type Explanation struct {
 	Nodes         []Candidate `json:"nodes"`
 	InstanceTypes []Candidate `json:"instanceTypes"`
 	Warnings      []string    `json:"warnings,omitempty"`
+	// Diagnosis is for package why, if [Options.Diagnose] is set and Reason is not.
+	Diagnosis *diagnosis.Pod `json:"-"`
 }
 
 // Fits says whether there is a place for the pod.
@@ -74,19 +77,23 @@ func (c *cluster) explain(ctx context.Context, pod *podState) (_ *Explanation, e
 		return e, nil
 	}
 	var nodes, instanceTypes []Candidate
+	var found *diagnosis.Pod
 	err = c.limited(ctx, pod, func(ctx context.Context) (err error) {
 		q := p.current(pod)
 		if nodes, err = p.candidates(ctx, q, p.nodes...); err != nil {
 			return err
 		}
-		instanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(c.options))
+		if instanceTypes, err = p.candidates(ctx, q, p.newNodeClaim(c.options)); err != nil {
+			return err
+		}
+		found, err = p.diagnose(ctx, q)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	if e.Reason = cmp.Or(pod.class.timedOut, nowhere(slices.Concat(nodes, instanceTypes))); e.Reason == "" {
-		e.Nodes, e.InstanceTypes = nodes, instanceTypes
+		e.Nodes, e.InstanceTypes, e.Diagnosis = nodes, instanceTypes, found
 	}
 	return e, nil
 }

@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 
 // Plan says where pods go.
@@ -159,6 +160,8 @@ type NotPlaced struct {
 	Omitted int `json:"omittedCandidates,omitempty"`
 	// TimedOut says that it was given up after [Options.PodTimeLimit]. It may fit.
 	TimedOut bool `json:"timedOut,omitempty"`
+	// Diagnosis is for package why, if [Options.Diagnose] is set. It is of the state after the plan.
+	Diagnosis *diagnosis.Pod `json:"-"`
 }
 
 // Removal says where the pods of a node would go, or why it stays.

@@ -3,7 +3,6 @@ package solver
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -181,14 +180,9 @@ func (s *search) atMost(a *alternative, open []*candidate) (int, string) {
 	}
 	for _, index := range a.constraints {
 		constraint := s.claims.constraints[index]
-		byValue := make(map[int32]int)
-		for _, c := range open {
-			byValue[s.valueOf(c.ref, constraint.attribute)]++
-		}
-		given := len(byValue)
+		given := s.constraintAllows(index, open)
 		text := fmt.Sprintf("%s: there are %d values", constraint, given)
 		if !constraint.distinct {
-			given = slices.Max(append(slices.Collect(maps.Values(byValue)), 0))
 			text = fmt.Sprintf("%s: at most %d have the same value", constraint, given)
 		}
 		if given < most {

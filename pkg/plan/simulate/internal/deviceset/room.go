@@ -98,3 +98,8 @@ func capacitiesLeft(driver string, device *resourceapi.Device, consumed map[reso
 	}
 	return !slices.Contains(left, -1)
 }
+
+// HasRoom says whether the counters of a unit suffice for one of its devices beside those that are held.
+func (u *Unit) HasRoom(h Holdings, device *resourceapi.Device) bool {
+	return hasCounters(u.countersLeft(h), device)
+}

@@ -101,6 +101,9 @@ type Need struct {
 	request, sum resource.Quantity
 }
 
+// Name is the resource's.
+func (n *Need) Name() corev1.ResourceName { return n.name }
+
 // Needs are sorted by name.
 type Needs []Need
 

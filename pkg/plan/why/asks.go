@@ -1,0 +1,212 @@
+package why
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/diagnosis"
+)
+
+// Ask is one request of a pod.
+type Ask struct {
+	// Resource is the extended resource that it stands for, if any.
+	Resource corev1.ResourceName `json:"resource,omitempty"`
+	// OneOf has several choices for a prioritized list, the preferred one first.
+	OneOf []Choice `json:"oneOf"`
+}
+
+// Choice is some equal devices. What they are is told by the devices that the request selects, on nodes
+// and instance types, and not by the text of its selectors.
+type Choice struct {
+	// Count is 0 for all that a node has.
+	Count int                  `json:"count"`
+	Type  diagnosis.DeviceType `json:"type"`
+	Part  Part                 `json:"part,omitempty"`
+	Class string               `json:"class"`
+	// Products and Profiles are set if it selects these and no others. The cluster's come first.
+	Products []string `json:"products,omitempty"`
+	Profiles []string `json:"profiles,omitempty"`
+	// Selectors are set if Products and Profiles cannot say what they do.
+	Selectors   []string                                        `json:"selectors,omitempty"`
+	Capacity    map[resourceapi.QualifiedName]resource.Quantity `json:"capacity,omitempty"`
+	Constraints []diagnosis.Constraint                          `json:"constraints,omitempty"`
+	AdminAccess bool                                            `json:"adminAccess,omitempty"`
+}
+
+// Further types of a [Choice]: one that selects both, and one whose class selects no device anywhere.
+const (
+	GPUOrPartition diagnosis.DeviceType = "gpuOrPartition"
+	Unknown        diagnosis.DeviceType = "unknown"
+)
+
+// isOther says that it is not known to be for GPUs.
+func (c Choice) isOther() bool { return c.Type == diagnosis.OtherDevice || c.Type == Unknown }
+
+// Part says how much of a GPU or a partition a request gets.
+type Part string
+
+// The parts. WholeOrReplica depends on the node.
+const (
+	Whole          Part = "whole"
+	Share          Part = "share"
+	Replica        Part = "replica"
+	WholeOrReplica Part = "wholeOrReplica"
+)
+
+func asksOf(requests []diagnosis.Request) (asks []Ask) {
+	for _, r := range requests {
+		ask := Ask{Resource: r.Resource}
+		for _, a := range r.Alternatives {
+			ask.OneOf = append(ask.OneOf, choiceOf(a))
+		}
+		asks = append(asks, ask)
+	}
+	return asks
+}
+
+func choiceOf(a diagnosis.Alternative) Choice {
+	c := Choice{Count: a.Count, Class: a.Class, Capacity: a.Capacity, Constraints: a.Constraints, AdminAccess: a.AdminAccess}
+	selected := modelsWith(a, allocator.Matches, allocator.TooSmall)
+	refused := modelsWith(a, allocator.NotSelected, allocator.SelectorError)
+	if len(selected) == 0 {
+		c.Selectors = a.Selectors
+		c.classify(refused)
+		return c
+	}
+	c.classify(selected)
+	isSelected := func(m diagnosis.Model) bool {
+		return slices.ContainsFunc(selected, func(s diagnosis.Model) bool { return s.Product == m.Product && s.Profile == m.Profile })
+	}
+	if c.Type == diagnosis.OtherDevice || slices.ContainsFunc(refused, isSelected) {
+		c.Selectors = a.Selectors
+		return c
+	}
+	others := slices.DeleteFunc(append(refused, modelsWith(a, allocator.OtherClass)...), func(m diagnosis.Model) bool {
+		return isSelected(m) || !slices.ContainsFunc(selected, func(s diagnosis.Model) bool { return s.Type == m.Type })
+	})
+	c.restrict(selected, others)
+	return c
+}
+
+// modelsWith lists the cluster's models first, and small ones before large ones.
+func modelsWith(a diagnosis.Alternative, matches ...allocator.Match) []diagnosis.Model {
+	models := slices.DeleteFunc(slices.Collect(maps.Keys(a.Seen)), func(m diagnosis.Model) bool { return !a.Seen[m].Has(matches...) })
+	slices.SortFunc(models, func(a, b diagnosis.Model) int {
+		return cmp.Or(firstIf(a.InCluster, b.InCluster), cmp.Compare(a.Memory, b.Memory), cmp.Compare(a.Product, b.Product), cmp.Compare(a.Profile, b.Profile))
+	})
+	return models
+}
+
+// firstIf orders what has a property before what lacks it.
+func firstIf(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// classify sets the type and the part by some models: by the cluster's, if it has any.
+func (c *Choice) classify(models []diagnosis.Model) {
+	types, replicas, shareable := map[diagnosis.DeviceType]bool{}, map[bool]bool{}, false
+	for _, m := range models {
+		if m.InCluster == models[0].InCluster {
+			types[m.Type], replicas[m.Replicas], shareable = true, true, shareable || m.Shareable
+		}
+	}
+	switch {
+	case len(types) == 0:
+		c.Type = Unknown
+		return
+	case types[diagnosis.OtherDevice]:
+		c.Type = diagnosis.OtherDevice
+		return
+	case len(types) > 1:
+		c.Type = GPUOrPartition
+	default:
+		c.Type = models[0].Type
+	}
+	switch _, memory := c.memory(); {
+	case memory && shareable:
+		c.Part = Share
+	case !replicas[true]:
+		c.Part = Whole
+	case replicas[false]:
+		c.Part = WholeOrReplica
+	default:
+		c.Part = Replica
+	}
+}
+
+func (c *Choice) memory() (resource.Quantity, bool) {
+	for _, name := range slices.Sorted(maps.Keys(c.Capacity)) {
+		if unqualified(string(name)) == devicemodel.CapacityMemory {
+			return c.Capacity[name], true
+		}
+	}
+	return resource.Quantity{}, false
+}
+
+// unqualified is the name of an attribute or a capacity without its domain.
+func unqualified(name string) string { return name[strings.LastIndex(name, "/")+1:] }
+
+// restrict names the products, the profiles, or both, that tell the selected models from the others.
+func (c *Choice) restrict(selected, others []diagnosis.Model) {
+	var products, profiles []string
+	for _, m := range selected {
+		products, profiles = appendNew(products, m.Product), appendNew(profiles, m.Profile)
+	}
+	byProfile := slices.ContainsFunc(others, func(m diagnosis.Model) bool { return slices.Contains(products, m.Product) })
+	byProduct := slices.ContainsFunc(others, func(m diagnosis.Model) bool { return m.Profile == "" || slices.Contains(profiles, m.Profile) })
+	if byProfile {
+		c.Profiles = profiles
+	}
+	if len(others) > 0 && (byProduct || !byProfile) {
+		c.Products = families(products, others)
+	}
+}
+
+func appendNew(all []string, one string) []string {
+	if one == "" || slices.Contains(all, one) {
+		return all
+	}
+	return append(all, one)
+}
+
+// families names products. Where all variants of one are among them, it has "H100" in their place.
+func families(products []string, others []diagnosis.Model) (names []string) {
+	for _, product := range products {
+		family := familyOf(product)
+		several := slices.ContainsFunc(products, func(p string) bool { return p != product && familyOf(p) == family })
+		if several && !slices.ContainsFunc(others, func(m diagnosis.Model) bool { return familyOf(m.Product) == family }) {
+			names = appendNew(names, family)
+		} else {
+			names = appendNew(names, productName(product))
+		}
+	}
+	return names
+}
+
+// productName is NVML's name without the maker.
+func productName(product string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(product, "NVIDIA "), "Tesla ")
+}
+
+// familyOf is the first word of a product's name if that is a model number, or else all of it.
+func familyOf(product string) string {
+	name := productName(product)
+	if end := strings.IndexAny(name, " -"); end > 0 && strings.ContainsAny(name[:end], "0123456789") {
+		return name[:end]
+	}
+	return name
+}

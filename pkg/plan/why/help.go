@@ -1,0 +1,230 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/plan/room"
+)
+
+// HelpKind says what a sentence advises.
+type HelpKind string
+
+// The kinds of help. HelpChange is for tolerations and selectors, and HelpNone says why something would
+// not help.
+const (
+	HelpMove    HelpKind = "move"
+	HelpEvict   HelpKind = "evict"
+	HelpWait    HelpKind = "wait"
+	HelpNewNode HelpKind = "newNode"
+	HelpSmaller HelpKind = "smaller"
+	HelpChange  HelpKind = "change"
+	HelpNone    HelpKind = "none"
+)
+
+// help has the least harmful first.
+func (a *Answer) help() []Sentence {
+	found := cmp.Or(a.Room, &room.Answer{})
+	if r := found.Evict; r != nil && len(r.Pods) == 0 {
+		return []Sentence{{Kind: HelpWait, Room: r, Text: "Wait: pods that are terminating on " + r.Node + " will make room." + assumedText(r)}}
+	}
+	if r := found.NoMove; r != nil && r.Kind == room.Ending {
+		return []Sentence{{Kind: HelpWait, Text: "Wait: pods that are terminating on " + r.Node + " will make room."}}
+	}
+	all := slices.DeleteFunc([]Sentence{
+		{Kind: HelpMove, Room: found.Move, Text: a.moveText(found.Move)},
+		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
+		{Kind: HelpChange, Text: a.changeText()},
+		{Kind: HelpSmaller, Text: a.smallerText()},
+		{Kind: HelpNewNode, Text: a.newNodeText()},
+	}, func(s Sentence) bool { return s.Text == "" })
+	if a.BudgetsUnknown && cmp.Or(found.Move, found.Evict) != nil {
+		all = append(all, Sentence{Kind: HelpNone, Text: "PodDisruptionBudgets were not counted, as you may not list them. One may protect these pods."})
+	}
+	if cmp.Or(found.Move, found.Evict) == nil {
+		for _, text := range noRoomTexts(found) {
+			all = append(all, Sentence{Kind: HelpNone, Text: text})
+		}
+	}
+	return all
+}
+
+func (a *Answer) moveText(r *room.Room) string {
+	if r == nil {
+		return ""
+	}
+	var to []string
+	for _, pod := range r.Pods {
+		if pod.To != nil {
+			to = appendNew(to, pod.To.Node)
+		}
+	}
+	where := "from " + r.Node + " to " + names(to, 1, "and", "more nodes")
+	if slices.Equal(to, []string{r.Node}) {
+		where = "to " + byNumber(len(r.Pods), "another place", "other places") + " on " + r.Node
+	}
+	text := "Move " + podsText(r.Pods, devicesText(r.Pods[0].Devices)) + " " + where
+	if r.Assumed || a.Manifest {
+		return text + "." + assumedText(r)
+	}
+	return fmt.Sprintf("%s, which restarts %s: `apportion defrag --for %s -n %s --apply`", text, byNumber(len(r.Pods), "it", "them"), a.Name, a.Namespace)
+}
+
+func (a *Answer) evictText(r *room.Room) string {
+	if r == nil {
+		return ""
+	}
+	priority := ""
+	if !slices.ContainsFunc(r.Pods, hidden) {
+		highest := slices.MaxFunc(r.Pods, func(a, b room.Pod) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
+		priority = fmt.Sprintf("priority %d", highest)
+		if slices.ContainsFunc(r.Pods, func(pod room.Pod) bool { return pod.Priority != highest }) {
+			priority += " or lower"
+		}
+	}
+	text := "Evict " + podsText(r.Pods, priority)
+	if len(r.Pods) > 1 && priority != "" {
+		text += " (" + priority + ")"
+	}
+	text += " from " + r.Node + "."
+	forDevices := func(g Group) bool { return g.Cause == diagnosis.InUse && slices.Contains(g.Names, r.Node) }
+	if !r.Assumed && slices.ContainsFunc(a.Nodes.Groups, forDevices) {
+		text += " kube-scheduler does not preempt for devices; Apportion does if its preemption is turned on."
+	}
+	return text + assumedText(r)
+}
+
+func assumedText(r *room.Room) string {
+	if !r.Assumed {
+		return ""
+	}
+	return " This assumes that the node then offers the partition, which it does not publish now."
+}
+
+func hidden(pod room.Pod) bool { return pod.Name == "" }
+
+// podsText names a few pods. A single one gets a note.
+func podsText(pods []room.Pod, note string) string {
+	var seen []string
+	for _, pod := range pods {
+		if !hidden(pod) {
+			seen = append(seen, pod.Namespace+"/"+pod.Name)
+		}
+	}
+	others := len(pods) - len(seen)
+	text := names(seen, 2, "and", "more pods")
+	switch elsewhere := byNumber(others, "a pod of another namespace", fmt.Sprintf("%d pods of other namespaces", others)); {
+	case len(seen) == 0:
+		text = elsewhere
+	case others > 0:
+		text += ", and " + elsewhere
+	}
+	if len(pods) == 1 && note != "" {
+		text += " (" + note + ")"
+	}
+	return text
+}
+
+// noRoomTexts say why neither a move nor an eviction would help.
+func noRoomTexts(found *room.Answer) (texts []string) {
+	move, evict := reasonText(found.NoMove), reasonText(found.NoEvict)
+	if move != "" && move == evict {
+		return []string{"Neither moving nor evicting pods would: " + move + "."}
+	}
+	if move != "" {
+		texts = append(texts, "Moving pods would not: "+move+".")
+	}
+	if evict != "" {
+		texts = append(texts, "Preemption would not: "+evict+".")
+	}
+	if slices.ContainsFunc([]*room.Reason{found.NoMove, found.NoEvict}, func(r *room.Reason) bool { return r != nil && r.Kind == room.LimitReached }) {
+		texts = append(texts, "The search for pods to move or evict reached its limit, so there may be some.")
+	}
+	return texts
+}
+
+// reasonText is empty where the reason does not show that there is no room.
+func reasonText(r *room.Reason) string {
+	switch {
+	case r == nil:
+		return ""
+	case r.Kind == room.NoNode:
+		return "it would not fit even if they were all gone"
+	case r.Kind == room.NeverPreempts:
+		return "its preemptionPolicy is Never"
+	case r.Kind == room.Promised:
+		return "the room on " + r.Node + " is promised to another pending pod"
+	case r.Pod == nil:
+		return ""
+	}
+	who := podsText([]room.Pod{*r.Pod}, "") + " is in the way on " + r.Node + ", and "
+	switch {
+	case r.Kind == room.Priority && hidden(*r.Pod):
+		return who + "its priority is too high"
+	case r.Kind == room.Priority:
+		return who + fmt.Sprintf("its priority (%d) is too high", r.Pod.Priority)
+	case r.Kind == room.NoPlace:
+		return who + "there is no other place for it"
+	case r.Obstacle.Kind != "":
+		return who + r.Obstacle.String()
+	case r.Kind == room.Budget:
+		return who + "a disruption budget protects it"
+	}
+	return who + "it must stay"
+}
+
+// changeText advises on the first group that only one thing keeps the pod from.
+func (a *Answer) changeText() string {
+	for _, g := range a.Nodes.Groups {
+		where := names(g.OnlyOn, 1, "and", "more nodes")
+		switch {
+		case len(g.OnlyOn) == 0 || isReservation(g.Taint):
+		case g.Cause == diagnosis.Tainted:
+			return "Tolerate the taint " + g.Taint + ", if the pod is meant to run there: it would fit on " + where + "."
+		case g.Cause == diagnosis.Cordoned:
+			return "Uncordon " + names(g.OnlyOn, 1, "or", "other nodes") + ": it would fit there."
+		case g.Cause == diagnosis.Labels:
+			return "Loosen its node selector or affinity: it would fit on " + where + "."
+		}
+	}
+	return ""
+}
+
+func (a *Answer) smallerText() string {
+	var texts []string
+	s := a.Smaller
+	if s.Count.Amount > 0 {
+		choice := a.Asks[0].OneOf[0]
+		choice.Count = int(s.Count.Amount)
+		texts = append(texts, choice.things()+" on "+s.Count.Node)
+	}
+	if s.Share.Amount > 0 {
+		texts = append(texts, "a share of up to "+memoryText(s.Share.Amount)+" on "+s.Share.Node)
+	}
+	if s.Partition.Amount > 0 {
+		texts = append(texts, "a "+s.Partition.Profile+" partition on "+s.Partition.Node)
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return "Ask for less. There is room for " + list(texts, "or") + "."
+}
+
+func (a *Answer) newNodeText() string {
+	fit := a.InstanceTypes.Fit
+	if len(fit) == 0 {
+		return ""
+	}
+	var texts []string
+	for _, it := range fit {
+		if it.Price == nil {
+			texts = append(texts, it.Name)
+		} else {
+			texts = append(texts, it.Name+" (price "+strconv.FormatFloat(*it.Price, 'f', -1, 64)+")")
+		}
+	}
+	return "Add a node of type " + names(texts, 3, "or", "others") + "."
+}

@@ -1,0 +1,168 @@
+// Package why tells the owner of a pending pod what it asks for, what stands in its way, and what would
+// help. An [Answer] is made of the planner's diagnosis and of the search for room, and [Answer.Text] is
+// the one place where those become sentences. It is pure, and reads no sentence of another package.
+package why
+
+import (
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/plan/room"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// Answer says why a pod waits. Only Room names objects of other namespaces.
+type Answer struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	// Alike are other pods of the namespace to which the answer applies.
+	Alike []string `json:"alike,omitempty"`
+	// Problem says why the pod can go nowhere, whatever the place. Unexamined says that it has no
+	// diagnosis, as a plan has only so many. With either, nothing below is set.
+	Problem    string `json:"problem,omitempty"`
+	Unexamined bool   `json:"unexamined,omitempty"`
+
+	Asks []Ask `json:"asks,omitempty"`
+	// Resources are its requests that are in the way somewhere, and extended ones that no class serves.
+	Resources     corev1.ResourceList `json:"resources,omitempty"`
+	Nodes         Places              `json:"nodes"`
+	InstanceTypes Places              `json:"instanceTypes"`
+	// Gets is what it would get on the first node on which it fits.
+	Gets    []simulate.Claim  `json:"gets,omitempty"`
+	Smaller diagnosis.Smaller `json:"smaller,omitzero"`
+	// Room is nil if no search was made.
+	Room *room.Answer `json:"room,omitempty"`
+	// BudgetsUnknown says that the search could not count PodDisruptionBudgets.
+	BudgetsUnknown bool `json:"budgetsUnknown,omitempty"`
+	// Manifest says that the pod is from a file, and is yet to be created.
+	Manifest bool `json:"manifest,omitempty"`
+}
+
+// Of makes the answer of an explanation that was made with [simulate.Options.Diagnose]. found is nil if
+// no search was made.
+func Of(e *simulate.Explanation, found *room.Answer) *Answer {
+	a := newAnswer(e.Namespace, e.Name, e.Reason, e.Diagnosis)
+	if i := slices.IndexFunc(e.Nodes, func(c simulate.Candidate) bool { return c.Fits }); i >= 0 {
+		a.Gets = e.Nodes[i].Claims
+	}
+	a.Room = found
+	return a
+}
+
+// OfPlan has an answer, without a search, for each set of pods without a place that are alike.
+func OfPlan(plan *simulate.Plan) (all []*Answer) {
+	type key struct{ namespace, name, problem string }
+	known := map[key]*Answer{}
+	for _, n := range plan.NotPlaced {
+		own, like := key{n.Namespace, n.Name, ""}, key{n.Namespace, n.Like, ""}
+		if n.Reason != "" {
+			own, like = key{n.Namespace, "", n.Reason}, key{n.Namespace, "", n.Reason}
+		}
+		if a := known[like]; a != nil {
+			a.Alike = append(a.Alike, n.Name)
+			continue
+		}
+		known[own] = newAnswer(n.Namespace, n.Name, n.Reason, n.Diagnosis)
+		all = append(all, known[own])
+	}
+	return all
+}
+
+func newAnswer(namespace, name, problem string, d *diagnosis.Pod) *Answer {
+	a := &Answer{Namespace: namespace, Name: name, Problem: problem}
+	switch {
+	case problem != "":
+		return a
+	case d == nil:
+		a.Unexamined = true
+		return a
+	}
+	a.Problem, a.Asks, a.Smaller = d.Problem, asksOf(d.Requests), d.Smaller
+	a.Nodes, a.InstanceTypes = placesOf(a.ofOtherDrivers(d.Nodes), nodeKey), placesOf(a.ofOtherDrivers(d.InstanceTypes), typeKey)
+	a.Resources = corev1.ResourceList{}
+	maps.Copy(a.Resources, d.Extended)
+	for _, g := range a.groupsInTheWay() {
+		if s := g.Shortage; s != nil && s.Resource != corev1.ResourcePods {
+			a.Resources[s.Resource] = s.Wanted
+		}
+	}
+	return a
+}
+
+// groupsInTheWay are those that the text speaks of.
+func (a *Answer) groupsInTheWay() []Group {
+	switch {
+	case len(a.Nodes.Fit) > 0:
+		return nil
+	case len(a.InstanceTypes.Fit) > 0:
+		return a.Nodes.Groups
+	}
+	return slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
+}
+
+// ofOtherDrivers leaves out the GPUs of places that lack a device of which it is known that it is no GPU.
+func (a *Answer) ofOtherDrivers(places []diagnosis.Place) []diagnosis.Place {
+	places = slices.Clone(places)
+	for i, place := range places {
+		o := place.Obstacle
+		if o != nil && o.Cause == diagnosis.NoMatch && o.Devices.Type == diagnosis.GPU && a.allChoices(o.Devices, func(c Choice) bool { return c.Type == diagnosis.OtherDevice }) {
+			places[i].Obstacle = &diagnosis.Obstacle{Cause: diagnosis.NoDevices, Devices: &diagnosis.Devices{Request: o.Devices.Request, Type: diagnosis.OtherDevice}}
+		}
+	}
+	return places
+}
+
+// For returns a copy for a viewer who sees only some namespaces. Of the pods of others it keeps only how
+// many there are, and their devices.
+func (a *Answer) For(sees func(namespace string) bool) *Answer {
+	own := *a
+	if a.Room != nil {
+		own.Room = &room.Answer{
+			Evict: roomFor(a.Room.Evict, sees), NoEvict: reasonFor(a.Room.NoEvict, sees), Move: roomFor(a.Room.Move, sees), NoMove: reasonFor(a.Room.NoMove, sees),
+		}
+	}
+	return &own
+}
+
+func roomFor(r *room.Room, sees func(string) bool) *room.Room {
+	if r == nil {
+		return nil
+	}
+	own := *r
+	own.Pods = nil
+	// The hidden ones come last, or their places would tell how their names sort.
+	for _, pod := range slices.SortedStableFunc(slices.Values(r.Pods), func(a, b room.Pod) int { return firstIf(sees(a.Namespace), sees(b.Namespace)) }) {
+		own.Pods = append(own.Pods, podFor(pod, sees))
+	}
+	return &own
+}
+
+func reasonFor(r *room.Reason, sees func(string) bool) *room.Reason {
+	if r == nil || r.Pod == nil || sees(r.Pod.Namespace) {
+		return r
+	}
+	return &room.Reason{Kind: r.Kind, Node: r.Node, Pod: new(podFor(*r.Pod, sees))}
+}
+
+func podFor(pod room.Pod, sees func(string) bool) room.Pod {
+	if sees(pod.Namespace) {
+		return pod
+	}
+	hidden := room.Pod{Devices: withoutRequests(pod.Devices)}
+	if pod.To != nil {
+		hidden.To = &room.Place{Node: pod.To.Node, Devices: withoutRequests(pod.To.Devices)}
+	}
+	return hidden
+}
+
+// withoutRequests leaves out the names of requests, which the pod's owner chose.
+func withoutRequests(devices []simulate.Device) []simulate.Device {
+	devices = slices.Clone(devices)
+	for i := range devices {
+		devices[i].Request = ""
+	}
+	return devices
+}
