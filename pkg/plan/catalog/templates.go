@@ -180,8 +180,9 @@ func bindings(t InstanceType, driver string, model *devicemodel.Model) []allocat
 	}
 	names := func(gpu int, only func(devicemodel.Device) bool) []string {
 		var names []string
-		for _, d := range model.DevicesOf(placeholderUUID(gpu)) {
-			if only(d) {
+		uuid := placeholderUUID(gpu)
+		for i := range model.Devices {
+			if d := &model.Devices[i]; d.GPUUUID == uuid && only(*d) {
 				names = append(names, d.API.Name)
 			}
 		}

@@ -110,9 +110,9 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		types = catalog.Merge(types, found)
 	}
 	result := make([]*simulate.InstanceType, 0, len(types))
-	builder := &catalog.Builder{Policy: options.Policy}
+	shared := newBuilders(options.Policy)
 	for _, t := range types {
-		it, err := instanceType(builder, t, entries[t.Name], options)
+		it, err := instanceType(shared, t, entries[t.Name], options)
 		if err != nil {
 			return nil, fmt.Errorf("instance type %s: %w", t.Name, err)
 		}
@@ -281,7 +281,16 @@ func describedTypes(file map[string]any, described []any) ([]catalog.InstanceTyp
 }
 
 // instanceType puts together what catalog and file know.
-func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, options Options) (*simulate.InstanceType, error) {
+// builders predict nodes under a policy, and under the same with the other MIG mode.
+type builders struct{ chosen, other *catalog.Builder }
+
+func newBuilders(policy catalog.Policy) builders {
+	other := policy
+	other.MIGMode = !other.MIGMode
+	return builders{&catalog.Builder{Policy: policy}, &catalog.Builder{Policy: other}}
+}
+
+func instanceType(b builders, t catalog.InstanceType, e entry, options Options) (*simulate.InstanceType, error) {
 	t = completed(t)
 	zones := e.Zones
 	if len(zones) == 0 {
@@ -292,10 +301,11 @@ func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, opt
 		if err != nil {
 			return nil, fmt.Errorf("config: %w", oneLine(err))
 		}
-		builder = &catalog.Builder{Policy: options.Policy}
-		builder.Policy.Devices = devices
+		policy := options.Policy
+		policy.Devices = devices
+		b = newBuilders(policy)
 	}
-	it, err := builder.InstanceType(t, zones, e.Price)
+	it, err := b.chosen.InstanceType(t, zones, e.Price)
 	if err != nil {
 		return nil, err
 	}
@@ -305,14 +315,13 @@ func instanceType(builder *catalog.Builder, t catalog.InstanceType, e entry, opt
 	}
 	result.Allocatable, result.Capacity = resources(t, e.Allocatable)
 	if t.Product.MIG != nil && t.Product.MIG.ModeNeedsReset {
-		other := builder.Policy
-		other.MIGMode = !other.MIGMode
-		result.OtherMIGMode = &simulate.MIGMode{Enabled: other.MIGMode}
-		if result.OtherMIGMode.Templates, err = catalog.Templates(t, other); err != nil {
+		other, err := b.other.InstanceType(t, nil, 0)
+		if err != nil {
 			return nil, err
 		}
+		result.OtherMIGMode = &simulate.MIGMode{Enabled: b.other.Policy.MIGMode, Templates: other.Templates}
 	}
-	labels, err := builder.Labels(t)
+	labels, err := b.chosen.Labels(t)
 	if err != nil {
 		return nil, err
 	}
