@@ -128,12 +128,12 @@ func (c *Cluster) slices(n *node) []*resourceapi.ResourceSlice {
 	for _, result := range c.results(n) {
 		held[result.Device] = true
 	}
-	contents := n.model.Slices(held)
+	contents := n.model.Annotated(n.model.Slices(held))
 	published := make([]*resourceapi.ResourceSlice, len(contents))
 	for i, content := range contents {
 		published[i] = &resourceapi.ResourceSlice{
 			TypeMeta:   typeMeta(resourceapi.SchemeGroupVersion.String(), "ResourceSlice"),
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, Driver, n.object.Name)},
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, Driver, n.object.Name), Annotations: content.Annotations},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: Driver, NodeName: &n.object.Name, SharedCounters: content.SharedCounters, Devices: content.Devices,
 				Pool: resourceapi.ResourcePool{Name: n.object.Name, Generation: 1, ResourceSliceCount: int64(len(contents))},
