@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/utils/ptr"
-
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
@@ -13,7 +11,7 @@ import (
 // assume returns the partitions that a GPU whose node does not state its offers has probably left out:
 // those of its product that have no room on it, unless the pool shows that they are not offered.
 func (r *Restorer) assume(pool publishedPool, gpu *publishedGPU, held map[string]bool) []offeredPartition {
-	if len(gpu.counters) == 0 || gpu.whole != nil && !ptr.Deref(gpu.whole.Attributes[AttributeMIGCapable].BoolValue, false) {
+	if len(gpu.counters) == 0 || gpu.whole != nil && !valueOf(gpu.whole.Attributes[AttributeMIGCapable].BoolValue) {
 		return nil
 	}
 	product := textOf(gpu.sample(), AttributeProductName)

@@ -79,6 +79,7 @@ var taintMeanings = [][2]string{
 	{"not-ready=CDISpecFailed", "a kernel module, device node or file that containers need is missing; see [the probe](driver.md#the-nodes-probe)"},
 	{"not-ready=DiskNotWritable", "the plugin cannot record claims"},
 	{"not-ready=NotProbed", "the plugin's first probe hangs"},
+	{"cordoned=", "the GPU is healthy, and is being emptied; see [Cordoning GPUs](driver.md#cordoning-gpus)"},
 	{"missing=destroyed", "the partition was destroyed outside Apportion while a claim held it"},
 	{"device-plugin=active", "a device plugin may allocate the GPU; see [Migration](../guides/migration.md#the-fence)"},
 	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
@@ -99,6 +100,9 @@ func manualDevices(t *testing.T) []Device {
 	fenced := policy
 	fenced.Fenced = map[string]string{n.GPUs[0].UUID: TaintValueActive, n.GPUs[1].UUID: TaintValueHeld}
 	devices = append(devices, Build(n, fenced).Devices...)
+	cordoned := policy
+	cordoned.Cordoned = []string{devices[0].Name.Whole().String()}
+	devices = append(devices, Build(n, cordoned).Devices...)
 	notReady := policy
 	for _, reason := range []string{"CDISpecFailed", "DiskNotWritable", "NotProbed"} {
 		notReady.NotReady = map[string]string{n.GPUs[0].UUID: reason}

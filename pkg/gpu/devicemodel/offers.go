@@ -129,6 +129,16 @@ func (m *Model) offersOf(sets []resourceapi.CounterSet) offers {
 	return all
 }
 
+// Consumable returns the counters of a published set without [CounterChecksum].
+func Consumable(set resourceapi.CounterSet) map[string]resourceapi.Counter {
+	if _, has := set.Counters[CounterChecksum]; !has {
+		return set.Counters
+	}
+	counters := maps.Clone(set.Counters)
+	delete(counters, CounterChecksum)
+	return counters
+}
+
 func checksum(value string) int64 { return int64(crc32.ChecksumIEEE([]byte(value))) }
 
 // statedOffers returns what a slice with counter sets says of their GPUs. It is false if the slice

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -54,7 +53,7 @@ func readPool(published []Slice) (publishedPool, bool) {
 				return pool, false
 			}
 			gpu := pool.gpu(name)
-			gpu.counters, gpu.offers, gpu.stated = amountsOf(set.Counters), all.of(set.Name), stated
+			gpu.counters, gpu.offers, gpu.stated = amountsOf(Consumable(set)), all.of(set.Name), stated
 		}
 	}
 	for _, slice := range published {
@@ -120,6 +119,14 @@ func (o offer) profile() inventory.MIGProfile {
 	}
 }
 
+// valueOf is the zero value for nil.
+func valueOf[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
 func consumedBy(d *resourceapi.Device) amounts {
 	if len(d.ConsumesCounters) == 0 {
 		return nil
@@ -128,11 +135,11 @@ func consumedBy(d *resourceapi.Device) amounts {
 }
 
 func textOf(d *resourceapi.Device, name resourceapi.QualifiedName) string {
-	return ptr.Deref(d.Attributes[name].StringValue, "")
+	return valueOf(d.Attributes[name].StringValue)
 }
 
 func replicasOf(d *resourceapi.Device) int {
-	return int(ptr.Deref(d.Attributes[AttributeReplicas].IntValue, 0))
+	return int(valueOf(d.Attributes[AttributeReplicas].IntValue))
 }
 
 func capacityOf(d *resourceapi.Device, name resourceapi.QualifiedName) int64 {
@@ -142,7 +149,7 @@ func capacityOf(d *resourceapi.Device, name resourceapi.QualifiedName) int64 {
 
 // sharesOf is [Device.MaxShares].
 func sharesOf(d *resourceapi.Device) int {
-	if !ptr.Deref(d.AllowMultipleAllocations, false) {
+	if !valueOf(d.AllowMultipleAllocations) {
 		return 0
 	}
 	return int(capacityOf(d, CapacityShares))
@@ -164,14 +171,17 @@ func (g *publishedGPU) uuid() string {
 	return textOf(g.sample(), AttributeParentUUID)
 }
 
+// ownAttributes are those that differ between the devices of a GPU.
+var ownAttributes = []resourceapi.QualifiedName{
+	AttributeType, AttributeUUID, AttributeParentUUID, AttributeProfile, AttributeNVLinkDomain, AttributeMIGCapable,
+	AttributeMemoryEnforcement, AttributeReplicas, AttributeExtendedResource,
+}
+
 // common are the attributes of all its devices.
 func (g *publishedGPU) common() attributes {
 	common := attributes{}
 	maps.Copy(common, g.sample().Attributes)
-	for _, own := range []resourceapi.QualifiedName{
-		AttributeType, AttributeUUID, AttributeParentUUID, AttributeProfile, AttributeNVLinkDomain, AttributeMIGCapable,
-		AttributeMemoryEnforcement, AttributeReplicas, AttributeExtendedResource,
-	} {
+	for _, own := range ownAttributes {
 		delete(common, own)
 	}
 	return common

@@ -2,6 +2,7 @@ package devicemodel
 
 import (
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ const TaintNotOffered = "not-offered"
 type Restorer struct {
 	// kinds has the partitions of GPUs, by their offers and counters.
 	kinds map[string][]offeredPartition
+	seed  maphash.Seed
 }
 
 // offeredPartition is what is the same of an on-demand partition on all GPUs of a kind.
@@ -98,8 +100,7 @@ func (r *Restorer) partitionsOf(gpu *publishedGPU, offers []offer) []offeredPart
 	if len(offers) == 0 {
 		return nil
 	}
-	counters := slices.DeleteFunc(slices.Sorted(maps.Keys(gpu.counters)), func(name string) bool { return name == CounterChecksum })
-	key := fmt.Sprint(offers, counters)
+	key := fmt.Sprint(offers, slices.Sorted(maps.Keys(gpu.counters)))
 	partitions, known := r.kinds[key]
 	if known {
 		return partitions

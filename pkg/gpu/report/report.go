@@ -132,13 +132,13 @@ func migMode(m inventory.MIG) string {
 
 // Slices are the ResourceSlices that a driver with the given name would write for the node.
 func Slices(driver, nodeName string, model *devicemodel.Model) []resourceapi.ResourceSlice {
-	slices := model.Slices(nil)
+	slices := model.Annotated(model.Slices(nil))
 	var objects []resourceapi.ResourceSlice
 	for i, slice := range slices {
 		objects = append(objects, resourceapi.ResourceSlice{
 			TypeMeta: metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice"},
 			// The API server adds a random suffix.
-			ObjectMeta: metav1.ObjectMeta{GenerateName: fmt.Sprintf("%05x-%s-%s-", i, driver, nodeName)},
+			ObjectMeta: metav1.ObjectMeta{GenerateName: fmt.Sprintf("%05x-%s-%s-", i, driver, nodeName), Annotations: slice.Annotations},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:         driver,
 				Pool:           resourceapi.ResourcePool{Name: nodeName, Generation: 1, ResourceSliceCount: int64(len(slices))},

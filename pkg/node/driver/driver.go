@@ -112,7 +112,8 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), now: time.Now,
-		fenceChanged: make(chan struct{}, 1), node: nodeObject{changed: make(chan struct{}, 1)}, active: make(chan struct{}),
+		fenceChanged: make(chan struct{}, 1), active: make(chan struct{}),
+		node: nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
 	}
 	d.due.Stop()
 	d.watchdog = d.newWatchdog()
@@ -283,7 +284,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 	claims := d.holders.load(ctx)
 	d.handle(ctx, follow.Started{
 		Node: node, Held: d.readHeld(ctx), Prepared: claims.Prepared, Waiting: claims.Waiting, Health: d.readHealth(ctx),
-		AwaitFence: d.fence != nil, AwaitProbe: d.config.Probe,
+		AwaitFence: d.fence != nil, AwaitProbe: d.config.Probe, AwaitCordon: true,
 	})
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
@@ -346,6 +347,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	}
 	workers.Go(func() { d.followOrphans(ctx) })
 	workers.Go(func() { d.followNode(ctx) })
+	workers.Go(func() { d.followCordon(ctx) })
 	workers.Go(func() { d.followDriverFiles(ctx, cdi.NewWatch(specs, probeSpecs)) })
 	workers.Go(func() {
 		d.holders.run(ctx, func(claims follow.ClaimsChanged) { send[follow.Event](ctx, d.happened, claims) })

@@ -28,6 +28,8 @@ type nodeObject struct {
 	live atomic.Bool
 	// changed has a value when the writer of labels has yet to see it.
 	changed chan struct{}
+	// read has a value when it is known, or known to be absent, and the cordon has yet to see it.
+	read chan struct{}
 }
 
 // followNode keeps the metadata of the node's object and acts on its requests, until ctx ends.
@@ -69,6 +71,9 @@ func (d *Driver) followNode(ctx context.Context) {
 			if err := heed(d.config.Release(), requestOf(known[0])); err != nil {
 				klog.FromContext(ctx).Error(err, "What the Node says about the NVIDIA driver could not be done")
 			}
+		}
+		if state.Complete {
+			signal(d.node.read)
 		}
 	})
 }

@@ -55,6 +55,7 @@ func (p *publisher) publish(ctx context.Context, published []devicemodel.Slice) 
 			}
 		}
 	}
+	p.writes.annotations.note(published)
 	written := p.writes.expect(changed)
 	err := p.helper.PublishResources(ctx, resourceslice.DriverResources{Pools: map[string]resourceslice.Pool{p.config.NodeName: pool}})
 	if err != nil && ctx.Err() == nil {

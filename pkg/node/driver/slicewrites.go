@@ -23,6 +23,8 @@ type sliceWrites struct {
 	// expected are the slices that have yet to be written. done is closed when there are none left.
 	expected []devicemodel.Slice
 	done     chan struct{}
+
+	annotations sliceAnnotations
 }
 
 // expect returns a channel that is closed when the slices are written, or the helper has failed.
@@ -61,7 +63,7 @@ func sameSlice(a, b devicemodel.Slice) bool {
 	return resourceslice.DevicesDeepEqual(a.Devices, b.Devices) && equality.Semantic.DeepEqual(a.SharedCounters, b.SharedCounters)
 }
 
-// observedClient is a client that tells writes about the slices that it has written.
+// observedClient is a client that annotates slices, and tells writes about those that it has written.
 type observedClient struct {
 	kubernetes.Interface
 	writes *sliceWrites
@@ -91,7 +93,7 @@ type observedSlices struct {
 }
 
 func (s observedSlices) Create(ctx context.Context, slice *resourceapi.ResourceSlice, o metav1.CreateOptions) (*resourceapi.ResourceSlice, error) {
-	stored, err := s.ResourceSliceInterface.Create(ctx, slice, o)
+	stored, err := s.ResourceSliceInterface.Create(ctx, s.writes.annotations.onto(slice), o)
 	if err == nil {
 		s.writes.wrote(slice)
 	}
@@ -99,7 +101,7 @@ func (s observedSlices) Create(ctx context.Context, slice *resourceapi.ResourceS
 }
 
 func (s observedSlices) Update(ctx context.Context, slice *resourceapi.ResourceSlice, o metav1.UpdateOptions) (*resourceapi.ResourceSlice, error) {
-	stored, err := s.ResourceSliceInterface.Update(ctx, slice, o)
+	stored, err := s.ResourceSliceInterface.Update(ctx, s.writes.annotations.onto(slice), o)
 	if err == nil {
 		s.writes.wrote(slice)
 	}

@@ -28,6 +28,8 @@ type Started struct {
 	// AwaitProbe holds publishing back until the first [Probed], while [View.CanProbe].
 	AwaitProbe bool
 	Waiting    map[string]bool
+	// AwaitCordon holds publishing back until the first [CordonChanged].
+	AwaitCordon bool
 }
 
 // Found is a node in which the source found a change, and what the records said after
@@ -73,6 +75,9 @@ func (p Probed) taints(node inventory.Node) map[string]string {
 // FenceChanged says which GPUs are left to a device plugin and its pods.
 type FenceChanged struct{ State fence.State }
 
+// CordonChanged says which GPUs new claims are to be kept from, by name.
+type CordonChanged struct{ GPUs []string }
+
 // Due says that the time of [LookAgain] has come.
 type Due struct{}
 
@@ -102,6 +107,7 @@ func (Found) event()          {}
 func (Reread) event()         {}
 func (ClaimsChanged) event()  {}
 func (FenceChanged) event()   {}
+func (CordonChanged) event()  {}
 func (Probed) event()         {}
 func (Due) event()            {}
 func (Cleared) event()        {}

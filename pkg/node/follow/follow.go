@@ -12,8 +12,8 @@
 //
 //   - The State changes only by an event. Callers of the driver see the last [Show], which
 //     always has the model of the State's node.
-//   - Nothing is published before the gates and the fence are known, no usable device before the
-//     first probe has answered, and nothing twice in a row unless publishing it failed. One
+//   - Nothing is published before the gates, the fence and the cordon are known, no usable device
+//     before the first probe has answered, and nothing twice in a row unless publishing it failed. One
 //     publication at a time is under way. When it is over, the latest devices are published if
 //     they have changed since.
 //   - The answer to [ReadAgain] is the next event: nodes that the source finds before it
@@ -50,6 +50,8 @@ type State struct {
 	// probed is the last answer of the probe, and awaitProbe is true until the first.
 	probed     Probed
 	awaitProbe bool
+	// awaitCordon is true until the policy has the cordoned GPUs.
+	awaitCordon bool
 	// view is the last one shown, and owned says who owns its partitions.
 	view  View
 	owned partitions
@@ -101,7 +103,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 	}
 	switch e := e.(type) {
 	case Started:
-		s.saved, s.awaitFence, s.awaitProbe = e.Health, e.AwaitFence, e.AwaitProbe
+		s.saved, s.awaitFence, s.awaitProbe, s.awaitCordon = e.Health, e.AwaitFence, e.AwaitProbe, e.AwaitCordon
 		s.claims = ClaimsChanged{Prepared: e.Prepared, Waiting: e.Waiting}
 		records := s.examine(e.Health, e.Node, now)
 		s, show := s.show(e.Node, records, compare(e.Node, nil, e.Held, nil))
@@ -134,6 +136,8 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		s.fence, s.awaitFence = &e.State, false
 		s, show := s.show(s.view.Node, s.view.Health, s.owned)
 		return s.publish([]Effect{show}, roomLater)
+	case CordonChanged:
+		return s.setCordon(e.GPUs)
 	case Probed:
 		s.probed, s.awaitProbe = e, false
 		s, show := s.show(s.view.Node, s.view.Health, s.owned)
@@ -249,7 +253,7 @@ const (
 func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 	node := s.view.Node
 	unknown := len(node.GPUs) == 0 && node.Changing != "" && node.Problem == ""
-	if s.gates == nil || s.awaitFence || s.awaitProbe && s.view.CanProbe() || s.publishing || unknown {
+	if s.gates == nil || s.awaitFence || s.awaitCordon || s.awaitProbe && s.view.CanProbe() || s.publishing || unknown {
 		return s, effects
 	}
 	devices := s.slices()
@@ -272,7 +276,7 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 }
 
 func (s State) slices() []devicemodel.Slice {
-	return s.view.Model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting)
+	return s.view.Model.Annotated(s.view.Model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting))
 }
 
 // afterPublishing publishes devices that were built in the meantime. Devices that could

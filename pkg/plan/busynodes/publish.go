@@ -58,8 +58,12 @@ func (w Way) Slices(node inventory.Node, uses []Use) []Slice {
 			}
 		}
 	}
+	published := model.Slices(held)
+	if !w.PoolOfGPU {
+		published = model.Annotated(published)
+	}
 	var result []Slice
-	for _, slice := range model.Slices(held) {
+	for _, slice := range published {
 		result = append(result, Slice{Slice: slice})
 	}
 	if w.PoolOfGPU {
@@ -95,7 +99,7 @@ func (w Way) Objects(nodeName string, contents []Slice) []*resourceapi.ResourceS
 		slice := resourceapi.ResourceSlice{
 			// The slice controller of k8s.io/dynamic-resource-allocation begins names with the slice's index
 			// in the pool.
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, catalog.DefaultDriverName, nodeName)},
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, catalog.DefaultDriverName, nodeName), Annotations: content.Annotations},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:   catalog.DefaultDriverName,
 				Pool:     resourceapi.ResourcePool{Name: w.pool(nodeName, content.GPU), Generation: 1, ResourceSliceCount: inPool[content.GPU]},

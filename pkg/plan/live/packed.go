@@ -17,6 +17,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -101,6 +103,8 @@ var keptAnnotations = []string{
 	corev1.MirrorPodAnnotationKey,
 	resourceapi.ExtendedResourceClaimAnnotation,
 	reservation.Annotation,
+	devicemodel.AnnotationPartitions,
+	cordon.Annotation,
 }
 
 // prune drops fields that are large, secret or change often, and that affect neither plans nor who

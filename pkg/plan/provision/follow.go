@@ -12,6 +12,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -125,7 +126,7 @@ func (p *Provisioner) lacks(at look, claim *karpenterv1.NodeClaim, node *corev1.
 	}
 	var usable []*resourceapi.ResourceSlice
 	var taints []string
-	for _, slice := range at.Slices {
+	for _, slice := range cordon.Lifted(at.Slices) {
 		if slice.Spec.NodeName != nil && *slice.Spec.NodeName == node.Name {
 			slice = new(*slice)
 			slice.Spec.Devices = slices.DeleteFunc(slices.Clone(slice.Spec.Devices), func(d resourceapi.Device) bool {

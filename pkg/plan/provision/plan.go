@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -53,6 +54,7 @@ func newRound(p *Provisioner, c *Cluster, pending map[types.UID]*corev1.Pod) *ro
 func (r *round) run(ctx context.Context) error {
 	c := r.cluster
 	in := c.Input
+	in.Slices = cordon.Lifted(in.Slices) // A cordon is no reason for a node: it ends within minutes.
 	r.readPools(&in)
 	r.readNodes(&in)
 	r.readPods(&in)

@@ -38,12 +38,7 @@ func New(claims []*resourceapi.ResourceClaim) *Restorer { return &Restorer{claim
 func (r *Restorer) Restore(published []*resourceapi.ResourceSlice) (full []*resourceapi.ResourceSlice, assumed bool) {
 	full = slices.Clone(published)
 	for id, members := range completePools(published) {
-		contents := make([]devicemodel.Slice, len(members))
-		for i, member := range members {
-			slice := published[member]
-			contents[i] = devicemodel.Slice{SharedCounters: slice.Spec.SharedCounters, Devices: slice.Spec.Devices, Annotations: slice.Annotations}
-		}
-		restored, guessed := r.devices.Restore(contents, id.driver, r.heldIn(id))
+		restored, guessed := r.devices.Restore(contentsOf(published, members), id.driver, r.heldIn(id))
 		assumed = assumed || guessed
 		for i, content := range restored {
 			slice := *published[members[i]]
@@ -52,6 +47,28 @@ func (r *Restorer) Restore(published []*resourceapi.ResourceSlice) (full []*reso
 		}
 	}
 	return full, assumed
+}
+
+// Likeness returns a hash that is the same for nodes whose restored devices differ only in names, UUIDs,
+// PCI addresses and taints, at a fraction of the cost of [Restorer.Restore]. It is false unless the slices
+// are one complete pool of which nothing would have to be assumed. Only hashes of one Restorer can be
+// compared, and only for the same driver.
+func (r *Restorer) Likeness(published []*resourceapi.ResourceSlice) (uint64, bool) {
+	for _, members := range completePools(published) {
+		if len(members) == len(published) {
+			return r.devices.Likeness(contentsOf(published, members))
+		}
+	}
+	return 0, false
+}
+
+func contentsOf(published []*resourceapi.ResourceSlice, members []int) []devicemodel.Slice {
+	contents := make([]devicemodel.Slice, len(members))
+	for i, member := range members {
+		slice := published[member]
+		contents[i] = devicemodel.Slice{SharedCounters: slice.Spec.SharedCounters, Devices: slice.Spec.Devices, Annotations: slice.Annotations}
+	}
+	return contents
 }
 
 // completePools returns the indices of the slices of each pool's latest generation, in the order in

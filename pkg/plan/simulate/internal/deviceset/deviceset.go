@@ -55,7 +55,7 @@ func New(slices []Slice) *Set {
 	sets := map[setName]*Unit{}
 	for _, slice := range slices {
 		for _, set := range slice.counters {
-			sets[setName{slice.driver, slice.pool, set.Name}] = &Unit{Driver: slice.driver, Counters: set.Counters}
+			sets[setName{slice.driver, slice.pool, set.Name}] = &Unit{Driver: slice.driver, Counters: devicemodel.Consumable(set)}
 		}
 	}
 	for _, slice := range slices {
