@@ -15,10 +15,11 @@ import (
 
 // The values of --hook.
 const (
-	preUpgrade  = "pre-upgrade"
-	checkDelete = "check-delete"
-	preDelete   = "pre-delete"
-	postDelete  = "post-delete"
+	preUpgrade   = "pre-upgrade"
+	checkDelete  = "check-delete"
+	preDelete    = "pre-delete"
+	postDelete   = "post-delete"
+	releaseNodes = "release-nodes"
 )
 
 // hookOptions are the flags with which the chart runs the program as a Helm hook.
@@ -29,7 +30,7 @@ type hookOptions struct {
 }
 
 func (h *hookOptions) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&h.name, "hook", "", "Run one of the chart's Helm hooks and exit: pre-upgrade, check-delete, pre-delete or post-delete.")
+	flags.StringVar(&h.name, "hook", "", "Run one of the chart's Helm hooks and exit: pre-upgrade, release-nodes, check-delete, pre-delete or post-delete.")
 	flags.StringVar(&h.release.Name, "release-name", "", "Name of the Helm release, for --hook.")
 	flags.StringVar(&h.release.Namespace, "release-namespace", "", "Namespace of the Helm release, for --hook.")
 	flags.StringVar(&h.fleetFile, "fleet", "", "File with the GPUFleet spec of the new revision, for --hook=pre-upgrade; empty if it has no operator.")
@@ -39,9 +40,9 @@ func (h *hookOptions) complete() error {
 	switch h.name {
 	case "":
 		return nil
-	case preUpgrade, checkDelete, preDelete, postDelete:
+	case preUpgrade, releaseNodes, checkDelete, preDelete, postDelete:
 	default:
-		return fmt.Errorf("--hook %q: valid values are %s, %s, %s and %s", h.name, preUpgrade, checkDelete, preDelete, postDelete)
+		return fmt.Errorf("--hook %q: valid values are %s, %s, %s, %s and %s", h.name, preUpgrade, releaseNodes, checkDelete, preDelete, postDelete)
 	}
 	if h.release.Name == "" || h.release.Namespace == "" {
 		return errors.New("--hook needs --release-name and --release-namespace")
@@ -65,6 +66,8 @@ func (h *hookOptions) run(ctx context.Context, config *rest.Config, o operator.O
 	case preUpgrade:
 		h.target.Templates = o.Templates
 		return h.release.PreUpgrade(ctx, h.target, o.CRDs)
+	case releaseNodes:
+		return h.release.ReleaseNodes(ctx)
 	case checkDelete:
 		return h.release.CheckDelete(ctx, o.DriverName)
 	case preDelete:

@@ -125,6 +125,7 @@ func TestGolden(t *testing.T) {
 		{"provisioner", "provisioner: {enabled: true}\nnewNodes: {instanceTypes: [{name: g6.xlarge}]}\nsharing: {maxShares: 4}\nwebhook: {enabled: false}\nexporter: {enabled: false}"},
 		{"map", "map: {enabled: true, hosts: [gpus.example.com], trustedProxies: [10.0.0.0/8], allowFrom: [{podSelector: {matchLabels: {app: proxy}}}]}\nwebhook: {enabled: false}\nexporter: {enabled: false}"},
 		{"operator", "operator: {enabled: true, fleet: {migration: {mode: Replace}}}"},
+		{"preemption", "preemption: {enabled: true}\nwebhook: {enabled: false}\nexporter: {enabled: false}"},
 		{"no-mps", "mps: {enabled: false}"},
 		{"cert-manager", "webhook: {certManager: {enabled: true}}"},
 		{"no-webhook", "webhook: {enabled: false}"},

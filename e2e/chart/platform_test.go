@@ -40,6 +40,7 @@ func TestDaemonsTolerate(t *testing.T) {
 		{narrow, sku, false},
 		{narrow, corev1.Taint{Key: "example.com/maintenance", Effect: corev1.TaintEffectNoExecute}, true},
 		{narrow, corev1.Taint{Key: "apportion.dev/dra-only", Effect: corev1.TaintEffectNoSchedule}, true},
+		{narrow, corev1.Taint{Key: "apportion.dev/preempting", Value: "1", Effect: corev1.TaintEffectNoSchedule}, true},
 		{narrow, corev1.Taint{Key: "apportion.dev/reserved", Value: "a", Effect: corev1.TaintEffectNoSchedule}, true},
 		{"tolerations: null", corev1.Taint{Key: "apportion.dev/slices-pending", Effect: corev1.TaintEffectNoSchedule}, true},
 	} {
@@ -191,6 +192,8 @@ webhook: {port: null, metricsPort: null, hostNetwork: null}
 	for _, test := range []struct{ present, absent string }{
 		{"fake: {enabled: true}", "fake: {enabled: true, layout: null}"},
 		{"operator: {enabled: true}", "operator: {enabled: true, priorityClassName: null}"},
+		{"", "preemption: null"},
+		{"preemption: {enabled: true}", "preemption: {enabled: true, dryRun: null, evictionsPerMinute: null, resources: null}"},
 	} {
 		if diff := cmp.Diff(string(mustRender(t, release, test.present)), string(mustRender(t, release, absent+test.absent))); diff != "" {
 			t.Errorf("values %q (-defaults +absent):\n%s", test.present, diff)

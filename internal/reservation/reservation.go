@@ -24,6 +24,11 @@ const (
 	TaintKey = "apportion.dev/preempting"
 	// Annotation has the [Record] as JSON.
 	Annotation = "apportion.dev/preemption"
+	// OperatorLabel is on the pod of an operator that may reserve nodes, with the value [Evicts], or
+	// that would in a dry run.
+	OperatorLabel = "apportion.dev/preemption"
+	// Evicts is the value of [OperatorLabel] outside a dry run.
+	Evicts = "enabled"
 
 	version = 1
 	// Karpenter would remove a node of its own as empty while the victims terminate.

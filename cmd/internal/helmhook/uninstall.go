@@ -121,8 +121,8 @@ func (r Release) finalizeFleet(ctx context.Context) error {
 }
 
 // PostDelete runs after an uninstall, and deletes what Helm does not know of: the operator's
-// DaemonSets, the GPUNodes, the leaders' Leases, what the provisioner left, hook Jobs that failed, and
-// the pod of "helm test".
+// DaemonSets, the GPUNodes, the leaders' Leases, what the provisioner and preemption left, hook Jobs
+// that failed, and the pod of "helm test".
 // The kubelets delete the ResourceSlices.
 func (r Release) PostDelete(ctx context.Context) error {
 	now, err := r.read(ctx)
@@ -134,7 +134,9 @@ func (r Release) PostDelete(ctx context.Context) error {
 			return fmt.Errorf("delete DaemonSet %s: %w", set.Name, err)
 		}
 	}
-	if err := errors.Join(r.deleteLaunches(ctx), r.awaitPods(ctx)); err != nil {
+	// The plugins write their GPUNodes until they stop.
+	plugins := client.MatchingLabels{labelInstance: r.Name, labelComponent: componentPlugin}
+	if err := errors.Join(r.deleteLaunches(ctx), r.ReleaseNodes(ctx), r.awaitPods(ctx, "the plugin", plugins)); err != nil {
 		return err
 	}
 	if err := r.API.DeleteAllOf(ctx, &fleet.GPUNode{}); client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) {
@@ -158,16 +160,17 @@ func (r Release) PostDelete(ctx context.Context) error {
 	return nil
 }
 
-// awaitPods waits for the plugins to stop, as they write their GPUNodes until then. The pod on a
-// node that is down never does.
-func (r Release) awaitPods(ctx context.Context) error {
+// awaitPods waits for the selected pods of a program to stop, but only so long: the pod on a node
+// that is down never does.
+func (r Release) awaitPods(ctx context.Context, program string, selectors ...client.ListOption) error {
+	options := append([]client.ListOption{client.InNamespace(r.Namespace), client.Limit(1)}, selectors...)
 	err := wait.PollUntilContextTimeout(ctx, time.Second, stopTime, true, func(context.Context) (bool, error) {
 		var pods corev1.PodList
-		err := r.API.List(ctx, &pods, client.InNamespace(r.Namespace), client.MatchingLabels{labelInstance: r.Name, labelComponent: componentPlugin}, client.Limit(1))
+		err := r.API.List(ctx, &pods, options...)
 		return len(pods.Items) == 0, err
 	})
 	if err != nil && (!wait.Interrupted(err) || ctx.Err() != nil) {
-		return fmt.Errorf("wait for the plugin's pods to stop: %w", err)
+		return fmt.Errorf("wait for the pods of %s to stop: %w", program, err)
 	}
 	return nil
 }

@@ -176,7 +176,7 @@ affinity:
         - matchExpressions:
             - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
             - {key: type, operator: NotIn, values: [virtual-kubelet]}
-# Taints that the plugin's and the exporter's pods tolerate; by default all. NoExecute taints and the provisioner's taints are always tolerated, because pods with claims cannot end without the plugin.
+# Taints that the plugin's and the exporter's pods tolerate; by default all. NoExecute taints and those of the provisioner and of preemption are always tolerated, because pods with claims cannot end without the plugin.
 tolerations:
   - operator: Exists
 # Priority class of the plugin's and the exporter's pods; empty means none.
@@ -321,6 +321,20 @@ operator:
   # Priority class of the operator's pod; empty means none.
   priorityClassName: ""
 
+# Preemption: a pod that waits for a GPU evicts pods of a lower priority; see docs/guides/making-room.md.
+preemption:
+  # Let the operator evict pods to make room for those of a higher priority. Without operator.enabled, the operator's pod runs for this alone, and Helm keeps the DaemonSets.
+  enabled: false
+  # Only say in Events and metrics which pods would be evicted.
+  dryRun: false
+  # How many pods preemption may evict in a minute, in the whole cluster.
+  evictionsPerMinute: 60
+  # Resources of the operator's container with preemption, over those of operator.resources. A search reads the whole cluster; allow 600Mi for every 1,000 nodes.
+  resources:
+    requests:
+      cpu: 50m
+      memory: 256Mi
+
 # The Jobs that Helm runs before an upgrade, a rollback and an uninstall; see docs/upgrade.md.
 hooks:
   # Run the hook Jobs. They upgrade the CRDs, and refuse a change that would remove the plugin from under pods with claims.
@@ -329,7 +343,7 @@ hooks:
   timeoutSeconds: 180
   # Labels of the nodes on which the hook Jobs may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Taints that the hook Jobs tolerate, in addition to nvidia.com/gpu and those of the webhook and the operator.
+  # Taints that the hook Jobs tolerate, in addition to nvidia.com/gpu, that of preemption and those of the webhook and the operator.
   tolerations: []
 
 # What is known of nodes that do not exist yet.

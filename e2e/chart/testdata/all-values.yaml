@@ -401,6 +401,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:
@@ -672,6 +674,8 @@ spec:
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
           operator: Exists
         - effect: NoExecute
           operator: Exists

@@ -311,6 +311,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:
@@ -564,6 +566,8 @@ spec:
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
           operator: Exists
         - effect: NoExecute
           operator: Exists

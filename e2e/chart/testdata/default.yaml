@@ -415,6 +415,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:
@@ -668,6 +670,8 @@ spec:
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
           operator: Exists
         - effect: NoExecute
           operator: Exists

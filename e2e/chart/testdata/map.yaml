@@ -330,6 +330,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:

@@ -411,6 +411,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:
@@ -663,6 +665,8 @@ spec:
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
           operator: Exists
         - effect: NoExecute
           operator: Exists

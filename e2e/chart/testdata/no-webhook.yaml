@@ -248,6 +248,8 @@ spec:
           operator: Exists
         - key: apportion.dev/dra-only
           operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
         - effect: NoExecute
           operator: Exists
       securityContext:
@@ -501,6 +503,8 @@ spec:
         - key: apportion.dev/reserved
           operator: Exists
         - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
           operator: Exists
         - effect: NoExecute
           operator: Exists

@@ -296,6 +296,8 @@ data:
               operator: Exists
             - key: apportion.dev/dra-only
               operator: Exists
+            - key: apportion.dev/preempting
+              operator: Exists
             - effect: NoExecute
               operator: Exists
             volumes:
@@ -520,6 +522,8 @@ data:
             - key: apportion.dev/reserved
               operator: Exists
             - key: apportion.dev/dra-only
+              operator: Exists
+            - key: apportion.dev/preempting
               operator: Exists
             - effect: NoExecute
               operator: Exists
@@ -967,7 +971,7 @@ spec:
         app.kubernetes.io/component: operator
       annotations:
         # The file is read at start.
-        checksum/templates: b03a595009ee50679f25a1480bcbfa336e2a1d1889aa27cb4f40b20bcf8e3ece
+        checksum/templates: b07b0fedd6f69a544eb95a76e3f9c6ff619f866e57c16576805d69174daf1578
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
@@ -977,6 +981,8 @@ spec:
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        # Or one that it has reserved, also after preemption was turned off.
+        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -19,7 +19,10 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 )
 
-const driver = "gpu.apportion.dev"
+const (
+	driver   = "gpu.apportion.dev"
+	chartDir = "../../../deployments/helm/apportion"
+)
 
 // before136 lets the plugin write all of a claim's status, as an API server before 1.36 does.
 // Only the policy is then left to refuse.
@@ -48,9 +51,9 @@ func TestPolicies(t *testing.T) {
 	central, err := cluster.StartCentral(t.Context(), cluster.Options{Dir: dir})
 	must(t, err)
 	t.Cleanup(func() { must(t, central.Stop()) })
-	manifests, err := chart.Render("../../../deployments/helm/apportion", chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace}, nil)
+	manifests, err := chart.Render(chartDir, chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace}, nil)
 	must(t, err)
-	_, err = central.RunKubectl(t.Context(), append([]byte(before136), manifests...), "apply", "--server-side", "--filename=-")
+	_, err = central.RunKubectl(t.Context(), append([]byte(before136+"---"+podsAndNodes), manifests...), "apply", "--server-side", "--filename=-")
 	must(t, err)
 
 	admin, err := kubernetes.NewForConfig(central.Config)
@@ -68,6 +71,12 @@ func TestPolicies(t *testing.T) {
 	t.Run("webhook", func(t *testing.T) { testWebhook(t, as("apportion-webhook")) })
 	t.Run("claims", func(t *testing.T) { testClaims(t, admin, as("apportion-kubelet-plugin")) })
 	t.Run("slices", func(t *testing.T) { testSlices(t, as("apportion-kubelet-plugin")) })
+	for name, withFleet := range map[string]bool{"preemption-alone": false, "preemption-with-fleet": true} {
+		t.Run(name, func(t *testing.T) {
+			installPreemption(t, central, name, withFleet)
+			testPreemption(t, as(name+"-operator"), withFleet)
+		})
+	}
 }
 
 func must(t *testing.T, err error) {

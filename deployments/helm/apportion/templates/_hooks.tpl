@@ -69,7 +69,10 @@ imagePullSecrets:
 nodeSelector:
   {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 2 }}
 tolerations:
-  {{- $tolerations := list (dict "key" "nvidia.com/gpu" "operator" "Exists") (dict "key" "node.kubernetes.io/unschedulable" "operator" "Exists") }}
+  {{- $tolerations := list }}
+  {{- range list "nvidia.com/gpu" "node.kubernetes.io/unschedulable" "apportion.dev/preempting" }}
+  {{- $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}
+  {{- end }}
   {{- range list $own $values.webhook $values.operator }}
   {{- $tolerations = concat $tolerations (.tolerations | default list) }}
   {{- end }}
@@ -178,7 +181,16 @@ spec:
 - {apiGroups: [apps], resources: [daemonsets], verbs: [list]}
 {{- end }}
 
+{{- define "apportion.releaseNodesClusterRules" -}}
+- {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
+{{- end }}
+
+{{- define "apportion.releaseNodesRules" -}}
+- {apiGroups: [""], resources: [pods], verbs: [list]}
+{{- end }}
+
 {{- define "apportion.postDeleteClusterRules" -}}
+{{ include "apportion.releaseNodesClusterRules" . }}
 - {apiGroups: [fleet.apportion.dev], resources: [gpufleets], verbs: [get]}
 - {apiGroups: [fleet.apportion.dev], resources: [gpunodes], verbs: [deletecollection]}
 - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [deletecollection]}

@@ -6,6 +6,27 @@
 {{ include "apportion.labelsOf" (list . "operator") }}
 {{- end }}
 
+{{/* Empty without preemption, and otherwise "enabled" or "dry-run": the value of the label
+apportion.dev/preemption of the operator's pod, by which preflight and the hooks find it. */}}
+{{- define "apportion.preemption" -}}
+{{- with .Values.preemption }}{{ if .enabled }}{{ if .dryRun }}dry-run{{ else }}enabled{{ end }}{{ end }}{{ end }}
+{{- end }}
+
+{{/* Not empty if the operator's pod runs: for the GPUFleet, for preemption, or for both. */}}
+{{- define "apportion.runsOperator" -}}
+{{- if or .Values.operator.enabled (include "apportion.preemption" .) }}true{{ end }}
+{{- end }}
+
+{{/* The resources of the operator's container. */}}
+{{- define "apportion.operatorResources" -}}
+{{- $resources := deepCopy (.Values.operator.resources | default dict) }}
+{{- if include "apportion.preemption" . }}
+{{- $defaults := dict "requests" (dict "cpu" "50m" "memory" "256Mi") }}
+{{- $resources = mergeOverwrite $resources (dig "resources" $defaults .Values.preemption) }}
+{{- end }}
+{{- with $resources }}{{ toYaml . }}{{ end }}
+{{- end }}
+
 {{/* Not empty where the DaemonSets are rendered: for the cluster, or as the operator's templates. */}}
 {{- define "apportion.rendersDaemonSets" -}}
 {{- if or (hasKey . "ForOperator") (not .Values.operator.enabled) }}true{{ end }}

@@ -22,10 +22,11 @@ seccompProfile:
 
 {{/* The tolerations of the pods that run on all nodes with GPUs; takes the context. Pods with
 claims cannot end without the plugin, so no taint evicts it, and it stays on the provisioner's
-nodes when the provisioner is turned off. */}}
+nodes when the provisioner is turned off. The taint of preemption is always among them, so that
+turning that on replaces no plugin. */}}
 {{- define "apportion.nodeTolerations" -}}
 {{- $all := .Values.tolerations | default list }}
-{{- range list "slices-pending" "reserved" "dra-only" }}
+{{- range list "slices-pending" "reserved" "dra-only" "preempting" }}
 {{- $all = append $all (dict "key" (print "apportion.dev/" .) "operator" "Exists") }}
 {{- end }}
 {{- append $all (dict "operator" "Exists" "effect" "NoExecute") | toYaml }}

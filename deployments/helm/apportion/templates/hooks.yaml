@@ -17,6 +17,17 @@ that delete are therefore rendered only where Helm itself is connected to the cl
   "clusterRules" (include "apportion.preDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
 {{- include "apportion.hook" (dict "root" . "hook" "post-delete" "args" (list "--hook=post-delete")
   "clusterRules" (include "apportion.postDeleteClusterRules" .) "rules" (include "apportion.postDeleteRules" .)) }}
+{{- if not (include "apportion.preemption" .) }}
+{{- /* A rollback runs the hooks as they were rendered for its target, which cannot know what it will replace. */}}
+{{- $hooks := list "post-rollback" }}
+{{- if lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" (include "apportion.nameOf" (list . "preemption")) }}
+{{- $hooks = append $hooks "post-upgrade" }}
+{{- end }}
+{{- range $hooks }}
+{{- include "apportion.hook" (dict "root" $ "hook" . "args" (list "--hook=release-nodes")
+  "clusterRules" (include "apportion.releaseNodesClusterRules" $) "rules" (include "apportion.releaseNodesRules" $)) }}
+{{- end }}
+{{- end }}
 {{- else }}
 {{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=check-delete")
   "clusterRules" (include "apportion.checkDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}

@@ -1,4 +1,4 @@
-{{- if .Values.operator.enabled }}
+{{- if include "apportion.runsOperator" . }}
 {{- $name := include "apportion.operator" . }}
 # docs/guides/operator.md has the reason for each verb; a test compares them.
 apiVersion: v1
@@ -9,6 +9,7 @@ metadata:
   labels:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 automountServiceAccountToken: false
+{{- if .Values.operator.enabled }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -92,6 +93,7 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -101,12 +103,14 @@ metadata:
   labels:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 rules:
+  {{- if .Values.operator.enabled }}
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
+  {{- end }}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]

@@ -1,6 +1,8 @@
-{{- if .Values.operator.enabled }}
+{{- if include "apportion.runsOperator" . }}
 {{- $name := include "apportion.operator" . }}
+{{- $preemption := include "apportion.preemption" . }}
 {{- $templates := include "apportion.operatorTemplates" . }}
+{{- if .Values.operator.enabled }}
 {{- if not .Values.fence.enabled }}
 {{- fail "fence.enabled: with the operator the GPUFleet decides on the fence; set operator.fleet.migration.mode to Off instead" }}
 {{- end }}
@@ -15,6 +17,7 @@ data:
   templates.yaml: |
     {{- $templates | nindent 4 }}
 ---
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -34,9 +37,14 @@ spec:
     metadata:
       labels:
         {{- include "apportion.selectorLabelsOf" (list . "operator") | nindent 8 }}
+        {{- with $preemption }}
+        apportion.dev/preemption: {{ . }}
+        {{- end }}
+      {{- if .Values.operator.enabled }}
       annotations:
         # The file is read at start.
         checksum/templates: {{ sha256sum $templates }}
+      {{- end }}
     spec:
       serviceAccountName: {{ include "apportion.operator" . }}
       automountServiceAccountToken: true
@@ -53,6 +61,8 @@ spec:
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        # Or one that it has reserved, also after preemption was turned off.
+        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
         {{- with .Values.operator.tolerations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -62,9 +72,9 @@ spec:
         - name: operator
           image: {{ include "apportion.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          {{- with .Values.operator.resources }}
+          {{- with include "apportion.operatorResources" . }}
           resources:
-            {{- toYaml . | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
           securityContext:
             privileged: false
@@ -76,6 +86,20 @@ spec:
           command: [/usr/bin/apportion-operator]
           args:
             - --driver-name={{ .Values.driverName }}
+            {{- if not .Values.operator.enabled }}
+            - --manage-fleet=false
+            - --lease-namespace={{ .Release.Namespace }}
+            {{- end }}
+            {{- if $preemption }}
+            - --preemption=true
+            - --preemption-dry-run={{ eq $preemption "dry-run" }}
+            - --preemption-evictions-per-minute={{ dig "evictionsPerMinute" 60 .Values.preemption | int }}
+            {{- if .Values.provisioner.enabled }}
+            # The provisioner goes first. It collects pods for up to 10 seconds.
+            - --preemption-delay=15s
+            - --preemption-nodeclaims=true
+            {{- end }}
+            {{- end }}
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
           ports:
@@ -93,6 +117,7 @@ spec:
               port: 8081
             periodSeconds: 30
             timeoutSeconds: 5
+          {{- if .Values.operator.enabled }}
           volumeMounts:
             - name: templates
               mountPath: /etc/apportion
@@ -110,4 +135,5 @@ metadata:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 spec:
   {{- toYaml .Values.operator.fleet | nindent 2 }}
+{{- end }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- $used := list .Values.priorityClassName }}
-{{- range list .Values.webhook .Values.operator .Values.provisioner .Values.map }}
+{{- $operator := dict "enabled" (include "apportion.runsOperator" .) "priorityClassName" .Values.operator.priorityClassName }}
+{{- range list .Values.webhook $operator .Values.provisioner .Values.map }}
 {{- if .enabled }}{{ $used = append $used .priorityClassName }}{{ end }}
 {{- end }}
 {{- $classes := list }}
