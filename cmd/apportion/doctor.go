@@ -115,6 +115,7 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 			}
 		}
 		o.neighbours = doctor.CheckNeighbours(gpuNodes, nodes.Items, validators.Items)
+		o.neighbours.AddReservations(nodes.Items, o.now())
 	}
 	if len(gpuNodes) == 0 {
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")

@@ -14,8 +14,8 @@ import (
 // ValidatorSelector is the label selector of the validator pods of NVIDIA's GPU Operator.
 const ValidatorSelector = "app=nvidia-operator-validator"
 
-// Warnings are what other components get wrong about nodes that have left the device plugin, by the
-// node's name. They do not make a node unready.
+// Warnings are what other components get wrong about nodes that have left the device plugin, and what
+// preemption has left on nodes, by the node's name. They do not make a node unready.
 type Warnings map[string][]string
 
 // NeedsValidators says whether the GPU Operator runs its validator on one of the nodes.

@@ -93,7 +93,7 @@ var checks = []check{
 	{name: KAI, run: (*cluster).kai, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}},
 	{name: Kueue, run: (*cluster).kueue, needs: []Source{Nodes, Pods, ClusterQueues, ResourceFlavors}},
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}},
-	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods}},
+	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true},
 }

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -20,7 +21,8 @@ func pruneNode(node *corev1.Node) bool {
 
 // prunePod says whether any check is about a pod, and drops the large fields that none reads.
 func prunePod(pod *corev1.Pod) bool {
-	if len(largestRequests(pod)) == 0 && !wantsFraction(pod) && kaiVersion(pod) == "" {
+	preemption := pod.Labels[reservation.OperatorLabel]
+	if len(largestRequests(pod)) == 0 && len(pod.Spec.ResourceClaims) == 0 && !wantsFraction(pod) && kaiVersion(pod) == "" && preemption == "" {
 		return false
 	}
 	if !namesItsNode(pod) {
@@ -28,6 +30,9 @@ func prunePod(pod *corev1.Pod) bool {
 	}
 	delete(pod.Annotations, corev1.LastAppliedConfigAnnotation)
 	pod.ObjectMeta = metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, Annotations: pod.Annotations, ManagedFields: pod.ManagedFields}
+	if preemption != "" {
+		pod.Labels = map[string]string{reservation.OperatorLabel: preemption}
+	}
 	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i, container := range containers {
 			containers[i] = corev1.Container{Image: container.Image, Resources: corev1.ResourceRequirements{Limits: container.Resources.Limits}}

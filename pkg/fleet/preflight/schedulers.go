@@ -1,14 +1,12 @@
 package preflight
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/version"
-	"k8s.io/utils/ptr"
 )
 
 const (
@@ -144,19 +142,4 @@ func (c *cluster) otherSchedulers() []Finding {
 		found(Warning, refs("Pod", pods, namesItsNode),
 			"These pods were created with spec.nodeName. Only a scheduler allocates GPUs from DRA, so pods like these get none on nodes without a device plugin.",
 			"Use a nodeSelector with kubernetes.io/hostname instead.")...)
-}
-
-// preemption finds pods that can take a GPU from others today. kube-scheduler evicts no pod for a
-// device of DRA.
-func (c *cluster) preemption() []Finding {
-	pods := slices.DeleteFunc(c.affectedPods(), func(pod *corev1.Pod) bool { return !ofKubeScheduler(pod) })
-	if len(pods) == 0 {
-		return nil
-	}
-	priority := func(pod *corev1.Pod) int32 { return ptr.Deref(pod.Spec.Priority, 0) }
-	lowest := priority(slices.MinFunc(pods, func(a, b *corev1.Pod) int { return cmp.Compare(priority(a), priority(b)) }))
-	return found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool {
-		return priority(pod) > lowest && ptr.Deref(pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) != corev1.PreemptNever
-	}), "Pods like these can preempt GPU pods of a lower priority today. kube-scheduler preempts no pod for a GPU of DRA, so on a full cluster they would wait.",
-		"Let Kueue preempt by quota, or "+keepTheirNodes)
 }

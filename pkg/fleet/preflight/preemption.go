@@ -1,0 +1,55 @@
+package preflight
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/reservation"
+)
+
+// gatePreemption lets kube-scheduler 1.38 preempt for some claims (KEP-5690).
+const gatePreemption = "DRAPreemption"
+
+// preemption finds pods whose priority would get them a GPU from the device plugin, but not from DRA.
+// It leaves the values alone: evicting pods is for an administrator to turn on.
+func (c *cluster) preemption() []Finding {
+	pods := slices.DeleteFunc(c.podsOfDRA(), func(pod *corev1.Pod) bool { return !ofKubeScheduler(pod) })
+	if len(pods) == 0 || slices.ContainsFunc(c.Pods, c.preempts) {
+		return nil
+	}
+	priority := func(pod *corev1.Pod) int32 { return ptr.Deref(pod.Spec.Priority, 0) }
+	lowest := priority(slices.MinFunc(pods, func(a, b *corev1.Pod) int { return cmp.Compare(priority(a), priority(b)) }))
+	urgent := refs("Pod", pods, func(pod *corev1.Pod) bool {
+		return priority(pod) > lowest && ptr.Deref(pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) != corev1.PreemptNever
+	})
+	scheduler := "kube-scheduler preempts no pod for a GPU of DRA"
+	if c.Gates[gatePreemption] {
+		scheduler = "Even with the feature gate " + gatePreemption + ", kube-scheduler preempts no pod for nvidia.com/gpu, and frees no GPU that can be shared"
+	}
+	return found(Warning, urgent,
+		"These pods have a higher priority than other pods with GPUs. "+scheduler+", so on a full cluster they would wait.",
+		"Set the chart value preemption.enabled=true, at first with preemption.dryRun=true (docs/guides/making-room.md). For jobs of Kueue, let Kueue preempt by quota.")
+}
+
+// preempts is true for the pod of an operator that evicts pods for others. Any user can set the label
+// in a namespace of their own.
+func (c *cluster) preempts(pod corev1.Pod) bool {
+	return pod.Namespace == c.options.Namespace && pod.Labels[reservation.OperatorLabel] == reservation.Evicts
+}
+
+// podsOfDRA are the pods that get their GPUs from this driver, or will after a migration. A claim is
+// taken to be for a GPU unless its pod is on a node that offers none.
+func (c *cluster) podsOfDRA() []*corev1.Pod {
+	pods := c.affectedPods()
+	for i := range c.Pods {
+		pod := &c.Pods[i]
+		served := len(c.offers[pod.Spec.NodeName]) > 0
+		if len(pod.Spec.ResourceClaims) > 0 && (served || c.installed && pod.Spec.NodeName == "") || served && pod.Status.ExtendedResourceClaimStatus != nil {
+			pods = append(pods, pod)
+		}
+	}
+	return pods
+}
