@@ -1,6 +1,8 @@
 package defrag
 
 import (
+	"slices"
+
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -15,6 +17,8 @@ type Options struct {
 	// Nodes are the nodes from which pods may be moved, and Namespaces those of the pods; empty for
 	// all. Pods may go to any node.
 	Nodes, Namespaces []string
+	// WholeOnly plans no moves for large partitions.
+	WholeOnly bool
 	// Jobs allows moving the pods of Jobs, whose work so far is lost.
 	Jobs bool
 }
@@ -42,9 +46,19 @@ type Totals struct {
 // Step is moves that gain something only together.
 type Step struct {
 	Gains []Gain `json:"gains"`
-	// Uses are the GPUs that are free before the step and in use after it. A step frees more.
+	// For is the pod that the step makes room for, in a plan of [MakeFor].
+	For *Room `json:"for,omitempty"`
+	// Uses are the GPUs that are free before the step and in use after it. A step without For frees more.
 	Uses  []GPU  `json:"uses,omitempty"`
 	Moves []Move `json:"moves"`
+}
+
+// Room is a pending pod, and the node on which it fits after a step.
+type Room struct {
+	Namespace string    `json:"namespace"`
+	Name      string    `json:"name"`
+	UID       types.UID `json:"uid,omitempty"`
+	Node      string    `json:"node"`
 }
 
 // GPU names a physical GPU.
@@ -83,9 +97,57 @@ type Place struct {
 	Devices []simulate.Device `json:"devices"`
 }
 
+// GPUs returns the GPUs of its devices, each once.
+func (p Place) GPUs() (gpus []GPU) {
+	for _, d := range p.Devices {
+		if gpu := (GPU{p.Node, gpuOf(d.Device)}); !slices.Contains(gpus, gpu) {
+			gpus = append(gpus, gpu)
+		}
+	}
+	return gpus
+}
+
 // Blocked is a GPU that a plan does not free.
 type Blocked struct {
 	GPU GPU `json:"gpu"`
+	// Pod is one that is in the way, as "namespace/name"; empty if the obstacle is not one pod's.
+	Pod      string            `json:"pod,omitempty"`
+	Obstacle simulate.Obstacle `json:"obstacle"`
+}
+
+// Kinds of obstacles in addition to those of package simulate.
+const (
+	// ObstacleNoRoom is for pods that may be moved, but for which no room was found.
+	ObstacleNoRoom simulate.ObstacleKind = "NoRoom"
+	// ObstacleMaxMoves is for more pods than [Options.MaxMoves] leaves moves for.
+	ObstacleMaxMoves simulate.ObstacleKind = "MaxMoves"
+	// ObstacleNotSelected is for a pod outside [Options.Nodes] or [Options.Namespaces].
+	ObstacleNotSelected simulate.ObstacleKind = "NotSelected"
+	// ObstacleTolerates is for a pod with a claim that tolerates the taint that would steer it.
+	ObstacleTolerates simulate.ObstacleKind = "ToleratesCordon"
+	// ObstacleNoPod is for a claim that is allocated and has no running pod.
+	ObstacleNoPod simulate.ObstacleKind = "NoPod"
+	// ObstacleNoReplacement is for a pod whose replacement could not be scheduled; the name says why.
+	ObstacleNoReplacement simulate.ObstacleKind = "NoReplacement"
+)
+
+// Describe is a clause about what keeps a pod or a GPU as it is, for obstacles of either package.
+func Describe(o simulate.Obstacle) string {
+	switch o.Kind {
+	case ObstacleNoRoom:
+		return "no room was found elsewhere"
+	case ObstacleMaxMoves:
+		return "it would take more moves than are allowed"
+	case ObstacleNotSelected:
+		return "its node or namespace is not selected"
+	case ObstacleTolerates:
+		return "ResourceClaim " + o.Name + " tolerates every taint, so it cannot be steered"
+	case ObstacleNoPod:
+		return "ResourceClaim " + o.Name + " holds it without a running pod"
+	case ObstacleNoReplacement:
+		return "its replacement could not be scheduled: " + o.Name
+	}
+	return o.String()
 }
 
 // Moves is the number of moves in all steps.

@@ -1,0 +1,188 @@
+package defrag
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// pod is a pod that holds GPUs, or the replacement that it has become.
+type pod struct {
+	// Pod is nil where it stands for a claim that no pod uses.
+	*corev1.Pod
+	id int
+	at spot
+	// stays has no kind if it may be moved.
+	stays simulate.Obstacle
+	// replaced is how often it has been moved in the trial.
+	replaced int
+}
+
+func (p *pod) movable() bool { return p.stays.Kind == "" }
+
+func (p *pod) String() string { return p.Namespace + "/" + p.Name }
+
+func (p *pod) memory() (sum int64) {
+	for _, h := range p.at.holds {
+		sum += h.memory
+	}
+	return sum
+}
+
+// spot is where a pod is.
+type spot struct {
+	node  *node
+	holds []hold
+}
+
+// hold is a device, or a share of one, that a pod has.
+type hold struct {
+	pod    *pod
+	gpu    *gpu
+	device *resourceapi.Device
+	// index is the device's among those of its GPU.
+	index int
+	kind  kind
+	// share says that others may have the rest of the device. memory is in bytes.
+	share  bool
+	memory int64
+	public simulate.Device
+}
+
+// alternative is the name of the subrequest that it serves, if any.
+func (h hold) alternative() string {
+	_, name, _ := strings.Cut(h.public.Request, "/")
+	return name
+}
+
+func (s spot) public() Place {
+	place := Place{Node: s.node.Name}
+	for _, h := range s.holds {
+		place.Devices = append(place.Devices, h.public)
+	}
+	return place
+}
+
+func (s spot) gpus() (gpus []*gpu) {
+	for _, h := range s.holds {
+		if !slices.Contains(gpus, h.gpu) {
+			gpus = append(gpus, h.gpu)
+		}
+	}
+	return gpus
+}
+
+func (s spot) hash() (sum uint64) {
+	for _, h := range s.holds {
+		sum += mix(h.pod.id, h.gpu.id, h.index)
+	}
+	return sum
+}
+
+// move takes a pod from one spot to another.
+type move struct {
+	pod      *pod
+	from, to spot
+	// open are the GPUs that were open to it.
+	open []*gpu
+	// opens says that it takes a GPU that is free.
+	opens bool
+}
+
+// returns says whether the replacement gets a GPU that the pod has.
+func (m move) returns() bool {
+	return slices.ContainsFunc(m.to.gpus(), func(g *gpu) bool { return slices.Contains(m.from.gpus(), g) })
+}
+
+func (m move) public() Move {
+	return Move{Namespace: m.pod.Namespace, Name: m.pod.Name, UID: m.pod.UID, From: m.from.public(), To: m.to.public(), AfterEnd: m.returns()}
+}
+
+// totals are [Totals] with the memory of the free GPUs, in bytes.
+type totals struct {
+	free, large int
+	freeMemory  int64
+}
+
+func (t totals) reach(want totals) bool {
+	return t.free >= want.free && t.large >= want.large && t.freeMemory >= want.freeMemory
+}
+
+func (t *totals) add(g *gpu, sign int) {
+	t.large += sign * g.use.large
+	if g.free() {
+		t.free, t.freeMemory = t.free+sign, t.freeMemory+int64(sign)*g.memory
+	}
+}
+
+func (t totals) public() Totals { return Totals{FreeGPUs: t.free, LargePartitions: t.large} }
+
+// layout is who holds which GPU after some moves. Moves are cheap to make and to take back.
+type layout struct {
+	options Options
+	nodes   []*node
+	gpus    []*gpu
+	pods    []*pod
+	totals  totals
+	path    []move
+	// forWhole is how many moves of the finished path are there to free whole GPUs.
+	forWhole int
+	// hash stands for where all pods are, and nodesHash for their nodes alone.
+	hash, nodesHash uint64
+	// effort is how much was spent, and limit how much may be.
+	effort, limit int
+	fitter
+}
+
+func (l *layout) exhausted() bool { return l.effort >= l.limit }
+
+// within runs a part of the plan with no more than so much further effort.
+func (l *layout) within(effort int, part func() error) error {
+	limit := l.limit
+	l.limit = min(limit, l.effort+effort)
+	defer func() { l.limit = limit }()
+	return part()
+}
+
+func (l *layout) push(moves ...move) {
+	for _, m := range moves {
+		l.path = append(l.path, m)
+		l.put(m.pod, m.to)
+	}
+}
+
+func (l *layout) pop() { l.backTo(len(l.path) - 1) }
+
+// backTo takes back all but the first n moves.
+func (l *layout) backTo(n int) {
+	for _, m := range slices.Backward(l.path[n:]) {
+		l.put(m.pod, m.from)
+	}
+	l.path = l.path[:n]
+	l.forgetAfter(n)
+}
+
+func (l *layout) put(p *pod, to spot) {
+	for _, h := range p.at.holds {
+		l.setHolds(h.gpu, slices.DeleteFunc(slices.Clone(h.gpu.holds), func(other hold) bool { return other.pod == p }))
+	}
+	for _, h := range to.holds {
+		l.setHolds(h.gpu, append(h.gpu.holds, h))
+	}
+	for _, s := range []spot{p.at, to} {
+		hash := s.hash()
+		l.hash, s.node.hash, l.nodesHash = l.hash^hash, s.node.hash^hash, l.nodesHash^mix(p.id, s.node.id)
+	}
+	p.at = to
+}
+
+func (l *layout) setHolds(g *gpu, holds []hold) {
+	l.totals.add(g, -1)
+	g.holds = holds
+	g.measure()
+	l.totals.add(g, +1)
+}

@@ -1,0 +1,55 @@
+package defrag
+
+import (
+	"cmp"
+	"context"
+	"slices"
+)
+
+// freePartitions makes room for large partitions, where the fewest pods are in the way first.
+func (l *layout) freePartitions(ctx context.Context) error {
+	type attempt struct {
+		area
+		pods int
+	}
+	var attempts []attempt
+	for _, g := range l.gpus {
+		for _, a := range g.largeAreas() {
+			attempts = append(attempts, attempt{a, len(goal{areas: []area{a}}.leaving())})
+		}
+	}
+	slices.SortStableFunc(attempts, func(a, b attempt) int { return cmp.Compare(a.pods, b.pods) })
+	for _, a := range attempts {
+		g := goal{areas: []area{a.area}, want: l.totals}
+		g.want.large++
+		pods := g.leaving()
+		// Moving a large partition would only take such room elsewhere.
+		if len(pods) == 0 || slices.ContainsFunc(pods, func(p *pod) bool { return !p.movable() || p.onlyLarge() }) {
+			continue
+		}
+		if _, err := l.reach(ctx, g, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *pod) onlyLarge() bool {
+	return !slices.ContainsFunc(p.at.holds, func(h hold) bool { return h.share || !h.gpu.isLarge(h.device) })
+}
+
+// largeAreas are the places of large partitions on a GPU that is partitioned, other than all of it.
+func (g *gpu) largeAreas() (areas []area) {
+	if !g.open || g.use.kind != asPartitions {
+		return nil
+	}
+	for _, d := range g.devices {
+		if !g.isLarge(d) || g.part(d) == 1 {
+			continue
+		}
+		if a := (area{g, regionOf(d)}); !slices.Contains(areas, a) {
+			areas = append(areas, a)
+		}
+	}
+	return areas
+}
