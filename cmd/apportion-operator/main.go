@@ -21,9 +21,13 @@ func main() {
 		Name:  "apportion-operator",
 		Short: "Operator of the DRA driver for NVIDIA GPUs",
 		Long: `Runs the driver on the nodes that the GPUFleet names, moves nodes from the device plugin
-and through upgrades of the NVIDIA driver, and says which nodes are not ready.`,
+and through upgrades of the NVIDIA driver, and says which nodes are not ready.
+With --preemption it evicts pods of lower priority for pods that get no GPU.`,
 		Example: `  # As the chart runs it:
   apportion-operator --templates /etc/apportion/templates.yaml
+
+  # Only say which pods preemption would evict:
+  apportion-operator --manage-fleet=false --preemption --preemption-dry-run --lease-namespace apportion-system --kubeconfig ~/.kube/config
 
   # Name the pods that keep the release from being uninstalled:
   apportion-operator --hook check-delete --release-name apportion --release-namespace apportion-system --kubeconfig ~/.kube/config
@@ -38,7 +42,8 @@ and through upgrades of the NVIDIA driver, and says which nodes are not ready.`,
 type options struct {
 	operator              operator.Options
 	templates, kubeconfig string
-	uninstall             bool
+	uninstall, fleet      bool
+	preemption            preemptionOptions
 	hook                  hookOptions
 }
 
@@ -51,7 +56,9 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.operator.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; that of the DaemonSets if empty.")
 	flags.BoolVar(&o.uninstall, "uninstall", false, "Delete the GPUFleet and exit, or fail if pods hold GPUs.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
+	flags.BoolVar(&o.fleet, "manage-fleet", true, "Apply the GPUFleet; if false, only --preemption runs.")
 	o.hook.addFlags(flags)
+	o.preemption.addFlags(flags)
 }
 
 // Complete reads the templates.
@@ -59,10 +66,16 @@ func (o *options) Complete(context.Context) error {
 	if o.uninstall && o.hook.name != "" {
 		return errors.New("--uninstall and --hook exclude each other; give one")
 	}
-	if err := o.hook.complete(); err != nil {
+	if err := errors.Join(o.hook.complete(), o.preemption.validate()); err != nil {
 		return err
 	}
 	if o.uninstall || o.hook.name != "" && o.hook.name != preUpgrade {
+		return nil
+	}
+	if !o.fleet && o.hook.name == "" {
+		if !o.preemption.enabled || o.operator.LeaseNamespace == "" {
+			return errors.New("--manage-fleet=false needs --preemption and --lease-namespace")
+		}
 		return nil
 	}
 	data, err := os.ReadFile(o.templates)
@@ -81,12 +94,16 @@ func (o *options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	config.QPS = -1 // It makes one request at a time.
+	config.QPS = -1 // Each of its loops makes one request at a time.
 	if o.uninstall {
 		return operator.Uninstall(ctx, config, o.operator.DriverName)
 	}
 	if o.hook.name != "" {
 		return o.hook.run(ctx, config, o.operator)
 	}
-	return operator.Run(ctx, config, o.operator)
+	o.preemption.DriverName, o.preemption.Component = o.operator.DriverName, "apportion-operator"
+	if !o.fleet {
+		return operator.RunOnly(ctx, config, o.operator, o.preemption.addTo)
+	}
+	return operator.RunWith(ctx, config, o.operator, o.preemption.addTo)
 }

@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"apportion.dev/apportion/internal/stored"
 )
@@ -29,6 +30,8 @@ const (
 	OperatorLabel = "apportion.dev/preemption"
 	// Evicts is the value of [OperatorLabel] outside a dry run.
 	Evicts = "enabled"
+	// MaxPods is how many Pods a record can have, and how many Failures.
+	MaxPods = 64
 
 	version = 1
 	// Karpenter would remove a node of its own as empty while the victims terminate.
@@ -59,6 +62,8 @@ type Pod struct {
 	UID       types.UID `json:"uid"`
 	// Victims are the pods of the node that may be evicted for it.
 	Victims []types.UID `json:"victims,omitempty"`
+	// Failures is the Count of its last [Failure].
+	Failures int `json:"failures,omitempty"`
 }
 
 // Failure says that pods were evicted for a pod that was not bound afterwards.
@@ -91,8 +96,8 @@ func Read(node *corev1.Node) (Record, error) {
 	}
 	var r Record
 	err := stored.Unmarshal([]byte(text), version, &r)
-	if err == nil && len(r.Pods) > 0 && (r.Value == "" || r.Deadline.IsZero()) {
-		err = errors.New("it has pods, but no value or no deadline")
+	if err == nil {
+		err = r.validate()
 	}
 	if err != nil {
 		return Record{}, fmt.Errorf("annotation %s of node %s: %w", Annotation, node.Name, err)
@@ -100,10 +105,27 @@ func Read(node *corev1.Node) (Record, error) {
 	return r, nil
 }
 
+func (r Record) validate() error {
+	switch {
+	case len(r.Pods) > MaxPods || len(r.Failures) > MaxPods:
+		return fmt.Errorf("it lists more than %d pods", MaxPods)
+	case len(r.Pods) > 0 && (r.Value == "" || r.Deadline.IsZero()):
+		return errors.New("it has pods, but no value or no deadline")
+	case slices.ContainsFunc(r.Pods, func(p Pod) bool { return !valid(p.Namespace, p.Name) }),
+		slices.ContainsFunc(r.Failures, func(f Failure) bool { return !valid(f.Namespace, f.Name) }):
+		return errors.New("it has a name that no pod can have")
+	}
+	return nil
+}
+
+func valid(namespace, name string) bool {
+	return len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(name)) == 0
+}
+
 // Held returns the record of a node that is reserved: it has a record with pods, and their taint.
 func Held(node *corev1.Node) (Record, bool) {
 	r, err := Read(node)
-	if err != nil || len(r.Pods) == 0 || !slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t == r.Taint() }) {
+	if err != nil || len(r.Pods) == 0 || !slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return isOurs(t) && t.Value == r.Value && t.Effect == r.Taint().Effect }) {
 		return Record{}, false
 	}
 	return r, true

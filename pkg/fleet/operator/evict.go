@@ -7,15 +7,13 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/eviction"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 
@@ -56,7 +54,7 @@ func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.Na
 	if pod.DeletionTimestamp != nil {
 		return nil
 	}
-	err := evictPod(ctx, r.evictions, &pod)
+	err := eviction.Evict(ctx, r.evictions, &pod)
 	if apierrors.IsTooManyRequests(err) {
 		klog.FromContext(ctx).V(2).Info("A disruption budget keeps a pod from being evicted", "pod", name)
 		return nil
@@ -70,16 +68,4 @@ func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.Na
 type nodePod struct {
 	node string
 	pod  types.NamespacedName
-}
-
-// evictPod evicts a pod, but not a later one with its name. It returns the API server's error as it is.
-func evictPod(ctx context.Context, evictions rest.Interface, pod *corev1.Pod) error {
-	return evictions.Post().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).SubResource("eviction").
-		Body(&policyv1.Eviction{
-			TypeMeta:      metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"},
-			ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
-			DeleteOptions: metav1.NewPreconditionDeleteOptions(string(pod.UID)),
-		}).
-		MaxRetries(0). // A refusal may ask for a retry after 10 seconds, which would hold up all nodes.
-		Do(ctx).Error()
 }

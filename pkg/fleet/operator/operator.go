@@ -71,8 +71,37 @@ func newClient(ctx context.Context, config *rest.Config) (client.Client, error) 
 	return client.New(config, client.Options{Scheme: scheme, FieldOwner: name})
 }
 
+func (o Options) manager(leaseNamespace string) manager.Options {
+	return manager.Options{
+		Metrics: metricsserver.Options{BindAddress: o.MetricsAddress}, HealthProbeBindAddress: o.HealthAddress,
+
+		LeaderElection: true, LeaderElectionID: name, LeaderElectionNamespace: leaseNamespace, LeaderElectionReleaseOnCancel: true,
+		// Twice the defaults: no running pod depends on a failover, and renewals are all that an idle operator sends.
+		LeaseDuration: new(30 * time.Second), RenewDeadline: new(20 * time.Second), RetryPeriod: new(4 * time.Second),
+	}
+}
+
 // Run reconciles until ctx ends, or until it is no longer the leader, which is an error.
 func Run(ctx context.Context, config *rest.Config, o Options) error {
+	return RunWith(ctx, config, o, func(manager.Manager) error { return nil })
+}
+
+// RunOnly runs what add gives to the operator's manager, and leaves the fleet alone. It needs
+// LeaseNamespace, and neither Templates nor CRDs.
+func RunOnly(ctx context.Context, config *rest.Config, o Options, add func(manager.Manager) error) error {
+	log.SetLogger(klog.FromContext(ctx))
+	m, err := manager.New(config, o.manager(o.LeaseNamespace))
+	if err != nil {
+		return err
+	}
+	if err := add(m); err != nil {
+		return err
+	}
+	return m.Start(ctx)
+}
+
+// RunWith is [Run] with what add gives to the operator's manager, and so under its leader election.
+func RunWith(ctx context.Context, config *rest.Config, o Options, add func(manager.Manager) error) error {
 	api, err := newClient(ctx, config)
 	if err != nil {
 		return err
@@ -80,14 +109,10 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	if err := crds.Apply(ctx, api, o.CRDs); err != nil {
 		return fmt.Errorf("apply the CustomResourceDefinitions: %w; if they are missing, apply the chart's directory crds", err)
 	}
-	m, err := manager.New(config, manager.Options{
-		Scheme: api.Scheme(), Metrics: metricsserver.Options{BindAddress: o.MetricsAddress}, HealthProbeBindAddress: o.HealthAddress,
-		Cache: cache.Options{DefaultNamespaces: map[string]cache.Config{o.Templates.Plugin.Namespace: {}}, DefaultTransform: prune},
-
-		LeaderElection: true, LeaderElectionID: name, LeaderElectionNamespace: cmp.Or(o.LeaseNamespace, o.Templates.Plugin.Namespace), LeaderElectionReleaseOnCancel: true,
-		// Twice the defaults: no pod waits for a failover, and renewals are all that an idle operator sends.
-		LeaseDuration: new(30 * time.Second), RenewDeadline: new(20 * time.Second), RetryPeriod: new(4 * time.Second),
-	})
+	options := o.manager(cmp.Or(o.LeaseNamespace, o.Templates.Plugin.Namespace))
+	options.Scheme = api.Scheme()
+	options.Cache = cache.Options{DefaultNamespaces: map[string]cache.Config{o.Templates.Plugin.Namespace: {}}, DefaultTransform: prune}
+	m, err := manager.New(config, options)
 	if err != nil {
 		return err
 	}
@@ -117,7 +142,7 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 		_, err := m.GetCache().GetInformer(ctx, kind)
 		errs = append(errs, err, c.Watch(source.Kind[client.Object](m.GetCache(), kind, toFleet, predicate.NewPredicateFuncs(r.gpuOperator.observe), predicate.Funcs{UpdateFunc: matters})))
 	}
-	errs = append(errs, addOverrunController(m, api, core.RESTClient(), o.DriverName))
+	errs = append(errs, addOverrunController(m, api, core.RESTClient(), o.DriverName), add(m))
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/eviction"
 	"apportion.dev/apportion/pkg/node/overrun"
 )
 
@@ -42,7 +43,7 @@ func addOverrunController(m manager.Manager, api client.Reader, evictions rest.I
 	c, err := controller.New("overrun", m, controller.Options{
 		Reconciler: &overrunEvictor{
 			driver: driver, cache: m.GetCache(), api: api, events: m.GetEventRecorder(name),
-			evict: func(ctx context.Context, pod *corev1.Pod) error { return evictPod(ctx, evictions, pod) },
+			evict: func(ctx context.Context, pod *corev1.Pod) error { return eviction.Evict(ctx, evictions, pod) },
 		},
 		RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](time.Second, evictAgain),
 	})

@@ -71,9 +71,3 @@ func (id identity) sameOwner(other identity) bool {
 func (id identity) sameShape(other identity) bool {
 	return id.Namespace == other.Namespace && id.Shape == other.Shape
 }
-
-// inGang says whether a pod may be one of several that are bound together or not at all.
-func inGang(pod *corev1.Pod) bool {
-	otherScheduler := pod.Spec.SchedulerName != "" && pod.Spec.SchedulerName != corev1.DefaultSchedulerName
-	return pod.Spec.SchedulingGroup != nil || otherScheduler || pod.Labels["scheduling.x-k8s.io/pod-group"] != ""
-}

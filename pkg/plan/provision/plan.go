@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -34,6 +35,8 @@ type round struct {
 	nodes      map[string]*corev1.Node
 	claims     map[string]*karpenterv1.NodeClaim
 	toldBefore map[types.UID]string
+	// preempting are the nodes that preemption has reserved.
+	preempting map[string]bool
 	// launching says that there are reserved NodeClaims.
 	launching bool
 	// deferred are the waiting pods that this round leaves out. Those that are held may use what is free.
@@ -46,7 +49,7 @@ type round struct {
 func newRound(p *Provisioner, c *Cluster, pending map[types.UID]*corev1.Pod) *round {
 	return &round{
 		Provisioner: p, cluster: c, pending: pending, pods: map[string]*corev1.Pod{}, nominated: map[types.UID]bool{}, deferred: map[types.UID]bool{},
-		pools: map[string]*poolView{}, nodes: map[string]*corev1.Node{}, claims: map[string]*karpenterv1.NodeClaim{},
+		pools: map[string]*poolView{}, nodes: map[string]*corev1.Node{}, claims: map[string]*karpenterv1.NodeClaim{}, preempting: map[string]bool{},
 	}
 }
 
@@ -61,7 +64,7 @@ func (r *round) run(ctx context.Context) error {
 	options := simulate.Options{Now: c.Now, Cache: r.cache, PodTimeLimit: r.timeLimit(), Starting: func(node *corev1.Node) bool {
 		return r.claims[node.Name] != nil && isReserved(r.claims[node.Name]) // Others may never run the driver.
 	}}
-	if r.options.Consolidate && !r.launching && !slices.ContainsFunc(c.NodeClaims, leaving) {
+	if r.options.Consolidate && !r.launching && len(r.preempting) == 0 && !slices.ContainsFunc(c.NodeClaims, leaving) {
 		options.Consolidate = r.mayGo
 	}
 	plan, err := simulate.Make(ctx, &in, options)
@@ -132,7 +135,26 @@ func (r *round) readNodes(in *simulate.Input) {
 			r.claims[node.Name] = claim
 		}
 	}
+	r.readPreemptions(in)
 	in.Nodes = slices.Collect(maps.Values(r.nodes)) // A plan sorts them.
+}
+
+// readPreemptions sees a node that preemption has reserved as it soon will be: open to all, with the
+// pods that it is reserved for. Those need no new node, nor do others that fit beside them.
+func (r *round) readPreemptions(in *simulate.Input) {
+	for _, node := range r.cluster.Nodes {
+		record, held := reservation.Held(node)
+		if !held || r.nodes[node.Name] == nil {
+			continue
+		}
+		r.nodes[node.Name] = reservation.Release(r.nodes[node.Name])
+		for _, entry := range record.Pods {
+			if r.pending[entry.UID] != nil && !r.nominated[entry.UID] {
+				r.nominated[entry.UID], in.Nominations = true, append(in.Nominations, simulate.Nomination{Pod: entry.UID, Node: node.Name})
+			}
+		}
+		r.preempting[node.Name] = true
+	}
 }
 
 // toPlan notes that a pod is planned for, and returns it as it would be on a new node.

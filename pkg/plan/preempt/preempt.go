@@ -1,0 +1,150 @@
+// Package preempt decides which pods are evicted so that a pod of higher priority gets its devices.
+// It takes objects and the time, and returns what to write; it does no I/O.
+//
+// A preemption has four steps:
+//
+//  1. [Preemptor.Plan] searches a snapshot of the cluster, which may be out of date, and reserves a
+//     node: one write adds a taint and the record of the pod and its victims.
+//  2. [Preemptor.Follow] gives the pod the toleration.
+//  3. [Preemptor.Check] searches again, on objects that were read after the taint was set and among
+//     the recorded victims only. It evicts them, after a dry run of each eviction.
+//  4. [Preemptor.Follow] removes the taint when the pod is bound or gone, or the attempt has failed.
+//
+// The record on the Node is all that a restart needs. A pod that it lists is not planned for again,
+// so it has one set of victims however long its devices take to become free. If pods were evicted in
+// vain, the write that removes the taint also records that, and the pod has to pause.
+//
+// A node has one taint, so it is reserved for one kind of pod at a time. Pods of that kind join the
+// reservation, a pod of higher priority replaces it, and others look elsewhere.
+package preempt
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// Options say what a Preemptor does.
+type Options struct {
+	// DriverName is the DRA driver for whose devices pods are evicted.
+	DriverName string
+	// DryRun has Events say what would be done, and reserves and evicts nothing.
+	DryRun bool
+	// EvictionsPerMinute is the average rate, and how many evictions may happen at once. It must be positive.
+	EvictionsPerMinute int
+	// Delay is how long a pod must have been seen unschedulable.
+	Delay time.Duration
+}
+
+// Cluster is a snapshot of the whole cluster. It is not modified.
+type Cluster struct {
+	Now time.Time
+	simulate.Input
+	// Provisioned are the pods for which a new node is on its way.
+	Provisioned map[types.UID]bool
+}
+
+// Site is a node as the API server has it now, not as a cache does.
+type Site struct {
+	Now  time.Time
+	Node *corev1.Node
+	// Pods are those on the node, if it is reserved.
+	Pods []*corev1.Pod
+	// Named are the pods that [Names] returns and that exist.
+	Named []*corev1.Pod
+}
+
+// Step is at most one write. Steps are taken in order, and each is followed by [Preemptor.Done] or
+// [Preemptor.Failed].
+type Step struct {
+	// Node is a node as it was read, and Write what it becomes unless it has changed since.
+	Node, Write *corev1.Node
+	// Tolerate is a pod with one more toleration.
+	Tolerate *corev1.Pod
+	// Evict is a victim on Node, which is evicted if For still [Waits]; with DryRun, only as a test.
+	Evict, For *corev1.Pod
+	DryRun     bool
+	// Events and Results are reported once the write is done.
+	Events  []Event
+	Results []Result
+	// WouldEvict counts the victims that [Options.DryRun] has spared.
+	WouldEvict int
+
+	// cost is what the step takes from the rate limit.
+	cost int
+	// pauses say for how long pods are not planned for after it.
+	pauses map[types.UID]time.Duration
+	// completes is the check whose last eviction this is.
+	completes *checked
+}
+
+// Result is how an attempt to make room for a pod ended.
+type Result string
+
+// The results.
+const (
+	// Bound is for a pod that is bound to the reserved node.
+	Bound Result = "bound"
+	// Unneeded is for a pod that is gone, or that has or gets another node.
+	Unneeded Result = "unneeded"
+	// Superseded is for a pod whose reservation went to a pod of higher priority.
+	Superseded Result = "superseded"
+	// Refused is for an eviction or a toleration that the API server did not accept.
+	Refused Result = "refused"
+	// Lost is for a pod that the recorded victims can no longer make room for.
+	Lost Result = "lost"
+	// Expired is for a pod that was not bound in time.
+	Expired Result = "expired"
+)
+
+// Results are all results.
+var Results = []Result{Bound, Unneeded, Superseded, Refused, Lost, Expired}
+
+// Preemptor is not safe for concurrent use. It remembers nothing that a restart must not lose.
+type Preemptor struct {
+	options Options
+	cache   *allocator.Cache
+	// watches are the reservations, by the name of their node.
+	watches map[string]*watch
+	// waiting are the pods that may preempt.
+	waiting map[types.UID]*waiter
+	// paused says until when pods are not planned for, and spared until when they are not victims.
+	paused, spared map[types.UID]time.Time
+	// retry says when a kind of pod that got no room is tried again. slow does the same for kinds
+	// whose search took too long and, with no more than a namespace, for their neighbours.
+	retry, slow map[kind]time.Time
+	limiter     limiter
+}
+
+// New returns a Preemptor that has seen nothing yet.
+func New(options Options) *Preemptor {
+	return &Preemptor{
+		options: options, cache: allocator.NewCache(), limiter: limiter{perMinute: options.EvictionsPerMinute},
+		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{},
+		paused: map[types.UID]time.Time{}, spared: map[types.UID]time.Time{}, retry: map[kind]time.Time{}, slow: map[kind]time.Time{},
+	}
+}
+
+// Reserved is how many nodes are reserved.
+func (p *Preemptor) Reserved() int { return len(p.watches) }
+
+// Waiting is how many pods may preempt, as of the last call of [Preemptor.Due].
+func (p *Preemptor) Waiting() int { return len(p.waiting) }
+
+// Done is called for a step whose write succeeded.
+func (p *Preemptor) Done(now time.Time, step Step) {
+	p.limiter.charge(now, step.cost)
+	for uid, pause := range step.pauses {
+		p.paused[uid] = now.Add(pause)
+	}
+	if len(step.Results) > 0 {
+		clear(p.retry) // The node may be open to other kinds now.
+	}
+	if step.completes != nil && p.watches[step.Node.Name] != nil {
+		p.watches[step.Node.Name].checked = step.completes
+	}
+}
