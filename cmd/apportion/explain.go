@@ -90,7 +90,7 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 }
 
 // pod finds the pod, which must wait for a node.
-func (o *explainOptions) pod(pods []*corev1.Pod, name string) (*corev1.Pod, error) {
+func (o *planFlags) pod(pods []*corev1.Pod, name string) (*corev1.Pod, error) {
 	for _, pod := range pods {
 		if pod.Namespace != o.namespace || pod.Name != name {
 			continue

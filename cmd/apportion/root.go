@@ -76,6 +76,8 @@ apportion owners
 apportion map
 # Which nodes would these pods need?
 apportion simulate -f manifests/
+# Which pods would have to move to free whole GPUs?
+apportion defrag
 # What would a node with eight H100 publish?
 apportion inventory --fake h100-sxm5-80gb:8`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: name},
@@ -84,7 +86,7 @@ apportion inventory --fake h100-sxm5-80gb:8`,
 	cmd.CompletionOptions.HiddenDefaultCmd = true
 	cmd.AddCommand(newInventoryCommand(), newHealthCommand(), newDeviceCommand(), newFakeCommand(), newOwnersCommand(s), newTemplatesCommand(),
 		newSimulateCommand(s.connect), newExplainCommand(s.connect), newDoctorCommand(s), newConvertCommand(), newMapCommand(s), newTopCommand(s))
-	cmd.AddCommand(newPreflightCommand(s), newCheckCommand(s), newCheckPodCommand(), newSupportBundleCommand(s))
+	cmd.AddCommand(newPreflightCommand(s), newCheckCommand(s), newCheckPodCommand(), newSupportBundleCommand(s), newDefragCommand(s.connect))
 	complete(cmd, name)
 	return cmd
 }

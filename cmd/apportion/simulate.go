@@ -66,13 +66,18 @@ func newPlanFlags(connect func(kubeconfig, context string) (*clients, error)) pl
 func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
 	o.addCluster(cmd, namespaceUsage)
 	o.addNewNodes(cmd)
+	o.addInput(cmd)
+	flags := cmd.Flags()
+	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
+	flags.VarP(o.output, "output", "o", "Output format.")
+}
+
+func (o *planFlags) addInput(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
 	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
-	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
-	flags.VarP(o.output, "output", "o", "Output format.")
 }
 
 func (o *planFlags) addCluster(cmd *cobra.Command, namespaceUsage string) {

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	authorizationv1 "k8s.io/api/authorization/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/cmd/internal/permission"
 	"apportion.dev/apportion/internal/display"
 )
 
@@ -138,34 +138,18 @@ func (c *checker) readClaims(ctx context.Context) (inUse, error) {
 
 // permissions are those that running a pod takes. One that was found missing halfway would leave the
 // pod behind.
-var permissions = []struct {
-	group, resource string
-	verbs           []string
-}{
-	{"", "pods", []string{"create", "get", "delete"}},
-	{"", "pods/log", []string{"get"}},
-	{"", "events", []string{"list"}},
-	{resourceapi.GroupName, "resourceclaims", []string{"create", "get", "delete"}},
+var permissions = []permission.Rule{
+	{Resource: "pods", Verbs: []string{"create", "get", "delete"}},
+	{Resource: "pods/log", Verbs: []string{"get"}},
+	{Resource: "events", Verbs: []string{"list"}},
+	{Group: resourceapi.GroupName, Resource: "resourceclaims", Verbs: []string{"create", "get", "delete"}},
 }
 
 // checkPermissions returns one error that names all that is missing in a namespace.
 func (c *checker) checkPermissions(ctx context.Context, namespace string) error {
-	var missing []string
-	for _, p := range permissions {
-		resource, subresource, _ := strings.Cut(p.resource, "/")
-		for _, verb := range p.verbs {
-			review, err := c.Client.AuthorizationV1().SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
-				Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
-					Namespace: namespace, Verb: verb, Group: p.group, Resource: resource, Subresource: subresource,
-				}},
-			}, metav1.CreateOptions{})
-			if err != nil {
-				return fmt.Errorf("ask for your permissions in namespace %s: %w", namespace, err)
-			}
-			if !review.Status.Allowed {
-				missing = append(missing, verb+" "+p.resource)
-			}
-		}
+	missing, err := permission.Missing(ctx, c.Client, namespace, permissions)
+	if err != nil {
+		return err
 	}
 	if len(missing) > 0 {
 		return fmt.Errorf("the check runs pods in namespace %s, where you may not %s: ask for these permissions", namespace, strings.Join(missing, ", "))
