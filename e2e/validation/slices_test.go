@@ -38,7 +38,7 @@ func objects(pool []devicemodel.Slice) []*resourceapi.ResourceSlice {
 	for i, s := range pool {
 		node := nodeName
 		result = append(result, &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s-abcde", i, driverName, nodeName)},
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s-abcde", i, driverName, nodeName), Annotations: s.Annotations},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:         driverName,
 				Pool:           resourceapi.ResourcePool{Name: nodeName, Generation: 1, ResourceSliceCount: int64(len(pool))},
@@ -143,7 +143,8 @@ func check(t *testing.T, node inventory.Node, wantDevices int) {
 	t.Helper()
 	for name, policy := range policies(node) {
 		policy.Health = health.StepAll(nil, node, health.Setting{}, time.Now())
-		if devices := checkSlices(t, name, devicemodel.Build(node, policy).Slices(nil)); name == "zero" && devices != wantDevices {
+		model := devicemodel.Build(node, policy)
+		if devices := checkSlices(t, name, model.Annotated(model.Slices(nil))); name == "zero" && devices != wantDevices {
 			t.Errorf("%d devices are published, want %d", devices, wantDevices)
 		}
 	}

@@ -216,10 +216,15 @@ func (m *Machine) update(change func(*state) error) (err error) {
 	}
 	next.Generation++
 	changed, dropped := fakeroot.Diff(current.inRoot(), next.freeze().inRoot())
+	// Readers initialise NVML again when a GPU is bound, and only then, so NVML must have it by then.
+	bindings := changed.CutBindings()
 	if err := m.root.Put(changed); err != nil {
 		return err
 	}
 	if err := m.store.write(next); err != nil {
+		return err
+	}
+	if err := m.root.Put(bindings); err != nil {
 		return err
 	}
 	return m.root.Remove(dropped)

@@ -194,13 +194,28 @@ func (g GPU) sysfsDir() string {
 	return fmt.Sprintf("devices/pci0000:%02x/0000:%02x:01.0/%s", g.PCIRoot, g.PCIRoot, g.PCIBusID)
 }
 
+// boundDevices is the directory of the devices that the kernel driver has.
+const boundDevices = "sys/bus/pci/drivers/nvidia/"
+
+// CutBindings removes from the files those that show a GPU as bound to the kernel driver, and returns them.
+func (f Files) CutBindings() Files {
+	bindings := Files{}
+	for path, link := range f {
+		if strings.HasPrefix(path, boundDevices) {
+			bindings[path] = link
+			delete(f, path)
+		}
+	}
+	return bindings
+}
+
 // addSysfs adds the PCI devices with their place in the hierarchy.
 func addSysfs(files Files, m Machine) {
 	for _, g := range m.GPUs {
 		address, device := g.PCIBusID, g.sysfsDir()
 		files["sys/bus/pci/devices/"+address] = symlink("../../../" + device)
 		if m.DriverVersion != "" {
-			files["sys/bus/pci/drivers/nvidia/"+address] = symlink("../../../../" + device)
+			files[boundDevices+address] = symlink("../../../../" + device)
 		}
 		for name, value := range map[string]string{
 			"numa_node": fmt.Sprint(g.NUMANode),

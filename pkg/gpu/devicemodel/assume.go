@@ -10,7 +10,7 @@ import (
 
 // assume returns the partitions that a GPU whose node does not state its offers has probably left out:
 // those of its product that have no room on it, unless the pool shows that they are not offered.
-func (r *Restorer) assume(pool publishedPool, gpu *publishedGPU, held map[string]bool) []offeredPartition {
+func (r *Restorer) assume(pool publishedPool, gpu *publishedGPU, held map[string]bool) []*offeredPartition {
 	if len(gpu.counters) == 0 || gpu.whole != nil && !valueOf(gpu.whole.Attributes[AttributeMIGCapable].BoolValue) {
 		return nil
 	}
@@ -28,19 +28,19 @@ func (r *Restorer) assume(pool publishedPool, gpu *publishedGPU, held map[string
 	for _, other := range alike {
 		left := other.left(held)
 		for _, c := range candidates {
-			if left.fits(c.takes) && !other.hasForeignAt(c.placement) && !slices.ContainsFunc(other.partitions, c.is) {
+			if left.fits(c.takes) && !other.hasForeignAt(c.placement) && !other.has[c.at()] {
 				refuted[c.profile.Name] = true
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(candidates), func(c offeredPartition) bool {
+	return slices.DeleteFunc(slices.Clone(candidates), func(c *offeredPartition) bool {
 		return refuted[c.profile.Name] || !gpu.counters.fits(c.takes) || gpu.hasForeignAt(c.placement)
 	})
 }
 
 // hasForeignAt says whether a partition that somebody else made overlaps a place.
-func (g *publishedGPU) hasForeignAt(place inventory.MIGPlacement) bool {
-	return slices.ContainsFunc(g.partitions, func(p publishedPartition) bool { return p.uuid != "" && p.placement.Overlaps(place) })
+func (g *publishedGPU) hasForeignAt(where inventory.MIGPlacement) bool {
+	return slices.ContainsFunc(g.partitions, func(p publishedPartition) bool { return p.uuid != "" && p.placement.Overlaps(where) })
 }
 
 // seenOffers are the on-demand partitions that any of the GPUs publishes.
@@ -49,7 +49,7 @@ func seenOffers(gpus []*publishedGPU) []offer {
 	for _, gpu := range gpus {
 		for _, p := range gpu.partitions {
 			if p.uuid == "" {
-				seen = withOffer(seen, p.partition, Device{ExtendedResource: textOf(p.api, AttributeExtendedResource), Replicas: replicasOf(p.api), MaxShares: sharesOf(p.api)})
+				seen = withOffer(seen, *p.partition, Device{ExtendedResource: textOf(p.api, AttributeExtendedResource), Replicas: replicasOf(p.api), MaxShares: sharesOf(p.api)})
 			}
 		}
 	}

@@ -48,13 +48,13 @@ func (r *Restorer) Likeness(published []Slice) (uint64, bool) {
 			if _, ours := d.Attributes[AttributeMemoryEnforcement]; !ours {
 				return 0, false
 			}
-			name, place, isPartition := strings.Cut(d.Name, partitionMarker)
+			name, suffix, isPartition := strings.Cut(d.Name, partitionMarker)
 			gpu := slices.Index(gpus, name)
 			if gpu >= 0 && common[gpu] == 0 {
 				common[gpu] = r.hashAttributes(d, ownAttributes)
 			}
 			if !isPartition || !stated[name] || textOf(d, AttributeUUID) != "" {
-				h.WriteString(place)
+				h.WriteString(suffix)
 				maphash.WriteComparable(&h, [3]uint64{uint64(gpu), r.hashAttributes(d, nil), r.hashAmounts(d)})
 			}
 		}

@@ -21,14 +21,24 @@ type publishedGPU struct {
 	// whole is nil if it is not published as a whole.
 	whole      *resourceapi.Device
 	partitions []publishedPartition
+	// has says which partitions are among them.
+	has map[place]bool
 	// offers are its on-demand partitions, and stated says whether the node says so.
 	offers []offer
 	stated bool
 }
 
-// publishedPartition is a device, and what it shows of the partition that it is.
+// place is what tells the partitions of a GPU apart.
+type place struct {
+	profile string
+	start   int
+}
+
+func (p *partition) at() place { return place{p.name.Profile, p.name.Start} }
+
+// publishedPartition is a device, and what it shows of the partition that it is, apart from its counters.
 type publishedPartition struct {
-	partition
+	*partition
 	api *resourceapi.Device
 }
 
@@ -39,7 +49,7 @@ type publishedPool struct {
 }
 
 // readPool is false for a pool with a device that no model has.
-func readPool(published []Slice) (publishedPool, bool) {
+func (r *Restorer) readPool(published []Slice) (publishedPool, bool) {
 	var pool publishedPool
 	for _, slice := range published {
 		if len(slice.SharedCounters) == 0 {
@@ -58,9 +68,11 @@ func readPool(published []Slice) (publishedPool, bool) {
 	}
 	for _, slice := range published {
 		for i := range slice.Devices {
-			if !pool.add(&slice.Devices[i]) {
+			name, err := r.parse(slice.Devices[i].Name)
+			if err != nil {
 				return pool, false
 			}
+			pool.add(name, &slice.Devices[i])
 		}
 	}
 	return pool, true
@@ -69,29 +81,36 @@ func readPool(published []Slice) (publishedPool, bool) {
 func (p *publishedPool) gpu(name Name) *publishedGPU {
 	i := slices.IndexFunc(p.gpus, func(gpu *publishedGPU) bool { return gpu.name == name })
 	if i < 0 {
-		i, p.gpus = len(p.gpus), append(p.gpus, &publishedGPU{name: name})
+		i, p.gpus = len(p.gpus), append(p.gpus, &publishedGPU{name: name, has: map[place]bool{}})
 	}
 	return p.gpus[i]
 }
 
-// add is false for a device that no model has.
-func (p *publishedPool) add(d *resourceapi.Device) bool {
-	name, err := Parse(d.Name)
-	if err != nil {
-		return false
+// parse is [Parse], which it calls once for each place of a partition.
+func (r *Restorer) parse(device string) (Name, error) {
+	gpu, suffix, isPartition := strings.Cut(device, partitionMarker)
+	if at, known := r.places[suffix]; known && isPartition {
+		name, err := Parse(gpu)
+		name.Profile, name.Start = at.profile, at.start
+		return name, err
 	}
+	name, err := Parse(device)
+	if err == nil && isPartition {
+		r.places[suffix] = place{name.Profile, name.Start}
+	}
+	return name, err
+}
+
+func (p *publishedPool) add(name Name, d *resourceapi.Device) {
 	gpu := p.gpu(name.Whole())
 	if !name.IsPartition() {
 		gpu.whole = d
-		return true
+		return
 	}
 	p.wholeGPUsFirst = p.wholeGPUsFirst || gpu.whole != nil
-	takes := consumedBy(d)
 	size := 0
-	for counter := range takes {
-		if strings.HasPrefix(counter, memorySlicePrefix) {
-			size++
-		}
+	for _, consumed := range d.ConsumesCounters {
+		size = len(MemorySlices(consumed.Counters))
 	}
 	amount := func(name resourceapi.QualifiedName) int { return int(capacityOf(d, name)) }
 	profile := offer{
@@ -99,10 +118,10 @@ func (p *publishedPool) add(d *resourceapi.Device) bool {
 		Multiprocessors: amount(CapacityMultiprocessors), CopyEngines: amount(CapacityCopyEngines), Decoders: amount(CapacityDecoders),
 		Encoders: amount(CapacityEncoders), JPEGEngines: amount(CapacityJPEGEngines), OFAEngines: amount(CapacityOFAEngines),
 	}.profile()
-	gpu.partitions = append(gpu.partitions, publishedPartition{api: d, partition: partition{
-		name: name, profile: profile, placement: inventory.MIGPlacement{Start: name.Start, Size: size}, takes: takes, uuid: textOf(d, AttributeUUID),
+	gpu.partitions = append(gpu.partitions, publishedPartition{api: d, partition: &partition{
+		name: name, profile: profile, placement: inventory.MIGPlacement{Start: name.Start, Size: size}, uuid: textOf(d, AttributeUUID),
 	}})
-	return true
+	gpu.has[place{name.Profile, name.Start}] = true
 }
 
 // profile is the offer's profile without its placements. The counter set has the limit of its
@@ -215,7 +234,7 @@ func (g *publishedGPU) left(held map[string]bool) amounts {
 	}
 	for _, p := range g.partitions {
 		if held[p.api.Name] {
-			left.subtract(p.takes)
+			left.subtract(consumedBy(p.api))
 		}
 	}
 	return left

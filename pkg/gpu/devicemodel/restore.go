@@ -21,8 +21,15 @@ const TaintNotOffered = "not-offered"
 // is ready for use by one goroutine.
 type Restorer struct {
 	// kinds has the partitions of GPUs, by their offers and counters.
-	kinds map[string][]offeredPartition
-	seed  maphash.Seed
+	kinds map[string][]*offeredPartition
+	// places has the ends of partitions' names that were parsed.
+	places map[string]place
+	// last is the latest offers, and their part of the key of kinds.
+	last struct {
+		offers []offer
+		key    string
+	}
+	seed maphash.Seed
 }
 
 // offeredPartition is what is the same of an on-demand partition on all GPUs of a kind.
@@ -43,7 +50,10 @@ type offeredPartition struct {
 // other GPUs of the pool and from package products, and assumed is true if any was added: the node's
 // policy may not offer it.
 func (r *Restorer) Restore(published []Slice, driver string, held map[string]bool) (full []Slice, assumed bool) {
-	pool, ok := readPool(published)
+	if r.kinds == nil {
+		r.kinds, r.places = map[string][]*offeredPartition{}, map[string]place{}
+	}
+	pool, ok := r.readPool(published)
 	if !ok {
 		return nil, false
 	}
@@ -96,11 +106,15 @@ func withDevices(published []Slice, devices []resourceapi.Device) []Slice {
 }
 
 // partitionsOf returns the partitions that offers come to on a GPU.
-func (r *Restorer) partitionsOf(gpu *publishedGPU, offers []offer) []offeredPartition {
+func (r *Restorer) partitionsOf(gpu *publishedGPU, offers []offer) []*offeredPartition {
 	if len(offers) == 0 {
 		return nil
 	}
-	key := fmt.Sprint(offers, slices.Sorted(maps.Keys(gpu.counters)))
+	// The GPUs of a node mostly have the very same offers.
+	if len(r.last.offers) != len(offers) || &r.last.offers[0] != &offers[0] {
+		r.last.offers, r.last.key = offers, fmt.Sprint(offers)
+	}
+	key := r.last.key + strings.Join(slices.Sorted(maps.Keys(gpu.counters)), " ")
 	partitions, known := r.kinds[key]
 	if known {
 		return partitions
@@ -108,15 +122,12 @@ func (r *Restorer) partitionsOf(gpu *publishedGPU, offers []offer) []offeredPart
 	for _, o := range offers {
 		partitions = append(partitions, o.partitions(gpu.counters)...)
 	}
-	if r.kinds == nil {
-		r.kinds = map[string][]offeredPartition{}
-	}
 	r.kinds[key] = partitions
 	return partitions
 }
 
 // partitions makes the offer's devices as [Build] does. Of the GPU's counters only the names matter.
-func (o offer) partitions(counters amounts) []offeredPartition {
+func (o offer) partitions(counters amounts) []*offeredPartition {
 	profile := o.profile()
 	for _, start := range o.Starts {
 		profile.Placements = append(profile.Placements, inventory.MIGPlacement{Start: start, Size: o.Size})
@@ -129,33 +140,27 @@ func (o offer) partitions(counters amounts) []offeredPartition {
 		s.replicas, s.strategy = o.Replicas, StrategyTimeSlicing
 	}
 	template := partition{profile: profile}.device(inventory.GPU{}, attributes{}, SharingPolicy{Disabled: o.Shares == 0, MaxShares: o.Shares}, s).API
-	var result []offeredPartition
+	var result []*offeredPartition
 	for _, p := range possiblePartitions(Name{}, []inventory.MIGProfile{profile}, counters) {
-		result = append(result, offeredPartition{partition: p, suffix: strings.TrimPrefix(p.name.String(), namePrefix), counters: p.takes.counters(), template: &template})
+		result = append(result, &offeredPartition{partition: p, suffix: strings.TrimPrefix(p.name.String(), namePrefix), counters: p.takes.counters(), template: &template})
 	}
 	return result
-}
-
-func (o offeredPartition) is(p publishedPartition) bool {
-	return o.name.Profile == p.name.Profile && o.name.Start == p.name.Start
 }
 
 // complete returns the GPU's published partitions and the offered ones, in publishing order.
 //
 // A GPU that was allocated twice gets none: with a counter below zero, no device of the pool could
 // be allocated (see [Model.SlicesWithWaiting]).
-func (g *publishedGPU) complete(offered []offeredPartition, held map[string]bool) []publishedPartition {
-	all := slices.Grow(slices.Clone(g.partitions), len(offered))
-	if len(offered) == 0 {
-		return all
+func (g *publishedGPU) complete(offered []*offeredPartition, held map[string]bool) []publishedPartition {
+	offered = slices.DeleteFunc(slices.Clone(offered), func(o *offeredPartition) bool { return g.has[o.at()] })
+	if len(offered) == 0 || g.whole == nil && held[g.name.String()] {
+		return g.partitions
 	}
+	all := slices.Grow(slices.Clone(g.partitions), len(offered))
 	name, common, taints, left := g.name.String(), g.common(), g.taints(), g.left(held)
 	common.text(AttributeParentUUID, g.uuid())
 	ofProfile := map[*resourceapi.Device]attributes{}
 	for _, o := range offered {
-		if slices.ContainsFunc(g.partitions, o.is) {
-			continue
-		}
 		if ofProfile[o.template] == nil {
 			a := make(attributes, len(common)+len(o.template.Attributes))
 			maps.Copy(a, common)
@@ -167,28 +172,25 @@ func (g *publishedGPU) complete(offered []offeredPartition, held map[string]bool
 		d.ConsumesCounters = []resourceapi.DeviceCounterConsumption{{CounterSet: name, Counters: o.counters}}
 		if held[d.Name] {
 			if !left.fits(o.takes) {
-				return all[:len(g.partitions)]
+				return g.partitions
 			}
 			left.subtract(o.takes)
 		}
-		all = append(all, publishedPartition{o.partition, &d})
+		all = append(all, publishedPartition{&o.partition, &d})
 	}
-	if g.whole == nil && held[name] {
-		return all[:len(g.partitions)]
-	}
-	slices.SortStableFunc(all, func(a, b publishedPartition) int { return comparePartitions(a.partition, b.partition) })
+	slices.SortStableFunc(all, func(a, b publishedPartition) int { return comparePartitions(*a.partition, *b.partition) })
 	return all
 }
 
 // markNotOffered gives [TaintNotOffered] to those of the GPU's partitions that are known to be published
 // only because claims hold them, and says whether there are any.
-func (g *publishedGPU) markNotOffered(partitions []publishedPartition, offered []offeredPartition, driver string) (marked bool) {
+func (g *publishedGPU) markNotOffered(partitions []publishedPartition, offered []*offeredPartition, driver string) (marked bool) {
 	// A node without counters makes no partitions on demand.
 	if known := g.stated || g.counters == nil && g.uuid() != ""; !known {
 		return false
 	}
 	for i, p := range partitions {
-		if p.uuid != "" || slices.ContainsFunc(offered, func(o offeredPartition) bool { return o.is(p) }) {
+		if p.uuid != "" || slices.ContainsFunc(offered, func(o *offeredPartition) bool { return o.at() == p.at() }) {
 			continue
 		}
 		d := *p.api

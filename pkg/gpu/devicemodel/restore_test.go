@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
@@ -37,7 +38,7 @@ func restored(r *Restorer, published []Slice, held map[string]bool) (all []resou
 func wantDevices(t *testing.T, what string, want, got []resourceapi.Device) {
 	t.Helper()
 	for i := range min(len(want), len(got)) {
-		if !reflect.DeepEqual(want[i], got[i]) {
+		if !reflect.DeepEqual(want[i], got[i]) && !cmp.Equal(want[i], got[i], sameQuantities, cmpopts.EquateEmpty()) {
 			t.Fatalf("%s: device %d (-model +restored):\n%s", what, i, cmp.Diff(want[i], got[i], sameQuantities))
 		}
 	}

@@ -172,12 +172,14 @@ func (n *NVML) read(ctx context.Context, whole bool) Node {
 // count initialises NVML where needed and counts the GPUs.
 func (n *NVML) count() (int, nvml.Return) {
 	if !n.initialized {
+		// Read first: a GPU that is bound during Init, and that NVML misses, must count as a change.
+		bound := n.boundAddresses()
 		if ret := n.lib.Init(); ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {
 			return 0, ret
 		}
 		n.initialized = true
 		n.limits.forget()
-		n.bound = n.boundAddresses()
+		n.bound = bound
 	}
 	return n.lib.DeviceGetCount()
 }

@@ -157,6 +157,21 @@ func TestATaintWithoutEffectDoesNotHoldANodeBack(t *testing.T) {
 	w.after(0, "untaint apportion.dev/slices-pending")
 }
 
+func TestACordonOfGPUsCostsNoNode(t *testing.T) {
+	cordon := []resourceapi.DeviceTaint{{Key: "d/cordoned", Effect: resourceapi.DeviceTaintEffectNoSchedule}}
+	w := newWorld(t, "a")
+	w.after(0, "NodePlanned a in a")
+	w.register()
+	w.Slices[0].Spec.Devices = []resourceapi.Device{{Name: "g0", Taints: cordon}, {Name: "g1", Taints: cordon}}
+	w.after(0, "untaint apportion.dev/slices-pending")
+
+	w.NodeClaims, w.Nodes[0].Spec.Taints = nil, nil
+	w.restart()
+	w.after(0)
+	cordon[0].Key = "d/health"
+	w.after(0, "NodePlanned a in a")
+}
+
 func TestNodeClaimsShareTheirTaintsAndNodesDoNot(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	w.after(0, "NodePlanned a,b in a", "NodePlanned c in a")
