@@ -22,7 +22,7 @@ func (a *Allocator) WithAllocated(allocated schedulerapi.AllocatedState, closed 
 
 // Offer is what a device of which nothing is held can do for a request.
 type Offer struct {
-	// Suits says that the request may get the device, whatever its taints.
+	// Suits says that the request may get the device.
 	Suits bool
 	// Fails says that the allocation ends with an error if it reaches the device.
 	Fails bool
@@ -42,7 +42,8 @@ func (a *Allocator) Offer(ctx context.Context, request *resourceapi.DeviceSubReq
 	if err != nil {
 		return Offer{}, fmt.Errorf("evaluating selectors on device %s: %w", device.Name, err)
 	}
-	offer := Offer{Suits: verdict.Fits, Fails: verdict.SelectErr != nil || verdict.CapacityErr != nil}
+	tolerated, _ := filter.Tolerates(device.Taints)
+	offer := Offer{Suits: verdict.Fits && tolerated, Fails: verdict.SelectErr != nil || verdict.CapacityErr != nil}
 	if len(verdict.Consumed) > 0 {
 		offer.Consumed = make(map[resourceapi.QualifiedName]resource.Quantity, len(verdict.Consumed))
 	}

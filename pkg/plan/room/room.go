@@ -1,13 +1,18 @@
 package room
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/room/internal/ledger"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -30,37 +35,156 @@ type Options struct {
 	Promised []simulate.Nomination
 	// Limit bounds the work for an eviction, and again for a move, in steps; [DefaultLimit] if 0.
 	Limit int
-	// TimeLimit does the same by the clock, for pods with costly selectors; 0 for none.
+	// TimeLimit bounds each call by the clock, as selectors may be costly; 0 for no limit. Only with one
+	// does an answer depend on the clock.
 	TimeLimit time.Duration
 	// Cache makes later searches quicker; it may be nil.
 	Cache *allocator.Cache
 }
 
 // DefaultLimit is about half a second of work.
-const DefaultLimit = 1_000_000
+const DefaultLimit = 2_000_000
 
 // Search finds room in one state of a cluster. It is not safe for concurrent use.
-type Search struct{}
-
-// New reads a cluster, which must not be changed while the Search is in use.
-func New(context.Context, *simulate.Input, Options) (*Search, error) {
-	return nil, errors.ErrUnsupported
+type Search struct {
+	options Options
+	trial   *simulate.Trial
+	book    *ledger.Book
+	budgets *simulate.Budgets
+	nodes   []*corev1.Node
+	// promises are those of the options and of Take, and nominated are the pods with a nominated node.
+	promises  []promise
+	nominated []*corev1.Pod
+	// families are those of running pods' replacements.
+	families map[familyKey]*family
 }
 
-// Find does both Evict and Move.
-func (s *Search) Find(context.Context, *corev1.Pod) (Answer, error) {
-	return Answer{}, errors.ErrUnsupported
+// promise is room on a node that is a pending pod's, once some victims have ended.
+type promise struct {
+	pod     *corev1.Pod
+	node    string
+	victims []*corev1.Pod
 }
 
-// Evict finds the cheapest victims for a pending pod, or says why there are none.
-func (s *Search) Evict(context.Context, *corev1.Pod) (*Room, *Reason, error) {
-	return nil, nil, errors.ErrUnsupported
+// New reads a cluster, which must not be changed while the Search is in use. Its instance types and
+// nominations do not count. An error means that the input or the options are wrong as a whole, or that
+// the context has ended.
+func New(ctx context.Context, in *simulate.Input, options Options) (*Search, error) {
+	if options.Limit < 0 {
+		return nil, fmt.Errorf("the limit of a search for room is %d: specify a positive one, or 0 for the default", options.Limit)
+	}
+	options.Limit = cmp.Or(options.Limit, DefaultLimit)
+	trial, err := simulate.NewTrial(ctx, in, simulate.TrialOptions{AllPods: options.AllPods, KnownOnly: options.KnownOnly, Cache: options.Cache})
+	if err != nil {
+		return nil, err
+	}
+	s := &Search{
+		options: options, trial: trial, book: ledger.NewBook(trial), budgets: simulate.NewBudgets(in.DisruptionBudgets),
+		nodes: trial.Nodes(), families: map[familyKey]*family{},
+	}
+	pending := map[types.UID]*corev1.Pod{}
+	for _, pod := range in.Pods {
+		if !simulate.Pending(pod) {
+			continue
+		}
+		if pending[pod.UID] = pod; pod.Status.NominatedNodeName != "" {
+			s.nominated = append(s.nominated, pod)
+		}
+	}
+	for _, n := range options.Promised {
+		if pod := pending[n.Pod]; pod != nil {
+			s.promises = append(s.promises, promise{pod: pod, node: n.Node})
+		}
+	}
+	return s, nil
 }
 
-// Move finds the cheapest pods to move for a pending pod, or says why there are none.
-func (s *Search) Move(context.Context, *corev1.Pod) (*Room, *Reason, error) {
-	return nil, nil, errors.ErrUnsupported
+// Find does both [Search.Evict] and [Search.Move].
+func (s *Search) Find(ctx context.Context, pod *corev1.Pod) (Answer, error) {
+	return s.answer(ctx, pod, evicting, moving)
 }
 
-// Take makes later searches count on an eviction.
-func (s *Search) Take(context.Context, *corev1.Pod, *Room) error { return errors.ErrUnsupported }
+// Evict finds the cheapest victims for a pending pod, or says why there are none. The pod need not be
+// in the input, but its claims or templates must, and it must not be changed afterwards. An error means
+// that it is not pending, or that the context has ended.
+func (s *Search) Evict(ctx context.Context, pod *corev1.Pod) (*Room, *Reason, error) {
+	a, err := s.answer(ctx, pod, evicting)
+	return a.Evict, a.NoEvict, err
+}
+
+// Move finds the cheapest pods to move for a pending pod, or says why there are none. The rest is as for
+// [Search.Evict].
+func (s *Search) Move(ctx context.Context, pod *corev1.Pod) (*Room, *Reason, error) {
+	a, err := s.answer(ctx, pod, moving)
+	return a.Move, a.NoMove, err
+}
+
+var errTimeLimit = errors.New("the search for room took too long")
+
+func (s *Search) answer(ctx context.Context, pod *corev1.Pod, ways ...way) (Answer, error) {
+	if !simulate.Pending(pod) {
+		return Answer{}, fmt.Errorf("pod %s/%s is not pending, and needs no room", pod.Namespace, pod.Name)
+	}
+	if s.options.TimeLimit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, s.options.TimeLimit, errTimeLimit)
+		defer cancel()
+	}
+	defer s.trial.Undo(simulate.Mark{})
+	var a Answer
+	q, err := s.newQuestion(ctx, pod)
+	for _, w := range ways {
+		room, reason := &a.Evict, &a.NoEvict
+		if w == moving {
+			room, reason = &a.Move, &a.NoMove
+		}
+		if err == nil {
+			*room, *reason, err = q.answer(ctx, w)
+		}
+		if err != nil && !errors.Is(context.Cause(ctx), errTimeLimit) {
+			return Answer{}, fmt.Errorf("find room for pod %s/%s: %w", pod.Namespace, pod.Name, err)
+		} else if err != nil {
+			*room, *reason = nil, &Reason{Kind: LimitReached}
+		}
+	}
+	return a, nil
+}
+
+// Take makes later searches count on an eviction that this Search has just found: its victims are
+// ending, their budgets are charged, and the room is promised to the pod. It fails, and changes nothing,
+// for a room that is not there.
+func (s *Search) Take(ctx context.Context, pod *corev1.Pod, room *Room) error {
+	p, budgets, err := s.promiseOf(ctx, pod, room)
+	if err != nil {
+		return fmt.Errorf("take room for pod %s/%s on node %s: %w", pod.Namespace, pod.Name, room.Node, err)
+	}
+	s.promises, s.budgets = append(s.promises, p), budgets
+	return nil
+}
+
+func (s *Search) promiseOf(ctx context.Context, pod *corev1.Pod, room *Room) (promise, *simulate.Budgets, error) {
+	defer s.trial.Undo(simulate.Mark{})
+	p, budgets := promise{pod: pod, node: room.Node}, s.budgets.Clone()
+	if _, err := s.anticipate(ctx, pod); err != nil {
+		return p, nil, err
+	}
+	for _, victim := range room.Pods {
+		pods := s.trial.Pods(room.Node)
+		i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == victim.UID })
+		if i < 0 {
+			return p, nil, fmt.Errorf("pod %s/%s is not there, or is ending already", victim.Namespace, victim.Name)
+		}
+		if obstacle := budgets.Take(pods[i]); obstacle.Kind != "" {
+			return p, nil, fmt.Errorf("pod %s/%s: %s", victim.Namespace, victim.Name, obstacle)
+		}
+		if err := s.trial.Remove(pods[i]); err != nil {
+			return p, nil, err
+		}
+		p.victims = append(p.victims, pods[i])
+	}
+	fit, err := s.trial.Fit(ctx, pod, room.Node)
+	if err == nil && fit.Verdict != simulate.Fits {
+		err = errors.New("the pod does not fit")
+	}
+	return p, budgets, err
+}

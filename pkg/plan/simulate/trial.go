@@ -12,6 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
+	"apportion.dev/apportion/pkg/plan/withdrawn"
 )
 
 // Trial is a cluster, read once, from which a caller can take pods away and on whose nodes it can
@@ -35,6 +36,7 @@ type Trial struct {
 	claims   trialClaims
 	// sharedSlices are those of pools that do not belong to one node.
 	sharedSlices []*resourceapi.ResourceSlice
+	withdrawn    *withdrawn.Restorer
 	// log has the changes in order, and changes counts all that were ever made.
 	log     []change
 	changes int
@@ -90,7 +92,7 @@ func NewTrial(ctx context.Context, in *Input, options TrialOptions) (*Trial, err
 		return nil, err
 	}
 	t := &Trial{
-		cluster: c, options: options, nodes: make(map[string]*trialNode, len(c.nodes)),
+		cluster: c, options: options, withdrawn: withdrawn.New(in.Claims), nodes: make(map[string]*trialNode, len(c.nodes)),
 		residents: make(map[types.UID]*resident, len(in.Pods)), states: map[*corev1.Pod]*podState{}, replacements: map[types.UID]*corev1.Pod{},
 	}
 	for _, target := range c.empty.nodes {

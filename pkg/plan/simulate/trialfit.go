@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -64,7 +65,7 @@ func (t *Trial) fullNode(n *trialNode) *fullNode {
 		return n.full
 	}
 	c := t.cluster
-	restored, assumed := n.published, false
+	restored, assumed := t.withdrawn.Restore(n.published)
 	if assumed && t.options.KnownOnly {
 		restored, assumed = n.published, false
 	}
@@ -114,11 +115,18 @@ func (t *Trial) present(claims []*resourceapi.ResourceClaim) []*resourceapi.Reso
 	return claims
 }
 
-// Admits says whether a node would take a pending pod if it had no other pods, whatever its devices.
+// Admits says whether a node would take a pending pod if it had no other pods, whatever its own devices.
 func (t *Trial) Admits(pod *corev1.Pod, node string) bool {
 	n, state := t.nodes[node], t.state(pod)
 	if n == nil || state.problem != "" {
 		return false
+	}
+	for _, claim := range state.claims {
+		if a := t.claims.present(claim).Status.Allocation; a != nil && a.NodeSelector != nil {
+			if reaches, err := corehelpers.MatchNodeSelectorTerms(n.node, a.NodeSelector); err != nil || !reaches {
+				return false
+			}
+		}
 	}
 	_, requests := state.claimsOn(n.node.Status.Allocatable, t.cluster.claims)
 	return (&target{node: n.node, volumeLimits: n.volumeLimits}).refusal(state, requests) == ""

@@ -1,0 +1,160 @@
+package ledger
+
+import (
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"regexp"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/dynamic-resource-allocation/deviceattribute"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+)
+
+// kind is what devices have in common that differ only in names and [identity].
+type kind struct {
+	driver string
+	sample *resourceapi.Device
+	shared bool
+	// totals are the amounts of a device's own stocks: 1 for the device, then those of capacities.
+	totals     []float64
+	capacities []resourceapi.QualifiedName
+	// counters are numbered from the first of its counter set. simple says that it consumes no others.
+	counters []Take
+	simple   bool
+	// volume is its fraction of a physical device, and measure the capacity by which shares divide that.
+	// The volumes of all that is held of a physical device are at most 1.
+	volume  float64
+	measure resourceapi.QualifiedName
+}
+
+// identity are the attributes that tell one GPU from all others.
+var identity = []resourceapi.QualifiedName{devicemodel.AttributeUUID, devicemodel.AttributeParentUUID, deviceattribute.StandardDeviceAttributePCIBusID}
+
+// readsIdentity matches a selector that names one of them, or that may reach one without its name: by
+// a computed index or in a loop.
+var readsIdentity = regexp.MustCompile(`(?i)uuid|pciBusID|\[\s*\??\s*[^"'\s?]|["']\s*[+.]|\\|\.\s*(all|exists\w*|map|filter|transform\w+)\s*\(`)
+
+// tinyShare is what a share takes of the device itself: any number fit, but none beside a claim that
+// has the whole device.
+const tinyShare = 1e-6
+
+func number(q resource.Quantity) float64 { return q.AsApproximateFloat64() }
+
+func (b *Book) kindOf(driver string, d *resourceapi.Device, set *counterSet) *kind {
+	key := b.hashDevice(driver, d, set)
+	if known := b.kinds[key]; known != nil {
+		return known
+	}
+	k := &kind{driver: driver, sample: d, shared: ptr.Deref(d.AllowMultipleAllocations, false), totals: []float64{1}, volume: 1}
+	if k.shared {
+		k.capacities, k.measure = slices.Sorted(maps.Keys(d.Capacity)), devicemodel.CapacityMemory
+	}
+	if _, has := d.Attributes[devicemodel.AttributeReplicas]; has { // Replicas may take no memory.
+		k.measure = devicemodel.CapacityShares
+	}
+	for _, name := range k.capacities {
+		k.totals = append(k.totals, number(d.Capacity[name].Value))
+	}
+	k.simple = len(d.ConsumesCounters) == 0
+	if set.counters != nil {
+		consumed := d.ConsumesCounters[0].Counters
+		k.simple, k.volume = len(d.ConsumesCounters) == 1, devicemodel.PartOfGPU(consumed, set.counters)
+		for i, name := range set.names {
+			if amount := number(consumed[name].Value); amount > 0 {
+				k.counters = append(k.counters, Take{int32(i), amount})
+			}
+		}
+	}
+	b.kinds[key] = k
+	return k
+}
+
+// share returns what a share takes of a device's own stocks, and its volume.
+func (k *kind) share(consumed map[resourceapi.QualifiedName]resource.Quantity) (takes []Take, volume float64) {
+	takes = append(make([]Take, 0, len(k.totals)), Take{Amount: tinyShare})
+	for i, name := range k.capacities {
+		if amount := number(consumed[name]); amount > 0 {
+			takes = append(takes, Take{int32(i + 1), amount})
+			if name == k.measure {
+				volume = k.volume * min(1, amount/k.totals[i+1])
+			}
+		}
+	}
+	return takes, volume
+}
+
+// entry is one part of a device. The hash of a device is the sum of those of its parts, which does not
+// depend on the order of a map.
+type entry struct {
+	what       byte
+	name, text string
+	numbers    [5]float64
+}
+
+func (b *Book) hashDevice(driver string, d *resourceapi.Device, set *counterSet) uint64 {
+	var consumed uint64
+	for _, counters := range d.ConsumesCounters {
+		consumed = 3*consumed + 1 + b.hashCounters(counters.Counters)
+	}
+	sum := maphash.Comparable(b.seed, struct {
+		driver        string
+		shared        bool
+		set, consumed uint64
+	}{driver, ptr.Deref(d.AllowMultipleAllocations, false), set.hash, consumed})
+	for name, a := range d.Attributes {
+		if !slices.Contains(identity, name) {
+			sum += maphash.Comparable(b.seed, entry{what: 'a', name: string(name), text: textOf(a)})
+		}
+	}
+	for name, c := range d.Capacity {
+		sum += maphash.Comparable(b.seed, entryOf(name, c))
+	}
+	for _, taint := range d.Taints {
+		sum += maphash.Comparable(b.seed, entry{what: 't', name: taint.Key, text: taint.Value + " " + string(taint.Effect)})
+	}
+	return sum
+}
+
+func (b *Book) hashCounters(counters map[string]resourceapi.Counter) (sum uint64) {
+	for name, counter := range counters {
+		sum += maphash.Comparable(b.seed, entry{what: 'n', name: name, numbers: [5]float64{number(counter.Value)}})
+	}
+	return sum
+}
+
+func entryOf(name resourceapi.QualifiedName, c resourceapi.DeviceCapacity) entry {
+	e, policy := entry{what: 'c', name: string(name), numbers: [5]float64{number(c.Value)}}, c.RequestPolicy
+	if policy == nil {
+		return e
+	}
+	limits := ptr.Deref(policy.ValidRange, resourceapi.CapacityRequestPolicyRange{})
+	for i, q := range []*resource.Quantity{policy.Default, limits.Min, limits.Max, limits.Step} {
+		if e.numbers[i+1] = -1; q != nil {
+			e.numbers[i+1] = number(*q)
+		}
+	}
+	for _, valid := range policy.ValidValues {
+		e.text += fmt.Sprint(number(valid), " ")
+	}
+	return e
+}
+
+// textOf is equal for equal values of an attribute.
+func textOf(a resourceapi.DeviceAttribute) string {
+	switch {
+	case a.StringValue != nil:
+		return "s" + *a.StringValue
+	case a.VersionValue != nil:
+		return "v" + *a.VersionValue
+	case a.IntValue != nil:
+		return fmt.Sprint("i", *a.IntValue)
+	case a.BoolValue != nil:
+		return fmt.Sprint("b", *a.BoolValue)
+	}
+	return fmt.Sprintf("l%q%q%v%v", a.StringValues, a.VersionValues, a.IntValues, a.BoolValues)
+}

@@ -1,0 +1,263 @@
+package room
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/pkg/plan/room/internal/cheapest"
+	"apportion.dev/apportion/pkg/plan/room/internal/ledger"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// way is a way to make room.
+type way int
+
+const (
+	evicting way = iota
+	moving
+)
+
+// question is the search for one pod. Between its steps, the trial is in the state base.
+type question struct {
+	*Search
+	pod     *corev1.Pod
+	family  *family
+	base    simulate.Mark
+	ledgers map[*corev1.Node]*ledger.Node
+	// admitting are the nodes that would take the pod if they had room. awaited are those on which
+	// another pod's room is still to be made.
+	admitting []*corev1.Node
+	awaited   map[string]bool
+	// settled is set if nobody need go, or nobody can help. ending is the room that ending pods make.
+	settled *Reason
+	ending  *Room
+}
+
+// anticipate brings the trial into the state that is on its way: pods that are ending have ended, and
+// those to which room is promised have it. It returns the nodes on which one of them does not fit.
+func (s *Search) anticipate(ctx context.Context, pod *corev1.Pod) (awaited map[string]bool, _ error) {
+	s.trial.RemoveEnding()
+	promises := slices.Clone(s.promises)
+	for _, other := range s.nominated {
+		if corehelpers.PodPriority(other) >= corehelpers.PodPriority(pod) {
+			promises = append(promises, promise{pod: other, node: other.Status.NominatedNodeName})
+		}
+	}
+	awaited = map[string]bool{}
+	for i, p := range promises {
+		for _, victim := range p.victims {
+			if err := s.trial.Remove(victim); err != nil {
+				return nil, err
+			}
+		}
+		again := slices.ContainsFunc(promises[:i], func(earlier promise) bool { return earlier.pod.UID == p.pod.UID })
+		if again || p.pod.UID == pod.UID || !slices.ContainsFunc(s.nodes, func(n *corev1.Node) bool { return n.Name == p.node }) {
+			continue
+		}
+		fit, err := s.trial.Fit(ctx, p.pod, p.node)
+		if err != nil {
+			return nil, err
+		}
+		if fit.Verdict != simulate.Fits {
+			awaited[p.node] = true
+		} else if err := s.trial.Promise(fit); err != nil {
+			return nil, err
+		}
+	}
+	return awaited, nil
+}
+
+func (s *Search) newQuestion(ctx context.Context, pod *corev1.Pod) (_ *question, err error) {
+	q := &question{Search: s, pod: pod, ledgers: map[*corev1.Node]*ledger.Node{}}
+	if q.awaited, err = s.anticipate(ctx, pod); err != nil {
+		return nil, err
+	}
+	q.base = s.trial.Mark()
+	if q.family, err = s.newFamily(ctx, pod); err != nil {
+		return nil, err
+	}
+	if problem := cmp.Or(s.trial.Problem(pod), q.family.problem); problem != "" {
+		q.settled = &Reason{Kind: Unschedulable, Problem: problem}
+		return q, nil
+	}
+	for _, node := range s.nodes {
+		if s.trial.Admits(pod, node.Name) {
+			q.admitting = append(q.admitting, node)
+		}
+	}
+	if err := q.findFreeRoom(ctx); err != nil {
+		return nil, err
+	}
+	if q.family.fails() {
+		problem, err := s.trial.SelectorFailure(ctx, pod)
+		if err != nil {
+			return nil, err
+		}
+		if problem != "" {
+			q.settled, q.ending = &Reason{Kind: Unschedulable, Problem: problem}, nil
+		}
+	}
+	return q, nil
+}
+
+func (q *question) ledgerOf(node *corev1.Node) *ledger.Node {
+	if q.ledgers[node] == nil {
+		q.ledgers[node] = q.book.Node(node.Name)
+	}
+	return q.ledgers[node]
+}
+
+// findFreeRoom looks for a node on which the pod fits without anybody's end, best of all now.
+func (q *question) findFreeRoom(ctx context.Context) error {
+	a := q.newAttempt(ctx, evicting)
+	var fits []*simulate.Fit
+	for _, node := range q.admitting {
+		if a.work.Over() {
+			break
+		}
+		if q.awaited[node.Name] {
+			continue
+		}
+		if j := a.newJudge(node, nil); cheapest.Any(j.problem, a.work) != nil {
+			if fits = append(fits, j.fit(nil)); !q.trial.Changed(node.Name) {
+				break
+			}
+		}
+	}
+	switch {
+	case a.work.Err() != nil:
+		return a.work.Err()
+	case len(fits) == 0 && a.work.Limited():
+		q.settled = &Reason{Kind: LimitReached}
+	}
+	if len(fits) == 0 {
+		return nil
+	}
+	q.trial.Undo(simulate.Mark{}) // Nothing more is searched.
+	for _, later := range fits {
+		now, err := q.trial.Fit(ctx, q.pod, later.Node)
+		if err != nil {
+			return err
+		}
+		if now.Verdict == simulate.Fits {
+			q.settled = &Reason{Kind: FitsAlready, Node: now.Node}
+			return nil
+		}
+	}
+	q.ending = &Room{Node: fits[0].Node, Claims: fits[0].Claims, Assumed: fits[0].Assumed}
+	return nil
+}
+
+func (q *question) answer(ctx context.Context, w way) (*Room, *Reason, error) {
+	switch {
+	case q.settled != nil:
+		return nil, new(*q.settled), nil
+	case w == evicting && ptr.Deref(q.pod.Spec.PreemptionPolicy, "") == corev1.PreemptNever:
+		return nil, &Reason{Kind: NeverPreempts}, nil
+	case q.ending != nil && w == moving:
+		return nil, &Reason{Kind: Ending, Node: q.ending.Node}, nil
+	case q.ending != nil:
+		return q.ending, nil, nil
+	}
+	a := q.newAttempt(ctx, w)
+	room := a.cheapestRoom()
+	switch {
+	case a.work.Err() != nil:
+		return nil, nil, a.work.Err()
+	case room != nil:
+		return room, nil, nil
+	case a.work.Limited():
+		return nil, &Reason{Kind: LimitReached}, nil
+	}
+	a.work = cheapest.NewWork(ctx, q.options.Limit)
+	reason := a.whyNot()
+	return nil, reason, a.work.Err()
+}
+
+// attempt is the search for one pod in one way. Its errors go into its work.
+type attempt struct {
+	*question
+	ctx  context.Context
+	way  way
+	work *cheapest.Work
+	// read are the nodes whose devices the planner was asked about.
+	read map[string]bool
+	// standings are by node, and by the numbers of the pods in its ledger.
+	standings map[string][]standing
+	// ofFamily and ofLikeness are where replacements may fit.
+	ofFamily, ofLikeness map[string]*destinations
+}
+
+func (q *question) newAttempt(ctx context.Context, w way) *attempt {
+	return &attempt{
+		question: q, ctx: ctx, way: w, work: cheapest.NewWork(ctx, q.options.Limit), read: map[string]bool{},
+		standings: map[string][]standing{}, ofFamily: map[string]*destinations{}, ofLikeness: map[string]*destinations{},
+	}
+}
+
+func (q *question) allows(node *corev1.Node) bool {
+	return q.options.Nodes == nil || q.options.Nodes(node)
+}
+
+// cheapestRoom returns nil if there is none.
+func (a *attempt) cheapestRoom() *Room {
+	var judges []*judge
+	var problems []*cheapest.Problem
+	for _, node := range a.admitting {
+		if a.work.Over() {
+			return nil
+		}
+		if a.awaited[node.Name] || !a.allows(node) || !slices.ContainsFunc(a.standingsOn(node), standing.free) {
+			continue
+		}
+		j := a.newJudge(node, standing.free)
+		if j.countBudgets(); a.way == moving {
+			j.placeReplacements()
+		}
+		judges, problems = append(judges, j), append(problems, j.problem)
+	}
+	order := cheapest.ByPriority
+	if a.way == moving {
+		order = cheapest.ByNumber
+	}
+	best := cheapest.Best(order, problems, a.work)
+	if best == nil || a.work.Err() != nil {
+		return nil
+	}
+	return judges[best.Problem].room(best.Pods)
+}
+
+// room describes a set that works.
+func (j *judge) room(gone []int32) *Room {
+	fit := j.fit(gone)
+	room := &Room{Node: fit.Node, Claims: fit.Claims, Assumed: fit.Assumed, Limited: j.work.Limited()}
+	if j.way == evicting {
+		for _, pod := range gone {
+			room.Pods = append(room.Pods, *j.describe(pod))
+		}
+		slices.SortFunc(room.Pods, func(a, b Pod) int {
+			return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), natural.Compare(a.Name, b.Name))
+		})
+		return room
+	}
+	for _, m := range j.moves[setKey(gone)] {
+		pod := j.describe(m.pod)
+		pod.To = &Place{Node: m.fit.Node}
+		for _, claim := range m.fit.Claims {
+			pod.To.Devices = append(pod.To.Devices, claim.Devices...)
+		}
+		room.Pods, room.Assumed = append(room.Pods, *pod), room.Assumed || m.fit.Assumed
+	}
+	return room
+}
+
+func (j *judge) describe(number int32) *Pod {
+	pod := &j.problem.Node.Pods[number]
+	return &Pod{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Priority: pod.Priority, Devices: j.trial.Devices(pod.Pod)}
+}
