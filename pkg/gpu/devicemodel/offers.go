@@ -27,6 +27,9 @@ const (
 // offersVersion must be raised when a reader that ignored a new field would restore wrong devices.
 const offersVersion = 1
 
+// maxOffers bounds the work that a node can cause a reader. Hardware has fewer than 20 profiles.
+const maxOffers = 64
+
 // offers is the value of [AnnotationPartitions]. It does not depend on claims or published taints.
 type offers struct {
 	stored.Header
@@ -151,7 +154,10 @@ func statedOffers(slice Slice) (offers, bool) {
 	}
 	var all offers
 	err := stored.Unmarshal([]byte(value), offersVersion, &all)
-	return all, err == nil
+	if err != nil || slices.ContainsFunc(all.Groups, func(g offerGroup) bool { return len(g.Profiles) > maxOffers }) {
+		return offers{}, false
+	}
+	return all, true
 }
 
 // of returns the offers of the GPU with a name.

@@ -280,6 +280,7 @@ func TestAnAnnotationThatCannotBeReliedOnIsIgnored(t *testing.T) {
 		"it was edited":                     func(s *Slice) { s.Annotations[AnnotationPartitions] += " " },
 		"it was removed":                    func(s *Slice) { s.Annotations = nil },
 		"it is of a newer version":          stating(`{"version":2}`),
+		"it has too many profiles":          stating(`{"offers":[{"profiles":[{}` + strings.Repeat(",{}", 64) + `]}]}`),
 		"it is not JSON":                    stating(`{`),
 	} {
 		published := m.Annotated(m.Slices(held))
