@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -9,10 +11,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/report"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 func newExplainCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
@@ -27,31 +30,55 @@ apportion explain pod train-0 -n team-a`,
 }
 
 // explainOptions are the flags of "explain pod".
-type explainOptions struct{ planFlags }
+type explainOptions struct {
+	planFlags
+	cluster bool
+}
 
 func newExplainPodCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
 	o := &explainOptions{planFlags: newPlanFlags(connect)}
 	cmd := &cobra.Command{
 		Use:   "pod NAME",
 		Short: "Explain where a pending pod fits, and why it does not fit elsewhere",
-		Long: `Checks every node of the cluster and every instance type for one pending pod, and
-says whether its claims, and all else that it requests, could be met there now, and if
-not, the first thing that is missing. Other pending pods do not count.
+		Long: `Checks every node of the cluster and every instance type for one pending pod. If it fits on
+no node, it says what the pod asks for, what is in its way, and what would help: pods to
+move or to evict, a smaller request, or a new node. It changes nothing.
+
+Files are added to the cluster's objects. With --cluster=false, or where no cluster is
+configured, only the files count.
 
 The exit status is 0 if the pod fits somewhere and 3 if it fits nowhere.`,
 		Example: `# Why is this pod pending?
 apportion explain pod train-0 -n team-a
 # Would it fit on a new node of these types?
-apportion explain pod train-0 -n team-a --instance-types 'p5*'`,
+apportion explain pod train-0 -n team-a --instance-types 'p5*'
+# The same from saved objects, with a row for each node and instance type
+apportion explain pod train-0 -n team-a --cluster=false -f saved/ --details`,
 		RunE: longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) }),
 	}
 	o.namespace = metav1.NamespaceDefault
 	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")
+	cmd.Flags().BoolVar(&o.cluster, "cluster", true, "Start from what the cluster has now.")
 	return cmd
 }
 
+// objects are the cluster's and those of the files, or the files' alone.
+func (o *explainOptions) objects(cmd *cobra.Command) (*planInput, error) {
+	files := len(o.files) > 0 || o.kustomization != ""
+	if !o.cluster && !files {
+		return nil, command.Usagef("nothing to explain with --cluster=false: specify manifests with -f")
+	}
+	in, err := o.input(cmd, o.cluster)
+	if errors.Is(err, errNoCluster) && files && !cmd.Flags().Changed("cluster") {
+		if in, err = o.input(cmd, false); err == nil {
+			in.warnings = append(in.warnings, "No cluster is configured, so only the files count.")
+		}
+	}
+	return in, err
+}
+
 func (o *explainOptions) run(cmd *cobra.Command, name string) error {
-	in, err := o.input(cmd, true)
+	in, err := o.objects(cmd)
 	if err != nil {
 		return err
 	}
@@ -67,26 +94,30 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	all, err := simulate.Explain(cmd.Context(), in.Input, simulate.Options{
-		Policy: allocator.Policy(o.policy.value), KeepTerminating: true, Now: time.Now(), Progress: o.showPlanning,
-	}, pod)
+	options := in.whyOptions(simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Progress: o.showPlanning})
+	explanation, answer, err := why.Explain(cmd.Context(), in.Input, options, pod)
 	o.progress.end()
 	if err != nil {
 		return err
 	}
-	explanation := all[0]
 	if err := warn(cmd.ErrOrStderr(), append(warnings, explanation.Warnings...)); err != nil {
 		return err
 	}
-	if o.output.value == "text" {
-		err = report.Explanation(cmd.OutOrStdout(), explanation)
-	} else {
-		err = display.PrintObject(cmd.OutOrStdout(), o.output.value, explanation)
+	if err := o.print(cmd.OutOrStdout(), explanation, answer); err != nil || explanation.Fits() {
+		return err
 	}
-	if err == nil && !explanation.Fits() {
-		return errNotPlaced
+	return errNotPlaced
+}
+
+func (o *explainOptions) print(out io.Writer, explanation *simulate.Explanation, answer *why.Answer) error {
+	if o.output.value != "text" {
+		return report.ExplanationObject(out, o.output.value, explanation, answer)
 	}
-	return err
+	if err := report.Answer(out, answer, textWidth(out)); err != nil || !o.details || explanation.Reason != "" {
+		return err
+	}
+	fmt.Fprintln(out)
+	return report.Explanation(out, explanation)
 }
 
 // pod finds the pod, which must wait for a node.

@@ -22,10 +22,12 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/live"
+	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 	"apportion.dev/apportion/pkg/plan/simulate/report"
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // errNotPlaced is for pods that could not be placed, as already reported on stdout.
@@ -49,6 +51,7 @@ type planFlags struct {
 	sharing           sharing.Flags
 	policy            *outputFlag
 	output            *outputFlag
+	details           bool
 
 	// progress shows how far reading and planning are.
 	progress *progressLine
@@ -70,6 +73,7 @@ func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
 	flags := cmd.Flags()
 	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
 	flags.VarP(o.output, "output", "o", "Output format.")
+	flags.BoolVar(&o.details, "details", false, "Give the allocator's own reason for each node and instance type.")
 }
 
 func (o *planFlags) addInput(cmd *cobra.Command) {
@@ -152,6 +156,23 @@ type planInput struct {
 	warnings []string
 	// unplanned are the objects of the files that no plan will have.
 	unplanned []simulate.Unplanned
+	// ofCluster says that it has a cluster's objects, and budgetsUnknown that their PodDisruptionBudgets
+	// could not be listed.
+	ofCluster, budgetsUnknown bool
+}
+
+// whyOptions are for the answers about pods that have no place.
+func (in *planInput) whyOptions(plan simulate.Options) why.Options {
+	return why.Options{Plan: plan, Room: room.Options{AllPods: in.ofCluster}, BudgetsUnknown: in.budgetsUnknown}
+}
+
+// textWidth is the width of sentences: the terminal's, up to what is easy to read.
+func textWidth(out io.Writer) int {
+	const most = 100
+	if width, _, ok := terminalSize(out); ok && width > 0 {
+		return min(width, most)
+	}
+	return most
 }
 
 // unplannedLines name the unplanned objects, for output that does not.
@@ -167,6 +188,7 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 	in := &simulate.Input{}
 	var warnings []string
 	var priorities []*schedulingv1.PriorityClass
+	budgetsUnknown := false
 	if cluster {
 		c, err := o.connect(o.kubeconfig, o.context)
 		if err != nil {
@@ -179,7 +201,7 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 		if err != nil {
 			return nil, explainList(err)
 		}
-		in, priorities, warnings = &objects.Input, objects.PriorityClasses, objects.Warnings
+		in, priorities, warnings, budgetsUnknown = &objects.Input, objects.PriorityClasses, objects.Warnings, objects.BudgetsUnknown
 	}
 	files, err := o.read(cmd, priorities)
 	if err != nil {
@@ -197,7 +219,7 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 	if err := in.Validate(); err != nil {
 		return nil, command.Usage(err)
 	}
-	return &planInput{in, append(warnings, files.Warnings()...), files.Unplanned}, nil
+	return &planInput{in, append(warnings, files.Warnings()...), files.Unplanned, cluster, budgetsUnknown}, nil
 }
 
 // simulateOptions are the flags of "simulate".
@@ -215,7 +237,8 @@ func newSimulateCommand(connect func(kubeconfig, context string) (*clients, erro
 		Short: "Plan which nodes pending pods need, and which devices they get",
 		Long: `Places the pods of manifests, or those that are pending in a cluster, on nodes that
 exist and on new ones, and shows the new nodes: what they may become, the pods on them,
-their devices, and what stays unused. For a pod without a place it shows why.
+their devices, and what stays unused. For a pod without a place it says what the pod asks
+for, what is in its way, and what would help.
 
 Files are read as kubectl reads them. Workloads count as the pods that they create. Without
 --cluster, the DeviceClasses of the driver need not be among the files.
@@ -256,11 +279,17 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	options := simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Drain: o.drain, Progress: o.showPlanning}
+	options.Diagnose, options.Cache = !o.details || o.output.value != "text", allocator.NewCache()
 	if o.consolidate {
 		options.Consolidate = func(*corev1.Node) bool { return true }
 	}
 	o.memory.planFor(in.Pods)
 	plan, err := simulate.Make(cmd.Context(), in.Input, options)
+	if err != nil {
+		return err
+	}
+	o.progress.set("searching for room")
+	answers, err := why.ExplainPlan(cmd.Context(), in.Input, in.whyOptions(options), plan)
 	o.progress.end()
 	if err != nil {
 		return err
@@ -273,10 +302,13 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 	if err := warn(cmd.ErrOrStderr(), warnings); err != nil {
 		return err
 	}
-	if o.output.value == "text" {
-		err = report.Plan(cmd.OutOrStdout(), plan)
-	} else {
-		err = report.PlanObject(cmd.OutOrStdout(), o.output.value, plan)
+	switch out := cmd.OutOrStdout(); {
+	case o.output.value != "text":
+		err = report.PlanObjectWithAnswers(out, o.output.value, plan, answers)
+	case o.details:
+		err = report.Plan(out, plan)
+	default:
+		err = report.PlanWithAnswers(out, plan, answers, textWidth(out))
 	}
 	if err == nil && plan.Totals.NotPlaced+len(plan.Unplanned) > 0 {
 		return errNotPlaced

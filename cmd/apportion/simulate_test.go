@@ -53,11 +53,11 @@ default/notebook-0   new-5   team-notebook   memory 10Gi of gpu-00000000
 default/notebook-1   new-5   team-notebook   allocated before
 
 NOT PLACED: default/too-large
-  new-1 as p5.48xlarge, new-2 as p5.48xlarge: REASON
-  new-3 as g6.12xlarge, new-4 as g6.4xlarge, new-5 as g6.4xlarge: REASON
-  g6.4xlarge, g6.12xlarge: REASON
-  p5.48xlarge: REASON
-  dgx-h200: taint example.com/owned:NoSchedule is not tolerated
+  It asks for 16 whole GPUs.
+  In its way:
+  - Instance types p5.48xlarge, g6.12xlarge and 2 more have at most 8 GPUs that it can use.
+  What would help:
+  - Ask for less, or split the work among several pods: a pod gets its devices from one node.
 
 10 pods: 0 on nodes that exist, 9 on 5 new nodes (at least 3 needed), 1 not placed, price 117.2 (at least 116.26)
 `},
@@ -109,7 +109,7 @@ default/b   new-2   b       3 x NVIDIA H100 80GB HBM3
 		if code != test.code || stderr != "" {
 			t.Errorf("%s: exit %d, %s", test.args, code, stderr)
 		}
-		check(t, withoutReasons(stdout), test.want)
+		check(t, stdout, test.want)
 		checkDocument(t, test.args, stdout)
 	}
 }
@@ -141,7 +141,10 @@ func checkDocument(t *testing.T, args, stdout string) {
 
 func TestSimulateAsJSONAndYAML(t *testing.T) {
 	args := []string{"simulate", "-f", demos + "mixed", "--instance-types", demos + "types.yaml"}
-	var fromJSON, fromYAML simulate.Plan
+	var fromJSON, fromYAML struct {
+		simulate.Plan
+		Why []map[string]any
+	}
 	code, stdout, _ := call(t, append(args, "-o", "json")...)
 	if err := json.Unmarshal([]byte(stdout), &fromJSON); err != nil || code != exitNotPlaced {
 		t.Fatalf("exit %d, %v", code, err)
@@ -152,6 +155,9 @@ func TestSimulateAsJSONAndYAML(t *testing.T) {
 	}
 	if diff := cmp.Diff(fromJSON, fromYAML); diff != "" {
 		t.Errorf("JSON and YAML differ: %s", diff)
+	}
+	if len(fromJSON.Why) != 1 || fromJSON.Why[0]["name"] != "too-large" || len(fromJSON.NotPlaced[0].Candidates) == 0 {
+		t.Errorf("want candidates and one answer for pod too-large: %+v, %+v", fromJSON.NotPlaced, fromJSON.Why)
 	}
 	labels := map[string]string{
 		"kubernetes.io/arch": "amd64", "kubernetes.io/hostname": "new-3", "kubernetes.io/os": "linux",
@@ -305,7 +311,7 @@ metadata: {name: settings}
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
+	stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge", "--details")
 	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, along with any pods they create (specify those as Pods): ConfigMap settings\n" {
 		t.Fatalf("%v, %s", err, stderr)
 	}
@@ -359,7 +365,7 @@ spec:
 
 func TestExplainAPod(t *testing.T) {
 	c := fakeCluster(t, planObjects()...)
-	stdout, stderr, err := planCommand(t, c, "explain", "pod", "waiting", "-n", "team-a", "--instance-types", "g6.xlarge")
+	stdout, stderr, err := planCommand(t, c, "explain", "pod", "waiting", "-n", "team-a", "--instance-types", "g6.xlarge", "--details")
 	if err != nil || stderr != "" {
 		t.Fatalf("%v, %s", err, stderr)
 	}
@@ -370,6 +376,9 @@ func TestExplainAPod(t *testing.T) {
 		}
 	}
 	check(t, strings.Join(lines, "\n"), `
+Pod team-a/waiting fits on node-b.
+It asks for one whole GPU. On node-b it would get one GPU.
+
 Pod team-a/waiting fits on 1 of 2 nodes and on 1 of 1 instance type.
 
 NODE     FITS   DEVICES OR REASON

@@ -44,7 +44,7 @@ func TestAPendingPodIsExplained(t *testing.T) {
 	if status != 0 {
 		t.Errorf("explain ends with %d, want 0, as a p4d.24xlarge has 8 of these GPUs", status)
 	}
-	for _, want := range []string{"node-a", "0 of 4 devices", "node-b", "2 of 4 devices", "p4d.24xlarge", "g6.xlarge"} {
+	for _, want := range []string{"It asks for four whole GPUs (A100-SXM4-40GB).", "node-a has", "node-b has", "Add a node of type p4d.24xlarge."} {
 		if !strings.Contains(output, want) {
 			t.Errorf("explain says %q, want %q in it", output, want)
 		}

@@ -108,8 +108,8 @@ type Devices struct {
 	Memory   int64    `json:"memory,omitempty"`
 	// Taint is the first of the devices in state OtherTaint.
 	Taint string `json:"taint,omitempty"`
-	// Wanted is how many devices the request needs, and it gets at most Possible. Both are 0 for Together
-	// and for a prioritized list.
+	// Wanted is how many devices the request needs, and it gets at most Possible. Both are 0 for a prioritized
+	// list, and for several requests together.
 	Wanted   int `json:"wanted,omitempty"`
 	Possible int `json:"possible,omitempty"`
 	// Constraint is set if there would be enough without it.

@@ -32,9 +32,10 @@ const partIndex = "part"
 // Cache watches a cluster. It keeps objects compressed, as the decoded ResourceSlices of a thousand
 // nodes take a gigabyte. They are grouped into parts, such as a node with its slices, pods and claims.
 type Cache struct {
-	watched  []*watched
-	warnings []string
-	version  atomic.Pointer[string]
+	watched        []*watched
+	warnings       []string
+	budgetsUnknown bool
+	version        atomic.Pointer[string]
 }
 
 type watched struct {
@@ -51,6 +52,7 @@ func NewCache(ctx context.Context, client kubernetes.Interface, changed func(par
 	c := &Cache{}
 	for _, k := range kinds(client) {
 		if _, err := k.list(ctx, metav1.ListOptions{Limit: 1}); err != nil {
+			c.budgetsUnknown = c.budgetsUnknown || k.hidesBudgets(err)
 			if err := k.failure(err, &c.warnings); err != nil {
 				return nil, err
 			}
@@ -150,7 +152,7 @@ func (w *watched) partOf(name types.NamespacedName) string {
 // Objects decodes some parts, or the whole cluster if none is named. The objects are in the API
 // server's order and belong to the caller, except that devices share maps.
 func (c *Cache) Objects(parts ...string) (*Objects, error) {
-	o, u := &Objects{Warnings: c.Warnings()}, newUnpacker()
+	o, u := &Objects{Warnings: c.Warnings(), BudgetsUnknown: c.budgetsUnknown}, newUnpacker()
 	o.KubernetesVersion = *c.version.Load()
 	for _, w := range c.watched {
 		var items []any

@@ -29,6 +29,8 @@ type Objects struct {
 	PriorityClasses []*schedulingv1.PriorityClass
 	// Warnings name the kinds that the user may not list, and that a plan can do without.
 	Warnings []string
+	// BudgetsUnknown says that PodDisruptionBudgets are among them.
+	BudgetsUnknown bool
 }
 
 // ListError says which resource could not be listed.
@@ -74,6 +76,8 @@ func kindOf[T any, P interface {
 	}
 }
 
+const budgets = "poddisruptionbudgets.policy"
+
 // kinds has claims first, and so before pods, so that a pod which uses a claim is seen.
 func kinds(c kubernetes.Interface) []kind {
 	const all = " in all namespaces"
@@ -95,7 +99,7 @@ func kinds(c kubernetes.Interface) []kind {
 		kindOf("persistentvolumes", "", core.PersistentVolumes(), func(o *Objects) *[]*corev1.PersistentVolume { return &o.Volumes }),
 		kindOf("storageclasses.storage.k8s.io", "", storage.StorageClasses(), func(o *Objects) *[]*storagev1.StorageClass { return &o.StorageClasses }),
 		kindOf("csinodes.storage.k8s.io", "", storage.CSINodes(), func(o *Objects) *[]*storagev1.CSINode { return &o.CSINodes }),
-		kindOf("poddisruptionbudgets.policy", all, c.PolicyV1().PodDisruptionBudgets(""), func(o *Objects) *[]*policyv1.PodDisruptionBudget { return &o.DisruptionBudgets }),
+		kindOf(budgets, all, c.PolicyV1().PodDisruptionBudgets(""), func(o *Objects) *[]*policyv1.PodDisruptionBudget { return &o.DisruptionBudgets }),
 	} {
 		k.optional = true
 		list = append(list, k)
@@ -115,6 +119,11 @@ func (k kind) failure(err error, warnings *[]string) error {
 	return nil
 }
 
+// hidesBudgets says whether the error from a list call means that disruption budgets are unknown.
+func (k kind) hidesBudgets(err error) bool {
+	return k.resource == budgets && apierrors.IsForbidden(err)
+}
+
 // Read lists all objects, page by page.
 func Read(ctx context.Context, c kubernetes.Interface) (*Objects, error) {
 	o := &Objects{}
@@ -123,6 +132,7 @@ func Read(ctx context.Context, c kubernetes.Interface) (*Objects, error) {
 			k.add(o, item)
 			return nil
 		})
+		o.BudgetsUnknown = o.BudgetsUnknown || k.hidesBudgets(err)
 		if err := k.failure(err, &o.Warnings); err != nil {
 			return nil, err
 		}

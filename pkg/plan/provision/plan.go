@@ -18,6 +18,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/report"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // round is one call of Plan.
@@ -64,6 +65,7 @@ func (r *round) run(ctx context.Context) error {
 	options := simulate.Options{Now: c.Now, Cache: r.cache, PodTimeLimit: r.timeLimit(), Starting: func(node *corev1.Node) bool {
 		return r.claims[node.Name] != nil && isReserved(r.claims[node.Name]) // Others may never run the driver.
 	}}
+	options.DiagnoseInstanceTypes = true
 	if r.options.Consolidate && !r.launching && len(r.preempting) == 0 && !slices.ContainsFunc(c.NodeClaims, leaving) {
 		options.Consolidate = r.mayGo
 	}
@@ -261,6 +263,9 @@ func (r *round) explain(plan *simulate.Plan) {
 	for _, n := range plan.NotPlaced {
 		types := slices.DeleteFunc(n.Candidates, func(c simulate.Candidate) bool { return c.Kind != simulate.KindInstanceType })
 		name, message := n.Namespace+"/"+n.Name, strings.Join(report.Reasons(n.Reason, types), ". ")
+		if line := why.Line(&n); line != "" {
+			message = line
+		}
 		if n.Like != "" {
 			message = said[n.Namespace+"/"+n.Like]
 		}

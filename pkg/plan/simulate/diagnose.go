@@ -42,7 +42,7 @@ func (p *planner) diagnose(ctx context.Context, q *currentPod) (*diagnosis.Pod, 
 	}
 	d := &diagnoser{planner: p, pod: q, result: &diagnosis.Pod{}, positions: map[requestName]position{}}
 	if class := d.readRequests(); class != "" {
-		return &diagnosis.Pod{Problem: fmt.Sprintf("DeviceClass %s does not exist: \"kubectl get deviceclasses\" lists those that do", class)}, nil
+		return &diagnosis.Pod{Problem: fmt.Sprintf("DeviceClass %s does not exist: `kubectl get deviceclasses` lists those that do", class)}, nil
 	}
 	if settings.Diagnose {
 		for _, t := range p.nodes {
@@ -230,59 +230,3 @@ func shortage(requests, used, allocatable corev1.ResourceList, unlimited []corev
 	return &diagnosis.Obstacle{Cause: diagnosis.Resources, Shortage: s}
 }
 
-// onInstanceTypes looks at each instance type once: it fits if one of its options does.
-func (d *diagnoser) onInstanceTypes(ctx context.Context) error {
-	seen := map[string]int{}
-	for _, o := range d.cluster.options {
-		i, known := seen[o.instanceType.Name]
-		if known && d.result.InstanceTypes[i].Obstacle == nil {
-			continue
-		}
-		obstacle, err := d.onOption(ctx, o)
-		if err != nil {
-			return err
-		}
-		place := diagnosis.Place{Name: o.instanceType.Name, Obstacle: obstacle, Price: o.offering.Price, LastResort: o.instanceType.LastResort}
-		if !known {
-			seen[place.Name], d.result.InstanceTypes = len(d.result.InstanceTypes), append(d.result.InstanceTypes, place)
-		} else if obstacle == nil || d.result.InstanceTypes[i].Obstacle.Cause == diagnosis.Labels && obstacle.Cause != diagnosis.Labels {
-			d.result.InstanceTypes[i] = place // such as the offering in the zone that the pod selects
-		}
-	}
-	return nil
-}
-
-func (d *diagnoser) onOption(ctx context.Context, o *launchOption) (*diagnosis.Obstacle, error) {
-	pod, t := d.pod, d.newNodeClaim([]*launchOption{o})
-	claims, requests := pod.claimsOn(nil, d.cluster.claims)
-	s := site{
-		on:    allocator.Target{ID: t.name, Node: o.node, InstanceTypes: []*allocator.InstanceType{&o.InstanceType}, NoReasons: true},
-		Place: survey.Place{Devices: o.hardware.devices, Held: o.hardware.devices.Hold(o.daemons.held)}, claims: claims,
-	}
-	devices, err := d.deviceObstacle(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	why := refusals{}
-	if found, err := d.try(ctx, pod, t, why); found != nil || err != nil {
-		return nil, err
-	}
-	taint, labels, unserved := topology.Untolerated(pod.pod, o.instanceType.Taints), o.labelRefusal(pod.selectors), unservedResource(requests, o.room)
-	switch {
-	case devices != nil && devices.Devices != nil:
-		help, err := d.hintFor(ctx, o, s.on, claims)
-		devices.Detail = help.plain
-		return devices, err
-	case why[o].Unknown:
-		return &diagnosis.Obstacle{Cause: diagnosis.Undecided}, nil
-	case labels != "":
-		return &diagnosis.Obstacle{Cause: diagnosis.Labels, Detail: brief(labels)}, nil
-	case taint != nil:
-		return &diagnosis.Obstacle{Cause: diagnosis.Tainted, Taint: taint.ToString()}, nil
-	case unserved != "":
-		return &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: brief(unserved)}, nil
-	case o.daemons.portConflict(pod.load.Ports) != "": // The planner's words name the DaemonSet.
-		return &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: noderesources.PortConflict(pod.load.Ports, o.daemons.load.Ports) + " by a DaemonSet"}, nil
-	}
-	return cmp.Or(shortage(requests, nil, o.room, unlimited), &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: brief(why[o].Reason)}), nil
-}

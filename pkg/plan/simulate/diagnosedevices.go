@@ -178,7 +178,7 @@ func (d *diagnoser) findSmaller(ctx context.Context, s site, devices *diagnosis.
 	if asked.Count != 1 {
 		return nil
 	}
-	if partition := devices.Left.Partition; partition.Amount < leastMemory(asked) {
+	if partition := devices.Left.Partition; partition.Amount < leastMemory(asked) && len(asked.Constraints) == 0 {
 		partition.Node = s.node.name
 		best.Partition = best.Partition.Or(partition)
 	}

@@ -126,10 +126,7 @@ func (a *Answer) countText(d *diagnosis.Devices, who subject) string {
 
 // leftTexts say why what is left does not suffice, where the count does not show it.
 func (a *Answer) leftTexts(d *diagnosis.Devices, choices []Choice) (texts []string) {
-	several := len(merged(a.Asks)) > 1
 	switch {
-	case d.Request == diagnosis.Together && !several && a.allChoices(d, Choice.isWholeGPU) && len(choices[0].Constraints) == 0:
-		return nil
 	case d.Request == diagnosis.Together:
 		return []string{"That leaves no room for all that it asks for together."}
 	case d.Constraint != nil && d.Possible == 0:
@@ -139,11 +136,11 @@ func (a *Answer) leftTexts(d *diagnosis.Devices, choices []Choice) (texts []stri
 	case d.Possible > 0 && d.Possible != d.States[diagnosis.Free]:
 		texts = append(texts, fmt.Sprintf("That leaves room for at most %d of the %d.", d.Possible, d.Wanted))
 	case d.Possible == 0 && d.Wanted > 0 && d.States[diagnosis.Free] > 0:
-		texts = append(texts, "The driver does not yet offer what is free.")
+		texts = append(texts, "What is free cannot be allocated yet.")
 	case d.Possible == 0:
 		texts = largestTexts(d, choices)
 	}
-	if several {
+	if len(merged(a.Asks)) > 1 {
 		texts = append(texts, "That is not enough for "+a.Asks[d.Request].text(false)+".")
 	}
 	return texts

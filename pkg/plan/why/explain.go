@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,11 +40,7 @@ func Explain(ctx context.Context, in *simulate.Input, options Options, pod *core
 	if !a.lacksRoom() {
 		return all[0], a, nil
 	}
-	search, err := newSearch(ctx, in, options)
-	if err != nil {
-		return nil, nil, err
-	}
-	return all[0], a, a.find(ctx, search, pod, options)
+	return all[0], a, search(ctx, in, options, []*Answer{a}, []*corev1.Pod{pod})
 }
 
 // ExplainPlan is [OfPlan] with a search for the first [SearchesOfPlan] answers, beside the pods that the
@@ -70,39 +67,37 @@ func ExplainPlan(ctx context.Context, in *simulate.Input, options Options, plan 
 			}
 		}
 	}
-	search, err := newSearch(ctx, in, options)
-	if err != nil {
-		return nil, err
-	}
-	for _, a := range wanting[:min(len(wanting), SearchesOfPlan)] {
+	wanting = wanting[:min(len(wanting), SearchesOfPlan)]
+	var pods []*corev1.Pod
+	for _, a := range wanting {
 		pod := pending[types.NamespacedName{Namespace: a.Namespace, Name: a.Name}]
 		if pod == nil {
 			return nil, fmt.Errorf("pod %s/%s of the plan is not pending in the input", a.Namespace, a.Name)
 		}
-		if err := a.find(ctx, search, pod, options); err != nil {
-			return nil, err
+		pods = append(pods, pod)
+	}
+	return all, search(ctx, in, options, wanting, pods)
+}
+
+// search adds the room for each pod to its answer. The rest of an answer holds without, so a failure
+// goes into the answer, and the error is only the context's.
+func search(ctx context.Context, in *simulate.Input, options Options, answers []*Answer, pods []*corev1.Pod) error {
+	options.Room.Cache = cmp.Or(options.Room.Cache, options.Plan.Cache)
+	s, failure := room.New(ctx, in, options.Room)
+	for i, a := range answers {
+		found, err := room.Answer{}, failure
+		if err == nil {
+			found, err = s.Find(ctx, pods[i])
+		}
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("search for room: %w", context.Cause(ctx))
+		case err != nil:
+			a.SearchError = err.Error()
+		default:
+			a.Room, a.BudgetsUnknown, a.Manifest = &found, options.BudgetsUnknown, pods[i].CreationTimestamp.IsZero()
 		}
 	}
-	return all, nil
-}
-
-func newSearch(ctx context.Context, in *simulate.Input, options Options) (*room.Search, error) {
-	if options.Room.Cache == nil {
-		options.Room.Cache = options.Plan.Cache
-	}
-	search, err := room.New(ctx, in, options.Room)
-	if err != nil {
-		return nil, fmt.Errorf("search for room: %w", err)
-	}
-	return search, nil
-}
-
-func (a *Answer) find(ctx context.Context, search *room.Search, pod *corev1.Pod, options Options) error {
-	found, err := search.Find(ctx, pod)
-	if err != nil {
-		return fmt.Errorf("search for room for pod %s/%s: %w", pod.Namespace, pod.Name, err)
-	}
-	a.Room, a.BudgetsUnknown, a.Manifest = &found, options.BudgetsUnknown, pod.CreationTimestamp.IsZero()
 	return nil
 }
 

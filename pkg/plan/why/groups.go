@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 
@@ -39,8 +40,23 @@ var causes = []diagnosis.Cause{
 	diagnosis.Labels, diagnosis.Deleted, diagnosis.NoMatch, diagnosis.NoDevices,
 }
 
+// rankOfNode is less for a node that comes closer.
+func rankOfNode(g Group) int { return slices.Index(causes, g.Cause) }
+
+// rankOfType puts first the instance types that a setting would help, and then those that have enough
+// devices: an empty node that lacks some always will.
+func rankOfType(g Group) int {
+	switch {
+	case g.Devices == nil:
+		return rankOfNode(g)
+	case g.Detail != "":
+		return -1
+	}
+	return len(causes) + rankOfNode(g)
+}
+
 // placesOf groups the places whose obstacles have the same key.
-func placesOf(all []diagnosis.Place, key func(diagnosis.Obstacle) string) Places {
+func placesOf(all []diagnosis.Place, key func(diagnosis.Obstacle) string, rank func(Group) int) Places {
 	p, index := Places{Total: len(all)}, map[string]int{}
 	for _, place := range slices.SortedStableFunc(slices.Values(all), func(a, b diagnosis.Place) int { return firstIf(!a.LastResort, !b.LastResort) }) {
 		if place.Obstacle == nil {
@@ -55,10 +71,7 @@ func placesOf(all []diagnosis.Place, key func(diagnosis.Obstacle) string) Places
 	}
 	slices.SortStableFunc(p.Groups, func(a, b Group) int {
 		x, y := cmp.Or(a.Devices, &diagnosis.Devices{}), cmp.Or(b.Devices, &diagnosis.Devices{})
-		return cmp.Or(
-			cmp.Compare(slices.Index(causes, a.Cause), slices.Index(causes, b.Cause)), firstIf(a.Detail != "", b.Detail != ""),
-			cmp.Compare(y.Possible, x.Possible), cmp.Compare(len(b.Names), len(a.Names)),
-		)
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(y.Possible, x.Possible), cmp.Compare(len(b.Names), len(a.Names)))
 	})
 	return p
 }
@@ -67,10 +80,14 @@ func placesOf(all []diagnosis.Place, key func(diagnosis.Obstacle) string) Places
 func (g *Group) add(place diagnosis.Place) {
 	more := place.Obstacle
 	g.Names = append(g.Names, place.Name)
+	if isReservation(g.Taint) { // Its value tells another pod's UID.
+		g.Taint = reservation.TaintKey
+	}
 	if more.Only {
 		g.OnlyOn = append(g.OnlyOn, place.Name)
 	}
-	if len(more.Detail) > len(g.Detail) { // The longest one has the most advice.
+	// The longest detail has the most advice. The place that the group's text is true of comes first.
+	if len(more.Detail) > len(g.Detail) || more.Devices != nil && more.Devices.Possible > g.Devices.Possible {
 		g.Detail = more.Detail
 		g.Names = slices.Insert(g.Names[:len(g.Names)-1], 0, place.Name)
 	}

@@ -44,12 +44,46 @@ func (a *Answer) help() []Sentence {
 	if a.BudgetsUnknown && cmp.Or(found.Move, found.Evict) != nil {
 		all = append(all, Sentence{Kind: HelpNone, Text: "PodDisruptionBudgets were not counted, as you may not list them. One may protect these pods."})
 	}
-	if cmp.Or(found.Move, found.Evict) == nil {
-		for _, text := range noRoomTexts(found) {
-			all = append(all, Sentence{Kind: HelpNone, Text: text})
-		}
+	if cmp.Or(found.Move, found.Evict) != nil {
+		return all
+	}
+	if a.waitsForDevices() {
+		all = slices.Insert(all, 0, Sentence{Kind: HelpWait, Text: "Wait until other pods end: `apportion owners` shows who holds the GPUs."})
+	}
+	if text := a.otherRequestText(); len(all) == 0 && text != "" {
+		all = append(all, Sentence{Kind: HelpChange, Text: text})
+	}
+	for _, text := range noRoomTexts(found) {
+		all = append(all, Sentence{Kind: HelpNone, Text: text})
+	}
+	if a.SearchError != "" {
+		all = append(all, Sentence{Kind: HelpNone, Text: "The search for pods to move or evict failed: " + abbreviated(a.SearchError, mostDetailLength) + "."})
 	}
 	return all
+}
+
+// waitsForDevices says whether the search has shown that a pod in the way has GPUs that would do.
+func (a *Answer) waitsForDevices() bool {
+	return a.Room != nil && slices.ContainsFunc([]*room.Reason{a.Room.NoMove, a.Room.NoEvict}, func(r *room.Reason) bool {
+		return r != nil && r.Pod != nil && slices.ContainsFunc(a.Nodes.Groups, func(g Group) bool {
+			return g.Cause == diagnosis.InUse && g.Devices.Type == diagnosis.GPU && slices.Contains(g.Names, r.Node)
+		})
+	})
+}
+
+// otherRequestText is for a pod whose devices no empty node of any instance type has.
+func (a *Answer) otherRequestText() string {
+	all := slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
+	tooFew := func(g Group) bool { return g.Cause == diagnosis.InUse && g.Devices.Possible > 0 && g.Detail == "" }
+	switch {
+	case len(all) == 0 || slices.ContainsFunc(all, func(g Group) bool { return g.Devices == nil || g.Detail != "" }):
+		return ""
+	case slices.ContainsFunc(a.InstanceTypes.Groups, tooFew):
+		return "Ask for less, or split the work among several pods: a pod gets its devices from one node."
+	case !slices.ContainsFunc(all, func(g Group) bool { return g.Cause == diagnosis.InUse }):
+		return "Only a change of its request, or a node with other devices."
+	}
+	return ""
 }
 
 func (a *Answer) moveText(r *room.Room) string {
@@ -67,7 +101,7 @@ func (a *Answer) moveText(r *room.Room) string {
 		where = "to " + byNumber(len(r.Pods), "another place", "other places") + " on " + r.Node
 	}
 	text := "Move " + podsText(r.Pods, devicesText(r.Pods[0].Devices)) + " " + where
-	if r.Assumed || a.Manifest {
+	if r.Assumed || a.Manifest || slices.ContainsFunc(r.Pods, func(pod room.Pod) bool { return len(pod.Devices) == 0 }) { // defrag would refuse.
 		return text + "." + assumedText(r)
 	}
 	return fmt.Sprintf("%s, which restarts %s: `apportion defrag --for %s -n %s --apply`", text, byNumber(len(r.Pods), "it", "them"), a.Name, a.Namespace)
@@ -92,7 +126,7 @@ func (a *Answer) evictText(r *room.Room) string {
 	text += " from " + r.Node + "."
 	forDevices := func(g Group) bool { return g.Cause == diagnosis.InUse && slices.Contains(g.Names, r.Node) }
 	if !r.Assumed && slices.ContainsFunc(a.Nodes.Groups, forDevices) {
-		text += " kube-scheduler does not preempt for devices; Apportion does if its preemption is turned on."
+		text += " kube-scheduler does not preempt for devices; Apportion can, if an administrator turns on `preemption.enabled`."
 	}
 	return text + assumedText(r)
 }
@@ -202,7 +236,11 @@ func (a *Answer) smallerText() string {
 		texts = append(texts, choice.things()+" on "+s.Count.Node)
 	}
 	if s.Share.Amount > 0 {
-		texts = append(texts, "a share of up to "+memoryText(s.Share.Amount)+" on "+s.Share.Node)
+		text := "a share of up to " + memoryText(s.Share.Amount)
+		if s.Share.Node != s.Partition.Node {
+			text += " on " + s.Share.Node
+		}
+		texts = append(texts, text)
 	}
 	if s.Partition.Amount > 0 {
 		texts = append(texts, "a "+s.Partition.Profile+" partition on "+s.Partition.Node)

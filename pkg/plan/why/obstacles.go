@@ -129,14 +129,17 @@ func restText(groups []Group, noun string) Sentence {
 
 // piecesText tells a pod that wants whole GPUs how much is unused of those that are in use.
 func (a *Answer) piecesText() string {
-	sum := 0.0
+	sum, whole := 0.0, 0
 	for _, g := range a.Nodes.Groups {
 		if g.Cause == diagnosis.InUse && g.Shortage == nil && a.allChoices(g.Devices, Choice.isWholeGPU) {
-			sum += g.Devices.Left.GPUs
+			sum, whole = sum+g.Devices.Left.GPUs, whole+g.Devices.States[diagnosis.Free]
 		}
 	}
 	if sum < 1.1 {
 		return ""
+	}
+	if whole > 0 {
+		return "Another " + tenths(sum) + " GPUs are unused, in pieces of shared or partitioned ones."
 	}
 	return tenths(sum) + " GPUs are unused in all, but only in pieces of shared or partitioned ones."
 }

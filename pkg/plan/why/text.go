@@ -68,6 +68,16 @@ func (a *Answer) Line() string {
 	return abbreviated(strings.Join(texts, " "), mostLineLength)
 }
 
+// Line is [Answer.Line] for one pod of a plan. It is empty if the pod's diagnosis shows no obstacle, or if
+// it has none.
+func Line(n *simulate.NotPlaced) string {
+	a := newAnswer(n.Namespace, n.Name, n.Reason, n.Diagnosis)
+	if len(a.obstacles()) == 0 {
+		return ""
+	}
+	return a.Line()
+}
+
 // verdict follows the pod's name.
 func (a *Answer) verdict() string {
 	nodes := a.Nodes
@@ -117,6 +127,8 @@ func devicesText(devices []simulate.Device) string {
 			kind = memoryText(memory.Value()) + " share"
 		case d.Share:
 			kind = "share"
+		case kind == devicemodel.TypeGPU:
+			kind = "GPU"
 		case kind == "":
 			kind = "device"
 		}

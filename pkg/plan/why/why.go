@@ -14,7 +14,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// Answer says why a pod waits. Only Room names objects of other namespaces.
+// Answer says why a pod waits. Only Room and SearchError name objects of other namespaces.
 type Answer struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -35,6 +35,8 @@ type Answer struct {
 	Smaller diagnosis.Smaller `json:"smaller,omitzero"`
 	// Room is nil if no search was made.
 	Room *room.Answer `json:"room,omitempty"`
+	// SearchError says why a search failed.
+	SearchError string `json:"searchError,omitempty"`
 	// BudgetsUnknown says that the search could not count PodDisruptionBudgets.
 	BudgetsUnknown bool `json:"budgetsUnknown,omitempty"`
 	// Manifest says that the pod is from a file, and is yet to be created.
@@ -81,7 +83,7 @@ func newAnswer(namespace, name, problem string, d *diagnosis.Pod) *Answer {
 		return a
 	}
 	a.Problem, a.Asks, a.Smaller = d.Problem, asksOf(d.Requests), d.Smaller
-	a.Nodes, a.InstanceTypes = placesOf(a.ofOtherDrivers(d.Nodes), nodeKey), placesOf(a.ofOtherDrivers(d.InstanceTypes), typeKey)
+	a.Nodes, a.InstanceTypes = placesOf(a.ofOtherDrivers(d.Nodes), nodeKey, rankOfNode), placesOf(a.ofOtherDrivers(d.InstanceTypes), typeKey, rankOfType)
 	a.Resources = corev1.ResourceList{}
 	maps.Copy(a.Resources, d.Extended)
 	for _, g := range a.groupsInTheWay() {
@@ -116,9 +118,12 @@ func (a *Answer) ofOtherDrivers(places []diagnosis.Place) []diagnosis.Place {
 }
 
 // For returns a copy for a viewer who sees only some namespaces. Of the pods of others it keeps only how
-// many there are, and their devices.
+// many there are, and their devices. A viewer who sees all namespaces also sees the empty one.
 func (a *Answer) For(sees func(namespace string) bool) *Answer {
 	own := *a
+	if a.SearchError != "" && !sees("") {
+		own.SearchError = "the reason may name pods of other namespaces"
+	}
 	if a.Room != nil {
 		own.Room = &room.Answer{
 			Evict: roomFor(a.Room.Evict, sees), NoEvict: reasonFor(a.Room.NoEvict, sees), Move: roomFor(a.Room.Move, sees), NoMove: reasonFor(a.Room.NoMove, sees),

@@ -7,15 +7,27 @@ import (
 
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // PlanObject writes a plan as "json" or "yaml". It encodes one node claim at a time, as all of a large
 // plan at once would take gigabytes.
 func PlanObject(out io.Writer, form string, plan *simulate.Plan) error {
-	if len(plan.NodeClaims) == 0 {
-		return display.PrintObject(out, form, plan)
+	return PlanObjectWithAnswers(out, form, plan, nil)
+}
+
+// PlanObjectWithAnswers is [PlanObject] with the answers for the pods without a place in the field "why".
+func PlanObjectWithAnswers(out io.Writer, form string, plan *simulate.Plan, answers []*why.Answer) error {
+	rest := struct {
+		simulate.Plan
+		Why []answerObject `json:"why,omitempty"`
+	}{Plan: *plan}
+	for _, a := range answers {
+		rest.Why = append(rest.Why, answerObject{a, a.Text()})
 	}
-	rest := *plan
+	if len(plan.NodeClaims) == 0 {
+		return display.PrintObject(out, form, rest)
+	}
 	rest.NodeClaims = []simulate.NodeClaim{}
 	text, err := display.Object(form, rest)
 	if err != nil {

@@ -23,6 +23,10 @@ import (
 
 // Plan writes a plan for people: nodes, pods, pods without a place, and sums.
 func Plan(out io.Writer, plan *simulate.Plan) error {
+	return writePlan(out, plan, notPlacedTexts(plan.NotPlaced))
+}
+
+func writePlan(out io.Writer, plan *simulate.Plan, notPlaced []string) error {
 	var sections []string
 	for _, rows := range [][][]string{removalRows(plan), nodeRows(plan), podRows(plan)} {
 		var text strings.Builder
@@ -36,7 +40,7 @@ func Plan(out io.Writer, plan *simulate.Plan) error {
 	if hasUnlike(plan) {
 		sections[len(sections)-1] += "* kube-scheduler would choose other devices of this node.\n"
 	}
-	sections = append(sections, notPlacedTexts(plan.NotPlaced)...)
+	sections = append(sections, notPlaced...)
 	if len(plan.Unplanned) > 0 {
 		var text strings.Builder
 		for _, object := range plan.Unplanned {
@@ -244,7 +248,7 @@ func notPlacedTexts(pods []simulate.NotPlaced) []string {
 			text += "  " + display.Visible(line) + "\n"
 		}
 		if pod.Omitted > 0 {
-			text += fmt.Sprintf("  and %d more candidates, which \"apportion explain\" lists\n", pod.Omitted)
+			text += fmt.Sprintf("  and %d more candidates, which \"apportion explain pod --details\" lists\n", pod.Omitted)
 		}
 		key := cmp.Or(keyOf[pod.Namespace+"/"+pod.Like], strings.ReplaceAll(text, pod.Name, ""))
 		if names[key] == nil {

@@ -154,7 +154,7 @@ func (p Place) count(g *physical, to *diagnosis.Devices) diagnosis.State {
 		return g.mismatch()
 	}
 	if taint := g.taint(); taint != nil {
-		state := stateOfTaint(taint)
+		state := stateOfTaint(taint, g.devices[0].ID.Driver.String())
 		if state == diagnosis.OtherTaint {
 			to.Taint = cmp.Or(to.Taint, strings.TrimSuffix(taint.Key+"="+taint.Value, "="))
 		}
@@ -206,9 +206,9 @@ func (g *physical) taint() (first *resourceapi.DeviceTaint) {
 	return first
 }
 
-func stateOfTaint(taint *resourceapi.DeviceTaint) diagnosis.State {
-	_, name, _ := strings.Cut(taint.Key, "/")
-	switch name {
+// stateOfTaint knows the taints that the driver sets, whose keys begin with its name.
+func stateOfTaint(taint *resourceapi.DeviceTaint, driver string) diagnosis.State {
+	switch strings.TrimPrefix(taint.Key, driver+"/") {
 	case devicemodel.TaintHealth, devicemodel.TaintMissing:
 		return diagnosis.Unhealthy
 	case devicemodel.TaintDevicePlugin:

@@ -1,0 +1,259 @@
+package why_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/plan/room"
+	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
+)
+
+const (
+	optIn  = " kube-scheduler does not preempt for devices; Apportion can, if an administrator turns on `preemption.enabled`."
+	defrag = "`apportion defrag --for urgent -n ml --apply`"
+	wait   = "Wait until other pods end: `apportion owners` shows who holds the GPUs."
+)
+
+// protect gives all pods of namespace lab a budget that allows no disruption.
+func (c *cluster) protect() {
+	budget := &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: "lab", Name: "secret-budget"}}
+	budget.Spec.Selector = &metav1.LabelSelector{}
+	c.DisruptionBudgets = append(c.DisruptionBudgets, budget)
+}
+
+func TestWhatWouldHelp(t *testing.T) {
+	for _, test := range []struct {
+		name    string
+		cluster func(c *cluster)
+		options why.Options
+		want    []string
+	}{
+		{name: "a move", cluster: func(c *cluster) {
+			c.node("a", l4, "4Gi")
+			c.node("b", l4, "8Gi+8Gi")
+			c.asks(whole(1))
+		}, want: []string{
+			"Move lab/a-0 (one 4Gi share) from a to b, which restarts it: " + defrag,
+			"Ask for less. There is room for a share of up to 18Gi on a.",
+		}},
+		{name: "a move on one node, for a pod of a file", cluster: func(c *cluster) {
+			c.node("a", l4, "4Gi 8Gi+8Gi")
+			c.asks(share("20Gi"))
+			c.urgent.CreationTimestamp = metav1.Time{}
+		}, want: []string{"Move lab/a-0 (one 4Gi share) to another place on a.", "Ask for less. There is room for a share of up to 18Gi on a."}},
+		{name: "many victims, and unknown budgets", options: why.Options{BudgetsUnknown: true}, cluster: func(c *cluster) {
+			c.node("a", l4, strings.Repeat("450Mi+", 49)+"450Mi")
+			c.asks(whole(1))
+			c.urgent.Spec.Priority, c.pod("a-7").Spec.Priority = new(int32(10)), new(int32(5))
+		}, want: []string{
+			"Evict lab/a-0, lab/a-1 and 48 more pods (priority 5 or lower) from a." + optIn,
+			"PodDisruptionBudgets were not counted, as you may not list them. One may protect these pods.",
+		}},
+		{name: "a victim for CPU", cluster: func(c *cluster) {
+			c.node("a", l4, "whole free")
+			c.asks(whole(1))
+			c.requests("cpu", "10")
+			c.urgent.Spec.Priority, c.pod("a-0").Spec.Containers = new(int32(10)), c.urgent.Spec.Containers
+		}, want: []string{"Evict lab/a-0 (priority 0) from a."}},
+		{name: "a terminating pod", cluster: func(c *cluster) {
+			c.node("a", l4, "whole")
+			c.asks(whole(1))
+			c.types("g6.xlarge")
+			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
+		}, want: []string{"Wait: pods that are terminating on a will make room."}},
+		{name: "equal priority", cluster: func(c *cluster) {
+			c.node("a", l4, "whole")
+			c.asks(whole(1))
+		}, want: []string{
+			wait,
+			"Moving pods would not: lab/a-0 is in the way on a, and there is no other place for it.",
+			"Preemption would not: lab/a-0 is in the way on a, and its priority (0) is too high.",
+		}},
+		{name: "a bare pod, and a pod that never preempts", cluster: func(c *cluster) {
+			c.node("a", l4, "whole")
+			c.asks(whole(1))
+			c.pod("a-0").OwnerReferences, c.urgent.Spec.PreemptionPolicy = nil, new(corev1.PreemptNever)
+		}, want: []string{
+			wait,
+			"Moving pods would not: lab/a-0 is in the way on a, and no controller would make it again.",
+			"Preemption would not: its preemptionPolicy is Never.",
+		}},
+		{name: "more than a node has", cluster: func(c *cluster) {
+			c.node("a", l4, "whole free free")
+			c.asks(whole(4))
+			c.types("g6.*")
+		}, want: []string{
+			"Ask for less. There is room for two whole GPUs on a.",
+			"Add a node of type g6.12xlarge, g6.24xlarge or g6.48xlarge.",
+			"Neither moving nor evicting pods would: it would not fit even if they were all gone.",
+		}},
+		{name: "a smaller partition, and the cheapest types", cluster: func(c *cluster) {
+			c.node("a", h100, "1g.10gb@0+3g.40gb@4")
+			c.asks(partitions(1, "7g.80gb"))
+			c.urgent.Spec.Priority = new(int32(1))
+			c.types("p5.4xlarge", "p5.48xlarge", "g6.xlarge")
+			for _, it := range c.InstanceTypes {
+				it.Price = map[string]float64{"p5.4xlarge": 70, "p5.48xlarge": 55.5}[it.Name]
+			}
+		}, want: []string{
+			"Evict lab/a-0 and lab/a-1 (priority 0) from a." + optIn,
+			"Ask for less. There is room for a 2g.20gb partition on a.",
+			"Add a node of type p5.48xlarge (price 55.5) or p5.4xlarge (price 70).",
+		}},
+		{name: "80Gi of an H100", cluster: func(c *cluster) {
+			c.node("a", h100, "free")
+			c.asks(share("80Gi"))
+		}, want: []string{"Ask for less. There is room for a share of up to 79Gi on a."}},
+		{name: "a taint, where it alone is in the way", cluster: func(c *cluster) {
+			c.node("a", l4, "whole").Spec.Taints = noSchedule("team", "b")
+			c.node("b", l4, "free").Spec.Taints = noSchedule("team", "b")
+			c.node("c", l4, "free").Spec.Taints = append(noSchedule("team", "b"), noSchedule("other", "")...)
+			c.asks(whole(1))
+		}, want: []string{"Tolerate the taint team=b:NoSchedule, if the pod is meant to run there: it would fit on b."}},
+		{name: "a node that is not ready", cluster: func(c *cluster) {
+			c.node("a", l4, "free").Spec.Taints = noSchedule(corev1.TaintNodeNotReady, "")
+			c.asks(whole(1))
+		}},
+		{name: "a cordon", cluster: func(c *cluster) {
+			c.node("a", l4, "free").Spec.Unschedulable = true
+			c.asks(whole(1))
+		}, want: []string{"Uncordon a: it would fit there."}},
+		{name: "a node selector", cluster: func(c *cluster) {
+			c.node("a", l4, "free")
+			c.asks(whole(1))
+			c.urgent.Spec.NodeSelector = map[string]string{"pool": "x"}
+		}, want: []string{"Loosen its node selector or affinity: it would fit on a."}},
+		{name: "no such GPU", cluster: func(c *cluster) {
+			c.node("a", l4, "free")
+			c.asks(whole(1, `gpu.productName == "H100"`))
+		}, want: []string{"Only a change of its request, or a node with other devices."}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newCluster(t)
+			test.cluster(c)
+			if diff := cmp.Diff(test.want, textsOf(c.explain(test.options).Text().Help)); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestAViewerLearnsNothingOfOtherNamespaces(t *testing.T) {
+	own := func(namespace string) bool { return namespace == "ml" }
+	c := newCluster(t)
+	c.node("a", l4, "4Gi")
+	c.node("b", l4, "8Gi+8Gi")
+	c.node("c", l4, "free").Spec.Taints = noSchedule("apportion.dev/preempting", "secret-uid")
+	c.asks(share("22Gi"))
+	c.urgent.Spec.Priority, c.pod("a-0").Spec.Priority = new(int32(10)), new(int32(-777))
+	const less = "Ask for less. There is room for a share of up to 18Gi on a."
+	for _, want := range [][]string{
+		{"Move a pod of another namespace (one 4Gi share) from a to b, which restarts it: " + defrag, "Evict a pod of another namespace from a." + optIn, less},
+		{wait, less, "Neither moving nor evicting pods would: a pod of another namespace is in the way on a, and a disruption budget protects it."},
+	} {
+		whole := c.explain(why.Options{})
+		seen := whole.For(own)
+		if diff := cmp.Diff(want, textsOf(seen.Text().Help)); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+		data, err := json.Marshal(seen)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, secret := range []string{"lab", "a-0", "secret", "777"} {
+			if text := string(data) + whole.Line(); strings.Contains(text, secret) {
+				t.Errorf("%s is in %s", secret, text)
+			}
+		}
+		if text := fmt.Sprint(whole.Text().Help); !strings.Contains(text, "lab/a-0") {
+			t.Errorf("For has changed the answer: %s", text)
+		}
+		c.protect()
+	}
+}
+
+func TestWhatTheSearchDoesNotKnowIsSaid(t *testing.T) {
+	c := newCluster(t)
+	c.node("a", l4, "whole")
+	c.asks(whole(1))
+	limit := &room.Reason{Kind: room.LimitReached}
+	for want, change := range map[string]func(a *why.Answer){
+		"The search for pods to move or evict reached its limit, so there may be some.": func(a *why.Answer) { a.Room = &room.Answer{NoMove: limit, NoEvict: limit} },
+		"The search for pods to move or evict failed: no luck.":                         func(a *why.Answer) { a.SearchError = "no luck" },
+		"Evict x/y (priority 0) from a. This assumes that the node then offers the partition, which it does not publish now.": func(a *why.Answer) {
+			a.Room = &room.Answer{Evict: &room.Room{Node: "a", Pods: []room.Pod{{Namespace: "x", Name: "y"}}, Assumed: true}}
+		},
+	} {
+		a := c.diagnose()
+		change(a)
+		if diff := cmp.Diff([]string{want}, textsOf(a.Text().Help)); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+}
+
+func (c *cluster) plan() []*why.Answer {
+	options := why.Options{Plan: simulate.Options{Diagnose: true}}
+	plan, err := simulate.Make(c.t.Context(), &c.Input, options.Plan)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	answers, err := why.ExplainPlan(c.t.Context(), &c.Input, options, plan)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return answers
+}
+
+// The free GPU goes to the pod of the highest priority. It must be neither counted as free nor offered.
+func TestAPlansAnswersAreOfTheStateAfterIt(t *testing.T) {
+	c := newCluster(t)
+	c.node("a", l4, "free whole")
+	c.asks(whole(1))
+	c.urgent.Spec.Priority = new(int32(20))
+	more := plantest.New(t)
+	for i := range 3 {
+		more.AddPod(plantest.Pod{Namespace: "ml", Name: fmt.Sprint("next-", i), Priority: 10, Wants: plantest.GPUs(1)})
+	}
+	c.add(more)
+	answers := c.plan()
+	if len(answers) != 1 || answers[0].Name != "next-0" || len(answers[0].Alike) != 2 {
+		t.Fatalf("want one answer for next-0 and two more: %+v", answers)
+	}
+	checkText(t, answers[0], "It asks for one whole GPU.", "a has 2 GPUs, both held whole.")
+	if diff := cmp.Diff([]string{"Evict lab/a-0 (priority 0) from a." + optIn}, textsOf(answers[0].Text().Help)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestAPlanExaminesOnlySoManyKindsOfPods(t *testing.T) {
+	c := newCluster(t)
+	c.node("a", l4, "whole")
+	more := plantest.New(t)
+	for i := range 60 {
+		more.AddPod(plantest.Pod{Name: fmt.Sprint("pod-", i), Wants: plantest.Share(fmt.Sprint(i+1, "00Mi"))})
+	}
+	c.add(more)
+	examined, searched := 0, 0
+	answers := c.plan()
+	for _, a := range answers {
+		if !a.Unexamined {
+			examined++
+		}
+		if a.Room != nil {
+			searched++
+		}
+	}
+	if len(answers) != 60 || examined != 50 || searched != 10 {
+		t.Errorf("%d answers, %d examined, %d searched; want 60, 50, 10", len(answers), examined, searched)
+	}
+}
