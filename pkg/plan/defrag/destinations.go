@@ -89,14 +89,22 @@ func (s *search) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 
 // mayUse says whether a GPU might take one of a pod's devices without defeating the goal.
 func (s *search) mayUse(p *pod, g *gpu, extra int) bool {
-	return slices.ContainsFunc(p.at.holds, func(h hold) bool {
-		// On its own GPU only a partition can go elsewhere, but a pod may come back for one of several.
-		own := h.gpu == g && (h.kind == asPartitions || len(p.at.holds) > 1)
-		if !own && (h.gpu == g || !g.mayTake(h)) {
-			return false
+	v := s.vacancies[g.id]
+	for i := range p.at.holds {
+		switch h := &p.at.holds[i]; {
+		case h.gpu == g:
+			// On its own GPU only a partition can go elsewhere, but a pod may come back for one of several.
+			if h.kind != asPartitions && len(p.at.holds) == 1 {
+				continue
+			}
+		case !v.mayTake(h), v.free && extra == 0 && h.kind != asWhole && !s.trades:
+			continue
+		case s.want.large > 0 && h.kind == asPartitions && g.use.besideLarge < h.memory:
+			continue
 		}
-		return extra > 0 || !s.emptied[g] && (!g.free() || h.kind == asWhole || s.trades)
-	})
+		return extra > 0 || !s.emptied[g]
+	}
+	return false
 }
 
 // candidates are the GPUs that a pod may use, those of the product that it has first, then by rank,
@@ -117,7 +125,7 @@ func (s *search) candidates(p *pod, extra int) []*gpu {
 		}
 		all = append(all, candidate{order, g})
 	}
-	s.effort += 1 + len(s.gpus)/50 + len(all)/8
+	s.effort += 1 + len(s.gpus)/100 + len(all)/5
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.order, b.order) })
 	gpus := make([]*gpu, len(all))
 	for i, c := range all {

@@ -10,7 +10,6 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 // node is a node with GPUs.
@@ -43,33 +42,6 @@ type gpu struct {
 	use   use
 	// partitionRooms remembers the room beside each set of partitions.
 	partitionRooms map[uint64]partitionRoom
-}
-
-// kind is the way in which a GPU is held. The ways exclude each other.
-type kind int
-
-const (
-	unused kind = iota
-	asWhole
-	asShares
-	asPartitions
-)
-
-// use sums up the holds of a GPU.
-type use struct {
-	kind kind
-	// left is the memory that nobody holds, and largest the most that one more claim can get, in bytes.
-	left, largest int64
-	// large is how many large partitions fit, and profile the largest of them.
-	large   int
-	profile string
-}
-
-// partitionRoom is what can still be created on a GPU.
-type partitionRoom struct {
-	largest int64
-	large   int
-	profile string
 }
 
 // leavingTaints are what Karpenter and Cluster Autoscaler put on a node that they are about to remove.
@@ -194,104 +166,4 @@ func profileOf(d *resourceapi.Device) string {
 		return *profile
 	}
 	return ""
-}
-
-// free says whether a new pod could get all of it.
-func (g *gpu) free() bool { return g.whole && len(g.holds) == 0 }
-
-// partlyUsed says whether it has shares or partitions, and new pods could get the rest.
-func (g *gpu) partlyUsed() bool {
-	return g.open && (g.use.kind == asShares || g.use.kind == asPartitions)
-}
-
-// measure brings its use up to date with its holds.
-func (g *gpu) measure() {
-	u := use{left: g.memory}
-	for _, h := range g.holds {
-		u.kind, u.left = h.kind, u.left-h.memory
-	}
-	switch {
-	case u.kind == asWhole:
-		u.left = 0
-	case u.kind == asShares && hasNoMoreShares(g.holds):
-		u.largest = -1
-	case u.kind == asShares || g.free():
-		u.largest = u.left
-	case g.open:
-		room := g.partitionRoom()
-		u.largest, u.large, u.profile = max(room.largest, g.leftInPartitions()), room.large, room.profile
-	}
-	g.use = u
-}
-
-// hasNoMoreShares is for the holds of one device.
-func hasNoMoreShares(holds []hold) bool {
-	shares, limited := holds[0].device.Capacity[devicemodel.CapacityShares]
-	return limited && shares.Value.CmpInt64(int64(len(holds))) <= 0
-}
-
-// leftInPartitions is the most memory that one more share can get of a partition that exists.
-func (g *gpu) leftInPartitions() (most int64) {
-	for _, h := range g.holds {
-		if !h.share {
-			continue
-		}
-		left := memoryOf(h.device)
-		for _, other := range g.holds {
-			if other.device == h.device {
-				left -= other.memory
-			}
-		}
-		most = max(most, left, 1) // Replicas take no memory.
-	}
-	return most
-}
-
-func (g *gpu) partitionRoom() partitionRoom {
-	var held []*resourceapi.Device
-	var key uint64
-	for _, h := range g.holds {
-		if !slices.Contains(held, h.device) {
-			held, key = append(held, h.device), key^mix(h.index)
-		}
-	}
-	room, known := g.partitionRooms[key]
-	if known {
-		return room
-	}
-	var taken region
-	for _, d := range simulate.WithRoom(g.counters, g.devices, held) { // smallest first
-		if d.Name == g.Name || tainted(d) {
-			continue
-		}
-		room.largest = max(room.largest, memoryOf(d))
-		if !g.isLarge(d) {
-			continue
-		}
-		room.profile = profileOf(d)
-		if r := regionOf(d); taken&r == 0 {
-			taken, room.large = taken|r, room.large+1
-		}
-	}
-	if g.partitionRooms == nil {
-		g.partitionRooms = map[uint64]partitionRoom{}
-	}
-	g.partitionRooms[key] = room
-	return room
-}
-
-// mayTake is a quick test that is false only if no replacement gets the like of a hold here.
-func (g *gpu) mayTake(h hold) bool {
-	return g.open && (g.use.kind == unused || g.use.kind == h.kind && h.kind != asWhole) && g.use.largest >= h.memory
-}
-
-// mix makes a hash of numbers, with the finalizer of SplitMix64.
-func mix(numbers ...int) (h uint64) {
-	for _, n := range numbers {
-		h += uint64(n) + 0x9e3779b97f4a7c15
-		h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-		h = (h ^ h>>27) * 0x94d049bb133111eb
-		h ^= h >> 31
-	}
-	return h
 }

@@ -127,8 +127,10 @@ type layout struct {
 	nodes   []*node
 	gpus    []*gpu
 	pods    []*pod
-	totals  totals
-	path    []move
+	// vacancies has an entry for each GPU. It is small, so that a search passes over most GPUs quickly.
+	vacancies []vacancy
+	totals    totals
+	path      []move
 	// forWhole is how many moves of the finished path are there to free whole GPUs.
 	forWhole int
 	// hash stands for where all pods are, and nodesHash for their nodes alone.
@@ -184,5 +186,17 @@ func (l *layout) setHolds(g *gpu, holds []hold) {
 	l.totals.add(g, -1)
 	g.holds = holds
 	g.measure()
+	l.vacancies[g.id] = g.vacancy()
 	l.totals.add(g, +1)
+}
+
+// mix makes a hash of numbers, with the finalizer of SplitMix64.
+func mix(numbers ...int) (h uint64) {
+	for _, n := range numbers {
+		h += uint64(n) + 0x9e3779b97f4a7c15
+		h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
+		h = (h ^ h>>27) * 0x94d049bb133111eb
+		h ^= h >> 31
+	}
+	return h
 }

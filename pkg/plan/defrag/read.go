@@ -72,8 +72,8 @@ func newLayout(ctx context.Context, in *simulate.Input, options Options) (*layou
 		l.nodes = append(l.nodes, n)
 		l.readPods(n, budgets)
 		for _, g := range n.gpus {
-			g.id, l.gpus = len(l.gpus), append(l.gpus, g)
 			g.measure()
+			g.id, l.gpus, l.vacancies = len(l.gpus), append(l.gpus, g), append(l.vacancies, g.vacancy())
 			l.totals.add(g, +1)
 		}
 	}

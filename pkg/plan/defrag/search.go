@@ -10,9 +10,9 @@ import (
 const (
 	// planEffort is for all of a plan, and extraEffort for each of its parts that is worth less.
 	planEffort  = 30_000_000
-	extraEffort = 2_000_000
+	extraEffort = 1_000_000
 	// goalEffort is for one goal, in addition to podEffort for each pod that must leave.
-	goalEffort = 150_000
+	goalEffort = 100_000
 	podEffort  = 10_000
 	// fitEffort is what it costs to ask whether a pod fits on a node.
 	fitEffort = 100
@@ -90,7 +90,7 @@ func (l *layout) reach(ctx context.Context, g goal, extra int) (bool, error) {
 		s.emptied[a.gpu] = a.region == everywhere
 	}
 	s.trades = s.spare() > 0
-	if !s.enoughMemory() {
+	if g.want.large == 0 && !s.enoughMemory(leaving, extra) {
 		return false, nil
 	}
 	if extra > 0 {
@@ -115,19 +115,24 @@ func (s *search) spare() int {
 }
 
 // enoughMemory is false if the other GPUs cannot take the pods however they are arranged.
-func (s *search) enoughMemory() bool {
+func (s *search) enoughMemory(leaving []*pod, extra int) bool {
+	// Room that is too small for any of them counts only if other pods may move.
+	var smallest int64
+	if extra == 0 && len(leaving) > 0 && !slices.ContainsFunc(leaving, func(p *pod) bool { return len(p.at.holds) > 1 }) {
+		smallest = slices.MinFunc(leaving, func(a, b *pod) int { return cmp.Compare(a.memory(), b.memory()) }).memory()
+	}
 	var lacking [asPartitions + 1]int64
 	var largestFree int64
 	s.effort += len(s.gpus) / 50
 	for _, a := range s.areas {
 		if s.emptied[a.gpu] {
-			lacking[a.gpu.use.kind] += a.gpu.memory // What is left of it is taken off below.
+			lacking[a.gpu.use.kind] += a.gpu.memory - a.gpu.use.left
 		}
 	}
 	for _, g := range s.gpus {
 		if g.free() {
 			largestFree = max(largestFree, g.memory)
-		} else if g.open {
+		} else if g.open && g.use.largest >= smallest && !s.emptied[g] {
 			lacking[g.use.kind] -= g.use.left
 		}
 	}

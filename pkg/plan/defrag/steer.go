@@ -128,7 +128,7 @@ func (s *steerer) toClose(ctx context.Context, n *node) (gpus []*gpu, _ error) {
 // couldPreemptOn says whether kube-scheduler might evict pods of a node for their CPU or memory while
 // the replacement waits. It does not where the replacement can get no device.
 func (s *steerer) couldPreemptOn(n *node) bool {
-	return slices.ContainsFunc(n.gpus, func(g *gpu) bool { return slices.ContainsFunc(s.from.holds, g.mayTake) }) &&
+	return slices.ContainsFunc(n.gpus, func(g *gpu) bool { return g.vacancy().mayTake(&s.from.holds[0]) }) &&
 		slices.ContainsFunc(s.trial.Pods(n.Name), func(other *corev1.Pod) bool {
 			return corehelpers.PodPriority(other) < corehelpers.PodPriority(s.pod.Pod)
 		})

@@ -1,0 +1,147 @@
+package defrag
+
+import (
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// kind is the way in which a GPU is held. The ways exclude each other.
+type kind int
+
+const (
+	unused kind = iota
+	asWhole
+	asShares
+	asPartitions
+)
+
+// use sums up the holds of a GPU.
+type use struct {
+	kind kind
+	// left is the memory that nobody holds, and largest the most that one more claim can get, in bytes.
+	left, largest int64
+	// besideLarge is the most that it can get without taking the room of a large partition.
+	besideLarge int64
+	// large is how many large partitions fit, and profile the largest of them.
+	large   int
+	profile string
+}
+
+// partitionRoom is what can still be created on a GPU.
+type partitionRoom struct {
+	largest, besideLarge int64
+	large                int
+	profile              string
+}
+
+// free says whether a new pod could get all of it.
+func (g *gpu) free() bool { return g.whole && len(g.holds) == 0 }
+
+// partlyUsed says whether it has shares or partitions, and new pods could get the rest.
+func (g *gpu) partlyUsed() bool {
+	return g.open && (g.use.kind == asShares || g.use.kind == asPartitions)
+}
+
+// measure brings its use up to date with its holds.
+func (g *gpu) measure() {
+	u := use{left: g.memory}
+	for _, h := range g.holds {
+		u.kind, u.left = h.kind, u.left-h.memory
+	}
+	switch {
+	case u.kind == asWhole:
+		u.left = 0
+	case u.kind == asShares && hasNoMoreShares(g.holds):
+		u.largest = -1
+	case u.kind == asShares || g.free():
+		u.largest = u.left
+	case g.open:
+		room := g.partitionRoom()
+		u.largest, u.large, u.profile = max(room.largest, g.leftInPartitions()), room.large, room.profile
+		u.besideLarge = max(room.besideLarge, g.leftInPartitions())
+	}
+	g.use = u
+}
+
+// hasNoMoreShares is for the holds of one device.
+func hasNoMoreShares(holds []hold) bool {
+	shares, limited := holds[0].device.Capacity[devicemodel.CapacityShares]
+	return limited && shares.Value.CmpInt64(int64(len(holds))) <= 0
+}
+
+// leftInPartitions is the most memory that one more share can get of a partition that exists.
+func (g *gpu) leftInPartitions() (most int64) {
+	for _, h := range g.holds {
+		if !h.share {
+			continue
+		}
+		left := memoryOf(h.device)
+		for _, other := range g.holds {
+			if other.device == h.device {
+				left -= other.memory
+			}
+		}
+		most = max(most, left, 1) // Replicas take no memory.
+	}
+	return most
+}
+
+func (g *gpu) partitionRoom() partitionRoom {
+	var held []*resourceapi.Device
+	var key uint64
+	for _, h := range g.holds {
+		if !slices.Contains(held, h.device) {
+			held, key = append(held, h.device), key^mix(h.index)
+		}
+	}
+	room, known := g.partitionRooms[key]
+	if known {
+		return room
+	}
+	var taken region
+	fitting := slices.DeleteFunc(simulate.WithRoom(g.counters, g.devices, held), func(d *resourceapi.Device) bool { return d.Name == g.Name || tainted(d) })
+	for _, d := range fitting { // smallest first
+		room.largest = max(room.largest, memoryOf(d))
+		if !g.isLarge(d) {
+			continue
+		}
+		room.profile = profileOf(d)
+		if r := regionOf(d); taken&r == 0 {
+			taken, room.large = taken|r, room.large+1
+		}
+	}
+	for _, d := range fitting {
+		if taken == 0 || regionOf(d)&taken == 0 {
+			room.besideLarge = max(room.besideLarge, memoryOf(d))
+		}
+	}
+	if g.partitionRooms == nil {
+		g.partitionRooms = map[uint64]partitionRoom{}
+	}
+	g.partitionRooms[key] = room
+	return room
+}
+
+// vacancy is what a GPU has for one more claim.
+type vacancy struct {
+	// largest is in bytes, and negative if the GPU takes no claim.
+	largest int64
+	kind    kind
+	free    bool
+}
+
+func (g *gpu) vacancy() vacancy {
+	if !g.open || g.use.kind == asWhole {
+		return vacancy{largest: -1}
+	}
+	return vacancy{g.use.largest, g.use.kind, g.free()}
+}
+
+// mayTake is false only if no replacement gets the like of a hold here.
+func (v vacancy) mayTake(h *hold) bool {
+	return v.largest >= h.memory && (v.kind == unused || v.kind == h.kind)
+}
