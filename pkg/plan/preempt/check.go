@@ -61,11 +61,13 @@ func (p *Preemptor) Check(ctx context.Context, c *Cluster, site Site) ([]Step, e
 		r.checked = r.snapshot()
 		return nil, nil
 	}
+	var steps []Step
 	if deadline := deadlineFor(site.Now, all); deadline.Sub(record.Deadline) > evictTime {
 		record.Deadline = deadline // The evictions are late, as after a restart.
-		return Step{}.writing(site.Node, record)
+		if steps, err = (Step{}).writing(site.Node, record); err != nil {
+			return nil, err
+		}
 	}
-	var steps []Step
 	for _, pod := range r.waiting {
 		steps = append(steps, evictions(site.Node, pod, victims[pod.UID])...)
 	}

@@ -1,6 +1,8 @@
 package preempt
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,8 +18,8 @@ const (
 	endPause = 5 * time.Second
 	// vainPause keeps a node from being tainted again and again for a pod that gets no room.
 	vainPause = 30 * time.Second
-	// refusalPause is how long a pod whose eviction was refused is no victim, and how long one whose
-	// toleration was refused is not planned for.
+	// refusalPause is how long a pod whose eviction was refused is no victim. It also holds for a pod
+	// whose toleration was refused, and for a node whose taint was.
 	refusalPause = 5 * time.Minute
 )
 
@@ -73,4 +75,31 @@ func (r *reserved) pauseAfter(pod *corev1.Pod, e end) time.Duration {
 func withFailure(failures []reservation.Failure, f reservation.Failure) []reservation.Failure {
 	failures = append(slices.DeleteFunc(slices.Clone(failures), func(old reservation.Failure) bool { return old.UID == f.UID }), f)
 	return failures[max(0, len(failures)-reservation.MaxPods):]
+}
+
+// maxErrors is how many writes to one pod may fail before that counts as a refusal.
+const maxErrors = 8
+
+// Failed is called for a step whose write failed or may have; refused says that the API server would
+// answer the same again. The steps of Follow and Check that come after it are not taken.
+func (p *Preemptor) Failed(now time.Time, step Step, err error, refused bool) {
+	if refused && step.cost > 0 {
+		p.shunned[step.Node.Name] = now.Add(refusalPause)
+	}
+	pod, w := cmp.Or(step.Evict, step.Tolerate), p.watches[step.Node.Name]
+	if pod == nil || w == nil {
+		return
+	}
+	if w.errors[pod.UID]++; !refused && w.errors[pod.UID] < maxErrors {
+		return
+	}
+	if step.Tolerate != nil {
+		w.refusals[pod.UID] = fmt.Sprintf("the pod cannot be given a toleration: %v", err)
+		return
+	}
+	p.spared[pod.UID] = now.Add(refusalPause)
+	w.refusals[step.For.UID] = "the eviction of a pod of another namespace was refused"
+	if pod.Namespace == step.For.Namespace {
+		w.refusals[step.For.UID] = fmt.Sprintf("the eviction of pod %s was refused: %v", pod.Name, err)
+	}
 }

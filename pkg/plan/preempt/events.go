@@ -9,6 +9,7 @@ import (
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/room"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // Event is something that a pod is told. It names no object of another namespace.
@@ -30,43 +31,28 @@ const (
 	PreemptionFailed Reason = "PreemptionFailed"
 )
 
-// Why nobody is evicted although there may be victims.
-const (
-	nodeIsComing      = "the provisioner has a node on its way"
-	rateLimited       = "the limit on evictions per minute is reached; it waits for its turn"
-	onlyAssumed       = "it would need a partition that is withdrawn, and its node does not say whether that would return"
-	beingDefragmented = "its node is being defragmented; it waits until that has ended"
+// objection says why nobody is evicted. A pod hears of each topic once, whichever pods and nodes the
+// text names. The zero value is no news.
+type objection struct{ topic, text string }
+
+var (
+	nodeIsComing      = objection{"provisioner", "the provisioner has a node on its way"}
+	rateLimited       = objection{"rate", "the limit on evictions per minute is reached; it waits for its turn"}
+	onlyAssumed       = objection{"assumed", "it would need a partition that is withdrawn, and the node does not say whether that would return"}
+	beingDefragmented = objection{"cordon", "the node with the best room is being defragmented; it waits until that has ended"}
+	othersFirst       = objection{"reserved", "it has no room outside the nodes that are reserved for other pods; it waits until they are released"}
 )
 
-func slowToEnd(node string) string {
-	return "pods that are terminating on node " + node + " will make room"
+func slowToEnd(node string) objection {
+	return objection{"ending", "pods that are terminating on node " + node + " will make room"}
 }
 
 // whyNot puts the search's reason into words. reserved says that it has left out reserved nodes.
-func whyNot(pod *corev1.Pod, reason *room.Reason, reserved bool) string {
-	other := "a pod of another namespace"
-	if reason.Pod != nil && reason.Pod.Namespace == pod.Namespace {
-		other = "pod " + reason.Pod.Name
+func whyNot(pod *corev1.Pod, reason *room.Reason, reserved bool) objection {
+	if reserved && reason.Kind != room.LimitReached {
+		return othersFirst
 	}
-	var text string
-	switch reason.Kind {
-	case room.Priority:
-		text = "pods of equal or higher priority are in its way"
-	case room.Budget:
-		text = "a disruption budget protects " + other
-	case room.Unmovable, room.Kept:
-		text = other + " is in its way and cannot be evicted"
-	case room.Promised:
-		text = "the only room is promised to another pod"
-	case room.LimitReached:
-		text = "the search for victims reached its limit"
-	default:
-		text = "it would not fit on any node even without the pods there"
-	}
-	if reserved {
-		text += ", not counting nodes that are reserved for other pods"
-	}
-	return text
+	return objection{string(reason.Kind), why.NoEviction(reason, func(namespace string) bool { return namespace == pod.Namespace })}
 }
 
 // describe counts victims, and names those of the pod's namespace.
@@ -96,6 +82,9 @@ func awaiting(pod *corev1.Pod, node string) Event {
 }
 
 func wouldPreempt(pod *corev1.Pod, node string, victims []*corev1.Pod) Event {
+	if len(victims) == 0 {
+		return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve node %s, where room is being made already", node)}
+	}
 	return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve node %s and evict %s", node, describe(pod, victims))}
 }
 

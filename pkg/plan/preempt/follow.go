@@ -1,7 +1,6 @@
 package preempt
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -38,8 +37,8 @@ type watch struct {
 	checked *checked
 	// doubted is since when checks find no room, and idle since when there is nothing to wait for.
 	doubted, idle time.Time
-	// errors counts writes in a row that failed, and refusals has what ends the attempts of pods.
-	errors   int
+	// errors counts the failed writes to each pod, and refusals has what ends the attempts of pods.
+	errors   map[types.UID]int
 	refusals map[types.UID]string
 }
 
@@ -135,7 +134,7 @@ type reserved struct {
 func (p *Preemptor) read(site Site, record reservation.Record) *reserved {
 	now, w := site.Now, p.watches[site.Node.Name]
 	if w == nil || w.value != record.Value {
-		w = &watch{value: record.Value, refusals: map[types.UID]string{}}
+		w = &watch{value: record.Value, errors: map[types.UID]int{}, refusals: map[types.UID]string{}}
 		p.watches[site.Node.Name] = w
 	}
 	if now.Sub(w.seen) > watchTime {
@@ -211,29 +210,4 @@ func (r *reserved) tolerations() (steps []Step) {
 		}
 	}
 	return steps
-}
-
-// maxErrors is how many writes of a reservation may fail before that counts as a refusal.
-const maxErrors = 8
-
-// Failed is called for a step whose write failed or may have; refused says that the API server would
-// answer the same again. The steps of Follow and Check that come after it are not taken.
-func (p *Preemptor) Failed(now time.Time, step Step, err error, refused bool) {
-	if step.Evict == nil && step.Tolerate == nil || p.watches[step.Node.Name] == nil {
-		return
-	}
-	w := p.watches[step.Node.Name]
-	if w.errors++; !refused && w.errors < maxErrors {
-		return
-	}
-	w.errors = 0
-	if step.Tolerate != nil {
-		w.refusals[step.Tolerate.UID] = fmt.Sprintf("the pod cannot be given a toleration: %v", err)
-		return
-	}
-	p.spared[step.Evict.UID] = now.Add(refusalPause)
-	w.refusals[step.For.UID] = "the eviction of a pod of another namespace was refused"
-	if step.Evict.Namespace == step.For.Namespace {
-		w.refusals[step.For.UID] = fmt.Sprintf("the eviction of pod %s was refused: %v", step.Evict.Name, err)
-	}
 }

@@ -67,6 +67,9 @@ type limiter struct {
 	full time.Time
 }
 
+// cost is what a reservation takes from the bucket. A taint without victims is not for free either.
+func cost(victims int) int { return max(1, victims) }
+
 func (l limiter) worth(evictions int) time.Duration {
 	return time.Minute * time.Duration(evictions) / time.Duration(max(l.perMinute, 1))
 }

@@ -21,6 +21,8 @@ const (
 	maxKinds  = 8
 	maxPods   = 16
 	maxEvents = 100
+	// maxTopics is how many Events all plans together have for one pod.
+	maxTopics = 10
 	// A kind that got no room is tried again after retryTime, or in a large cluster, where a plan is
 	// dear, after retryPerNode for each node.
 	retryTime    = 5 * time.Second
@@ -44,25 +46,18 @@ type plan struct {
 	again time.Time
 	// unused is a search without open nodes in which nothing has been taken.
 	unused *search
-	// tokens is the rate limit, with what the plan has taken. limited says that a pod waits for it.
-	tokens  limiter
-	limited bool
+	// tokens is the rate limit, with what the plan has taken.
+	tokens limiter
 	// changes are the reservations to be written, by node.
 	changes map[string]*change
 	tell    Step
-}
-
-// change is a new reservation, or one that pods have joined.
-type change struct {
-	record reservation.Record
-	step   Step
 }
 
 // Busy says whether victims are recorded that are yet to be evicted. Disruption budgets do not show
 // them, so no plan is made meanwhile.
 func (p *Preemptor) Busy() bool {
 	for _, w := range p.watches {
-		if w.checked == nil && w.doubted.IsZero() {
+		if w.checked == nil && w.doubted.IsZero() && w.seen.Before(w.deadline) {
 			return true
 		}
 	}
@@ -83,13 +78,12 @@ func (p *Preemptor) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 	var errs []error
 	for i, pods := range queue {
 		k := p.waiting[pods[0].UID].kind
-		if pl.limited {
-			// Pods of lower priority must not use up what a large set of victims waits for.
+		if c.Now.Before(p.next.turn) && k.priority <= p.next.priority {
 			pl.decline(pods, rateLimited)
-			p.retry[k] = pl.again
+			p.retry[k] = p.next.turn
 			continue
 		}
-		if i == maxKinds || len(pl.changes) > 0 {
+		if i >= maxKinds || len(pl.changes) > 0 {
 			break
 		}
 		if err := pl.serve(ctx, k, pl.entitled(pods)); err != nil {
@@ -172,9 +166,14 @@ func (pl *plan) serve(ctx context.Context, k kind, pods []*corev1.Pod) error {
 		if found == nil && reason.Kind == room.LimitReached {
 			pl.slow[k], pl.slow[kind{namespace: k.namespace}] = pl.Now.Add(slowPause), pl.Now.Add(slowNamespacePause)
 		}
-		if message, usable := pl.judge(s, pod, found, reason); !usable {
-			pl.decline(pods[i:], message)
+		if objection, usable := pl.judge(s, pod, found, reason); !usable {
+			pl.decline(pods[i:], objection)
 			pl.retry[k] = pl.again
+			return nil
+		}
+		if turn := pl.tokens.ready(cost(len(found.Pods))); pl.Now.Before(turn) {
+			pl.decline(pods[i:], rateLimited)
+			pl.retry[k], pl.next.turn, pl.next.priority = turn, turn, k.priority
 			return nil
 		}
 		pl.unused = nil
@@ -240,90 +239,4 @@ func (pl *plan) waitingOn(node string) (pods []*corev1.Pod) {
 		}
 	}
 	return pods
-}
-
-// judge says whether a room is one to reserve. If not, the message says why, unless that is no news.
-func (pl *plan) judge(s *search, pod *corev1.Pod, found *room.Room, reason *room.Reason) (message string, usable bool) {
-	if found == nil {
-		return whyNot(pod, reason, slices.Contains(slices.Collect(maps.Values(s.closed)), true)), false
-	}
-	fits := reason != nil
-	// In a node that this plan has reserved, an earlier pod's victims may have left room for this one.
-	reserved := reservation.Tainted(pl.nodes[found.Node]) || pl.changes[found.Node] != nil
-	switch ready := pl.tokens.ready(max(1, len(found.Pods))); {
-	case s.closed[found.Node], fits && !reserved, !fits && !hasDeviceOf(pl.options.DriverName, found):
-		return "", false
-	case found.Assumed:
-		return onlyAssumed, false
-	case cordoned(&pl.Input, found.Node):
-		return beingDefragmented, false
-	case !fits && len(found.Pods) == 0 && timeToEnd(pl.Now, pl.endingOn(found.Node)) > maxGrace:
-		return slowToEnd(found.Node), false
-	case pl.Now.Before(ready):
-		pl.limited, pl.again = true, ready
-		return rateLimited, false
-	}
-	return "", true
-}
-
-// endingOn returns the pods on a node that are giving up claims.
-func (pl *plan) endingOn(node string) []*corev1.Pod {
-	return slices.DeleteFunc(slices.Clone(pl.Pods), func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != node || !ending(pl.Now, pod) || len(simulate.ClaimNames(pod)) == 0
-	})
-}
-
-// reserve adds a pod to the reservation of a node, and returns that.
-func (pl *plan) reserve(pod *corev1.Pod, node string, victims []*corev1.Pod) reservation.Record {
-	c := pl.changes[node]
-	if c == nil {
-		c = &change{record: pl.records[node]}
-		pl.changes[node] = c
-		if waiting := pl.waitingOn(node); len(waiting) == 0 || kindOf(waiting[0]) != kindOf(pod) {
-			c.record = reservation.Record{Value: string(pod.UID), Failures: c.record.Failures}
-			for _, other := range waiting {
-				c.step.Results = append(c.step.Results, Superseded)
-				c.step.Events = append(c.step.Events, superseded(other, node))
-			}
-		}
-	}
-	entry := reservation.Pod{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Failures: pl.failures[pod.UID].Count}
-	for _, victim := range victims {
-		entry.Victims = append(entry.Victims, victim.UID)
-	}
-	c.record.Pods = append(slices.Clip(c.record.Pods), entry)
-	c.record.Deadline = later(c.record.Deadline, deadlineFor(pl.Now, append(pl.endingOn(node), victims...)))
-	if len(victims) == 0 {
-		c.step.Events = append(c.step.Events, awaiting(pod, node))
-	}
-	cost := max(1, len(victims)) // A taint is not for free either.
-	c.step.cost += cost
-	pl.tokens.charge(pl.Now, cost)
-	return c.record
-}
-
-// pretend says what would be done.
-func (pl *plan) pretend(pod *corev1.Pod, node string, victims []*corev1.Pod) {
-	if pl.once(wouldPreempt(pod, node, victims)) {
-		pl.tell.WouldEvict += len(victims)
-	}
-}
-
-// decline tells pods why nobody is evicted for them.
-func (pl *plan) decline(pods []*corev1.Pod, message string) {
-	for _, pod := range pods {
-		if message != "" {
-			pl.once(Event{NotPreempting, pod, "No pod is evicted for it: " + message})
-		}
-	}
-}
-
-// once adds an Event unless it was the pod's last one.
-func (pl *plan) once(e Event) (added bool) {
-	w := pl.waiting[e.Pod.UID]
-	if w.told == e.Message || len(pl.tell.Events) == maxEvents {
-		return false
-	}
-	w.told, pl.tell.Events = e.Message, append(pl.tell.Events, e)
-	return true
 }

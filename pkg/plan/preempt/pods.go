@@ -19,7 +19,7 @@ import (
 )
 
 // kueueLabels are on the pods of a job that Kueue has admitted, and on pods that it queues one by one.
-var kueueLabels = []string{"kueue.x-k8s.io/podset", "kueue.x-k8s.io/managed"}
+var kueueLabels = []string{"kueue.x-k8s.io/podset", "kueue.x-k8s.io/managed", "kueue.x-k8s.io/queue-name"}
 
 // Waits says whether a pod still needs the room on a node. kube-scheduler nominates a node when it
 // is binding the pod or has preempted for it, which with its gate DRAPreemption it does for some

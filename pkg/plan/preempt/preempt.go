@@ -110,21 +110,29 @@ type Preemptor struct {
 	cache   *allocator.Cache
 	// watches are the reservations, by the name of their node.
 	watches map[string]*watch
-	// waiting are the pods that may preempt.
-	waiting map[types.UID]*waiter
+	// waiting are the pods that may preempt, and known also those that lately might.
+	waiting, known map[types.UID]*waiter
 	// paused says until when pods are not planned for, and spared until when they are not victims.
 	paused, spared map[types.UID]time.Time
 	// retry says when a kind of pod that got no room is tried again. slow does the same for kinds
 	// whose search took too long and, with no more than a namespace, for their neighbours.
 	retry, slow map[kind]time.Time
-	limiter     limiter
+	// shunned says until when nodes are left out, as their reservation was refused.
+	shunned map[string]time.Time
+	limiter limiter
+	// next is the pod that waits for the limiter. Until its turn, only pods of higher priority may use
+	// up what it is waiting for.
+	next struct {
+		turn     time.Time
+		priority int32
+	}
 }
 
 // New returns a Preemptor that has seen nothing yet.
 func New(options Options) *Preemptor {
 	return &Preemptor{
 		options: options, cache: allocator.NewCache(), limiter: limiter{perMinute: options.EvictionsPerMinute},
-		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{},
+		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{}, known: map[types.UID]*waiter{}, shunned: map[string]time.Time{},
 		paused: map[types.UID]time.Time{}, spared: map[types.UID]time.Time{}, retry: map[kind]time.Time{}, slow: map[kind]time.Time{},
 	}
 }

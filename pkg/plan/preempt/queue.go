@@ -14,12 +14,18 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
+// forgetTime is how long a pod is remembered that no longer may preempt, as it soon may again.
+const forgetTime = 10 * time.Minute
+
 // waiter is a pod that may preempt.
 type waiter struct {
-	kind  kind
-	since time.Time
-	// told is the last message that said why nothing is evicted, which is not repeated.
-	told string
+	// kind is that of the pod at a resource version.
+	kind    kind
+	version string
+	// since and seen are when it was first and last found waiting.
+	since, seen time.Time
+	// told are the topics of the Events that plans have had for it.
+	told []string
 }
 
 // Due notes which pods may preempt, and returns when [Preemptor.Plan] is due; zero if it is not. It
@@ -28,21 +34,26 @@ func (p *Preemptor) Due(now time.Time, in *simulate.Input, lowest int32) (due ti
 	passed := func(until time.Time) bool { return !now.Before(until) }
 	maps.DeleteFunc(p.paused, func(_ types.UID, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.spared, func(_ types.UID, until time.Time) bool { return passed(until) })
+	maps.DeleteFunc(p.shunned, func(_ string, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.retry, func(_ kind, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.slow, func(_ kind, until time.Time) bool { return passed(until) })
 
-	wants, before := in.WantsDevices(), p.waiting
+	wants := in.WantsDevices()
 	p.waiting = map[types.UID]*waiter{}
 	for _, pod := range in.Pods {
 		if corehelpers.PodPriority(pod) <= lowest || !stuck(pod) || !entitled(pod) || !wants(pod) {
 			continue
 		}
-		w := cmp.Or(before[pod.UID], &waiter{since: now})
-		w.kind, p.waiting[pod.UID] = kindOf(pod), w
+		w := cmp.Or(p.known[pod.UID], &waiter{since: now})
+		if w.version == "" || w.version != pod.ResourceVersion {
+			w.kind, w.version = kindOf(pod), pod.ResourceVersion
+		}
+		w.seen, p.waiting[pod.UID], p.known[pod.UID] = now, w, w
 		if turn := later(p.turnOf(pod.UID), now); !p.listed(pod.UID) && (due.IsZero() || turn.Before(due)) {
 			due = turn
 		}
 	}
+	maps.DeleteFunc(p.known, func(_ types.UID, w *waiter) bool { return passed(w.seen.Add(forgetTime)) })
 	return due
 }
 

@@ -67,7 +67,9 @@ func (p *Preemptor) newSearch(ctx context.Context, c *Cluster, open map[string]b
 	var err error
 	s.Search, err = room.New(ctx, &in, room.Options{
 		AllPods: true, TimeLimit: searchTime, Cache: p.cache,
-		Nodes: func(node *corev1.Node) bool { return !s.closed[node.Name] && (s.node == "" || s.node == node.Name) },
+		Nodes: func(node *corev1.Node) bool {
+			return !s.closed[node.Name] && !c.Now.Before(p.shunned[node.Name]) && (s.node == "" || s.node == node.Name)
+		},
 		Keep: func(pod *corev1.Pod) bool {
 			return overdue[pod.UID] || gang.MayInclude(pod) || c.Now.Before(p.spared[pod.UID]) || s.victims != nil && !s.victims[pod.UID]
 		},

@@ -29,6 +29,7 @@ import (
 	"apportion.dev/apportion/internal/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/preempt"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 const (
@@ -153,13 +154,13 @@ func (c *controller) lead(ctx context.Context, client kubernetes.Interface) erro
 			if err != nil {
 				klog.FromContext(ctx).Error(err, "A round of preemption failed and is tried again")
 			}
-			c.sleep(ctx, time.Until(next), c.wake)
-			c.sleep(ctx, gatherTime, nil)
+			sleep(ctx, time.Until(next), c.wake)
+			sleep(ctx, gatherTime, nil)
 		}
 	})
 }
 
-func (c *controller) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	select {
 	case <-ctx.Done():
 	case <-wake:
@@ -231,7 +232,7 @@ func (c *controller) stale() error {
 func (c *controller) planIfDue(ctx context.Context) (time.Time, error) {
 	lowest, outranked := c.cache.Outranked()
 	if !outranked {
-		c.lowest, c.due = math.MaxInt32, c.preemptor.Due(c.now(), &new(live.Objects).Input, 0)
+		c.lowest, c.due = math.MaxInt32, c.preemptor.Due(c.now(), &simulate.Input{}, 0)
 		return time.Time{}, nil
 	}
 	if !c.outdated && lowest == c.lowest && (c.due.IsZero() || c.now().Before(c.due)) {

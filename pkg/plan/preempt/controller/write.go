@@ -17,29 +17,28 @@ import (
 const maxMessage = 1024
 
 // do takes a step. It returns no error for one that is not taken because its objects have changed,
-// or that is refused.
+// or for an eviction that is refused.
 func (c *controller) do(ctx context.Context, step preempt.Step) (done bool, err error) {
 	if step.Evict != nil && !step.DryRun {
 		if waits, err := c.stillWaits(ctx, step); !waits {
 			return false, err
 		}
 	}
-	switch err = c.write(ctx, step); {
-	case err == nil:
+	if err = c.write(ctx, step); err == nil {
 		c.preemptor.Done(c.now(), step)
 		c.report(ctx, step)
 		return true, nil
-	case apierrors.IsConflict(err) || apierrors.IsNotFound(err):
-		c.preemptor.Failed(c.now(), step, err, false)
-		klog.FromContext(ctx).V(4).Info("The next round will see what has changed", "err", err)
-		return false, nil
-	case step.Write == nil && refused(err):
-		c.preemptor.Failed(c.now(), step, err, true)
-		klog.FromContext(ctx).Info("A write for preemption was refused", "node", klog.KObj(step.Node), "pod", klog.KObj(step.Tolerate), "victim", klog.KObj(step.Evict), "err", err)
-		return false, nil
 	}
-	c.preemptor.Failed(c.now(), step, err, false)
-	return false, fmt.Errorf("%s: %w", describe(step), err)
+	c.preemptor.Failed(c.now(), step, err, refused(err))
+	switch {
+	case apierrors.IsConflict(err) || apierrors.IsNotFound(err):
+		klog.FromContext(ctx).V(4).Info("The next round will see what has changed", "write", describe(step), "err", err)
+	case step.Evict != nil && refused(err):
+		klog.FromContext(ctx).Info("An eviction was refused", "victim", klog.KObj(step.Evict), "pod", klog.KObj(step.For), "err", err)
+	default:
+		return false, fmt.Errorf("%s: %w", describe(step), err)
+	}
+	return false, nil
 }
 
 func describe(step preempt.Step) string {
