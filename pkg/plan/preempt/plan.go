@@ -86,6 +86,9 @@ func (p *Preemptor) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 		if i >= maxKinds || len(pl.changes) > 0 {
 			break
 		}
+		if c.Now.Before(p.slow[kind{namespace: k.namespace}]) {
+			continue
+		}
 		if err := pl.serve(ctx, k, pl.entitled(pods)); err != nil {
 			p.slow[k], errs = c.Now.Add(slowPause), append(errs, err)
 		}

@@ -106,8 +106,9 @@ var Results = []Result{Bound, Unneeded, Superseded, Refused, Lost, Expired}
 
 // Preemptor is not safe for concurrent use. It remembers nothing that a restart must not lose.
 type Preemptor struct {
-	options Options
-	cache   *allocator.Cache
+	options    Options
+	cache      *allocator.Cache
+	searchTime time.Duration
 	// watches are the reservations, by the name of their node.
 	watches map[string]*watch
 	// waiting are the pods that may preempt, and known also those that lately might.
@@ -131,7 +132,7 @@ type Preemptor struct {
 // New returns a Preemptor that has seen nothing yet.
 func New(options Options) *Preemptor {
 	return &Preemptor{
-		options: options, cache: allocator.NewCache(), limiter: limiter{perMinute: options.EvictionsPerMinute},
+		options: options, cache: allocator.NewCache(), searchTime: searchTime, limiter: limiter{perMinute: options.EvictionsPerMinute},
 		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{}, known: map[types.UID]*waiter{}, shunned: map[string]time.Time{},
 		paused: map[types.UID]time.Time{}, spared: map[types.UID]time.Time{}, retry: map[kind]time.Time{}, slow: map[kind]time.Time{},
 	}

@@ -66,7 +66,7 @@ func (p *Preemptor) newSearch(ctx context.Context, c *Cluster, open map[string]b
 	s.pods = byUID(in.Pods)
 	var err error
 	s.Search, err = room.New(ctx, &in, room.Options{
-		AllPods: true, TimeLimit: searchTime, Cache: p.cache,
+		AllPods: true, TimeLimit: p.searchTime, Cache: p.cache,
 		Nodes: func(node *corev1.Node) bool {
 			return !s.closed[node.Name] && !c.Now.Before(p.shunned[node.Name]) && (s.node == "" || s.node == node.Name)
 		},

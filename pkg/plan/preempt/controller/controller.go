@@ -261,7 +261,7 @@ func (c *controller) planIfDue(ctx context.Context) (time.Time, error) {
 
 func (c *controller) plan(ctx context.Context) error {
 	began := c.now()
-	cluster, err := c.snapshot(ctx)
+	cluster, err := c.snapshot(ctx, c.decode)
 	if err != nil {
 		return err
 	}

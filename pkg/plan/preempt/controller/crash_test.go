@@ -210,3 +210,19 @@ func TestWhatIsLeftOnANodeIsRemoved(t *testing.T) {
 		})
 	}
 }
+
+func TestANewLeaderFindsAReservationThatItsCacheLacks(t *testing.T) {
+	w := twoSets(t)
+	w.lag = 15 * time.Second
+	w.run(tick)
+	w.edit("a1", func(pod *corev1.Pod) { pod.Spec.Priority = new(int32(0)) })
+	w.untilReserved("a")
+	// The new leader's cache shows that node b has become the better one, but not the reservation.
+	w.options.Delay = 0
+	w.kill(14 * time.Second)
+	w.run(time.Minute)
+	if i := slices.Index(w.writes, "reserve b"); i >= 0 && i < slices.Index(w.writes, "release a") {
+		t.Errorf("the pod had two reservations\n%s", w)
+	}
+	w.expect("a1 a2", "urgent@a")
+}

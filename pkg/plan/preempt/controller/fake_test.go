@@ -194,6 +194,9 @@ func (w *world) evict(_ context.Context, victim *corev1.Pod, dryRun bool) error 
 		if pod == nil || pod.UID != victim.UID {
 			return errConflict
 		}
+		if pod.DeletionTimestamp != nil {
+			return nil
+		}
 		for _, budget := range w.present().DisruptionBudgets {
 			if budget.Namespace != pod.Namespace || !labels.SelectorFromSet(budget.Spec.Selector.MatchLabels).Matches(labels.Set(pod.Labels)) {
 				continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -32,6 +33,8 @@ func (c *controller) followAll(ctx context.Context, changed map[string]bool) err
 			c.nodes[name] = &followed{again: c.now()}
 		}
 	}
+	// All checks of a round share one decoding, as each reads anew what matters to it.
+	decode := sync.OnceValues(c.decode)
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
 		f := c.nodes[name]
@@ -39,14 +42,14 @@ func (c *controller) followAll(ctx context.Context, changed map[string]bool) err
 			continue
 		}
 		f.again = c.now().Add(lookInterval)
-		if err := c.follow(ctx, name, f); err != nil {
+		if err := c.follow(ctx, name, f, decode); err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", name, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (c *controller) follow(ctx context.Context, name string, f *followed) error {
+func (c *controller) follow(ctx context.Context, name string, f *followed, decode decoder) error {
 	node, err := c.api.node(ctx, name)
 	if apierrors.IsNotFound(err) {
 		c.preemptor.Forget(name)
@@ -70,7 +73,7 @@ func (c *controller) follow(ctx context.Context, name string, f *followed) error
 	c.outdated = c.outdated || reserved != c.preemptor.Reserved()
 	switch {
 	case next.Check && c.stale() == nil:
-		steps, err := c.check(ctx, site)
+		steps, err := c.check(ctx, site, decode)
 		return errors.Join(err, c.doInOrder(ctx, steps))
 	case len(next.Steps) > 0:
 		return c.doInOrder(ctx, next.Steps)
@@ -107,8 +110,8 @@ func (c *controller) readSite(ctx context.Context, node *corev1.Node) (site pree
 	return site, nil
 }
 
-func (c *controller) check(ctx context.Context, site preempt.Site) ([]preempt.Step, error) {
-	cluster, err := c.snapshot(ctx)
+func (c *controller) check(ctx context.Context, site preempt.Site, decode decoder) ([]preempt.Step, error) {
+	cluster, err := c.snapshot(ctx, decode)
 	if err == nil {
 		err = c.refresh(ctx, &cluster.Input, site)
 	}

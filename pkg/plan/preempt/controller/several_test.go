@@ -26,6 +26,7 @@ func TestADeploymentOfEightIsServedAtOnce(t *testing.T) {
 			w.run(15 * time.Second)
 			w.expect(test.victims, "u9")
 			w.counted("bound", 8)
+			w.told(8, "Preempted")
 		})
 	}
 }

@@ -14,32 +14,40 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/preempt"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
+// decoder returns the whole cached cluster, which must not be modified.
+type decoder func() (*live.Objects, error)
+
+func (c *controller) decode() (*live.Objects, error) { return c.cache.Objects() }
+
 // snapshot is the cached cluster, with the followed nodes as they were last read or written.
-func (c *controller) snapshot(ctx context.Context) (*preempt.Cluster, error) {
+func (c *controller) snapshot(ctx context.Context, decode decoder) (*preempt.Cluster, error) {
 	provisioned, err := c.api.provisioned(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list NodeClaims: %w", err)
 	}
-	objects, err := c.cache.Objects()
+	objects, err := decode()
 	if err != nil {
 		return nil, err
 	}
-	for i, node := range objects.Nodes {
+	in := objects.Input
+	in.Nodes = slices.Clone(in.Nodes)
+	for i, node := range in.Nodes {
 		if f := c.nodes[node.Name]; f != nil && f.node != nil {
-			objects.Nodes[i] = f.node
+			in.Nodes[i] = f.node
 		}
 	}
-	return &preempt.Cluster{Now: c.now(), Input: objects.Input, Provisioned: provisioned}, nil
+	return &preempt.Cluster{Now: c.now(), Input: in, Provisioned: provisioned}, nil
 }
 
 // refresh replaces all that decides about the evictions on a node with what the API server has now.
 func (c *controller) refresh(ctx context.Context, in *simulate.Input, site preempt.Site) error {
 	node := site.Node.Name
-	in.Nodes = append(slices.DeleteFunc(in.Nodes, func(n *corev1.Node) bool { return n.Name == node }), site.Node)
+	in.Nodes = append(without(in.Nodes, func(n *corev1.Node) bool { return n.Name == node }), site.Node)
 
 	fresh, claims := map[types.NamespacedName]*corev1.Pod{}, map[types.NamespacedName]bool{}
 	for _, pod := range slices.Concat(site.Named, site.Pods) {
@@ -48,7 +56,7 @@ func (c *controller) refresh(ctx context.Context, in *simulate.Input, site preem
 			claims[name] = true
 		}
 	}
-	in.Pods = slices.DeleteFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Spec.NodeName == node || fresh[nameOf(pod)] != nil })
+	in.Pods = without(in.Pods, func(pod *corev1.Pod) bool { return pod.Spec.NodeName == node || fresh[nameOf(pod)] != nil })
 	for _, name := range slices.SortedFunc(maps.Keys(fresh), compareNames) {
 		in.Pods = append(in.Pods, fresh[name])
 	}
@@ -57,7 +65,7 @@ func (c *controller) refresh(ctx context.Context, in *simulate.Input, site preem
 	if err != nil {
 		return fmt.Errorf("list its ResourceSlices: %w", err)
 	}
-	in.Slices = append(slices.DeleteFunc(in.Slices, func(s *resourceapi.ResourceSlice) bool { return ptr.Deref(s.Spec.NodeName, "") == node }), published...)
+	in.Slices = append(without(in.Slices, func(s *resourceapi.ResourceSlice) bool { return ptr.Deref(s.Spec.NodeName, "") == node }), published...)
 
 	cached, err := c.cache.Objects(node)
 	if err != nil {
@@ -77,7 +85,7 @@ func compareNames(a, b types.NamespacedName) int {
 }
 
 func (c *controller) refreshClaims(ctx context.Context, in *simulate.Input, names map[types.NamespacedName]bool) error {
-	in.Claims = slices.DeleteFunc(in.Claims, func(claim *resourceapi.ResourceClaim) bool {
+	in.Claims = without(in.Claims, func(claim *resourceapi.ResourceClaim) bool {
 		return names[types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name}]
 	})
 	for _, name := range slices.SortedFunc(maps.Keys(names), compareNames) {
@@ -101,7 +109,7 @@ func (c *controller) refreshBudgets(ctx context.Context, in *simulate.Input, sit
 			namespaces[pod.Namespace] = true
 		}
 	}
-	in.DisruptionBudgets = slices.DeleteFunc(in.DisruptionBudgets, func(b *policyv1.PodDisruptionBudget) bool { return namespaces[b.Namespace] })
+	in.DisruptionBudgets = without(in.DisruptionBudgets, func(b *policyv1.PodDisruptionBudget) bool { return namespaces[b.Namespace] })
 	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
 		budgets, err := c.api.budgets(ctx, namespace)
 		if err != nil {
@@ -110,4 +118,8 @@ func (c *controller) refreshBudgets(ctx context.Context, in *simulate.Input, sit
 		in.DisruptionBudgets = append(in.DisruptionBudgets, budgets...)
 	}
 	return nil
+}
+
+func without[T any](all []T, unwanted func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), unwanted)
 }
