@@ -3,7 +3,9 @@ package plantest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -25,7 +27,10 @@ var features = structured.Features{
 var expressions = cel.NewCache(100, cel.Features{EnableConsumableCapacity: true})
 
 // extendedRequest is the name of the request that kube-scheduler makes for nvidia.com/gpu.
-const extendedRequest = "container-0-request-0"
+func extendedRequest(pod *corev1.Pod) string {
+	names := slices.Sorted(maps.Keys(pod.Spec.Containers[0].Resources.Requests))
+	return fmt.Sprint("container-0-request-", slices.Index(names, devicemodel.ResourceGPU))
+}
 
 // Allowed says whether a new claim may get a device of the GPU with that number.
 type Allowed func(gpu int, d devicemodel.Device) bool
@@ -56,7 +61,7 @@ func (c *Cluster) bind(pending *corev1.Pod, n *node, allowed Allowed) bool {
 		c.claims = append(c.claims, claim)
 		pod.Status.ExtendedResourceClaimStatus = &corev1.PodExtendedResourceClaimStatus{
 			ResourceClaimName: claim.Name,
-			RequestMappings:   []corev1.ContainerExtendedResourceRequest{{ContainerName: "main", ResourceName: devicemodel.ResourceGPU, RequestName: extendedRequest}},
+			RequestMappings:   []corev1.ContainerExtendedResourceRequest{{ContainerName: "main", ResourceName: devicemodel.ResourceGPU, RequestName: extendedRequest(pending)}},
 		}
 	}
 	c.pods[c.podIndex(pod.Name)] = &pod
@@ -75,7 +80,7 @@ func (c *Cluster) claimsOf(pod *corev1.Pod) []*resourceapi.ResourceClaim {
 	}
 	if count, wanted := pod.Spec.Containers[0].Resources.Requests[devicemodel.ResourceGPU]; wanted {
 		claim := ownClaim(pod, "extended-resources", GPUs(int(count.Value())).spec())
-		claim.Spec.Devices.Requests[0].Name = extendedRequest
+		claim.Spec.Devices.Requests[0].Name = extendedRequest(pod)
 		claim.Annotations = map[string]string{resourceapi.ExtendedResourceClaimAnnotation: "true"}
 		claims = append(claims, claim)
 	}
@@ -95,15 +100,9 @@ func (c *Cluster) allocate(claims []*resourceapi.ResourceClaim, n *node, allowed
 	if len(open) == 0 {
 		return true
 	}
-	allocator, err := structured.NewAllocator(c.t.Context(), features, c.allocated(n), classLister(c.classes), n.tainted(c.slices(n), allowed), expressions)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	results, err := allocator.Allocate(c.t.Context(), n.object, open)
-	if err != nil {
-		c.t.Fatalf("kube-scheduler's allocator on node %s: %v", n.object.Name, err)
-	}
+	results := slices.Clone(c.ask(open, n, n.closed(allowed)))
 	for i := range results {
+		results[i].Devices.Results = slices.Clone(results[i].Devices.Results)
 		// Random IDs would make each run's objects differ.
 		for j := range results[i].Devices.Results {
 			if result := &results[i].Devices.Results[j]; result.ShareID != nil {
@@ -113,6 +112,44 @@ func (c *Cluster) allocate(claims []*resourceapi.ResourceClaim, n *node, allowed
 		open[i].Status.Allocation = &results[i]
 	}
 	return results != nil
+}
+
+// ask returns the answer of kube-scheduler's allocator, which must not be changed.
+func (c *Cluster) ask(claims []*resourceapi.ResourceClaim, n *node, closed []string) []resourceapi.AllocationResult {
+	question := c.question(claims, n, closed)
+	if results, known := n.answers[question]; known {
+		return results
+	}
+	allocator, err := structured.NewAllocator(c.t.Context(), features, c.allocated(n), classLister(c.classes), tainted(c.slices(n), closed), expressions)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	results, err := allocator.Allocate(c.t.Context(), n.object, claims)
+	if err != nil {
+		c.t.Fatalf("kube-scheduler's allocator on node %s: %v", n.object.Name, err)
+	}
+	n.answers[question] = results
+	return results
+}
+
+// question is all that the allocator's answer on a node depends on.
+func (c *Cluster) question(claims []*resourceapi.ResourceClaim, n *node, closed []string) string {
+	encode := func(value interface{ Marshal() ([]byte, error) }) string {
+		data, err := value.Marshal()
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		return string(data)
+	}
+	var parts []string
+	for _, result := range c.results(n) {
+		parts = append(parts, encode(&resourceapi.DeviceRequestAllocationResult{Device: result.Device, ConsumedCapacity: result.ConsumedCapacity}))
+	}
+	slices.Sort(parts)
+	for _, claim := range claims {
+		parts = append(parts, "claim", encode(&claim.Spec))
+	}
+	return strings.Join(append(parts, closed...), "|")
 }
 
 // allocated gathers a node's allocations as kube-scheduler does (foreachAllocatedDevice).
@@ -130,15 +167,21 @@ func (c *Cluster) allocated(n *node) structured.AllocatedState {
 	return state
 }
 
-// tainted puts a taint on the devices that are not allowed.
-func (n *node) tainted(published []*resourceapi.ResourceSlice, allowed Allowed) []*resourceapi.ResourceSlice {
-	if allowed == nil {
-		return published
+// closed returns the names of the devices that are not allowed.
+func (n *node) closed(allowed Allowed) (names []string) {
+	for i := 0; allowed != nil && i < len(n.model.Devices); i++ {
+		if d := &n.model.Devices[i]; !allowed(*d.Minor, *d) {
+			names = append(names, d.API.Name)
+		}
 	}
+	return names
+}
+
+// tainted puts a taint on some devices.
+func tainted(published []*resourceapi.ResourceSlice, names []string) []*resourceapi.ResourceSlice {
 	for _, slice := range published {
 		for i := range slice.Spec.Devices {
-			device := &slice.Spec.Devices[i]
-			if d, _ := n.model.Device(device.Name); !allowed(*d.Minor, d) {
+			if device := &slice.Spec.Devices[i]; slices.Contains(names, device.Name) {
 				device.Taints = append(slices.Clone(device.Taints), resourceapi.DeviceTaint{Key: "example.com/not-allowed", Effect: resourceapi.DeviceTaintEffectNoSchedule})
 			}
 		}
@@ -158,16 +201,23 @@ func (l classLister) Get(name string) (*resourceapi.DeviceClass, error) {
 	return l[i], nil
 }
 
-// Devices returns the names of the devices that a pod's claims have.
-func (c *Cluster) Devices(podName string) []string {
-	var names []string
+// Results returns what a pod's claims have.
+func (c *Cluster) Results(podName string) []resourceapi.DeviceRequestAllocationResult {
+	var results []resourceapi.DeviceRequestAllocationResult
 	uid := c.Pod(podName).UID
 	for _, claim := range c.claims {
 		if slices.ContainsFunc(claim.Status.ReservedFor, func(consumer resourceapi.ResourceClaimConsumerReference) bool { return consumer.UID == uid }) {
-			for _, result := range claim.Status.Allocation.Devices.Results {
-				names = append(names, result.Device)
-			}
+			results = append(results, claim.Status.Allocation.Devices.Results...)
 		}
+	}
+	return results
+}
+
+// Devices returns the names of the devices that a pod's claims have.
+func (c *Cluster) Devices(podName string) []string {
+	var names []string
+	for _, result := range c.Results(podName) {
+		names = append(names, result.Device)
 	}
 	return names
 }

@@ -49,7 +49,15 @@ type Node struct {
 type node struct {
 	object *corev1.Node
 	facts  inventory.Node
+	policy devicemodel.Policy
 	model  *devicemodel.Model
+	// answers has what kube-scheduler's allocator said, by question. A brute force repeats many.
+	answers map[string][]resourceapi.AllocationResult
+}
+
+func newNode(object *corev1.Node, facts inventory.Node, policy devicemodel.Policy) *node {
+	policy = policy.ForDriver(Driver)
+	return &node{object: object, facts: facts, policy: policy, model: devicemodel.Build(facts, policy), answers: map[string][]resourceapi.AllocationResult{}}
 }
 
 // AddNode adds a node that is ready.
@@ -68,7 +76,7 @@ func (c *Cluster) AddNode(spec Node) *corev1.Node {
 			gpu.MIG.Enabled, gpu.MIG.Pending = new(true), new(true)
 		}
 	}
-	n := &node{facts: facts, model: devicemodel.Build(facts, spec.Policy.ForDriver(Driver)), object: nodeObject(spec)}
+	n := newNode(nodeObject(spec), facts, spec.Policy)
 	maps.Copy(n.object.Labels, nodelabels.Planned(facts, n.model, nodelabels.Options{}))
 	if spec.Edit != nil {
 		spec.Edit(n.object)
@@ -106,6 +114,37 @@ func (c *Cluster) node(name string) *node {
 // Model returns all devices of a node, published or not.
 func (c *Cluster) Model(nodeName string) *devicemodel.Model { return c.node(nodeName).model }
 
+// SetPolicy changes the policy of a node's driver. Partitions that are held stay published while they are.
+func (c *Cluster) SetPolicy(nodeName string, policy devicemodel.Policy) {
+	n := c.node(nodeName)
+	c.nodes[slices.Index(c.nodes, n)] = newNode(n.object, n.facts, policy)
+}
+
+// GPUOf returns the number of the GPU that a device is, or is on.
+func GPUOf(device string) int {
+	var gpu int
+	if _, err := fmt.Sscanf(device, "gpu-%8x", &gpu); err != nil {
+		return -1
+	}
+	return gpu
+}
+
+// modelWith returns the node's model while claims hold some devices.
+func (n *node) modelWith(results []resourceapi.DeviceRequestAllocationResult) *devicemodel.Model {
+	policy := n.policy
+	policy.Held = map[inventory.Partition]int{}
+	for i, result := range results {
+		_, offered := n.model.Device(result.Device)
+		if name, err := devicemodel.Parse(result.Device); !offered && err == nil {
+			policy.Held[inventory.Partition{GPU: n.facts.GPUs[GPUOf(result.Device)].UUID, Profile: name.Profile, Start: name.Start}] = i
+		}
+	}
+	if len(policy.Held) == 0 {
+		return n.model
+	}
+	return devicemodel.Build(n.facts, policy)
+}
+
 // results returns the devices that claims take on a node. Admin access takes none.
 func (c *Cluster) results(n *node) []resourceapi.DeviceRequestAllocationResult {
 	var results []resourceapi.DeviceRequestAllocationResult
@@ -124,11 +163,12 @@ func (c *Cluster) results(n *node) []resourceapi.DeviceRequestAllocationResult {
 
 // slices returns what a node publishes once its claims are prepared. They share memory with its model.
 func (c *Cluster) slices(n *node) []*resourceapi.ResourceSlice {
-	held := map[string]bool{}
-	for _, result := range c.results(n) {
+	results, held := c.results(n), map[string]bool{}
+	for _, result := range results {
 		held[result.Device] = true
 	}
-	contents := n.model.Annotated(n.model.Slices(held))
+	model := n.modelWith(results)
+	contents := model.Annotated(model.Slices(held))
 	published := make([]*resourceapi.ResourceSlice, len(contents))
 	for i, content := range contents {
 		published[i] = &resourceapi.ResourceSlice{
