@@ -72,10 +72,11 @@ test-fast: ## Test one tree without the race detector: make test-fast PKG=./pkg/
 	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
 
 .PHONY: test-scheduler
-test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38, in 200,000 generated cases each.
+test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38, and the search for room and defrag with brute force.
 	cd bench/kube138 && $(GO_138) build -o ../../$(BIN)/allocate-1.38 ./cmd/allocate
 	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases 200000 -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
 	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
+	go test -count=1 -timeout 30m -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
 
 .PHONY: test-nvml-errors
 test-nvml-errors: ## Have each NVML call of the inventory and the exporter fail with each error code.
@@ -171,6 +172,10 @@ bench: fake-library ## Measure prepare and unprepare of the real plugin, ownersh
 .PHONY: bench-allocator
 bench-allocator: ## Measure the allocator beside kube-scheduler's and Karpenter's.
 	cd bench/allocator && go run .
+
+.PHONY: bench-defrag
+bench-defrag: ## Count the GPUs that defrag frees on 20 traces of pods that come and go.
+	go test -count=1 -v -run '^TestDefragOnTraces$$' ./pkg/plan/internal/bruteforce -traces 20
 
 .PHONY: bench-map
 bench-map: ## Measure the map on 1,000 nodes that are only objects. Needs chromium.
