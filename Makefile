@@ -199,6 +199,8 @@ demo: ## Start a cluster with fake GPUs and show pods that use them. Needs Docke
 screenshots: ## Make the README's pictures of the map from the demo. Needs root and chromium.
 	$(MAKE) demo DEMO_CLUSTER=local
 	cd e2e && go run ./cmd/screenshots
+	mkdir -p $(BIN)/shots && cd e2e && go test -count=1 ./browser -run Pending/marks -shots "$(CURDIR)/$(BIN)/shots"
+	cp $(BIN)/shots/move-wide-dark.png docs/images/map-pending.png
 
 .PHONY: demo-down
 demo-down: ## Stop the demo's cluster and remove all it made.

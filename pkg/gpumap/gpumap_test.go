@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/common/model"
@@ -16,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/busynodes"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -136,4 +138,28 @@ func TestUsageOfGPUsAndOfPartitions(t *testing.T) {
 		sample("PROF_GR_ENGINE_ACTIVE", "b", "3g.40gb", 0.7), sample("PROF_GR_ENGINE_ACTIVE", "b", "1g.10gb", 0.7),
 		sample("DEV_FB_USED", "b", "3g.40gb", 2), sample("DEV_FB_USED", "b", "1g.10gb", 1),
 	}))
+}
+
+func TestAReservationAndAGPUThatIsBeingEmptiedAreNoFaults(t *testing.T) {
+	in, until := busy(t, busynodes.Way{}), time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	node, err := reservation.Write(in.Nodes[0], reservation.Record{Pods: []reservation.Pod{{Namespace: "secret", Name: "a"}, {Namespace: "own", Name: "b"}}, Value: "u", Deadline: until})
+	if err != nil {
+		t.Fatal(err)
+	}
+	in.Nodes[0] = node
+	for _, slice := range in.Slices {
+		for i, d := range slice.Spec.Devices {
+			if strings.HasPrefix(d.Name, "gpu-b5886701") {
+				slice.Spec.Devices[i].Taints = []resourceapi.DeviceTaint{{Key: driver + "/cordoned", Effect: "NoSchedule"}}
+			}
+		}
+	}
+	n := gpumap.NodeOf(driver, "n", in, fleet.GPUNodeStatus{})
+	same(t, []any{"", "", false, true, gpumap.Blocked, (*gpumap.Health)(nil)}, []any{n.Closed, n.Problem, n.GPUs[0].Emptying, n.GPUs[1].Emptying, n.GPUs[1].State, n.GPUs[1].Health})
+	seen := gpumap.Map{Nodes: []*gpumap.Node{n}}.For(func(namespace string) bool { return namespace == "own" })
+	same(t, &gpumap.Reservation{Pods: []gpumap.PodName{{Namespace: "own", Name: "b"}}, Until: until}, seen.Nodes[0].Reserved)
+	same(t, &gpumap.Reservation{Pods: []gpumap.PodName{{Namespace: "secret", Name: "a"}, {Namespace: "own", Name: "b"}}, Until: until}, n.Reserved)
+
+	node.Annotations[reservation.Annotation] = "damaged"
+	same(t, &gpumap.Reservation{}, gpumap.NodeOf(driver, "n", in, fleet.GPUNodeStatus{}).Reserved)
 }

@@ -15,6 +15,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/ownership"
@@ -62,6 +64,13 @@ func (n *Node) describe(node *corev1.Node) {
 	} else if node.Spec.Unschedulable {
 		n.Closed = "cordoned"
 	}
+	if reservation.Tainted(node) {
+		record, _ := reservation.Held(node) // The taint keeps pods off with or without a record.
+		n.Reserved = &Reservation{Until: record.Deadline.UTC()}
+		for _, pod := range record.Pods {
+			n.Reserved.Pods = append(n.Reserved.Pods, PodName{pod.Namespace, pod.Name})
+		}
+	}
 }
 
 // board is what one GPU publishes and what claims hold on it.
@@ -78,9 +87,7 @@ func boardsOf(driver string, in *simulate.Input) []*board {
 	current := ownership.CurrentSlices(simulate.WithTaintRules(in.Slices, in.TaintRules), driver)
 	published, boards := ownership.NewPublished(driver, current), map[string]*board{}
 	of := func(pool, name string) *board {
-		if parsed, err := devicemodel.Parse(name); err == nil {
-			name = parsed.Whole().String()
-		}
+		name = gpuOf(name)
 		if boards[name] == nil {
 			boards[name] = &board{name: name, published: published, pool: pool}
 		}
@@ -107,6 +114,14 @@ func boardsOf(driver string, in *simulate.Input) []*board {
 	return slices.SortedFunc(maps.Values(boards), func(a, b *board) int {
 		return cmp.Or(cmp.Compare(a.attribute(address), b.attribute(address)), cmp.Compare(a.name, b.name))
 	})
+}
+
+// gpuOf is the name of the GPU that a device is, or is a partition of.
+func gpuOf(device string) string {
+	if parsed, err := devicemodel.Parse(device); err == nil {
+		return parsed.Whole().String()
+	}
+	return device
 }
 
 // attribute returns an attribute that all devices of a GPU have in common.
@@ -220,6 +235,7 @@ func (b *board) judge(g *GPU, driver string, closed bool) {
 		open = open || !slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Effect != resourceapi.DeviceTaintEffectNone })
 		for _, t := range d.Taints {
 			g.Taints = append(g.Taints, (&corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)}).ToString())
+			g.Emptying = g.Emptying || t.Key == cordon.TaintKey(driver)
 			if action := health.Action(t.Value); t.Key == driver+"/"+devicemodel.TaintHealth && health.Worse(worst, action) != worst {
 				worst, g.Health = action, &Health{State: action.State(), Action: t.Value}
 				if t.TimeAdded != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // Limits of the answer to a what-if.
@@ -16,6 +17,7 @@ const (
 	// maxReasonBytes is for the reasons of all pods together. Later pods have none.
 	maxReasonBytes = 1 << 20
 	maxWarnings    = 20
+	maxAnswers     = 200
 	// MaxTextBytes is the length of a warning or an error.
 	MaxTextBytes   = 2000
 	maxAnswerBytes = 16 << 20
@@ -132,9 +134,34 @@ func (all Namespaces) hideIn(candidates []simulate.Candidate, sees Viewer) []sim
 	return candidates
 }
 
-// Why is like [WhyOf], for everybody who may see the pod: it names no object of another namespace.
+// Why is like [WhyOf] with the answer's text, for everybody who may see the pod: it names no object of
+// another namespace.
 func (all Namespaces) Why(e *simulate.Explanation) *Why {
-	own, sees := *e, func(namespace string) bool { return namespace == e.Namespace }
+	return all.whyFor(e, why.Of(e, nil), func(namespace string) bool { return namespace == e.Namespace })
+}
+
+func (all Namespaces) whyFor(e *simulate.Explanation, answer *why.Answer, sees Viewer) *Why {
+	own := *e
 	own.Reason, own.Nodes, own.InstanceTypes = all.hide(e.Reason, sees), all.hideIn(e.Nodes, sees), all.hideIn(e.InstanceTypes, sees)
-	return WhyOf(&own)
+	w := WhyOf(&own)
+	w.Text = new(all.textFor(answer, sees))
+	return w
+}
+
+// textFor makes sentences only of what a viewer may know. The pods that the search has found are hidden
+// by their fields. Only where an answer quotes the planner must names be looked for.
+func (all Namespaces) textFor(answer *why.Answer, sees Viewer) why.Text {
+	own := answer.For(sees)
+	own.Problem = all.hide(own.Problem, sees)
+	for _, places := range []*why.Places{&own.Nodes, &own.InstanceTypes} {
+		places.Groups = slices.Clone(places.Groups)
+		for i := range places.Groups {
+			places.Groups[i].Detail = all.hide(places.Groups[i].Detail, sees)
+		}
+	}
+	text := own.Text()
+	for i := range text.Obstacles {
+		text.Obstacles[i].Nodes = nil // They are not sent, and the text is kept.
+	}
+	return text
 }

@@ -1,6 +1,6 @@
 // Package gpumap is the map of a cluster's GPUs, which the page, its API and "apportion top" all
 // show. It is pure, and has no opinion of its own: holders and fractions come from package
-// ownership, reasons and plans from package simulate.
+// ownership, plans from package simulate, and reasons from package why.
 //
 // Positions and amounts are fractions of a GPU's memory, or of its replicas where it has them, from
 // 0 to 1. Values are shared between maps and must not be changed.
@@ -10,13 +10,21 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // Map is a snapshot of a cluster.
 type Map struct {
 	// StaleSince is when watching the cluster started to fail.
 	StaleSince time.Time `json:"staleSince,omitzero"`
-	Warnings   []string  `json:"warnings"`
+	// Changed is when the last change of the cluster's objects was seen. An [Advice] is current for as
+	// long as this is what it was when the advice was asked for.
+	Changed time.Time `json:"changed,omitzero"`
+	// ReasonsFrom is set while the cluster has changes that the reasons of Pending may not cover. It is
+	// the time of the first.
+	ReasonsFrom time.Time `json:"reasonsFrom,omitzero"`
+	Warnings    []string  `json:"warnings"`
 	// Nodes are those with GPUs or with a problem, by name.
 	Nodes []*Node `json:"nodes,omitzero"`
 	// Pending are the pods that wait for devices, the oldest first.
@@ -41,8 +49,18 @@ type Node struct {
 	Migration string `json:"migration,omitempty"`
 	// Closed says why it takes no pods: "cordoned", "not ready" or "gone".
 	Closed string `json:"closed,omitempty"`
+	// Reserved is set while preemption keeps other pods off the node.
+	Reserved *Reservation `json:"reserved,omitempty"`
 	// GPUs are in the order of their PCI addresses.
 	GPUs []GPU `json:"gpus"`
+}
+
+// Reservation says for whom a node is reserved, and until when at the latest. It is empty if the node
+// has only the taint.
+type Reservation struct {
+	// Pods are those that the viewer may see.
+	Pods  []PodName `json:"pods,omitempty"`
+	Until time.Time `json:"until,omitzero"`
 }
 
 // State describes a GPU in one word.
@@ -67,6 +85,8 @@ type GPU struct {
 	State       State  `json:"state"`
 	Parts
 	Health *Health `json:"health,omitempty"`
+	// Emptying says that it takes no new claims for some minutes, as "apportion defrag" moves its pods.
+	Emptying bool `json:"emptying,omitempty"`
 	// Taints are the taints on any of its devices, as "key=value:effect".
 	Taints []string `json:"taints,omitempty"`
 	// Holds are in the order of their positions.
@@ -143,10 +163,13 @@ type Pending struct {
 	Why *Why `json:"why,omitempty"`
 }
 
-// Why is what "apportion explain" says, with a line for each reason.
+// Why is what "apportion explain" says.
 type Why struct {
 	// Pod is the one that was explained, which may be another replica.
-	Pod           string   `json:"pod"`
+	Pod string `json:"pod"`
+	// Text is the answer in the user's words. Outside an [Advice], no search for room went into it.
+	Text *why.Text `json:"text,omitempty"`
+	// Summary, Nodes and InstanceTypes are the details in the planner's words, a line for each reason.
 	Summary       string   `json:"summary"`
 	Nodes         []string `json:"nodes,omitempty"`
 	InstanceTypes []string `json:"instanceTypes,omitempty"`

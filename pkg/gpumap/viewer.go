@@ -20,6 +20,9 @@ func (m Map) For(sees Viewer) Map {
 	for i := range m.Nodes {
 		n := *m.Nodes[i]
 		n.Problem, n.GPUs = "", slices.Clone(n.GPUs) // A problem may name pods.
+		if r := n.Reserved; r != nil {
+			n.Reserved = &Reservation{Until: r.Until, Pods: slices.DeleteFunc(slices.Clone(r.Pods), func(pod PodName) bool { return !sees(pod.Namespace) })}
+		}
 		for j := range n.GPUs {
 			n.GPUs[j].Holds = holdsFor(sees, n.GPUs[j].Holds)
 		}

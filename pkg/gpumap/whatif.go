@@ -11,6 +11,7 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/report"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 // WhyOf formats an explanation as lines.
@@ -26,8 +27,28 @@ type WhatIf struct {
 	Warnings []string       `json:"warnings,omitempty"`
 	// Taken is what pods would get on existing GPUs, by "node/gpu".
 	Taken map[string][]Hold `json:"taken"`
-	// Reasons has lines for each pod without a place, by "namespace/name".
+	// Answers say in the user's words why pods have no place, once for those that are alike.
+	Answers []Answer `json:"answers,omitempty"`
+	// Reasons has the details for each pod without a place, by "namespace/name".
 	Reasons map[string][]string `json:"reasons"`
+}
+
+// Answer is what "apportion simulate" says of a pod without a place.
+type Answer struct {
+	PodName
+	// Alike is how many other pods it applies to.
+	Alike int      `json:"alike,omitempty"`
+	Text  why.Text `json:"text"`
+}
+
+// AddAnswers adds the first answers about the pods of an input that a viewer may see.
+func (w *WhatIf) AddAnswers(in *simulate.Input, answers []*why.Answer, sees Viewer) {
+	namespaces := NamespacesOf(in)
+	for _, a := range answers {
+		if sees(a.Namespace) && len(w.Answers) < maxAnswers {
+			w.Answers = append(w.Answers, Answer{PodName{a.Namespace, a.Name}, len(a.Alike), namespaces.textFor(a, sees)})
+		}
+	}
 }
 
 // future is when planned claims are allocated: after all others.
@@ -36,28 +57,9 @@ var future = time.Date(9000, 1, 1, 0, 0, 0, 0, time.UTC)
 // WhatIfOf shows the plan of an input to a viewer. It takes ownership of the plan.
 func WhatIfOf(driver string, in *simulate.Input, plan *simulate.Plan, sees Viewer) *WhatIf {
 	w := &WhatIf{Plan: plan, Summary: report.PlanSummary(plan), Taken: map[string][]Hold{}, Reasons: map[string][]string{}}
-	// The driver's pools have the names of their nodes.
-	published, claims := map[string][]*resourceapi.ResourceSlice{}, map[string][]*resourceapi.ResourceClaim{}
-	for _, s := range in.Slices {
-		published[s.Spec.Pool.Name] = append(published[s.Spec.Pool.Name], s)
-	}
-	for _, c := range in.Claims {
-		for i := 0; c.Status.Allocation != nil && i < len(c.Status.Allocation.Devices.Results); i++ {
-			if r := c.Status.Allocation.Devices.Results[i]; r.Driver == driver {
-				claims[r.Pool] = append(claims[r.Pool], c)
-				break
-			}
-		}
-	}
+	pools := poolsOf(driver, in)
 	for _, n := range plan.Nodes {
-		for _, b := range boardsOf(driver, &simulate.Input{Slices: published[n.Name], Claims: append(claims[n.Name], plannedClaims(n.Pods)...)}) {
-			for _, h := range b.gpu().Holds {
-				if key := n.Name + "/" + b.name; h.Since.Equal(future) {
-					h.Holder = Holder{Namespace: h.Namespace, Pods: []Pod{{Name: h.Claim}}}
-					w.Taken[key] = append(w.Taken[key], holdsFor(sees, []Hold{h})...)
-				}
-			}
-		}
+		pools.addTaken(w.Taken, n.Name, n.Pods, sees)
 	}
 	if !sees("") {
 		hideOthers(plan, NamespacesOf(in), sees)

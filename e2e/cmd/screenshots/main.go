@@ -107,9 +107,6 @@ func shoot(page *browser.Page, url string) error {
 		{"light", "?theme=light", func() error {
 			return errors.Join(chromedp.Do(page, chromedp.Click(chromedp.CSS(`[title^="research/"]`))), page.Until("$('.lit')"))
 		}},
-		{"dark", "?theme=dark&panel=pending", func() error {
-			return errors.Join(chromedp.Do(page, chromedp.Click(chromedp.CSS("summary"))), page.Until("$('details[open]')"))
-		}},
 		{"what-if", "?theme=light", func() error { return page.Drop(string(manifests)) }},
 	} {
 		if err := errors.Join(page.Show(url+shot.view), shot.prepare()); err != nil {

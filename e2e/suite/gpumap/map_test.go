@@ -30,9 +30,8 @@ import (
 )
 
 const (
-	root       = "../../.."
-	types      = "--instance-types=" + root + "/demo/simulate/types.yaml"
-	axeVersion = "4.14.1"
+	root  = "../../.."
+	types = "--instance-types=" + root + "/demo/simulate/types.yaml"
 )
 
 type rig struct {
@@ -41,7 +40,7 @@ type rig struct {
 	client  kubernetes.Interface
 	server  browser.Map
 	page    *browser.Page
-	axe     string
+	axe     browser.Axe
 }
 
 func (r rig) must(err error) {
@@ -92,24 +91,19 @@ func (r rig) press(keys string)     { r.Helper(); r.must(chromedp.Do(r.page, chr
 // accessible has axe-core look at the page as it is, in both themes.
 func (r rig) accessible() {
 	r.Helper()
-	eval[bool](r, r.axe+";true")
-	for _, theme := range []string{"dark", "light"} {
-		eval[bool](r, "document.documentElement.style.colorScheme = '"+theme+"'; true")
-		for _, violation := range eval[[]string](r, `axe.run().then(all => all.violations.map(v => v.id + ': ' + v.nodes[0].html + v.nodes[0].failureSummary))`) {
-			r.Error(theme, violation)
-		}
+	violations, err := r.axe.Violations(r.page)
+	r.must(err)
+	for _, violation := range violations {
+		r.Error(violation)
 	}
 }
 
 func newRig(t *testing.T) (r rig) {
 	r.T = t
 	ctx, dir := context.WithoutCancel(t.Context()), t.TempDir()
-	if output, err := exec.Command("npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "axe-core@"+axeVersion).CombinedOutput(); err != nil {
-		t.Fatalf("fetch axe-core: %v: %s", err, output)
-	}
-	axe, err := os.ReadFile(dir + "/node_modules/axe-core/axe.min.js")
+	var err error
+	r.axe, err = browser.FetchAxe(ctx, dir)
 	r.must(err)
-	r.axe = string(axe)
 	r.cluster, err = cluster.Up(ctx, cluster.Options{Dir: "/var/lib/apportion-e2e-map", Nodes: cluster.DemoNodes, Log: os.Stderr})
 	r.must(err)
 	t.Cleanup(func() { r.must(r.cluster.Down(ctx)) })

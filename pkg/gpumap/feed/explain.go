@@ -55,6 +55,7 @@ func (f *Feed) keepExplaining(ctx context.Context) {
 func (f *Feed) explainAll(ctx context.Context) error {
 	ctx, stop := withinMemory(ctx)
 	defer stop()
+	f.change(func() { f.unread = time.Time{} })
 	unplaced, err := f.cache.Objects(live.Unplaced, live.Common)
 	if err != nil {
 		return err
@@ -69,7 +70,7 @@ func (f *Feed) explainAll(ctx context.Context) error {
 		why[key] = f.why[key] // Only this goroutine writes it.
 	}
 	for some := range slices.Chunk(pods, podsAtOnce) {
-		all, err := f.explain(ctx, some)
+		all, err := f.explain(ctx, some, namespaces)
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
@@ -78,20 +79,26 @@ func (f *Feed) explainAll(ctx context.Context) error {
 		}
 		f.change(func() { f.why = maps.Clone(why) })
 	}
+	f.change(func() { f.unexplained = f.unread })
 	return nil
 }
 
 // explain asks about a few nodes at a time if no answer depends on other nodes, so that the whole
-// cluster need not be decoded at once.
-func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod) ([]*simulate.Explanation, error) {
+// cluster need not be decoded at once. It adds the namespaces that it comes across.
+func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod, namespaces gpumap.Namespaces) ([]*simulate.Explanation, error) {
 	base, err := f.cache.Objects(live.Unplaced, live.Rules, live.Common)
 	if err != nil {
 		return nil, err
 	}
 	base.Pods, base.InstanceTypes = pods, f.options.InstanceTypes
-	nodes, options := f.allNodes(), simulate.Options{KeepTerminating: true, Now: time.Now(), PodTimeLimit: podTimeLimit}
+	nodes, options := f.allNodes(), simulate.Options{KeepTerminating: true, Now: time.Now(), PodTimeLimit: podTimeLimit, Diagnose: true}
 	names, step := slices.SortedFunc(maps.Keys(nodes), natural.Compare), nodesAtOnce
 	if f.dependsOnAllNodes(&base.Input) || slices.ContainsFunc(names, func(name string) bool { return nodes[name].repels }) {
+		release, err := f.reserveWhole(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
 		step = max(1, len(names))
 	}
 	if len(names) == 0 {
@@ -103,6 +110,7 @@ func (f *Feed) explain(ctx context.Context, pods []*corev1.Pod) ([]*simulate.Exp
 		if err != nil {
 			return nil, err
 		}
+		maps.Copy(namespaces, gpumap.NamespacesOf(&o.Input))
 		in := base.Input
 		in.Nodes, in.CSINodes = o.Nodes, o.CSINodes
 		in.Slices, in.Claims, in.Pods = slices.Concat(in.Slices, o.Slices), slices.Concat(in.Claims, o.Claims), slices.Concat(in.Pods, o.Pods)
@@ -129,6 +137,7 @@ func join(all, more []*simulate.Explanation) []*simulate.Explanation {
 			more[i] = e
 		} else if more[i].Reason == "" {
 			more[i].Nodes, more[i].InstanceTypes = append(e.Nodes, more[i].Nodes...), e.InstanceTypes
+			more[i].Diagnosis = e.Diagnosis.Join(more[i].Diagnosis)
 		}
 	}
 	return more

@@ -3,6 +3,7 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -57,6 +58,10 @@ type Feed struct {
 	makePlan func(context.Context, *simulate.Input, simulate.Options) (*simulate.Plan, error)
 	// toMap and toExplain wake the goroutines that map and explain.
 	toMap, toExplain chan struct{}
+	// whole has an element while an explanation has the whole cluster decoded.
+	whole chan struct{}
+	// changed is when update last found a change. It belongs to update.
+	changed time.Time
 	// unplaced has the taint rules, and the pods without a node that want devices. It belongs to update.
 	unplaced *live.Objects
 
@@ -68,6 +73,9 @@ type Feed struct {
 	warnings  map[string]string
 	current   *gpumap.Map
 	successor chan struct{}
+	// unexplained is the time of the first change that why may not cover, and unread that of the first
+	// since the explainer last began. Each is zero if there is none.
+	unexplained, unread time.Time
 }
 
 // mapped is what is kept for every node.
@@ -85,6 +93,7 @@ func Run(ctx context.Context, o Options, use func(context.Context, *Feed) error)
 	f := &Feed{
 		options: o, makePlan: simulate.Make, toMap: make(chan struct{}, 1), toExplain: make(chan struct{}, 1), successor: make(chan struct{}), current: &gpumap.Map{},
 		unplaced: &live.Objects{}, dirty: map[string]bool{live.Unplaced: true}, nodes: map[string]*mapped{}, warnings: map[string]string{}, usage: map[string]gpumap.Usage{},
+		whole: make(chan struct{}, 1),
 	}
 	if f.cache, err = live.NewCache(ctx, o.Client, f.touch); err != nil {
 		return err
@@ -200,6 +209,7 @@ func (f *Feed) update() error {
 	f.dirty = map[string]bool{}
 	f.mutex.Unlock()
 	if len(dirty) > 0 {
+		f.changed = time.Now().UTC()
 		defer wake(f.toExplain)
 	}
 	if dirty[live.Rules] {
@@ -267,7 +277,7 @@ func (f *Feed) mapNode(nodes map[string]*mapped, name string) error {
 }
 
 func (f *Feed) publish(nodes map[string]*mapped) {
-	m := &gpumap.Map{StaleSince: f.cache.StaleSince(), Nodes: []*gpumap.Node{}, Pending: []gpumap.Pending{}}
+	m := &gpumap.Map{StaleSince: f.cache.StaleSince(), Changed: f.changed, Nodes: []*gpumap.Node{}, Pending: []gpumap.Pending{}}
 	for _, n := range nodes {
 		if n.node != nil {
 			m.Nodes = append(m.Nodes, n.node)
@@ -278,6 +288,12 @@ func (f *Feed) publish(nodes map[string]*mapped) {
 	defer f.mutex.Unlock()
 	for _, pod := range f.unplaced.Pods {
 		m.Pending = append(m.Pending, gpumap.Pending{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Since: pod.CreationTimestamp.UTC(), Why: f.why[replicaKey(pod)]})
+	}
+	if !f.changed.Equal(f.current.Changed) {
+		f.unexplained, f.unread = cmp.Or(f.unexplained, f.changed), cmp.Or(f.unread, f.changed)
+	}
+	if len(m.Pending) > 0 && len(f.options.InstanceTypes) > 0 {
+		m.ReasonsFrom = f.unexplained
 	}
 	m.Warnings = slices.AppendSeq(append([]string{}, f.unplaced.Warnings...), maps.Values(f.warnings))
 	slices.Sort(m.Warnings)

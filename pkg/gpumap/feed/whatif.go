@@ -19,9 +19,10 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
-// ErrForbidden is for manifests that a viewer may not ask about.
+// ErrForbidden is for manifests and pods that a viewer may not ask about.
 var ErrForbidden = errors.New("you may not list pods there")
 
 // Question is a change that somebody is considering.
@@ -40,6 +41,8 @@ const (
 	podTimeLimit = 3 * time.Second
 	// maxCandidates is how many reasons a what-if keeps for one pod.
 	maxCandidates = 30
+	// whatIfSearchTime is for each search for room in a what-if, which makes up to twenty.
+	whatIfSearchTime = 750 * time.Millisecond
 )
 
 // WhatIf answers as "apportion simulate --cluster" does. It decodes the whole cluster, so callers
@@ -73,7 +76,7 @@ func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	if err := cmp.Or(err, o.Validate()); err != nil {
 		return nil, err
 	}
-	plan, err := f.makePlan(ctx, &o.Input, simulate.Options{Now: time.Now(), Drain: drain, PodTimeLimit: podTimeLimit, MaxCandidates: maxCandidates})
+	plan, answers, err := f.plan(ctx, o, drain, sees)
 	if err != nil && !sees("") {
 		klog.FromContext(ctx).Info("A what-if failed, and its viewer was not told why", "err", gpumap.Shortened(err.Error()))
 		return nil, errPlan
@@ -83,11 +86,27 @@ func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	}
 	plan.Unplanned = files.Unplanned
 	answer := gpumap.WhatIfOf(f.options.Driver, &o.Input, plan, sees)
+	answer.AddAnswers(&o.Input, answers, sees)
 	answer.Warn(append(files.Warnings(), plan.Warnings...))
 	if err := gpumap.CheckSize(plan); err != nil {
 		return nil, err
 	}
 	return answer, nil
+}
+
+// plan searches for room only for a viewer who sees all pods. Others could try one priority after
+// another in their manifests, and so learn those of other tenants' pods.
+func (f *Feed) plan(ctx context.Context, o *live.Objects, drain []string, sees gpumap.Viewer) (*simulate.Plan, []*why.Answer, error) {
+	options := simulate.Options{Now: time.Now(), Drain: drain, PodTimeLimit: podTimeLimit, MaxCandidates: maxCandidates, Diagnose: true}
+	plan, err := f.makePlan(ctx, &o.Input, options)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !sees("") {
+		return plan, why.OfPlan(plan), nil
+	}
+	answers, err := why.ExplainPlan(ctx, &o.Input, whyOptions(o, options, whatIfSearchTime), plan)
+	return plan, answers, err
 }
 
 // load reads the manifests, which may be empty, and checks that the viewer may ask about them.

@@ -3,6 +3,7 @@ import {createHash} from 'node:crypto';
 import {readFileSync} from 'node:fs';
 import test from 'node:test';
 import * as logic from './web/logic.mjs';
+import * as room from './web/room.mjs';
 
 const hold = {namespace: 'team', claim: 'c', pods: [{name: 'serve-1', workload: 'Deployment/serve'}]};
 const nodes = [
@@ -79,4 +80,50 @@ test('the libraries are as they were fetched', () => {
 test('the free filter finds a GPU that is only partly taken', () => {
   const found = free => logic.matches({state: 'free'}, {}, {state: 'shared', free}, {});
   assert.deepEqual([found(0.5), found(0)], [true, false]);
+});
+
+const waiting = (name, like = name, namespace = 'a') => ({namespace, name, uid: name, why: {pod: like}});
+const pending = [waiting('x'), waiting('r1'), waiting('r2', 'r1'), waiting('r3', 'r1', 'b'), {namespace: 'a', name: 'new', uid: 'new'}];
+
+test('replicas share a card, and the selected pod is always shown', () => {
+  for (const [search, want] of Object.entries({
+    '': 'x r1+r2 r3 new', 'pod=a/r2': 'x r2+r1 r3 new', 'q=r2': 'r2', 'namespace=b&pod=a/x': 'x r3', 'pod=a/new': 'new x r1+r2 r3', 'pod=a/gone': 'x r1+r2 r3 new',
+  })) {
+    const cards = room.cardsOf(logic.parseView(search), pending, 3);
+    assert.equal(cards.map(({pod, replicas}) => [pod, ...replicas].map(pod => pod.name).join('+')).join(' '), want, search);
+  }
+});
+
+test('room is searched for the selected pod, and in a small cluster for the first ones', () => {
+  const names = (search, size) => room.wanted(logic.parseView(search), {pending, nodes: {size}}).map(pod => pod.name).join(' ');
+  assert.equal(names('', 2), '');
+  assert.equal(names('pod=a/r2', 2), 'r2');
+  assert.equal(names('panel=pending&pod=a/r2', 100), 'r2 x r3 new');
+  assert.equal(names('panel=pending&pod=a/r2', 101), 'r2');
+  assert.equal(names('panel=pending', 101), '');
+});
+
+test('a search is repeated only after a change, and after four times as long as it took', () => {
+  const searches = new Map([['x', {changed: 'then', asked: 0, answered: 5000}]]);
+  const next = (count, changed, now) => room.nextSearch(pending.slice(0, count), searches, {changed}, now)?.name;
+  assert.deepEqual([next(1, 'then', 1e9), next(1, 'now', 24999), next(1, 'now', 25000), next(2, 'now', 1e9)], [undefined, undefined, 'x', 'r1']);
+});
+
+test('a way is marked only while the map has its holds', () => {
+  const share = {...hold, kind: 'share', start: 0.25, size: 0.25};
+  const mapWith = (...holds) => logic.applyChange(null, {nodes: [{name: 'n', gpus: [{name: 'g', holds}]}, {name: 'to', gpus: []}]});
+  const evict = {kind: 'evict', node: 'n', pods: [{namespace: 'team', name: 'serve-1'}], freed: {'n/g': [share]}};
+  const move = {...evict, kind: 'move', pods: [{...evict.pods[0], to: 'to'}, {to: 'gone'}]};
+  const marked = (way, map) => room.wayOf({way}, {ways: [move, evict]}, map)?.kind;
+  assert.deepEqual(['', 'evict', 'unknown'].map(way => marked(way, mapWith({...share, start: 0}, share))), ['move', 'evict', 'move']);
+  for (const changed of [mapWith(), mapWith({...share, claim: 'other'}), mapWith({...share, start: 0}), map]) assert.equal(marked('', changed), undefined);
+  assert.deepEqual(room.nodesOf(move, mapWith()).map(node => node.name), ['n', 'to']);
+  assert.deepEqual([room.fateOf(evict, share), room.fateOf(move, share), room.fateOf(move, {})], ['would be evicted', 'would move to to', 'would move to gone']);
+  assert.equal(room.wayWords(move), 'on n, by moving 2 pods');
+});
+
+test('words for pending pods', () => {
+  assert.deepEqual([{}, {pods: pending.slice(0, 1)}, {pods: pending}].map(room.reservedWords), ['reserved for a pending pod', 'reserved for a/x', 'reserved for a/x and 4 more']);
+  assert.deepEqual(['run `a b`.', 'a ` b'].map(room.pieces), [['run ', 'a b', '.'], ['a ` b']]);
+  assert.equal(logic.applyChange({reasonsFrom: 'then'}, {nodes: []}).reasonsFrom, undefined);
 });

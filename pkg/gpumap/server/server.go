@@ -57,8 +57,8 @@ type server struct {
 	// questions and planning limit what-ifs: in rate, and to one at a time.
 	questions *rate.Limiter
 	planning  sync.Mutex
-	// streams and answers count the event streams and the what-ifs that are being answered.
-	streams, answers atomic.Int32
+	// These count the event streams, and the what-ifs and requests for advice that are being answered.
+	streams, answers, advice atomic.Int32
 }
 
 // Handler answers requests for loopback names and for the given hosts. It refuses all others, which
@@ -75,6 +75,9 @@ func Handler(source Source, access Access, hosts []string) http.Handler {
 	mux.Handle("GET /api/v1/map", s.api(s.getMap))
 	mux.Handle("GET /api/v1/events", s.api(s.getEvents))
 	mux.Handle("POST /api/v1/what-if", s.api(s.postWhatIf))
+	if adviser, advises := source.(Adviser); advises {
+		mux.Handle("GET /api/v1/pending/{namespace}/{name}", s.api(s.getAdvice(adviser)))
+	}
 	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{

@@ -46,12 +46,14 @@ func refuse(w http.ResponseWriter, err error) {
 	switch {
 	case tooLarge:
 		text, code = "the manifests are larger than 1 MiB", http.StatusRequestEntityTooLarge
-	case errors.Is(err, errBusy):
+	case errors.Is(err, errBusy), errors.Is(err, errManySearches):
 		w.Header().Set("Retry-After", "1")
 		code = http.StatusTooManyRequests
 	case errors.Is(err, feed.ErrForbidden):
 		code = http.StatusForbidden
-	case errors.Is(err, feed.ErrMemory), errors.Is(err, gpumap.ErrTooLarge):
+	case errors.Is(err, feed.ErrNotPending):
+		code = http.StatusNotFound
+	case errors.Is(err, errSlowSearch), errors.Is(err, feed.ErrMemory), errors.Is(err, gpumap.ErrTooLarge):
 		code = http.StatusServiceUnavailable
 	case errors.Is(err, context.DeadlineExceeded):
 		text, code = "the plan takes too long: use apportion simulate --cluster", http.StatusServiceUnavailable

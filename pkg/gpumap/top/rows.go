@@ -42,10 +42,7 @@ func (v View) rows(m *gpumap.Map) []row {
 			if v.Namespace != "" && !slices.ContainsFunc(g.Holds, func(h gpumap.Hold) bool { return h.Namespace == v.Namespace }) {
 				continue
 			}
-			usage, state, util, memory := m.Usage[g.UUID], string(g.State), "-", "-"
-			if g.Health != nil {
-				state += " (" + g.Health.State + ")"
-			}
+			usage, util, memory := m.Usage[g.UUID], "-", "-"
 			if usage.Utilization != nil {
 				util = percent(*usage.Utilization)
 			}
@@ -56,7 +53,7 @@ func (v View) rows(m *gpumap.Map) []row {
 			default:
 				memory = fmt.Sprintf("%.1f/%.0fGi", *usage.MemoryBytes/(1<<30), float64(g.MemoryBytes)/(1<<30))
 			}
-			cells := []string{n.Name, g.Name, strings.TrimPrefix(g.Product, "NVIDIA "), state, layout(g), percent(g.Used), util, memory, holders(g)}
+			cells := []string{n.Name, g.Name, strings.TrimPrefix(g.Product, "NVIDIA "), state(n, g), layout(g), percent(g.Used), util, memory, holders(g)}
 			line := strings.ToLower(strings.Join(cells, " "))
 			if slices.ContainsFunc(strings.Fields(strings.ToLower(v.Filter)), func(word string) bool { return !strings.Contains(line, word) }) {
 				continue
@@ -70,6 +67,23 @@ func (v View) rows(m *gpumap.Map) []row {
 	}
 	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(b.rank, a.rank) })
 	return rows
+}
+
+func state(n *gpumap.Node, g gpumap.GPU) string {
+	var notes []string
+	if g.Health != nil {
+		notes = append(notes, g.Health.State)
+	}
+	if g.Emptying {
+		notes = append(notes, "being emptied")
+	}
+	if n.Reserved != nil {
+		notes = append(notes, "reserved")
+	}
+	if len(notes) == 0 {
+		return string(g.State)
+	}
+	return string(g.State) + " (" + strings.Join(notes, ", ") + ")"
 }
 
 func percent(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) }
@@ -109,13 +123,22 @@ func holders(g gpumap.GPU) string {
 	return strings.Join(all, ", ")
 }
 
-// summary has the totals in its first line, and then what is wrong with the data.
+// summary has the totals in its first line, and then reservations and what is wrong with the data.
 func summary(m *gpumap.Map) []string {
 	t := m.Totals
 	lines := []string{fmt.Sprintf("GPUs %d: used %.1f, free %.1f, fragmented %.1f, blocked %.1f, broken %.0f; pending pods %d",
 		t.GPUs, t.Used, t.Free, t.Fragmented, t.Blocked, t.Broken, t.Pending)}
 	if !m.StaleSince.IsZero() {
 		lines = append(lines, "STALE: the cluster has not answered since "+m.StaleSince.Format("15:04:05"))
+	}
+	var reserved []string
+	for _, n := range m.Nodes {
+		if r := n.Reserved; r != nil && len(r.Pods) > 0 {
+			reserved = append(reserved, n.Name+" for "+r.Pods[0].Namespace+"/"+r.Pods[0].Name)
+		}
+	}
+	if len(reserved) > 0 {
+		lines = append(lines, display.Line("Reserved by preemption: "+display.Some(reserved, 3)))
 	}
 	for _, warning := range m.Warnings {
 		lines = append(lines, display.Line(warning))

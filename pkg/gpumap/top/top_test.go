@@ -59,3 +59,16 @@ func TestANamespaceSelectsTheGPUsThatItHolds(t *testing.T) {
 		t.Errorf("namespace b has %v", rows)
 	}
 }
+
+func TestAReservedNodeAndAGPUThatIsBeingEmptied(t *testing.T) {
+	var out strings.Builder
+	err := Print(&out, &gpumap.Map{Nodes: []*gpumap.Node{
+		{Name: "a", Reserved: &gpumap.Reservation{Pods: []gpumap.PodName{{Namespace: "team", Name: "urgent"}}}, GPUs: []gpumap.GPU{{State: gpumap.Free}}},
+		{Name: "b", GPUs: []gpumap.GPU{{State: gpumap.Blocked, Emptying: true}}},
+	}}, View{})
+	for _, want := range []string{"\nReserved by preemption: a for team/urgent\n", " free (reserved) ", " blocked (being emptied) "} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing (%v):\n%s", want, err, &out)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
@@ -222,7 +223,11 @@ func (s *podState) claimsOn(allocatable corev1.ResourceList, index *podclaims.In
 // untolerated names a taint that keeps the pod off a node, empty if there is none.
 func (s *podState) untolerated(taints []corev1.Taint) string {
 	if taint := topology.Untolerated(s.pod, taints); taint != nil {
-		return fmt.Sprintf("taint %s is not tolerated", taint.ToString())
+		shown := *taint
+		if shown.Key == reservation.TaintKey {
+			shown.Value = "" // It is the UID of a pod, which may be another tenant's.
+		}
+		return fmt.Sprintf("taint %s is not tolerated", shown.ToString())
 	}
 	return ""
 }

@@ -1,8 +1,8 @@
 // The frame of the page: header, banners and keys.
 import {html, nothing, render} from './third_party/lit-html.js';
 import {age, amount, neighbour} from './logic.mjs';
-import {go, signIn, start, state} from './state.mjs';
-import {legend, nodes, observePages} from './nodes.mjs';
+import {go, keepSearching, signIn, start, state} from './state.mjs';
+import {legend, nodes, observePages, revealSelection} from './nodes.mjs';
 import {panels, takeFiles} from './panels.mjs';
 
 function choice(label, field, values, names = new Map([['', 'all']])) {
@@ -63,6 +63,7 @@ let frame = 0;
 
 function draw() {
   frame = 0;
+  keepSearching();
   document.documentElement.dataset.theme = state.view.theme;
   render(html`<header><h1><img src="icon.svg" alt="">Apportion</h1>${state.map && !state.needsToken ? filters() : nothing}</header>${body()}`, document.body);
   // A select takes its value only once its options are there.
@@ -70,6 +71,13 @@ function draw() {
     if (select.value !== state.view[select.name]) select.value = state.view[select.name];
   }
   observePages();
+  revealSelection();
+}
+
+function focusPending() {
+  go({panel: 'pending'});
+  draw();
+  (document.querySelector('.pod[aria-pressed=true]') ?? document.querySelector('.pod'))?.focus();
 }
 
 function onKey(event) {
@@ -79,12 +87,14 @@ function onKey(event) {
     if (key === 'Escape') target.blur();
     return;
   }
-  const tiles = [...document.querySelectorAll('button.gpu')];
+  const tiles = [...document.querySelectorAll('button.gpu')], pods = [...document.querySelectorAll('button.pod')];
   if (key === '/') document.querySelector('[name=q]')?.focus();
-  else if (key === 'g') (document.querySelector('.gpu[aria-pressed=true]') ?? tiles[0])?.focus();
-  else if (key === 'Escape') go({node: '', gpu: '', lit: ''});
+  else if (key === 'g') (document.querySelector('.gpu[aria-pressed=true]') ?? document.querySelector('.gpu.gets') ?? tiles[0])?.focus();
+  else if (key === 'p') focusPending();
+  else if (key === 'Escape') go({node: '', gpu: '', lit: '', pod: '', way: ''});
   else if (panels[key - 1]) go({panel: panels[key - 1].id});
   else if (key.startsWith('Arrow') && tiles.includes(target)) tiles[neighbour(tiles.map(tile => tile.getBoundingClientRect()), tiles.indexOf(target), key)]?.focus();
+  else if (['ArrowUp', 'ArrowDown'].includes(key) && pods.includes(target)) pods[pods.indexOf(target) + (key === 'ArrowUp' ? -1 : 1)]?.focus();
   else return;
   event.preventDefault();
 }

@@ -1,7 +1,7 @@
 // What the page works out without a browser: views, filters, layout, colours and words.
 
 // A view is all that the URL says. These are its fields with their defaults.
-const defaults = {namespace: '', product: '', state: '', q: '', group: 'pool', panel: 'totals', node: '', gpu: '', lit: '', theme: ''};
+const defaults = {namespace: '', product: '', state: '', q: '', group: 'pool', panel: 'totals', node: '', gpu: '', lit: '', pod: '', way: '', theme: ''};
 
 export function parseView(search) {
   const query = new URLSearchParams(search);
@@ -17,7 +17,7 @@ export function applyChange(map, {nodes: changed, removed = [], ...rest}) {
   const nodes = new Map(map?.nodes);
   removed.forEach(name => nodes.delete(name));
   changed.forEach(node => nodes.set(node.name, node));
-  return {...map, staleSince: undefined, ...rest, nodes};
+  return {...map, staleSince: undefined, reasonsFrom: undefined, ...rest, nodes};
 }
 
 // eventReader returns a function that takes pieces of a stream and calls back with whole events.
@@ -61,11 +61,11 @@ export function keysOf({namespace, claim, pods = []}) {
 const {compare} = new Intl.Collator('en', {numeric: true});
 
 // arrange gives the groups of nodes with a GPU that passes, cut into pages that are drawn only
-// when they are near the window.
-export function arrange(view, map, pageSize) {
+// when they are near the window. It leaves out the nodes that are drawn elsewhere.
+export function arrange(view, map, pageSize, elsewhere = []) {
   const groups = new Map();
   for (const node of [...map.nodes.values()].sort((a, b) => compare(a.name, b.name))) {
-    if (!(node.gpus.length ? node.gpus : [{}]).some(gpu => matches(view, node, gpu, map.usage))) continue;
+    if (elsewhere.includes(node) || !(node.gpus.length ? node.gpus : [{}]).some(gpu => matches(view, node, gpu, map.usage))) continue;
     const name = String(node[view.group] ?? '');
     if (!groups.has(name)) groups.set(name, {name, nodes: 0, pages: []});
     const group = groups.get(name);

@@ -1,7 +1,8 @@
 // Nodes and their GPUs. All text goes through lit-html's bindings, which never read it as markup.
 import {html, nothing} from './third_party/lit-html.js';
-import {arrange, counted, gibibytes, holderName, holdWords, keysOf, lookOf, matches, percent, place} from './logic.mjs';
-import {changed, go, state} from './state.mjs';
+import {age, arrange, counted, gibibytes, holderName, holdWords, keysOf, lookOf, matches, percent, place} from './logic.mjs';
+import {fateOf, frees, isCurrent, nodesOf, reservedWords, wayWords} from './room.mjs';
+import {changed, go, markedWay, selectedPod, state} from './state.mjs';
 
 const pageSize = 10, rowHeight = 86;
 const near = new Set(['0']), heights = new Map();
@@ -18,20 +19,55 @@ const observer = new IntersectionObserver(entries => {
 
 export const observePages = () => document.querySelectorAll('[data-page]').forEach(page => observer.observe(page));
 
+// The nodes of a marked way come first, whatever the filters, so that they are seen together.
 export function nodes() {
-  const groups = arrange(state.view, state.map, pageSize);
-  if (!groups.length) return html`<p class="empty">${state.map.nodes.size ? 'No GPU passes the filters.' : 'No node publishes GPUs. "apportion doctor" says why.'}</p>`;
+  const way = markedWay(), first = way ? nodesOf(way, state.map) : [];
+  return html`${way ? room(way, first) : nothing}${list(arrange(state.view, state.map, pageSize, first), way)}`;
+}
+
+function room(way, all) {
+  const search = state.searches.get(selectedPod().uid);
+  return html`
+    <section class="room" aria-labelledby="room">
+      <h2 id="room">Room for ${state.view.pod} <small>${wayWords(way)}${isCurrent(search, state.map) ? nothing : `, as of ${age(search.asked, Date.now())} ago`}</small></h2>
+      <p class="legend">
+        <span><i class="sign gets"></i>the pending pod would run here</span>
+        ${way.kind === 'evict' ? html`<span><i class="sign evict"></i>would be evicted</span>` : nothing}
+        ${way.kind === 'move' ? html`<span><i class="sign move"></i>would move away</span><span><i class="swatch planned"></i>would move here</span>` : nothing}
+        <span>The map changes nothing.</span>
+      </p>
+      ${all.map(node => row(node, way))}
+    </section>`;
+}
+
+let shownCard, shownRoom;
+
+// revealSelection scrolls to a pending pod's card and to its nodes, once for each selection.
+export function revealSelection() {
+  const {pod, way} = state.view, card = document.querySelector('.card.selected'), section = document.querySelector('.room');
+  if (card && shownCard !== pod && !card.contains(document.activeElement)) card.firstElementChild.scrollIntoView({block: 'nearest'});
+  shownCard = card && pod;
+  if (!pod) shownRoom = undefined;
+  if (!section || shownRoom === `${pod} ${way}`) return;
+  shownRoom = `${pod} ${way}`;
+  const {top} = section.getBoundingClientRect();
+  if (top < parseFloat(getComputedStyle(section).scrollMarginTop) || top > innerHeight * 0.6) section.scrollIntoView();
+}
+
+function list(groups, way) {
+  if (!groups.length) return way ? nothing : html`<p class="empty">${state.map.nodes.size ? 'No GPU passes the filters.' : 'No node publishes GPUs. "apportion doctor" says why.'}</p>`;
   // One flat list, so that a page keeps its element and its key whatever the filters.
   const pages = groups.flatMap(group => group.pages.map((rows, i) => ({rows, group: i === 0 && group})));
   return pages.map(({rows, group}, i) => {
     const key = String(i), drawn = near.has(key);
     return html`
-      ${group ? html`<h2>${group.name || (groups.length > 1 ? 'Others' : 'Cluster')} <small>${counted(group.nodes, 'node')}</small></h2>` : nothing}
-      <div data-page=${key} data-rows=${rows.length} .style=${drawn ? '' : `height:${rows.length * (heights.get(key) ?? rowHeight)}px`}>${drawn ? rows.map(row) : nothing}</div>`;
+      ${group ? html`<h2>${group.name || (groups.length > 1 || way ? 'Others' : 'Cluster')} <small>${counted(group.nodes, 'node')}</small></h2>` : nothing}
+      <div data-page=${key} data-rows=${rows.length} .style=${drawn ? '' : `height:${rows.length * (heights.get(key) ?? rowHeight)}px`}>${drawn ? rows.map(node => row(node)) : nothing}</div>`;
   });
 }
 
-function row(node) {
+// way is set for the nodes that are drawn for it.
+function row(node, way) {
   const products = [...new Set(node.gpus.map(gpu => gpu.product?.replace('NVIDIA ', '')))].join(', ');
   const notes = [node.closed, node.stage && node.stage !== 'Ready' && 'stage ' + node.stage, node.migration !== 'Migrated' && node.migration,
     state.whatIf.answer?.drained.includes(node.name) && 'drained in what-if'];
@@ -42,37 +78,44 @@ function row(node) {
         <small>${products}</small>
         <small>${node.driverVersion ? 'driver ' + node.driverVersion : nothing}</small>
         <span>${notes.filter(Boolean).map(note => html`<span class="badge">${note}</span> `)}</span>
+        ${node.reserved ? html`<span class="badge info">${reservedWords(node.reserved)}</span>` : nothing}
       </div>
-      ${node.gpus.length ? html`<div class="gpus">${node.gpus.map(gpu => tile(node, gpu))}</div>` : html`<p>${node.problem}</p>`}
+      ${node.gpus.length ? html`<div class="gpus">${node.gpus.map(gpu => tile(node, gpu, way))}</div>` : html`<p>${node.problem}</p>`}
     </div>`;
 }
 
-function tile(node, gpu) {
+function tile(node, gpu, way) {
   const {view, map, whatIf} = state;
-  if (!matches(view, node, gpu, map.usage)) return html`<span class="gpu filtered"></span>`;
+  if (!way && !matches(view, node, gpu, map.usage)) return html`<span class="gpu filtered"></span>`;
   const {utilization, memoryBytes} = map.usage[gpu.uuid] ?? {};
-  const holds = (gpu.holds ?? []).filter(hold => hold.kind !== 'admin'), planned = whatIf.answer?.taken[node.name + '/' + gpu.name] ?? [];
+  const holds = (gpu.holds ?? []).filter(hold => hold.kind !== 'admin'), planned = (way ?? whatIf.answer)?.taken[node.name + '/' + gpu.name] ?? [];
+  const gets = way?.node === node.name && way.gets?.includes(gpu.name);
   const select = event => {
     const hold = holds[event.target.closest('[data-hold]')?.dataset.hold ?? 0];
     go({panel: 'details', node: node.name, gpu: gpu.name, lit: keysOf(hold ?? {})[0] ?? ''});
   };
-  const status = gpu.health?.state ?? (gpu.state === 'blocked' ? 'blocked' : utilization === undefined ? '' : percent(utilization));
+  const held = (hold, i) => {
+    const look = lookOf(hold.namespace) + (keysOf(hold).includes(view.lit) ? ' lit' : '');
+    return frees(way, node, gpu, hold) ? block(hold, `${look} leaves ${way.kind}`, i, fateOf(way, hold)) : block(hold, look, i);
+  };
+  const status = gpu.health?.state ?? (gpu.emptying ? 'being emptied' : gpu.state === 'blocked' ? 'blocked' : utilization === undefined ? '' : percent(utilization));
   return html`
-    <button class="gpu ${gpu.state}" data-uuid=${gpu.uuid} aria-pressed=${view.node === node.name && view.gpu === gpu.name} @click=${select}>
-      <span class="caption"><span>${gpu.name.replace('gpu-', '')}</span> <b>${status}</b></span>
+    <button class="gpu ${gpu.state} ${gpu.emptying ? 'emptying' : ''} ${gets ? 'gets' : ''}" data-uuid=${gpu.uuid} aria-pressed=${view.node === node.name && view.gpu === gpu.name} @click=${select}>
+      <span class="caption"><span>${gets ? html`<i class="sign gets"></i><span class="unseen">the pending pod would run on </span>` : nothing}${gpu.name.replace('gpu-', '')}</span> <b>${status}</b></span>
       <span class="memory">
         ${gpu.state === 'free' && !planned.length ? html`<span class="vacant">${gpu.memoryBytes ? gibibytes(gpu.memoryBytes) : nothing} free</span>` : nothing}
-        ${holds.map((hold, i) => block(hold, lookOf(hold.namespace) + (keysOf(hold).includes(view.lit) ? ' lit' : ''), i))}
+        ${holds.map(held)}
         ${(gpu.fragments ?? []).map(span => html`<span class="block fragment" title="free, but no profile fits" .style=${place(span)}></span>`)}
-        ${planned.map(hold => block(hold, 'planned', nothing))}
+        ${planned.map(hold => block(hold, 'planned', nothing, way && 'would move here'))}
       </span>
       ${meter('utilization', utilization)}${meter('occupied', memoryBytes / gpu.memoryBytes)}
     </button>`;
 }
 
-function block(hold, classes, index) {
-  return html`<span class="block ${classes}" data-hold=${index} .style=${place(hold)}
-    title="${hold.namespace ? hold.namespace + '/' : ''}${holderName(hold)}: ${holdWords(hold)}"><span class=${hold.size < 0.3 ? 'unseen' : ''}>${holderName(hold)}</span></span>`;
+function block(hold, classes, index, fate) {
+  const title = `${hold.namespace ? hold.namespace + '/' : ''}${holderName(hold)}: ${holdWords(hold)}${fate ? ', ' + fate : ''}`;
+  return html`<span class="block ${classes}" data-hold=${index} .style=${place(hold)} title=${title}><span class=${hold.size < 0.3 ? 'unseen' : ''}>${holderName(hold)}</span>${
+    fate ? html`<span class="unseen"> ${fate}. </span>` : nothing}</span>`;
 }
 
 const meter = (name, part) => html`<span class="meter ${name}" .style=${'width:' + percent(Math.min(1, part || 0))}></span>`;
@@ -83,4 +126,4 @@ export const legend = html`
     <span><i class="swatch planned"></i>taken in what-if</span><span><i class="meter utilization"></i>upper line: utilization</span>
     <span><i class="meter occupied"></i>lower line: memory in use</span>
   </p>
-  <p class="legend">Keys: <span><kbd>/</kbd> search</span><span><kbd>g</kbd> and arrows: GPUs</span><span><kbd>1</kbd> to <kbd>4</kbd> panels</span><span><kbd>Esc</kbd> deselect</span></p>`;
+  <p class="legend">Keys: <span><kbd>/</kbd> search</span><span><kbd>g</kbd> and arrows: GPUs</span><span><kbd>p</kbd> and arrows: pending pods</span><span><kbd>1</kbd> to <kbd>4</kbd> panels</span><span><kbd>Esc</kbd> deselect</span></p>`;

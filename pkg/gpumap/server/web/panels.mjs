@@ -1,8 +1,11 @@
 // The panels beside the nodes.
 import {html, nothing} from './third_party/lit-html.js';
-import {age, amount, contains, counted, gibibytes, holdWords, lookOf, percent, plannedWords} from './logic.mjs';
+import {age, amount, counted, gibibytes, holdWords, percent, plannedWords} from './logic.mjs';
 import {askWhatIf, clearWhatIf, go, setWhatIf, state} from './state.mjs';
 import {history} from './history.mjs';
+import {answer, folded, lines, link, some, swatch} from './parts.mjs';
+import {pending} from './pending.mjs';
+import {nameOf, reservedWords} from './room.mjs';
 
 export const panels = [
   {id: 'totals', title: 'Totals', draw: totals},
@@ -11,14 +14,8 @@ export const panels = [
   {id: 'what-if', title: 'What if', draw: whatIf},
 ];
 
-const link = (text, fields) => html`<button class="link" @click=${() => go(fields)}>${text}</button>`;
-const swatch = namespace => html`<i class="swatch ${lookOf(namespace)}"></i>`;
-const lines = (all = []) => all.length ? html`<ul>${all.map(line => html`<li>${line}</li>`)}</ul>` : nothing;
 const facts = all => html`<dl>${Object.entries(all).map(([name, value]) => value ? html`<dt>${name}</dt><dd>${value}</dd>` : nothing)}</dl>`;
 const ago = since => since && age(since, Date.now()) + ' ago';
-
-const mostItems = 200;
-const some = (all, draw) => html`${all.slice(0, mostItems).map(draw)}${all.length > mostItems ? html`<p>and ${amount(all.length - mostItems)} more</p>` : nothing}`;
 
 function table(title, sums, columns, name) {
   return html`
@@ -44,13 +41,20 @@ function details() {
     ${gpu ? gpuDetails(gpu) : nothing}
     <h2>Node ${link(node.name, {q: node.name})}</h2>
     ${facts({Pool: node.pool, Zone: node.zone, Type: node.instanceType, Driver: node.driverVersion, Stage: node.stage, Problem: node.problem, Migration: node.migration, Closed: node.closed})}
+    ${node.reserved ? reservation(node.reserved) : nothing}
     <button id="drain" @click=${() => askWhatIf({drain: node.name})}>What if it is drained?</button>`;
+}
+
+function reservation(reserved) {
+  const until = reserved.until ? `, until ${new Date(reserved.until).toLocaleTimeString()} at the latest` : '';
+  return html`<p class="note">It is ${reservedWords(reserved)}${until}. Preemption is making room here, and keeps other pods off meanwhile.</p>`;
 }
 
 function gpuDetails(gpu) {
   const {utilization, memoryBytes} = state.map.usage[gpu.uuid] ?? {};
   return html`
     <h2>${gpu.name} <small>${gpu.state}</small></h2>
+    ${gpu.emptying ? html`<p class="note">It is being emptied: it takes no new claims while <code>apportion defrag</code> moves its pods. That ends by itself.</p>` : nothing}
     ${facts({
       Product: gpu.product, UUID: gpu.uuid, Memory: gpu.memoryBytes && gibibytes(gpu.memoryBytes) + (gpu.free ? `, ${percent(gpu.free)} free for claims` : ''),
       'In use': memoryBytes !== undefined && gibibytes(memoryBytes), Utilization: utilization !== undefined && percent(utilization),
@@ -74,27 +78,12 @@ function holder(hold) {
     </div>`;
 }
 
-function pending() {
-  const {view, map} = state;
-  const pods = map.pending.filter(pod => (!view.namespace || pod.namespace === view.namespace) && contains(view.q, [pod.namespace + '/' + pod.name]));
-  const others = map.totals.pending - pods.length;
-  return html`
-    <h2>${counted(pods.length, 'pending pod')} <small>${others ? `and ${others} not shown` : nothing}</small></h2>
-    ${some(pods, ({namespace, name, since, why}) => html`
-      <div class="card">
-        <h3>${swatch(namespace)}${namespace}/${name} <small>for ${age(since, Date.now())}</small></h3>
-        <p>${why && why.pod !== name ? 'As another replica:' : nothing} ${why?.summary ?? 'Working out why…'}</p>
-        ${lines(why?.nodes)}
-        ${why?.instanceTypes ? html`<details><summary>On new nodes</summary>${lines(why.instanceTypes)}</details>` : nothing}
-      </div>`)}`;
-}
-
 export async function takeFiles(files) {
   askWhatIf({manifests: (await Promise.all([...files].map(file => file.text()))).join('\n---\n')});
 }
 
 function whatIf() {
-  const {manifests, namespace, drain, busy, answer, error} = state.whatIf;
+  const {manifests, namespace, drain, busy, answer: result, error} = state.whatIf;
   return html`
     <form @submit=${event => { event.preventDefault(); askWhatIf(); }} @input=${({target}) => setWhatIf({[target.name]: target.value})}>
       <label>Manifests: paste them, or drop files on the page
@@ -109,19 +98,23 @@ function whatIf() {
         <small>Nothing is written to the cluster.</small>
       </div>
     </form>
-    <p role="status" id="verdict" class=${error ? 'error' : ''}>${busy ? 'Planning…' : error || answer?.summary}</p>
-    ${answer ? outcome(answer) : nothing}`;
+    <p role="status" id="verdict" class=${error ? 'error' : ''}>${busy ? 'Planning…' : error || result?.summary}</p>
+    ${result ? outcome(result) : nothing}`;
 }
 
-function outcome({plan, warnings, reasons}) {
+function outcome({plan, warnings, reasons, answers = []}) {
   const devices = pod => (pod.claims ?? []).flatMap(claim => claim.devices).map(plannedWords);
   const words = kinds => [...new Set(kinds)].map(kind => `${kinds.filter(k => k === kind).length} × ${kind}`).join(', ');
   const pods = node => lines(node.pods.map(pod => pod.name ? html`${pod.namespace}/${pod.name} <small>${words(devices(pod))}</small>` : 'another pod'));
+  const unanswered = answers.reduce((left, {alike = 0}) => left - 1 - alike, plan.notPlaced.length);
   const section = (title, all, draw) => all.length ? html`<h2>${title}</h2>${some(all, item => html`<div class="card">${draw(item)}</div>`)}` : nothing;
   return html`
     ${lines(warnings)}
     ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
     ${section('New nodes', plan.nodeClaims, node => html`<h3>${node.instanceType} <small>${node.labels?.['topology.kubernetes.io/zone']} price ${node.price ?? 'unknown'}</small></h3>${pods(node)}`)}
     ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: node.name})}</h3>${pods(node)}`)}
-    ${section('Would not fit', plan.notPlaced, pod => html`<h3>${pod.namespace}/${pod.name}</h3>${lines(reasons[pod.namespace + '/' + pod.name] ?? ['as ' + pod.like])}`)}`;
+    ${section('Would not fit', answers, pod => html`
+      <h3>${nameOf(pod)} <small>${pod.alike ? `and ${counted(pod.alike, 'more pod')} like it` : nothing}</small></h3>
+      ${answer(pod.text)}${reasons[nameOf(pod)] ? folded('Each place', lines(reasons[nameOf(pod)])) : nothing}`)}
+    ${unanswered > 0 ? html`<p>and ${counted(unanswered, 'more pod')}</p>` : nothing}`;
 }

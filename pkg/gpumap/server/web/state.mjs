@@ -1,5 +1,6 @@
-// The page's state, and how it changes: by the URL, by the server's events, and by what-if.
+// The page's state, and how it changes: by the URL, by the server's events, by searches for room, and by what-if.
 import {applyChange, eventReader, formatView, parseView} from './logic.mjs';
+import {nameOf, nextSearch, wanted, wayOf} from './room.mjs';
 
 export const state = {
   view: parseView(location.search),
@@ -7,6 +8,8 @@ export const state = {
   heard: Date.now(), // when the server last said anything
   lost: false, // whether the stream has failed since
   needsToken: false,
+  searches: new Map(), // for room, by the UIDs of pending pods
+  searching: undefined, // the UID that is being asked about
   whatIf: {manifests: sessionStorage.getItem('manifests') ?? '', drain: '', namespace: '', busy: false, answer: null, error: ''},
 };
 
@@ -81,6 +84,38 @@ export function start() {
   addEventListener('popstate', readURL);
   readURL();
   follow();
+}
+
+export const selectedPod = () => state.view.pod ? state.map.pending.find(pod => nameOf(pod) === state.view.pod) : undefined;
+
+// markedWay is the way to make room for the selected pod that the map shows, if any.
+export const markedWay = () => wayOf(state.view, state.searches.get(selectedPod()?.uid)?.advice, state.map);
+
+// keepSearching asks about one pod at a time. It is called when the page is drawn, so not in a hidden tab.
+export async function keepSearching() {
+  const {view, map, searches} = state;
+  if (!map || state.needsToken) return;
+  const pods = wanted(view, map);
+  for (const [uid, search] of searches) { // Nothing would renew these.
+    if (search.changed !== map.changed && !pods.some(pod => pod.uid === uid)) searches.delete(uid);
+  }
+  const pod = !state.searching && !state.lost && nextSearch(pods, searches, map, Date.now());
+  if (!pod) return;
+  const search = {changed: map.changed, asked: Date.now()};
+  state.searching = pod.uid;
+  try {
+    search.advice = await (await request(`pending/${encodeURIComponent(pod.namespace)}/${encodeURIComponent(pod.name)}`)).json();
+  } catch (error) {
+    search.error = error.message;
+  }
+  searches.set(pod.uid, {...search, answered: Date.now()});
+  state.searching = undefined;
+  changed();
+}
+
+export function searchAgain(pod) {
+  state.searches.delete(pod.uid);
+  changed();
 }
 
 export function setWhatIf(fields) {
