@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,7 +27,7 @@ func fragmented(t *testing.T) *plantest.Cluster {
 	c.AddPod(plantest.Pod{Namespace: "team-b", Name: "batch-1", Node: "node-a", Wants: plantest.GPUs(1), Priority: -10, Age: 1})
 	c.AddPod(plantest.Pod{Namespace: "team-b", Name: "notebook", Node: "node-a", Wants: plantest.Share("10Gi"), OnGPUs: []int{5}})
 	c.AddPod(plantest.Pod{Namespace: "team-b", Name: "serve", Node: "node-a", Wants: plantest.Share("30Gi"), OnGPUs: []int{6}, Owner: plantest.NoOwner})
-	c.AddPod(plantest.Pod{Namespace: "team-b", Name: "embed", Node: "node-a", Wants: plantest.Partition("1g.10gb"), OnGPUs: []int{7}})
+	c.AddPod(plantest.Pod{Namespace: "team-b", Name: "embed", Node: "node-a", Wants: plantest.Partition("1g.10gb"), OnGPUs: []int{7}, AtSlice: new(6)})
 	c.AddPod(plantest.Pod{Namespace: "team-a", Name: "urgent", ExtendedGPUs: 1, Priority: 1000})
 	return c
 }
@@ -46,7 +47,7 @@ What would help:
   ` + "`apportion defrag --for urgent -n team-a --apply`" + `
 - Evict team-b/batch-1 (priority -10) from node-a. kube-scheduler does not preempt for devices;
   Apportion can, if an administrator turns on ` + "`preemption.enabled`" + `.
-- Ask for less. There is room for a share of up to 69Gi or a 3g.40gb partition on node-a.
+- Ask for less. There is room for a share of up to 69Gi or a 4g.40gb partition on node-a.
 - Add a node of type p5.4xlarge or p5.48xlarge.
 `
 
@@ -76,7 +77,7 @@ func TestExplainSaysWhyNoWholeGPUIsFree(t *testing.T) {
 func TestExplainFromFiles(t *testing.T) {
 	path := savedAsFile(t, fragmented(t))
 	for flag, warning := range map[string]string{"--cluster=false": "", "--recursive": "No cluster is configured, so only the files count.\n"} {
-		code, stdout, stderr := call(t, append([]string{"-f", path, flag}, explainUrgent...)...)
+		code, stdout, stderr := call(t, slices.Concat(explainUrgent, []string{"-f", path, flag})...)
 		if code != 0 || stderr != warning {
 			t.Errorf("%s: exit %d, %s", flag, code, stderr)
 		}
@@ -100,7 +101,7 @@ func TestExplainSaysThatBudgetsWereNotCounted(t *testing.T) {
 }
 
 func TestExplainAsJSONKeepsItsFields(t *testing.T) {
-	stdout, _, err := planCommand(t, fakeCluster(t, fragmented(t).Objects()...), append([]string{"-o=json"}, explainUrgent...)...)
+	stdout, _, err := planCommand(t, fakeCluster(t, fragmented(t).Objects()...), slices.Concat(explainUrgent, []string{"-o=json"})...)
 	var got struct {
 		simulate.Explanation
 		Why struct {
