@@ -39,7 +39,7 @@ It asks for one whole GPU (nvidia.com/gpu: 1).
 
 In its way:
 - node-a has 8 GPUs: 5 held whole, 2 shared, 1 partitioned.
-- 2.3 GPUs are unused in all, but only in pieces of shared or partitioned ones.
+- 2.3 GPUs are unused in all, but only in pieces of GPUs that are in use.
 - control-plane has no GPUs.
 
 What would help:

@@ -12,9 +12,11 @@ import (
 // becomes brief. All of them, for many pods in a large cluster, would be millions.
 const CandidatesOfPlan = 20_000
 
-// Diagnoses is how many pods of a plan get a diagnosis; fewer if that would take more than
-// [CandidatesOfPlan] nodes.
+// Diagnoses is how many pods of a plan get a diagnosis; fewer if that would examine more than
+// nodesOfDiagnoses nodes.
 const Diagnoses = 50
+
+const nodesOfDiagnoses = 10_000
 
 // A brief plan examines fewTargets nodes and as many node claims for a pod, and keeps fewCandidates.
 const fewTargets, fewCandidates = 2, 8
@@ -37,7 +39,7 @@ func (p *planner) whyNotPlaced(ctx context.Context) ([]NotPlaced, error) {
 				return nil
 			}
 			answered[key] = i
-			if len(answered) <= Diagnoses && (len(answered)-1)*len(p.nodes) < CandidatesOfPlan {
+			if len(answered) <= Diagnoses && (len(answered)-1)*len(p.nodes) < nodesOfDiagnoses {
 				var err error
 				if n.Diagnosis, err = p.diagnose(ctx, q); err != nil {
 					return err

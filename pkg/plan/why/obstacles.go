@@ -77,13 +77,13 @@ func (a *Answer) typeObstacles(nodeGroups int) (all []Sentence) {
 
 // mostTelling picks the groups that get a sentence: the one with a certain node, then different causes.
 func mostTelling(groups []Group, node string) (shown, rest []Group) {
-	if len(groups) <= mostGroups+1 {
+	if len(groups) <= allGroups {
 		return groups, nil
 	}
 	picked := map[int]bool{}
 	pick := func(good func(i int) bool) {
 		for i := range groups {
-			if len(picked) < mostGroups && good(i) {
+			if len(picked) < someGroups && good(i) {
 				picked[i] = true
 			}
 		}
@@ -139,9 +139,9 @@ func (a *Answer) piecesText() string {
 		return ""
 	}
 	if whole > 0 {
-		return "Another " + tenths(sum) + " GPUs are unused, in pieces of shared or partitioned ones."
+		return "Another " + tenths(sum) + " GPUs are unused, in pieces of GPUs that are in use."
 	}
-	return tenths(sum) + " GPUs are unused in all, but only in pieces of shared or partitioned ones."
+	return tenths(sum) + " GPUs are unused in all, but only in pieces of GPUs that are in use."
 }
 
 func (c Choice) isWholeGPU() bool { return c.Type == diagnosis.GPU && c.Part == Whole }

@@ -41,7 +41,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 			c.asks(whole(1))
 		}, []string{
 			"node-a has 8 GPUs: 5 held whole, 1 shared, 2 partitioned.",
-			"2.6 GPUs are unused in all, but only in pieces of shared or partitioned ones.",
+			"2.6 GPUs are unused in all, but only in pieces of GPUs that are in use.",
 			"control and cpu-1 have no GPUs.",
 		}},
 		{"equal nodes, and too few", func(c *cluster) {
@@ -55,7 +55,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 		{"free GPUs and pieces", func(c *cluster) {
 			c.node("node-a", l4, "free 1Gi 1Gi")
 			c.asks(whole(2))
-		}, []string{"node-a has 3 GPUs: 1 free, 2 shared.", "Another 1.9 GPUs are unused, in pieces of shared or partitioned ones."}},
+		}, []string{"node-a has 3 GPUs: 1 free, 2 shared.", "Another 1.9 GPUs are unused, in pieces of GPUs that are in use."}},
 		{"a device plugin's GPUs", func(c *cluster) {
 			c.plainNode("node-a").Status.Allocatable["nvidia.com/gpu"] = resource.MustParse("1")
 			c.plainNode("node-b")
@@ -210,10 +210,10 @@ func manyNodes(t *testing.T) *cluster {
 
 func TestManyNodesAreCounted(t *testing.T) {
 	checkText(t, manyNodes(t).diagnose(), "It asks for one whole GPU.",
-		"node-0 has 1 GPU, held whole.", "node-1 has 2 GPUs, both held whole.", "node-20 has the taint team=20:NoSchedule, which the pod does not tolerate.",
-		"And 117 more nodes: 18 without enough room on their devices, 99 tainted.",
+		"node-0 has 1 GPU, held whole.", "node-20 has the taint team=20:NoSchedule, which the pod does not tolerate.",
+		"And 118 more nodes: 19 without enough room on their devices, 99 tainted.",
 		// 40 GPUs with 22010 of 23034Mi left
-		"38.2 GPUs are unused in all, but only in pieces of shared or partitioned ones.",
+		"38.2 GPUs are unused in all, but only in pieces of GPUs that are in use.",
 		"cpu-0, cpu-1 and 28 more nodes have no GPUs.")
 }
 

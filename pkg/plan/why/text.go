@@ -2,6 +2,7 @@ package why
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -114,7 +115,10 @@ func devicesOf(claims []simulate.Claim) (all []simulate.Device) {
 	return all
 }
 
-// devicesText says what a pod has or gets: "a 10Gi share", "2 x 3g.40gb".
+// profile matches the name of a MIG profile.
+var profile = regexp.MustCompile(`^(\d+c\.)?\d+g\.\d+gb`)
+
+// devicesText says what a pod has or gets: "one 10Gi share", "2 x 3g.40gb partition".
 func devicesText(devices []simulate.Device) string {
 	var kinds []string
 	counts := map[string]int{}
@@ -129,6 +133,8 @@ func devicesText(devices []simulate.Device) string {
 			kind = "share"
 		case kind == devicemodel.TypeGPU:
 			kind = "GPU"
+		case profile.MatchString(kind):
+			kind += " partition"
 		case kind == "":
 			kind = "device"
 		}

@@ -12,10 +12,11 @@ import (
 
 // What keeps an answer on one screen.
 const (
-	mostAsks           = 3
-	mostGroups         = 3
-	mostSelectorLength = 120
-	mostDetailLength   = 300
+	mostAsks = 3
+	// Up to allGroups groups each get a sentence. Of more, someGroups do, and the others are counted.
+	allGroups, someGroups = 4, 2
+	mostSelectorLength    = 120
+	mostDetailLength      = 300
 	// mostNamesLength is how long a list of names may be before it names fewer.
 	mostNamesLength = 48
 )
