@@ -77,8 +77,9 @@ const (
 
 // The states of a GPU that would never do.
 const (
-	TooSmall    State = "tooSmall"
-	NotSelected State = "notSelected"
+	TooSmall      State = "tooSmall"
+	NotSelected   State = "notSelected"
+	SelectorFails State = "selectorFails"
 	// OnlyWhole and OnlyPartitions are for one of which the request's class selects nothing, and that
 	// is offered in only one way; OtherClass is for any other.
 	OnlyWhole      State = "onlyWhole"
@@ -88,7 +89,7 @@ const (
 
 // Suits says whether a device in this state would do if it were free and had no taint.
 func (s State) Suits() bool {
-	return s != TooSmall && s != NotSelected && s != OnlyWhole && s != OnlyPartitions && s != OtherClass
+	return s != TooSmall && s != NotSelected && s != SelectorFails && s != OnlyWhole && s != OnlyPartitions && s != OtherClass
 }
 
 // Together is [Devices.Request] where each request could be met, but not all of them at once.

@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -42,7 +43,7 @@ func (d *diagnoser) deviceObstacle(ctx context.Context, s site) (*diagnosis.Obst
 	unmet, request := d.firstUnmet(all)
 	// Without reasons, the allocator gives only those that are not about which devices are free.
 	if dropped := result.Dropped[0]; dropped.Reason != "" && (dropped.Expression == "" || s.node != nil || request == diagnosis.Together) {
-		return &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: brief(dropped.Reason)}, nil
+		return &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: cmp.Or(tooManyDevices(s.claims), brief(dropped.Reason))}, nil
 	}
 	if slices.ContainsFunc(unmet, func(e allocator.Examination) bool { return e.Incomplete }) {
 		return &diagnosis.Obstacle{Cause: diagnosis.Unpublished}, nil
@@ -56,6 +57,22 @@ func (d *diagnoser) deviceObstacle(ctx context.Context, s site) (*diagnosis.Obst
 		devices.Constraint = d.constraintOf(unmet, request)
 	}
 	return &diagnosis.Obstacle{Cause: cause, Devices: devices}, nil
+}
+
+// tooManyDevices says that a claim asks for more devices than it can hold; empty if none does.
+func tooManyDevices(claims []*resourceapi.ResourceClaim) string {
+	for _, claim := range claims {
+		var count int64
+		for _, r := range claim.Spec.Devices.Requests {
+			if r.Exactly != nil {
+				count += min(r.Exactly.Count, resourceapi.AllocationResultsMaxSize+1)
+			}
+		}
+		if count > resourceapi.AllocationResultsMaxSize {
+			return fmt.Sprintf("a claim holds at most %d devices", resourceapi.AllocationResultsMaxSize)
+		}
+	}
+	return ""
 }
 
 // examine asks the allocator about the site's devices, the withdrawn ones included, and notes their models.

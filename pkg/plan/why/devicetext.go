@@ -36,8 +36,8 @@ func productsText(d *diagnosis.Devices) string {
 	for _, product := range d.Products {
 		products = append(products, productName(product))
 	}
-	if len(products) > 3 {
-		return "GPUs (" + listSome(products, 2, "and", "other products") + ")"
+	if len(products) > mostProducts {
+		return fmt.Sprintf("GPUs of %d products", len(products))
 	}
 	return strings.TrimSpace(list(products, "or") + " GPUs")
 }
@@ -56,6 +56,8 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 		return what + ", which are too small: they give " + memoryText(d.Memory) + " at most"
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
+	case d.States[diagnosis.SelectorFails] > 0:
+		return what + ", on which its selector fails: guard what a device may lack with has()"
 	case only(diagnosis.OnlyWhole) && partitions:
 		return what + ", which offer no partitions"
 	case only(diagnosis.OnlyPartitions) && !partitions:
@@ -101,7 +103,7 @@ func (a *Answer) countText(d *diagnosis.Devices, who subject) string {
 		{diagnosis.Unhealthy, "unhealthy"}, {diagnosis.Fenced, "fenced off for the device plugin"}, {diagnosis.NotReady, "not ready"},
 		{diagnosis.BeingEmptied, "being emptied"}, {diagnosis.OtherTaint, "tainted (" + d.Taint + ")"}, {diagnosis.TooSmall, "too small"},
 		{diagnosis.NotSelected, "not selected"}, {diagnosis.OnlyWhole, "offered only whole"}, {diagnosis.OnlyPartitions, "offered only as partitions"},
-		{diagnosis.OtherClass, "of another class"},
+		{diagnosis.OtherClass, "of another class"}, {diagnosis.SelectorFails, "on which its selector fails"},
 	}
 	total, last := 0, ""
 	var texts []string

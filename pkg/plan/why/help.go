@@ -71,11 +71,13 @@ func (a *Answer) waitsForDevices() bool {
 	})
 }
 
-// otherRequestText is for a pod whose devices no empty node of any instance type has.
+// otherRequestText is for a pod that asks for more than an empty node of any instance type has.
 func (a *Answer) otherRequestText() string {
 	all := slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
 	tooFew := func(g Group) bool { return g.Cause == diagnosis.InUse && g.Devices.Possible > 0 && g.Detail == "" }
-	switch {
+	switch types := a.InstanceTypes.Groups; {
+	case len(types) > 0 && types[0].Cause == diagnosis.Resources && !types[0].Shortage.Total.IsZero():
+		return "Ask for no more than " + amountText(types[0].Shortage.Resource, types[0].Shortage.Left) + "."
 	case len(all) == 0 || slices.ContainsFunc(all, func(g Group) bool { return g.Devices == nil || g.Detail != "" }):
 		return ""
 	case slices.ContainsFunc(a.InstanceTypes.Groups, tooFew):

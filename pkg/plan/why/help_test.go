@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
@@ -132,6 +133,12 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.asks(whole(1))
 			c.urgent.Spec.NodeSelector = map[string]string{"pool": "x"}
 		}, want: []string{"Loosen its node selector or affinity: it would fit on a."}},
+		{name: "more CPUs than an instance type has", cluster: func(c *cluster) {
+			c.types("g6.xlarge")
+			c.InstanceTypes[0].Allocatable["cpu"] = resource.MustParse("3900m")
+			c.asks(whole(1))
+			c.requests("cpu", "4")
+		}, want: []string{"Ask for no more than 3.9 CPUs."}},
 		{name: "no such GPU", cluster: func(c *cluster) {
 			c.node("a", l4, "free")
 			c.asks(whole(1, `gpu.productName == "H100"`))

@@ -206,7 +206,7 @@ func (a *Answer) groupText(g Group, who subject) string {
 	case diagnosis.Undecided:
 		return who.says("is", "are", "undecided: the search for devices took too long, and the pod may fit")
 	}
-	return who.text + ": " + detail + "."
+	return who.text + ": " + strings.TrimSuffix(detail, ".") + "."
 }
 
 // isReservation says whether a taint, as key=value:effect, is the one of preemption.

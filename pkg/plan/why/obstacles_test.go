@@ -151,6 +151,14 @@ func TestWhatIsInTheWay(t *testing.T) {
 			c.Slices[0].Spec.Pool.ResourceSliceCount++
 			c.asks(whole(1))
 		}, []string{"node-a has a driver that has published only some of its devices so far."}},
+		{"more than a claim holds", func(c *cluster) {
+			c.node("node-a", l4, "free")
+			c.requests("nvidia.com/gpu", "33")
+		}, []string{"node-a: a claim holds at most 32 devices."}},
+		{"a selector that fails on new nodes", func(c *cluster) {
+			c.types("g6.xlarge")
+			c.asks(whole(1, `gpu.colour == "red"`))
+		}, []string{"Instance type g6.xlarge has L4 GPUs, on which its selector fails: guard what a device may lack with has()."}},
 		{"instance types", func(c *cluster) {
 			c.types("g6.xlarge", "g6.12xlarge", "g6.48xlarge")
 			c.asks(whole(16))

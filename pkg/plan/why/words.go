@@ -15,6 +15,7 @@ const (
 	mostAsks = 3
 	// Up to allGroups groups each get a sentence. Of more, someGroups do, and the others are counted.
 	allGroups, someGroups = 4, 2
+	mostProducts          = 5
 	mostSelectorLength    = 120
 	mostDetailLength      = 300
 	// mostNamesLength is how long a list of names may be before it names fewer.

@@ -179,7 +179,9 @@ func (g *physical) mismatch() diagnosis.State {
 	switch {
 	case g.best == allocator.TooSmall:
 		return diagnosis.TooSmall
-	case g.best > allocator.OtherClass:
+	case g.best == allocator.SelectorError:
+		return diagnosis.SelectorFails
+	case g.best == allocator.NotSelected:
 		return diagnosis.NotSelected
 	case !has(diagnosis.GPU):
 		return diagnosis.OnlyPartitions
