@@ -17,8 +17,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/why"
 )
 
-// fragmented has 2.3 GPUs free, but no whole one, and an urgent pod beside two of priority -10.
-func fragmented(t *testing.T) *plantest.Cluster {
+// withoutAWholeGPU has 2.3 GPUs free, but no whole one, and an urgent pod beside two of priority -10.
+func withoutAWholeGPU(t *testing.T) *plantest.Cluster {
 	c := plantest.New(t)
 	c.AddNode(plantest.Node{Name: "node-a", GPUs: 8})
 	c.AddNode(plantest.Node{Name: "control-plane"})
@@ -62,7 +62,7 @@ func savedAsFile(t *testing.T, c *plantest.Cluster) string {
 }
 
 func TestExplainSaysWhyNoWholeGPUIsFree(t *testing.T) {
-	c := fragmented(t)
+	c := withoutAWholeGPU(t)
 	stdout, stderr, err := planCommand(t, fakeCluster(t, c.Objects()...), explainUrgent...)
 	if err != nil || stderr != "" {
 		t.Fatalf("%v, %s", err, stderr)
@@ -75,7 +75,7 @@ func TestExplainSaysWhyNoWholeGPUIsFree(t *testing.T) {
 }
 
 func TestExplainFromFiles(t *testing.T) {
-	path := savedAsFile(t, fragmented(t))
+	path := savedAsFile(t, withoutAWholeGPU(t))
 	for flag, warning := range map[string]string{"--cluster=false": "", "--recursive": "No cluster is configured, so only the files count.\n"} {
 		code, stdout, stderr := call(t, slices.Concat(explainUrgent, []string{"-f", path, flag})...)
 		if code != 0 || stderr != warning {
@@ -91,7 +91,7 @@ func TestExplainFromFiles(t *testing.T) {
 }
 
 func TestExplainSaysThatBudgetsWereNotCounted(t *testing.T) {
-	c := fakeCluster(t, fragmented(t).Objects()...)
+	c := fakeCluster(t, withoutAWholeGPU(t).Objects()...)
 	forbid(c, "list", "poddisruptionbudgets")
 	stdout, _, err := planCommand(t, c, explainUrgent...)
 	if err != nil {
@@ -101,7 +101,7 @@ func TestExplainSaysThatBudgetsWereNotCounted(t *testing.T) {
 }
 
 func TestExplainAsJSONKeepsItsFields(t *testing.T) {
-	stdout, _, err := planCommand(t, fakeCluster(t, fragmented(t).Objects()...), slices.Concat(explainUrgent, []string{"-o=json"})...)
+	stdout, _, err := planCommand(t, fakeCluster(t, withoutAWholeGPU(t).Objects()...), slices.Concat(explainUrgent, []string{"-o=json"})...)
 	var got struct {
 		simulate.Explanation
 		Why struct {
@@ -121,7 +121,7 @@ func TestExplainAsJSONKeepsItsFields(t *testing.T) {
 }
 
 func TestSimulateSaysTheSameAsExplain(t *testing.T) {
-	c := fragmented(t)
+	c := withoutAWholeGPU(t)
 	c.AddPod(plantest.Pod{Namespace: "team-a", Name: "urgent-2", ExtendedGPUs: 1, Priority: 1000})
 	types := filepath.Join(t.TempDir(), "types.yaml")
 	if err := os.WriteFile(types, []byte("instanceTypes: [{name: g6.xlarge, taints: [{key: other, effect: NoSchedule}]}]"), 0o600); err != nil {
