@@ -80,6 +80,11 @@ func (s *scene) must(err error) {
 
 // serve maps some objects until the test ends, and opens a view of them.
 func (s *scene) serve(objects []runtime.Object, sees gpumap.Viewer, view string) {
+	for _, object := range objects {
+		if pod, is := object.(*corev1.Pod); is {
+			pod.CreationTimestamp.Time = time.Now().Add(pod.CreationTimestamp.Sub(plantest.Now))
+		}
+	}
 	s.client = fake.NewSimpleClientset(objects...)
 	options := feed.Options{Client: s.client, Driver: plantest.Driver, InstanceTypes: []*simulate.InstanceType{{InstanceType: allocator.InstanceType{Name: "m7i.large"}}}}
 	ctx, stop := context.WithCancel(context.WithoutCancel(s.Context()))
@@ -241,6 +246,7 @@ func manyVictims(s *scene) {
 	s.serve(c.Objects(), gpumap.Everything, "panel=pending&pod="+namespace+"/"+name)
 	s.until("$$('.leaves.evict').length === 27 && $$('.gpu.gets').length === 4")
 	s.says("aside", "All 27 pods")
+	s.until("$$('.gpu .caption b').map(count => count.textContent).join() === '7,7,7,6'")
 	s.look("many")
 }
 

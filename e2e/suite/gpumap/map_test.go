@@ -27,6 +27,7 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 const (
@@ -194,13 +195,19 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: "apportio
 
 func pending(r rig) {
 	r.kubectl(podWith(8, "name: greedy"), "create", "-f", "-")
-	var e simulate.Explanation
+	var e struct {
+		simulate.Explanation
+		Why struct{ Text why.Text }
+	}
 	r.must(json.Unmarshal(r.apportion("", "explain", "pod", "greedy", types, "-o=json"), &e))
 	r.press("3")
 	r.asideSays("default/greedy")
 	r.asideSays(e.Nodes[0].Reason)
 	r.asideSays("p5.48xlarge: it fits")
-	if !strings.Contains(e.Nodes[0].Reason, "of 8 devices") {
+	for _, sentence := range slices.Concat([]why.Sentence{{Text: e.Why.Text.Summary}, {Text: e.Why.Text.Asks}}, e.Why.Text.Obstacles, e.Why.Text.Help) {
+		r.asideSays(strings.ReplaceAll(sentence.Text, "`", ""))
+	}
+	if !strings.Contains(e.Nodes[0].Reason, "of 8 devices") || !strings.Contains(e.Why.Text.Asks, "eight whole GPUs") {
 		r.Errorf("explain says %+v", e)
 	}
 }
@@ -212,9 +219,14 @@ func whatIf(r rig) {
 		arguments := append([]string{"simulate", "--cluster", "-f=-", types}, flags...)
 		lines := strings.Split(strings.TrimSpace(string(r.apportion(string(manifests), arguments...))), "\n")
 		r.asideSays(lines[len(lines)-1])
-		var want any
+		var want map[string]any
 		r.must(json.Unmarshal(r.apportion(string(manifests), append(arguments, "-o=json")...), &want))
-		if diff := cmp.Diff(want, eval[any](r, "import('./state.mjs').then(({state}) => state.whatIf.answer.plan)")); diff != "" {
+		answers, _ := want["why"].([]any)
+		for _, answer := range answers {
+			r.asideSays(strings.ReplaceAll(answer.(map[string]any)["text"].(map[string]any)["summary"].(string), "`", ""))
+		}
+		delete(want, "why")
+		if diff := cmp.Diff(want, eval[map[string]any](r, "import('./state.mjs').then(({state}) => state.whatIf.answer.plan)")); diff != "" {
 			r.Errorf("(-simulate +page):\n%s", diff)
 		}
 		r.Log(lines[len(lines)-1])
@@ -346,6 +358,9 @@ func twoUsers(r rig) {
 			if other := regexp.MustCompile(names[1-i]).FindString(answer); other != "" || missing {
 				r.Errorf("the user of %s sees %q, or not all of their own: %.2000s", namespace, other, answer)
 			}
+		}
+		if answer := ask(token, "GET", "pending/default/greedy", ""); !strings.HasPrefix(answer, []string{"200", "403"}[i]) || strings.Contains(answer, "gpu-admin") {
+			r.Errorf("the user of %s asks for room: %.2000s", namespace, answer)
 		}
 		if answer := ask(token, "POST", "what-if?namespace="+cluster.DemoNamespaces[1-i], podWith(1, "name: probe")); !strings.HasPrefix(answer, "403") {
 			r.Errorf("a what-if in the other's namespace: %.200s", answer)

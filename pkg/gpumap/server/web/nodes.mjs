@@ -29,12 +29,12 @@ function room(way, all) {
   const search = state.searches.get(selectedPod().uid);
   return html`
     <section class="room" aria-labelledby="room">
-      <h2 id="room">Room for ${state.view.pod} <small>${wayWords(way)}${isCurrent(search, state.map) ? nothing : `, as of ${age(search.asked, Date.now())} ago`}</small></h2>
+      <h2 id="room"><span class="short" title=${state.view.pod}>Room for ${state.view.pod}</span> <small>${wayWords(way)}${isCurrent(search, state.map) ? nothing : `, as of ${age(search.asked, Date.now())} ago`}</small></h2>
       <p class="legend">
         <span><i class="sign gets"></i>the pending pod would run here</span>
         ${way.kind === 'evict' ? html`<span><i class="sign evict"></i>would be evicted</span>` : nothing}
         ${way.kind === 'move' ? html`<span><i class="sign move"></i>would move away</span><span><i class="swatch planned"></i>would move here</span>` : nothing}
-        <span>The map changes nothing.</span>
+        <span>Nothing is written to the cluster.</span>
       </p>
       ${all.map(node => row(node, way))}
     </section>`;
@@ -96,17 +96,18 @@ function tile(node, gpu, way) {
   };
   const held = (hold, i) => {
     const look = lookOf(hold.namespace) + (keysOf(hold).includes(view.lit) ? ' lit' : '');
-    return frees(way, node, gpu, hold) ? block(hold, `${look} leaves ${way.kind}`, i, fateOf(way, hold)) : block(hold, look, i);
+    return frees(way, node, gpu, hold) ? block(hold, `${look} leaves ${way.kind}${hold.size < 0.1 ? ' narrow' : ''}`, i, fateOf(way, hold)) : block(hold, look, i);
   };
+  const leaving = holds.filter(hold => frees(way, node, gpu, hold)).length; // A narrow block has no room for its sign.
   const status = gpu.health?.state ?? (gpu.emptying ? 'being emptied' : gpu.state === 'blocked' ? 'blocked' : utilization === undefined ? '' : percent(utilization));
   return html`
     <button class="gpu ${gpu.state} ${gpu.emptying ? 'emptying' : ''} ${gets ? 'gets' : ''}" data-uuid=${gpu.uuid} aria-pressed=${view.node === node.name && view.gpu === gpu.name} @click=${select}>
-      <span class="caption"><span>${gets ? html`<i class="sign gets"></i><span class="unseen">the pending pod would run on </span>` : nothing}${gpu.name.replace('gpu-', '')}</span> <b>${status}</b></span>
+      <span class="caption"><span>${gets ? html`<i class="sign gets"></i><span class="unseen">the pending pod would run on </span>` : nothing}${gpu.name.replace('gpu-', '')}</span> <b>${leaving ? html`<span aria-hidden="true"><i class="sign ${way.kind}"></i>${leaving}</span>` : status}</b></span>
       <span class="memory">
         ${gpu.state === 'free' && !planned.length ? html`<span class="vacant">${gpu.memoryBytes ? gibibytes(gpu.memoryBytes) : nothing} free</span>` : nothing}
         ${holds.map(held)}
         ${(gpu.fragments ?? []).map(span => html`<span class="block fragment" title="free, but no profile fits" .style=${place(span)}></span>`)}
-        ${planned.map(hold => block(hold, 'planned', nothing, way && 'would move here'))}
+        ${planned.map(hold => block({claim: 'another pod', ...hold}, 'planned', nothing, way && 'would move here'))}
       </span>
       ${meter('utilization', utilization)}${meter('occupied', memoryBytes / gpu.memoryBytes)}
     </button>`;

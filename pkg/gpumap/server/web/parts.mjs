@@ -12,7 +12,9 @@ export const folded = (title, content) => html`<details><summary>${title}</summa
 export const mostItems = 200;
 export const some = (all, draw) => html`${all.slice(0, mostItems).map(draw)}${all.length > mostItems ? html`<p>and ${amount(all.length - mostItems)} more</p>` : nothing}`;
 
-const sentence = text => pieces(text).map((piece, i) => i % 2 ? html`<code>${piece}</code>` : piece);
+// A line does not break within a flag.
+const code = text => html`<code>${text.split(/((?<= )-\S+)/).map((part, i) => i % 2 ? html`<span>${part}</span>` : part)}</code>`;
+const sentence = text => pieces(text).map((piece, i) => i % 2 ? code(piece) : piece);
 
 // answer shows what "apportion explain pod" prints. after gives what follows a sentence of help.
 export function answer({summary, asks = '', obstacles = [], help = []}, after = () => nothing) {

@@ -25,7 +25,7 @@ function card(pod, replicas, reserved) {
   const why = search?.advice ?? pod.why;
   return html`
     <div class="card ${selected ? 'selected' : ''}">
-      <h3>${swatch(pod.namespace)}<button class="link pod" aria-pressed=${selected} @click=${() => go({pod: selected ? '' : name, way: ''})}>${name}</button>
+      <h3><button class="link pod" title=${name} aria-pressed=${selected} @click=${() => go({pod: selected ? '' : name, way: ''})}>${swatch(pod.namespace)}${name}</button>
         <small>for ${age(pod.since, Date.now())}${replicas.length ? ', and ' + counted(replicas.length, 'more replica') : nothing}</small></h3>
       ${reserved ? html`<p class="note">${link(reserved, {q: reserved})} is reserved for it, and preemption is making room there.</p>` : nothing}
       ${why && why.pod !== pod.name ? html`<p>As another replica:</p>` : nothing}
@@ -52,9 +52,9 @@ function marker(pod, way) {
 function progress(pod, search, selected) {
   if (search?.error) return html`<p class="error">No search for room: ${search.error} <button class="link" @click=${() => searchAgain(pod)}>Try again</button></p>`;
   if (search) {
-    const outdated = !isCurrent(search, state.map);
-    return outdated ? html`<p class="note outdated">The cluster has changed since this answer of ${age(search.asked, Date.now())} ago. A new one follows.</p>` : nothing;
+    const current = isCurrent(search, state.map);
+    return html`<p class="age ${current ? '' : 'outdated'}">Searched ${age(search.asked, Date.now())} ago${current ? '' : '; the cluster has changed since'}.</p>`;
   }
-  if (selected || state.searching === pod.uid) return html`<p class="note">Searching for pods to move or evict…</p>`;
+  if (selected || state.searching === pod.uid) return html`<p class="age">Searching for pods to move or evict…</p>`;
   return pod.why?.text.obstacles ? html`<p><button class="find" @click=${() => go({pod: nameOf(pod), way: ''})}>Search for pods to move or evict</button></p>` : nothing;
 }
