@@ -63,6 +63,8 @@ type Outcome struct {
 // cleanUpTime is how long a run that ends may take to open the GPUs that it closed.
 const cleanUpTime = time.Minute
 
+const runStopped = "the run stopped"
+
 type run struct {
 	Options
 	*cluster
@@ -95,6 +97,9 @@ func Apply(ctx context.Context, client kubernetes.Interface, plan *defrag.Plan, 
 		}
 		r.result = &Result{Before: plan.Before, Moves: []Moved{}, Gained: []Outcome{}}
 		err := r.takeSteps(ctx)
+		if ctx.Err() != nil {
+			r.say("  interrupted: opening the GPUs")
+		}
 		ending, cancel := context.WithTimeout(watching, cleanUpTime)
 		defer cancel()
 		return errors.Join(err, r.openAll(ending), r.count(ending))
@@ -128,7 +133,7 @@ func (r *run) takeSteps(ctx context.Context) error {
 // stopped records the steps that an error leaves undone.
 func (r *run) stopped(ctx context.Context, undone []defrag.Step, err error) error {
 	for _, step := range undone {
-		r.result.Missed = append(r.result.Missed, Outcome{Gains: step.Gains, For: step.For, Reason: "the run stopped"})
+		r.result.Missed = append(r.result.Missed, Outcome{Gains: step.Gains, For: step.For, Reason: runStopped})
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("stopped: %w", context.Cause(ctx))
@@ -164,6 +169,12 @@ func (r *run) count(ctx context.Context) error {
 			if gain.Profile == "" {
 				outcome.TakenBy = append(outcome.TakenBy, state.Holders[gain.GPU]...)
 			}
+		}
+	}
+	for i, outcome := range r.result.Missed {
+		held := func(gain defrag.Gain) bool { return gain.Profile != "" || len(state.Holders[gain.GPU]) > 0 }
+		if outcome.Reason == runStopped && len(outcome.Gains) > 0 && !slices.ContainsFunc(outcome.Gains, held) {
+			r.result.Missed[i].Reason += " before all was ready, but no pod is left there"
 		}
 	}
 	return nil

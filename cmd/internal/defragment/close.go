@@ -201,7 +201,7 @@ func (c *cluster) awaitPublished(ctx context.Context) error {
 		return len(waiting) == 0, nil
 	})
 	if errors.Is(err, errTimeout) {
-		return fmt.Errorf("the ResourceSlices of node %s do not follow its annotation %s after %s: check that the kubelet plugin runs there and is as new as this command, and look for an Event CordonIgnored on the node",
+		return fmt.Errorf("the ResourceSlices of node %s do not follow its annotation %s after %s: check that the kubelet plugin runs there and is as new as this command, compare the clocks, and look for an Event CordonIgnored on the node",
 			display.Some(waiting, 3), cordon.Annotation, pluginTime)
 	}
 	return err

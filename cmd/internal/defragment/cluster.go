@@ -82,14 +82,14 @@ var errTimeout = errors.New("timed out")
 // await calls done after each change until it is true, and keeps the GPUs closed meanwhile.
 func (c *cluster) await(ctx context.Context, deadline time.Time, done func() (bool, error)) error {
 	for {
+		if err := c.renew(ctx); err != nil {
+			return err
+		}
 		if finished, err := done(); finished || err != nil {
 			return err
 		}
 		if !time.Now().Before(deadline) {
 			return errTimeout
-		}
-		if err := c.renew(ctx); err != nil {
-			return err
 		}
 		select {
 		case <-ctx.Done():

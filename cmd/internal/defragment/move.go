@@ -19,6 +19,8 @@ import (
 const (
 	// reasonMoved is the reason of the Event on a pod that is evicted.
 	reasonMoved = "Defragmenting"
+	// evictTime is how long the API server may take for an eviction. GPUs are closed for longer.
+	evictTime = 20 * time.Second
 	// maxChecks is how often the GPUs to close may turn out to be others than those that were closed.
 	maxChecks = 5
 	// passingTime is how long an obstacle that should pass may take to do so.
@@ -108,7 +110,7 @@ func (r *run) covers(closed []defrag.GPU, steering *defrag.Steering, in *simulat
 	have := byNode(closed)
 	for node, gpus := range byNode(steering.Close) {
 		if slices.ContainsFunc(gpus, func(gpu string) bool { return !slices.Contains(have[node], gpu) }) ||
-			time.Until(r.closed[node].until) < closeFor/8 || !r.closedExactly(in.Slices, node, have[node]) {
+			time.Until(r.closed[node].until) < 2*evictTime || !r.closedExactly(in.Slices, node, have[node]) {
 			return false
 		}
 	}
@@ -132,7 +134,7 @@ func (r *run) evict(ctx context.Context, m defrag.Move, dryRun []string) error {
 		return context.Cause(ctx)
 	}
 	// Were the request interrupted, nobody would know whether the pod was evicted.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), evictTime)
 	defer cancel()
 	err := r.client.PolicyV1().Evictions(m.Namespace).Evict(ctx, &policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name},
