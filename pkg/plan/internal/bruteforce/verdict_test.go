@@ -62,6 +62,8 @@ func (t truth) judgeReason(reason *room.Reason) error {
 		right = right && len(t.before.budgets) > 0
 	case room.NoPlace:
 		right = right && reason.Pod != nil && t.before.pod(reason.Pod.Name).movable()
+	case room.LimitReached:
+		// It promises nothing, and brute force has found no room either.
 	default:
 		right = false
 	}
