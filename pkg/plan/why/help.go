@@ -128,7 +128,7 @@ func (a *Answer) evictText(r *room.Room) string {
 	text += " from " + r.Node + "."
 	forDevices := func(g Group) bool { return g.Cause == diagnosis.InUse && slices.Contains(g.Names, r.Node) }
 	if !r.Assumed && slices.ContainsFunc(a.Nodes.Groups, forDevices) {
-		text += " kube-scheduler does not preempt for devices; Apportion can, if an administrator turns on `preemption.enabled`."
+		text += " kube-scheduler does not preempt for devices; Apportion does only where its opt-in `preemption.enabled` is set."
 	}
 	return text + assumedText(r)
 }
