@@ -59,7 +59,7 @@ apportion defrag -f cluster.yaml`,
 	o.addCluster(cmd, "Namespace of the pod of --for; without --for, the same as --namespaces.")
 	o.addInput(cmd)
 	flags := cmd.Flags()
-	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "Most pods to evict; 0 for any number.")
+	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "The most pods to evict; 0 for any number.")
 	flags.StringSliceVar(&o.limits.Nodes, "nodes", nil, "Move only pods of these nodes. They may go to any node.")
 	flags.StringSliceVar(&o.limits.Namespaces, "namespaces", nil, "Move only pods of these namespaces.")
 	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost, and a Job may count it as a failure.")

@@ -239,7 +239,7 @@ func TestApplyEvictsNobody(t *testing.T) {
 	})
 	inBubble(t, "of a step of which one eviction would be refused", func(t *testing.T) {
 		w := trap(t, share("a0", "y", 5))
-		w.refuse = func(e *policyv1.Eviction) error {
+		w.refuse = func(e *policyv1.Eviction) *apierrors.StatusError {
 			if e.Name == "y" {
 				return apierrors.NewTooManyRequests("a webhook says no", 0)
 			}

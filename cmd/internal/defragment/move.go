@@ -8,10 +8,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
+	"apportion.dev/apportion/internal/eviction"
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -34,7 +35,7 @@ func (r *run) move(ctx context.Context, steps []defrag.Step, done int) error {
 		return err
 	}
 	pod := steering.Pod
-	if err := r.evict(ctx, steps[0].Moves[done], nil); err != nil {
+	if err := r.evict(ctx, steps[0].Moves[done], eviction.Evict); err != nil {
 		return err
 	}
 	r.say("  evicted %s/%s, with %s closed to its replacement", pod.Namespace, pod.Name, count(len(steering.Close), "GPU"))
@@ -121,7 +122,7 @@ func (r *run) covers(closed []defrag.GPU, steering *defrag.Steering, in *simulat
 // because of a webhook.
 func (r *run) tryEvictions(ctx context.Context, moves []defrag.Move) error {
 	for _, m := range moves {
-		if err := r.evict(ctx, m, []string{metav1.DryRunAll}); err != nil {
+		if err := r.evict(ctx, m, eviction.Try); err != nil {
 			return err
 		}
 	}
@@ -129,17 +130,14 @@ func (r *run) tryEvictions(ctx context.Context, moves []defrag.Move) error {
 }
 
 // evict returns an outdated plan as its error if the API server refuses.
-func (r *run) evict(ctx context.Context, m defrag.Move, dryRun []string) error {
+func (r *run) evict(ctx context.Context, m defrag.Move, ask func(context.Context, rest.Interface, *corev1.Pod) error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	// Were the request interrupted, nobody would know whether the pod was evicted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), evictTime)
 	defer cancel()
-	err := r.client.PolicyV1().Evictions(m.Namespace).Evict(ctx, &policyv1.Eviction{
-		ObjectMeta:    metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name},
-		DeleteOptions: &metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(m.UID)), DryRun: dryRun},
-	})
+	err := ask(ctx, r.client.CoreV1().RESTClient(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name, UID: m.UID}})
 	switch {
 	case err == nil:
 		return nil

@@ -2,7 +2,10 @@ package defragment
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -14,11 +17,16 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes/fake"
+	"k8s.io/client-go/kubernetes/scheme"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
+	restfake "k8s.io/client-go/rest/fake"
 	clienttesting "k8s.io/client-go/testing"
 
 	"apportion.dev/apportion/pkg/gpu/cordon"
@@ -50,7 +58,7 @@ type world struct {
 	startTime     time.Duration
 	oldPlugin     bool
 	denied        []string
-	refuse        func(*policyv1.Eviction) error
+	refuse        func(*policyv1.Eviction) *apierrors.StatusError
 	afterEviction func(name string)
 }
 
@@ -79,10 +87,45 @@ func newWorld(t *testing.T, gpus []int, pods ...plantest.Pod) *world {
 		review.Status.Allowed = !slices.Contains(w.denied, asked.Verb+" "+asked.Resource)
 		return true, review, nil
 	})
-	w.client.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		return true, nil, w.evict(action.(clienttesting.CreateAction).GetObject().(*policyv1.Eviction))
-	})
 	return w
+}
+
+// withEvictions gives a fake client the REST client that evictions need.
+type withEvictions struct {
+	*fake.Clientset
+	rest rest.Interface
+}
+
+type core struct {
+	corev1client.CoreV1Interface
+	rest rest.Interface
+}
+
+func (c withEvictions) CoreV1() corev1client.CoreV1Interface {
+	return core{c.Clientset.CoreV1(), c.rest}
+}
+func (c core) RESTClient() rest.Interface { return c.rest }
+
+func (w *world) clientWithEvictions() withEvictions {
+	serve := func(request *http.Request) (*http.Response, error) {
+		var eviction policyv1.Eviction
+		if err := json.NewDecoder(request.Body).Decode(&eviction); err != nil {
+			return nil, err
+		}
+		status := metav1.Status{Status: metav1.StatusSuccess, Code: http.StatusCreated}
+		if refusal := w.evict(&eviction); refusal != nil {
+			status = refusal.Status()
+		}
+		status.APIVersion, status.Kind = "v1", "Status"
+		answer := httptest.NewRecorder()
+		answer.Header().Set("Content-Type", runtime.ContentTypeJSON)
+		answer.WriteHeader(int(status.Code))
+		err := json.NewEncoder(answer).Encode(status)
+		return answer.Result(), err
+	}
+	return withEvictions{w.client, &restfake.RESTClient{
+		NegotiatedSerializer: scheme.Codecs.WithoutConversion(), GroupVersion: corev1.SchemeGroupVersion, Client: restfake.CreateHTTPClient(serve),
+	}}
 }
 
 func (w *world) add(pod plantest.Pod) {
@@ -91,7 +134,7 @@ func (w *world) add(pod plantest.Pod) {
 	}
 }
 
-func (w *world) evict(e *policyv1.Eviction) error {
+func (w *world) evict(e *policyv1.Eviction) *apierrors.StatusError {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
 	if uid := e.DeleteOptions.Preconditions.UID; *uid != w.cluster.Pod(e.Name).UID {
@@ -119,7 +162,7 @@ func (w *world) apply(ctx context.Context, plan *defrag.Plan) (*Result, string, 
 	stop := w.run()
 	defer stop()
 	var progress strings.Builder
-	result, err := Apply(ctx, w.client, plan, Options{Holder: "this run", Timeout: 10 * time.Minute, Progress: &progress})
+	result, err := Apply(ctx, w.clientWithEvictions(), plan, Options{Holder: "this run", Timeout: 10 * time.Minute, Progress: &progress})
 	w.t.Logf("%s%v", &progress, err)
 	return result, progress.String(), err
 }
