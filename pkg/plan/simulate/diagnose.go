@@ -229,4 +229,3 @@ func shortage(requests, used, allocatable corev1.ResourceList, unlimited []corev
 	}
 	return &diagnosis.Obstacle{Cause: diagnosis.Resources, Shortage: s}
 }
-
