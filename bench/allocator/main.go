@@ -78,7 +78,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		return err
 	}
 	// The parts that run the program come first, as a child's peak memory starts from that of its parent.
-	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){command, grow, dump, warm, cold, bestFit, byPrice}
+	parts := []func(context.Context, options, io.Writer, io.Writer) ([]string, error){command, grow, dump, warm, cold, searchForRoom, bestFit, byPrice}
 	if *ofScheduler {
 		parts = parts[:0:0]
 		parts = append(parts, headline, scheduler, selectors)

@@ -1,9 +1,9 @@
 package devicemodel
 
 import (
-	"fmt"
 	"hash/maphash"
 	"slices"
+	"strconv"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -26,18 +26,14 @@ func (r *Restorer) Likeness(published []Slice) (uint64, bool) {
 		if len(slice.SharedCounters) == 0 {
 			continue
 		}
-		all, ok := statedOffers(slice)
-		maphash.WriteComparable(&h, all.WholeGPUsFirst)
-		for _, group := range all.Groups {
-			fmt.Fprint(&h, group.Profiles)
-		}
+		offered, ok := r.anonymousOffers(slice)
+		h.WriteString(offered)
 		for _, set := range slice.SharedCounters {
 			if !ok && len(MemorySlices(set.Counters)) > 1 {
 				return 0, false
 			}
 			gpus, stated[set.Name] = append(gpus, set.Name), ok
-			group := slices.IndexFunc(all.Groups, func(g offerGroup) bool { return slices.Contains(g.GPUs, set.Name) })
-			maphash.WriteComparable(&h, [2]uint64{uint64(group), r.hashCounters(set.Counters)})
+			maphash.WriteComparable(&h, r.hashCounters(set.Counters))
 		}
 	}
 	// A GPU that is not published as a whole shows its attributes on any of its partitions.
@@ -63,6 +59,32 @@ func (r *Restorer) Likeness(published []Slice) (uint64, bool) {
 		maphash.WriteComparable(&h, sum)
 	}
 	return h.Sum64(), true
+}
+
+// anonymousOffers returns the text of [statedOffers] with positions in place of the names of GPUs. It
+// parses each such text only once.
+func (r *Restorer) anonymousOffers(slice Slice) (text string, ok bool) {
+	if text, ok = checkedOffers(slice); !ok {
+		return "", false
+	}
+	var anonymous strings.Builder
+	anonymous.Grow(len(text))
+	for word := range strings.SplitSeq(text, `"`) {
+		if strings.HasPrefix(word, namePrefix) {
+			word = "#" + strconv.Itoa(slices.IndexFunc(slice.SharedCounters, func(set resourceapi.CounterSet) bool { return set.Name == word }))
+		}
+		anonymous.WriteString(word)
+		anonymous.WriteByte('"')
+	}
+	text = anonymous.String()
+	ok, known := r.readable[text]
+	if !known {
+		if _, ok = statedOffers(slice); r.readable == nil {
+			r.readable = map[string]bool{}
+		}
+		r.readable[text] = ok
+	}
+	return text, ok
 }
 
 // hashed is one entry of a map. The hash of a map is the sum of those of its entries, which does not

@@ -147,9 +147,8 @@ func checksum(value string) int64 { return int64(crc32.ChecksumIEEE([]byte(value
 // statedOffers returns what a slice with counter sets says of their GPUs. It is false if the slice
 // says nothing that can be relied on.
 func statedOffers(slice Slice) (offers, bool) {
-	value := slice.Annotations[AnnotationPartitions]
-	sum, found := slice.SharedCounters[0].Counters[CounterChecksum]
-	if !found || sum.Value.CmpInt64(checksum(value)) != 0 {
+	value, agrees := checkedOffers(slice)
+	if !agrees {
 		return offers{}, false
 	}
 	var all offers
@@ -158,6 +157,13 @@ func statedOffers(slice Slice) (offers, bool) {
 		return offers{}, false
 	}
 	return all, true
+}
+
+// checkedOffers returns a slice's annotation, and whether its spec agrees with it.
+func checkedOffers(slice Slice) (value string, agrees bool) {
+	value = slice.Annotations[AnnotationPartitions]
+	sum, found := slice.SharedCounters[0].Counters[CounterChecksum]
+	return value, found && sum.Value.CmpInt64(checksum(value)) == 0
 }
 
 // of returns the offers of the GPU with a name.

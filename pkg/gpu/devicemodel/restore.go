@@ -22,6 +22,8 @@ const TaintNotOffered = "not-offered"
 type Restorer struct {
 	// kinds has the partitions of GPUs, by their offers and counters.
 	kinds map[string][]*offeredPartition
+	// readable says whether anonymous offers could be parsed.
+	readable map[string]bool
 	// places has the ends of partitions' names that were parsed.
 	places map[string]place
 	// last is the latest offers, and their part of the key of kinds.

@@ -72,8 +72,12 @@ func (u Use) of(device devicemodel.Device) []map[resourceapi.QualifiedName]resou
 }
 
 // Results returns one node's allocations as they appear in claims, without requests and share IDs.
-func (w Way) Results(nodeName string, node inventory.Node, uses []Use) (results []resourceapi.DeviceRequestAllocationResult) {
-	model := devicemodel.Build(node, w.Policy)
+func (w Way) Results(nodeName string, node inventory.Node, uses []Use) []resourceapi.DeviceRequestAllocationResult {
+	return w.ResultsOf(devicemodel.Build(node, w.Policy), nodeName, node, uses)
+}
+
+// ResultsOf is [Way.Results] with the node's model.
+func (w Way) ResultsOf(model *devicemodel.Model, nodeName string, node inventory.Node, uses []Use) (results []resourceapi.DeviceRequestAllocationResult) {
 	for i, gpu := range node.GPUs {
 		for _, device := range model.DevicesOf(gpu.UUID) {
 			if !uses[i].holds(device) {

@@ -46,7 +46,11 @@ func (w Way) pool(nodeName, gpu string) string {
 // Slices are what a node publishes. There is a use for each of its GPUs.
 func (w Way) Slices(node inventory.Node, uses []Use) []Slice {
 	w.Policy.WholeGPUsFirst = w.Policy.WholeGPUsFirst || w.GPUsFirst
-	model := devicemodel.Build(node, w.Policy)
+	return w.SlicesOf(devicemodel.Build(node, w.Policy), node, uses)
+}
+
+// SlicesOf is [Way.Slices] with the node's model, which takes longer to build than all else.
+func (w Way) SlicesOf(model *devicemodel.Model, node inventory.Node, uses []Use) []Slice {
 	var held map[string]bool
 	if !w.Unavailable {
 		held = map[string]bool{}

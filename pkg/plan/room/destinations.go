@@ -161,6 +161,11 @@ func (j *judge) volumeNeeds(leaves func(pod int32) bool) []cheapest.Need {
 	})}
 }
 
+// Regains implements [cheapest.Judge].
+func (j *judge) Regains(pod int32) bool {
+	return j.problem.Node.Pods[pod].Serves(j.requests(j.familyOfPod(pod)))
+}
+
 // Returning implements [cheapest.Judge].
 func (j *judge) Returning(gone []int32) (requests []*ledger.Request, possible bool) {
 	if j.moves == nil {

@@ -82,3 +82,16 @@ func TestEvictionOnFullNodes(t *testing.T) {
 		},
 	})
 }
+
+func TestMovesOnFullNodes(t *testing.T) {
+	mixed := slices.Concat(
+		series("w", 5, func(int) spec { return needsGPU }),
+		series("s", 3, func(int) spec { return spec{Wants: share("15Gi"), OnGPUs: on(5)} }),
+		series("p", 8, func(i int) spec { return spec{Wants: partition("1g.10gb"), OnGPUs: on(6 + i/4)} }),
+	)
+	checkExamples(t, moveOf, []example{
+		{name: "96 shares that leave too little", nodes: nodesWith(8), pods: manyShares(), urgent: needsGPU, want: "NoPlace a s11"},
+		{name: "56 partitions that leave a GPU in eighths", nodes: nodesWith(8), pods: manyPartitions(), urgent: needsGPU, want: "NoPlace a p6"},
+		{name: "more than a GPU is free, but shares and partitions do not mix", nodes: nodesWith(8), pods: mixed, urgent: needsGPU, want: "NoPlace a w0"},
+	})
+}

@@ -16,7 +16,6 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
@@ -110,7 +109,9 @@ func newCluster(ctx context.Context, in *Input, settings Options) (_ *cluster, e
 	if err := c.freeStranded(ctx); err != nil {
 		return nil, err
 	}
-	c.readHeld()
+	if !settings.forTrial {
+		c.readHeld()
+	}
 	c.claims = podclaims.NewIndex(c.in.Pods, c.in.Claims, c.in.ClaimTemplates, c.in.Classes)
 	for _, pod := range c.in.pendingPods() {
 		if ctx.Err() != nil {
@@ -170,7 +171,9 @@ func (c *cluster) readNodes(ctx context.Context) error {
 			own = c.start(t, it, own)
 			promised = deviceset.OfTemplates(t.starting[0].Templates)
 		}
-		t.devices = deviceset.New(append(deviceset.Newest(own), promised...))
+		if !c.settings.forTrial {
+			t.devices = deviceset.New(append(deviceset.Newest(own), promised...))
+		}
 		c.slices, c.nodes = append(c.slices, own...), append(c.nodes, t)
 	}
 	return nil
@@ -183,7 +186,7 @@ func (c *cluster) addRunning(t *target, pod *corev1.Pod) {
 		rules = &topology.Pod{Pod: pod}
 	}
 	t.running = append(t.running, rules)
-	t.load = t.load.With(noderesources.LoadOf(pod, c.volumes.Of(pod).Attachments))
+	t.load.Add(pod, c.volumes.Of(pod).Attachments)
 }
 
 func (c *cluster) parseTopology(pod *corev1.Pod) (*topology.Pod, error) {

@@ -63,7 +63,7 @@ func (p *daemonPlacer) allocate(ctx context.Context, d *daemon, on allocator.Tar
 		return nil, "", nil
 	}
 	if p.alloc == nil {
-		if p.alloc, err = p.newAllocator(allocator.Predict); err != nil {
+		if p.alloc, err = p.newAllocator(allocator.Predict, p.in.Claims); err != nil {
 			return nil, "", err
 		}
 	}

@@ -157,6 +157,9 @@ type Options struct {
 	// MaxCandidates is how many candidates a pod that is [NotPlaced] keeps, different reasons first.
 	// With 0 it keeps all, until a plan has [CandidatesOfPlan]; later pods then keep a few.
 	MaxCandidates int
+
+	// forTrial leaves unread which devices nodes have and claims hold. A [Trial] reads that node by node.
+	forTrial bool
 	// Diagnose fills in the Diagnosis of an [Explanation], and of the first [Diagnoses] pods that are
 	// [NotPlaced] and like no earlier one. DiagnoseInstanceTypes does the same without the nodes.
 	Diagnose, DiagnoseInstanceTypes bool

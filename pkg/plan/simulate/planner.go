@@ -47,9 +47,15 @@ func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 		indexOfClaims: newTargetIndex(), comparisons: firstComparisons,
 	}
 	p.indexOfClaims.planned = true
-	if c.empty != nil && c.empty.policy == policy {
+	switch {
+	case c.empty != nil && c.empty.policy == policy:
 		p.alloc = c.empty.alloc.Fork()
-	} else if p.alloc, err = c.newAllocator(policy); err != nil {
+	case c.settings.forTrial:
+		p.alloc, err = c.newAllocator(policy, nil)
+	default:
+		p.alloc, err = c.newAllocator(policy, c.in.Claims)
+	}
+	if err != nil {
 		return nil, err
 	}
 	for _, pod := range c.pending {
@@ -69,10 +75,11 @@ func (c *cluster) newPlanner(policy allocator.Policy) (_ *planner, err error) {
 	return p, nil
 }
 
-// newAllocator returns an allocator for the cluster's devices, with nothing committed.
-func (c *cluster) newAllocator(policy allocator.Policy) (*allocator.Allocator, error) {
+// newAllocator returns an allocator for the cluster's devices, with what some claims hold and nothing
+// committed.
+func (c *cluster) newAllocator(policy allocator.Policy, claims []*resourceapi.ResourceClaim) (*allocator.Allocator, error) {
 	alloc, err := allocator.New(allocator.Options{
-		Slices: c.slices, Uninitialized: c.starting, Classes: c.in.Classes, Allocated: allocator.Allocated(c.in.Claims, c.departing),
+		Slices: c.slices, Uninitialized: c.starting, Classes: c.in.Classes, Allocated: allocator.Allocated(claims, c.departing),
 		Departing: c.departing, Rules: c.rules, Policy: policy, Budget: c.settings.Budget, Cache: c.settings.Cache,
 	})
 	if err != nil {

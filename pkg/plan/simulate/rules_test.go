@@ -308,6 +308,7 @@ func TestConsolidate(t *testing.T) {
 
 	in = busy([]int{1}, []int{1})
 	in.Pods[0].Annotations = map[string]string{simulate.DoNotDisrupt: "true"}
+	in.Pods[1].Status.Phase = corev1.PodRunning // No budget protects a pod that has not started.
 	set(t, &in.DisruptionBudgets, "[{metadata: {namespace: default, name: all}, spec: {selector: {}}}]")
 	wantPlaces(t, in, all, "remove n0 [] pod default/a: it has the annotation karpenter.sh/do-not-disrupt", "remove n1 [] pod default/b: PodDisruptionBudget all allows no disruption")
 

@@ -87,7 +87,7 @@ type Mark struct{ changes, last int }
 func NewTrial(ctx context.Context, in *Input, options TrialOptions) (*Trial, error) {
 	existing := *in
 	existing.InstanceTypes, existing.Nominations = nil, nil
-	c, err := newCluster(ctx, &existing, Options{KeepTerminating: true, Cache: options.Cache})
+	c, err := newCluster(ctx, &existing, Options{KeepTerminating: true, Cache: options.Cache, forTrial: true})
 	if err != nil {
 		return nil, err
 	}

@@ -98,7 +98,9 @@ func (t *Trial) SelectorFailure(ctx context.Context, pod *corev1.Pod) (string, e
 	if t.state(pod).problem != "" {
 		return "", nil
 	}
-	failure, err := t.cluster.empty.selectorFailure(ctx, t.state(pod))
+	p := *t.cluster.empty
+	p.alloc = p.alloc.WithAllocated(allocator.Allocated(t.cluster.in.Claims, nil))
+	failure, err := p.selectorFailure(ctx, t.state(pod))
 	return brief(failure), err
 }
 

@@ -56,8 +56,9 @@ type Fit struct {
 type fullNode struct {
 	slices  []*resourceapi.ResourceSlice
 	assumed bool
-	devices func() *deviceset.Set
-	alloc   func() (*allocator.Allocator, error)
+	// published are the devices without those that are withdrawn.
+	devices, published func() *deviceset.Set
+	alloc              func() (*allocator.Allocator, error)
 }
 
 func (t *Trial) fullNode(n *trialNode) *fullNode {
@@ -71,6 +72,7 @@ func (t *Trial) fullNode(n *trialNode) *fullNode {
 	}
 	full := &fullNode{slices: WithTaintRules(restored, c.in.TaintRules), assumed: assumed}
 	full.devices = sync.OnceValue(func() *deviceset.Set { return deviceset.New(deviceset.Newest(full.slices)) })
+	full.published = sync.OnceValue(func() *deviceset.Set { return deviceset.New(deviceset.Newest(n.published)) })
 	full.alloc = sync.OnceValues(func() (*allocator.Allocator, error) {
 		if slices.Equal(restored, n.published) {
 			return c.empty.alloc, nil
@@ -206,7 +208,7 @@ func (t *Trial) findDevices(ctx context.Context, fit *Fit, n *trialNode, closed 
 		return err
 	}
 	if full.assumed && slices.ContainsFunc(heldBy(fit.got), func(d deviceset.Held) bool {
-		return full.devices().ByDevice[d.ID] != nil && n.devices.ByDevice[d.ID] == nil
+		return full.devices().ByDevice[d.ID] != nil && full.published().ByDevice[d.ID] == nil
 	}) {
 		guess := fit.got
 		if err := fit.allocate(ctx, t.cluster.empty.alloc.WithAllocated(allocated, closed...), n); err != nil {

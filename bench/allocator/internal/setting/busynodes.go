@@ -82,20 +82,28 @@ type Wish struct {
 
 // Wishes returns the wishes that are measured.
 func Wishes() []Wish {
-	share := Request("gpu", GPUs, 1)
-	share.Exactly.Capacity = &resourceapi.CapacityRequirements{Requests: map[resourceapi.QualifiedName]resource.Quantity{
-		"memory": resource.MustParse("20Gi"),
-	}}
-	partition := Request("mig", Partitions, 1)
-	partition.Exactly.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
-		Expression: `device.attributes["gpu.apportion.dev"].profile == "1g.10gb"`,
-	}}}
 	return []Wish{
 		{"GPU", Request("gpu", GPUs, 1)},
-		{"share", share},
-		{"partition", partition},
+		{"share", shareOf("20Gi")},
+		{"partition", partitionOf("1g.10gb")},
 		{"8 GPUs", Request("gpu", GPUs, busynodes.GPUs)},
 	}
+}
+
+func shareOf(memory string) resourceapi.DeviceRequest {
+	share := Request("gpu", GPUs, 1)
+	share.Exactly.Capacity = &resourceapi.CapacityRequirements{Requests: map[resourceapi.QualifiedName]resource.Quantity{
+		"memory": resource.MustParse(memory),
+	}}
+	return share
+}
+
+func partitionOf(profile string) resourceapi.DeviceRequest {
+	partition := Request("mig", Partitions, 1)
+	partition.Exactly.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
+		Expression: fmt.Sprintf(`device.attributes["gpu.apportion.dev"].profile == %q`, profile),
+	}}}
+	return partition
 }
 
 // Cluster is a number of nodes with 8 H100 each. The allocator is asked about the first Asked

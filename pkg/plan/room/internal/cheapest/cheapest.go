@@ -55,6 +55,8 @@ type Judge interface {
 	// Returning returns the requests with which the last of some pods must come back to the node. It
 	// returns false if that pod cannot go.
 	Returning(gone []int32) (requests []*ledger.Request, possible bool)
+	// Regains says whether a pod that came back to the node could have the devices that it has now.
+	Regains(pod int32) bool
 	// Alike says whether a pod may go in place of another, if it frees as much in the ledger.
 	Alike(pod, other int32) bool
 }
@@ -190,7 +192,7 @@ func (s *search) advance() bool {
 		return s.raise(s.least.Top + 1)
 	}
 	s.least = Cost{Pods: s.cut, Top: math.MinInt64, Start: math.MaxInt64}
-	return s.cut < math.MaxInt
+	return s.cut < math.MaxInt && s.mayPack()
 }
 
 // boundUpTo is the least that a solution without a pod above a priority can cost.

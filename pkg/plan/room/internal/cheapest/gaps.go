@@ -12,7 +12,7 @@ const tolerance = 1e-9
 
 // gapOf is what must come back of a stock before an amount more can be taken.
 func (s *search) gapOf(stock int32, amount float64) Need {
-	return Need{amount - s.left[stock] - tolerance*amount, s.Node.Holds[stock]}
+	return Need{amount - s.left[stock] - tolerance*amount, s.Node.Holds(stock)}
 }
 
 // scratch is memory for working out bounds. Between calls, all by pod is zero.
@@ -43,7 +43,7 @@ func (s *search) pending(h *ledger.Hold) (pods int) {
 			pods++
 		}
 	}
-	if h.Device != ledger.NoDevice && s.picked(h.Device) {
+	if h.Device != ledger.NoDevice && slices.ContainsFunc(s.picks, func(p pick) bool { return p.joins && p.device == h.Device }) {
 		return -1
 	}
 	return pods

@@ -37,6 +37,8 @@ type want struct {
 type pick struct {
 	want   *want
 	device int32
+	// joins says that it counts on the counters that other shares of the device have paid for.
+	joins bool
 }
 
 func (w *want) remaining() int { return w.copies*w.alternative.Count - w.picked }
@@ -110,6 +112,16 @@ func (s *search) picked(device int32) bool {
 	return slices.ContainsFunc(s.picks, func(p pick) bool { return p.device == device })
 }
 
+// paid says whether claims that have not all ended pay for an offer's counters.
+func (s *search) paid(o *ledger.Offer) bool {
+	if !o.Paid || len(o.Counters) == 0 {
+		return o.Paid
+	}
+	return !slices.ContainsFunc(s.Node.Holds(o.FirstCounter+o.Counters[0].Stock), func(h ledger.Hold) bool {
+		return h.Device == o.Device && !slices.ContainsFunc(h.Pods, func(pod int32) bool { return s.fates[pod] != gone })
+	})
+}
+
 // eachTake visits what an offer would take, for as long as visit returns true. It says whether that was all.
 func (s *search) eachTake(o *ledger.Offer, visit func(stock int32, amount float64) bool) bool {
 	for _, take := range o.Own {
@@ -117,7 +129,7 @@ func (s *search) eachTake(o *ledger.Offer, visit func(stock int32, amount float6
 			return false
 		}
 	}
-	if o.Paid || o.Shared && s.picked(o.Device) {
+	if o.Shared && s.picked(o.Device) || s.paid(o) {
 		return true
 	}
 	for _, take := range o.Counters {
@@ -150,7 +162,7 @@ func (s *search) pick(w *want, offer int) {
 		return true
 	})
 	s.use(w, offer, 1)
-	s.picks = append(s.picks, pick{w, o.Device})
+	s.picks = append(s.picks, pick{w, o.Device, s.paid(o) && !s.picked(o.Device)})
 	w.picked++
 	s.trail = append(s.trail, func() {
 		w.picked--

@@ -34,6 +34,9 @@ type search struct {
 	given    int
 	outcomes map[string]Outcome
 
+	// packs says that mayPack has been true.
+	packs bool
+
 	goal  goal
 	found *Solution
 

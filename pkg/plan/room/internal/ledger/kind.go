@@ -54,7 +54,7 @@ func (b *Book) kindOf(driver string, d *resourceapi.Device, set *counterSet) *ki
 	if k.shared {
 		k.capacities, k.measure = slices.Sorted(maps.Keys(d.Capacity)), devicemodel.CapacityMemory
 	}
-	if _, has := d.Attributes[devicemodel.AttributeReplicas]; has { // Replicas may take no memory.
+	if ptr.Deref(d.Attributes[devicemodel.AttributeReplicas].IntValue, 0) > 0 { // Replicas may take no memory.
 		k.measure = devicemodel.CapacityShares
 	}
 	for _, name := range k.capacities {

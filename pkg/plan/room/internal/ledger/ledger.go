@@ -36,6 +36,8 @@ type Book struct {
 	// asks are by their protobuf form, and shared is nil until an ask needs it.
 	asks   map[string]*ask
 	shared *layout
+	// entries are the holds of the node that is being read.
+	entries []stockHold
 }
 
 // NewBook does no work yet.
@@ -52,16 +54,16 @@ type Node struct {
 	Name string
 	// Pods are in the order in which they are best to end: lowest priority first, then latest start.
 	Pods []Pod
-	// Left and Holds are by the numbers of the stocks. Holds has only those that the node's pods can end.
-	Left  []float64
-	Holds map[int32][]Hold
-	// Devices is how many there are.
-	Devices int
+	// Left is by the numbers of the stocks.
+	Left []float64
 
 	book  *Book
 	pools []*pool
-	// held are the devices of which claims hold anything.
-	held map[int32]bool
+	// holds are in the order of their stocks, and firstHold has the position of each stock's first.
+	holds     []Hold
+	firstHold []int32
+	// held says of each device whether claims hold anything of it.
+	held []bool
 	// requests are made when they are first needed.
 	requests map[*request]*Request
 }
@@ -93,6 +95,11 @@ type Hold struct {
 	Device int32
 }
 
+type stockHold struct {
+	stock int32
+	Hold
+}
+
 // NoDevice is the number of no device.
 const NoDevice = -1
 
@@ -116,15 +123,17 @@ func (b *Book) Node(name string) *Node {
 	if known := b.nodes[name]; known != nil && !changed {
 		return known
 	}
-	n := &Node{Name: name, book: b, Holds: map[int32][]Hold{}, held: map[int32]bool{}, requests: map[*request]*Request{}}
+	n := &Node{Name: name, book: b, requests: map[*request]*Request{}}
 	n.readPods()
 	claims := b.trial.Claims(name)
 	for _, published := range byPool(b.trial.Published(name)) {
 		p := b.pool(name, published, claims)
-		p.firstDevice, p.firstStock, p.free, p.volumes = int32(n.Devices), int32(len(n.Left)), p.units, make([]float64, len(n.Pods))
-		n.pools, n.Left, n.Devices = append(n.pools, p), append(n.Left, p.totals...), n.Devices+len(p.devices)
+		p.firstDevice, p.firstStock, p.free, p.volumes = int32(len(n.held)), int32(len(n.Left)), p.units, make([]float64, len(n.Pods))
+		n.pools, n.Left, n.held = append(n.pools, p), append(n.Left, p.totals...), append(n.held, make([]bool, len(p.devices))...)
 	}
+	b.entries = b.entries[:0]
 	n.readClaims(claims)
+	n.sortHolds(b.entries)
 	if !changed {
 		b.nodes[name] = n
 	}
@@ -161,7 +170,7 @@ func (n *Node) readClaims(claims []*resourceapi.ResourceClaim) {
 		numbers[n.Pods[i].UID] = int32(i)
 	}
 	var order []int32
-	ofDevice := map[int32]holders{}
+	ofDevice := make(map[int32]holders, len(claims))
 	for _, claim := range claims {
 		by := holdersOf(claim, numbers)
 		plain := !by.others && len(by.pods) == 1
@@ -228,16 +237,14 @@ func (n *Node) holdDevice(p *pool, d *device, result *resourceapi.DeviceRequestA
 		takes, volume = d.kind.share(result.ConsumedCapacity)
 		takes[0].Amount = 0
 	}
-	for _, take := range takes {
-		take.Stock += p.firstStock + d.own
-		n.hold(take, by, NoDevice)
-		for _, pod := range by.pods {
-			n.Pods[pod].Frees = append(n.Pods[pod].Frees, take)
-		}
+	for i := range takes {
+		takes[i].Stock += p.firstStock + d.own
+		n.hold(takes[i], by, NoDevice)
 	}
 	p.free -= volume
 	for _, pod := range by.pods {
 		p.volumes[pod] += volume
+		n.Pods[pod].Frees = append(n.Pods[pod].Frees, takes...)
 	}
 }
 
@@ -258,9 +265,26 @@ func (n *Node) holdCounters(number int32, by holders) {
 func (n *Node) hold(take Take, by holders, device int32) {
 	n.Left[take.Stock] -= take.Amount
 	if take.Amount > 0 && !by.others {
-		n.Holds[take.Stock] = append(n.Holds[take.Stock], Hold{take.Amount, by.pods, device})
+		n.book.entries = append(n.book.entries, stockHold{take.Stock, Hold{take.Amount, by.pods, device}})
 	}
 }
+
+func (n *Node) sortHolds(entries []stockHold) {
+	n.holds, n.firstHold = make([]Hold, len(entries)), make([]int32, len(n.Left)+1)
+	for _, e := range entries {
+		n.firstHold[e.stock]++
+	}
+	for i := range n.Left {
+		n.firstHold[i+1] += n.firstHold[i]
+	}
+	for _, e := range slices.Backward(entries) {
+		n.firstHold[e.stock]--
+		n.holds[n.firstHold[e.stock]] = e.Hold
+	}
+}
+
+// Holds returns those of a stock that the node's pods can end.
+func (n *Node) Holds(stock int32) []Hold { return n.holds[n.firstHold[stock]:n.firstHold[stock+1]] }
 
 // summed sorts takes by stock, and adds up those of the same.
 func summed(takes []Take) []Take {

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"math"
+	"slices"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -23,7 +24,8 @@ type Alternative struct {
 
 // Offer is a device that suits a request.
 type Offer struct {
-	Device int32
+	// Unit is equal for the devices of one physical device.
+	Device, Unit int32
 	// Counters and Own are what it takes of its counter set and of itself. Their stocks are numbered
 	// from FirstCounter and FirstOwn.
 	Counters, Own          []Take
@@ -31,8 +33,9 @@ type Offer struct {
 	// Shared says that several shares pay for the counters once, and Paid that claims have done so.
 	Shared, Paid bool
 	// Most is how many such requests the device can serve at once.
-	Most   int
-	volume float64
+	Most int
+	// Volume is the fraction of a physical device that it takes.
+	Volume float64
 }
 
 // Many stands for any number of pods or shares.
@@ -78,6 +81,10 @@ func (n *Node) eachOffer(ctx context.Context, a *ask, visit func(Offer)) error {
 		}
 		for _, o := range offers {
 			o.Device, o.FirstCounter, o.FirstOwn = o.Device+p.firstDevice, o.FirstCounter+p.firstStock, o.FirstOwn+p.firstStock
+			o.Unit = o.FirstCounter
+			if len(o.Counters) == 0 {
+				o.Unit = o.FirstOwn
+			}
 			o.Paid = o.Shared && n.held[o.Device]
 			visit(o)
 		}
@@ -104,7 +111,7 @@ func (n *Node) offersOf(ctx context.Context, p *pool, a *ask) (offers []Offer, e
 		if s != nil {
 			offers = append(offers, Offer{
 				Device: d.number, Counters: d.kind.counters, Own: s.own, FirstCounter: d.counters, FirstOwn: d.own,
-				Shared: d.kind.shared, Most: times(s.own, d.kind.totals), volume: s.volume,
+				Shared: d.kind.shared, Most: times(s.own, d.kind.totals), Volume: s.volume,
 			})
 		}
 	}
@@ -152,6 +159,34 @@ func (n *Node) Slots(ctx context.Context, w *Wants) (int, error) {
 	return least, nil
 }
 
+// Serves says whether what a pod holds would do for some requests. It may be false in doubt.
+func (p *Pod) Serves(requests []*Request) bool {
+	rest := Pod{Frees: p.Frees, Plain: true}
+	for _, r := range requests {
+		if len(r.Alternatives) != 1 || len(r.Alternatives[0].Constraints) > 0 {
+			return false
+		}
+		missing := r.Alternatives[0].Count
+		for _, o := range r.Alternatives[0].Offers {
+			wanted := Pod{Plain: true}
+			for _, take := range o.Own {
+				if take.Amount == tinyShare {
+					take.Amount = 0
+				}
+				wanted.Frees = append(wanted.Frees, Take{o.FirstOwn + take.Stock, take.Amount})
+			}
+			if missing > 0 && rest.Covers(&wanted) {
+				rest.Frees = slices.DeleteFunc(slices.Clone(rest.Frees), func(take Take) bool { return take.Stock == o.FirstOwn })
+				missing--
+			}
+		}
+		if missing > 0 {
+			return false
+		}
+	}
+	return p.Plain
+}
+
 // Volume measures the devices of one driver on a node in physical devices, such as GPUs.
 type Volume struct {
 	// Free is what no claim holds, and Held is what each pod holds.
@@ -190,7 +225,7 @@ func (v *Volume) Of(requests []*Request) (sum float64) {
 				if p, _ := v.node.device(a.Offers[i].Device); p.driver != v.driver {
 					each = 0
 				}
-				each = min(each, a.Offers[i].volume)
+				each = min(each, a.Offers[i].Volume)
 			}
 			least = min(least, each*float64(a.Count))
 		}

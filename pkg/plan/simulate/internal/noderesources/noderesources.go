@@ -74,6 +74,53 @@ func (l Load) With(more Load) Load {
 	return Load{Plus(l.Requests, more.Requests), slices.Concat(l.Volumes, more.Volumes), slices.Concat(l.Ports, more.Ports)}
 }
 
+// Add adds the load of a pod to one that is still being made, and that nothing else refers to.
+func (l *Load) Add(pod *corev1.Pod, attachments []volumes.Attachment) {
+	if l.Requests == nil {
+		l.Requests = corev1.ResourceList{}
+	}
+	l.Volumes, l.Ports = append(l.Volumes, attachments...), append(l.Ports, HostPorts(pod)...)
+	if !requestsAddUp(pod) {
+		addTo(l.Requests, RequestsOf(pod))
+		return
+	}
+	for i := range pod.Spec.Containers {
+		addTo(l.Requests, pod.Spec.Containers[i].Resources.Requests)
+	}
+	addTo(l.Requests, onePod)
+}
+
+var onePod = corev1.ResourceList{corev1.ResourcePods: *resource.NewQuantity(1, resource.DecimalSI)}
+
+// requestsAddUp says whether a pod takes just the sum of its containers' requests. Most do, and
+// [RequestsOf] would be most of the cost of reading a large cluster.
+func requestsAddUp(pod *corev1.Pod) bool {
+	if len(pod.Spec.InitContainers) > 0 || len(pod.Spec.Overhead) > 0 || pod.Spec.Resources != nil ||
+		resourcehelper.IsPodResizeInfeasible(pod) || RequestOutOfRange(pod) != "" {
+		return false
+	}
+	for i := range pod.Status.ContainerStatuses {
+		status := &pod.Status.ContainerStatuses[i]
+		if i >= len(pod.Spec.Containers) || status.Name != pod.Spec.Containers[i].Name {
+			return false
+		}
+		requests := pod.Spec.Containers[i].Resources.Requests
+		if exceeds(status.AllocatedResources, requests) || status.Resources != nil && exceeds(status.Resources.Requests, requests) {
+			return false
+		}
+	}
+	return true
+}
+
+func exceeds(a, b corev1.ResourceList) bool {
+	for name, quantity := range a {
+		if other, has := b[name]; !has || quantity.Cmp(other) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Without undoes [Load.With].
 func (l Load) Without(less Load) Load {
 	requests := l.Requests.DeepCopy()
@@ -158,14 +205,17 @@ func IsSidecar(c corev1.Container) bool {
 // Plus adds quantities of the same name; neither map is changed.
 func Plus[K ~string](a, b map[K]resource.Quantity) map[K]resource.Quantity {
 	sum := map[K]resource.Quantity{}
-	for _, quantities := range []map[K]resource.Quantity{a, b} {
-		for name, quantity := range quantities {
-			total := sum[name]
-			total.Add(quantity)
-			sum[name] = total
-		}
-	}
+	addTo(sum, a)
+	addTo(sum, b)
 	return sum
+}
+
+func addTo[K ~string](sum, more map[K]resource.Quantity) {
+	for name, quantity := range more {
+		total := sum[name]
+		total.Add(quantity)
+		sum[name] = total
+	}
 }
 
 // Ratio is a part as a fraction of the whole, 0 if the whole is zero.

@@ -3,7 +3,6 @@ package noderesources
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -14,15 +13,23 @@ const anyAddress = "0.0.0.0"
 // HostPorts returns the host ports of the containers that live as long as the pod.
 func HostPorts(pod *corev1.Pod) []corev1.ContainerPort {
 	var ports []corev1.ContainerPort
-	for i, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+	add := func(c *corev1.Container) {
 		for _, p := range c.Ports {
 			if pod.Spec.HostNetwork {
 				p.HostPort = p.ContainerPort
 			}
-			if p.HostPort != 0 && (i >= len(pod.Spec.InitContainers) || IsSidecar(c)) {
+			if p.HostPort != 0 {
 				ports = append(ports, corev1.ContainerPort{HostPort: p.HostPort, HostIP: cmp.Or(p.HostIP, anyAddress), Protocol: cmp.Or(p.Protocol, corev1.ProtocolTCP)})
 			}
 		}
+	}
+	for i := range pod.Spec.InitContainers {
+		if IsSidecar(pod.Spec.InitContainers[i]) {
+			add(&pod.Spec.InitContainers[i])
+		}
+	}
+	for i := range pod.Spec.Containers {
+		add(&pod.Spec.Containers[i])
 	}
 	return ports
 }
