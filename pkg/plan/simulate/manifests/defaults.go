@@ -1,6 +1,7 @@
 package manifests
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -107,6 +108,7 @@ func (p priorities) set(pod *corev1.Pod) (missing string) {
 	if class != nil {
 		value := class.Value
 		pod.Spec.Priority = &value
+		pod.Spec.PreemptionPolicy = cmp.Or(class.PreemptionPolicy, pod.Spec.PreemptionPolicy)
 	}
 	return ""
 }

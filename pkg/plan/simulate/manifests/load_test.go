@@ -270,6 +270,14 @@ func TestPriorityClassesOfTheCluster(t *testing.T) {
 	}
 }
 
+func TestAPodGetsThePreemptionPolicyOfItsClass(t *testing.T) {
+	o := mustLoad(t, "apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: patient}\nvalue: 7\npreemptionPolicy: Never\n---\n"+
+		"apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {priorityClassName: patient}\n")
+	if policy := o.Pods[0].Spec.PreemptionPolicy; policy == nil || *policy != "Never" {
+		t.Errorf("the policy is %v, want Never", policy)
+	}
+}
+
 func TestOtherKindsAreNamedInOneLine(t *testing.T) {
 	text := "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ml, nonsense: 1}\n---\n" +
 		"apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: w}\nspec: {what: ever}\n"
