@@ -85,7 +85,7 @@ const (
 
 // Reasons that name a pod that is in the way.
 const (
-	// Priority is for a Pod whose priority is not lower than the pending pod's or, for a move, is higher.
+	// Priority is for a Pod whose priority is not lower than the pending pod's. It keeps no pod from a move.
 	Priority ReasonKind = "Priority"
 	// Budget is for a Pod that disruption budgets protect, alone or after the others that must go.
 	Budget ReasonKind = "Budget"

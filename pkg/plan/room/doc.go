@@ -17,8 +17,7 @@
 //  4. the latest start of the earliest pod with the highest priority,
 //  5. the name of the node.
 //
-// A pod may be moved if [simulate.MoveRules] allow it and its priority is not higher than the pending
-// pod's: a move is a restart, and no pod should pay that for a less important one. A set works if, with
+// A pod may be moved if [simulate.MoveRules] allow it, whatever its priority. A set works if, with
 // all of it gone and the pending pod in place, the replacements fit in some order, on any nodes
 // including their own, with the devices that kube-scheduler would choose. Sets are ordered by the
 // fewest pods, and then as victims are.

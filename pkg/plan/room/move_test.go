@@ -86,7 +86,7 @@ func TestPodsThatAreNotMoved(t *testing.T) {
 	template.edit = func(in *simulate.Input) { in.ClaimTemplates = nil }
 	checkExamples(t, moveOf, []example{
 		with("equal priority", spec{Priority: 100}, "a: s>b"),
-		with("higher priority", spec{Priority: 101}, "Priority a s"),
+		with("higher priority", spec{Priority: 101}, "a: s>b"),
 		with("bare", spec{Owner: plantest.NoOwner}, "Unmovable a s NoController"),
 		with("a DaemonSet", spec{Owner: "DaemonSet"}, "Unmovable a s EndsWithNode"),
 		with("a Job", spec{Owner: "Job"}, "Unmovable a s Job"),

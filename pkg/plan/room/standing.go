@@ -26,7 +26,7 @@ func (s standing) free() bool { return s.stays == "" }
 // do something about comes first.
 var hurdles = map[way][]ReasonKind{
 	evicting: {Budget, Kept, Priority, Unmovable, Promised},
-	moving:   {Budget, Kept, Unmovable, Priority, Promised},
+	moving:   {Budget, Kept, Unmovable, Promised},
 }
 
 func (a *attempt) standingsOn(node *corev1.Node) []standing {
@@ -43,13 +43,12 @@ func (a *attempt) standingsOn(node *corev1.Node) []standing {
 }
 
 func (a *attempt) standingOf(pod *corev1.Pod, node *corev1.Node) standing {
-	priority, own := corehelpers.PodPriority(pod), corehelpers.PodPriority(a.pod)
 	switch {
 	case pod.Spec.NodeName == "":
 		return standing{stays: Promised}
 	case a.way == evicting && simulate.EndsWithNode(pod):
 		return standing{stays: Unmovable, obstacle: simulate.Obstacle{Kind: simulate.ObstacleEndsWithNode}}
-	case priority > own || priority == own && a.way == evicting:
+	case a.way == evicting && corehelpers.PodPriority(pod) >= corehelpers.PodPriority(a.pod):
 		return standing{stays: Priority}
 	case a.way == moving:
 		if obstacle := (simulate.MoveRules{Jobs: a.options.Jobs}).Obstacle(pod, node); obstacle.Kind != "" {

@@ -57,7 +57,7 @@ var eviction = way{
 var move = way{
 	name:    "move",
 	compare: func(a, b cost) int { return cmp.Or(cmp.Compare(a.count, b.count), eviction.compare(a, b)) },
-	may:     func(p, urgent pod) bool { return p.movable() && p.priority <= urgent.priority },
+	may:     func(p, _ pod) bool { return p.movable() },
 	works: func(w *world, c choice) bool {
 		w = w.replacing(c.pods...).placing(urgent, c.node, nil)
 		return w != nil && w.placesAll(c.pods, map[string]bool{})
