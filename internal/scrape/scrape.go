@@ -96,14 +96,14 @@ func (s Scraper) All(ctx context.Context, exporters []*Exporter, wanted func(met
 	return slices.Concat(samples...), err
 }
 
-func (s Scraper) read(ctx context.Context, e *Exporter, wanted func(string) bool) (samples model.Vector, _ error) {
+func (s Scraper) read(ctx context.Context, e *Exporter, wanted func(string) bool) (samples model.Vector, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	body, err := s.open(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	defer body.Close()
+	defer func() { err = errors.Join(err, body.Close()) }()
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(io.LimitReader(body, mostBytes))
 	for name, family := range families {

@@ -46,7 +46,7 @@ func TestDeadlines(t *testing.T) {
 	terminating.DeletionTimestamp = new(metav1.NewTime(now.Add(10 * time.Second)))
 	for name, test := range map[string]struct {
 		pods    []*corev1.Pod
-		seconds time.Duration
+		seconds float64
 	}{
 		"no victim":           {nil, 90},
 		"the default":         {[]*corev1.Pod{{}}, 120},
@@ -54,8 +54,8 @@ func TestDeadlines(t *testing.T) {
 		"what is left":        {[]*corev1.Pod{terminating}, 100},
 		"more than fits time": {[]*corev1.Pod{grace(math.MaxInt64)}, 690},
 	} {
-		if got := deadlineFor(now, test.pods).Sub(now); got != test.seconds*time.Second {
-			t.Errorf("%s: %s, want %d seconds", name, got, test.seconds)
+		if got := deadlineFor(now, test.pods).Sub(now); got.Seconds() != test.seconds {
+			t.Errorf("%s: %s, want %g seconds", name, got, test.seconds)
 		}
 	}
 }
