@@ -229,7 +229,7 @@ func TestMistakesAreOneLineAndExit2(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"fly"}, `unknown command "fly"; valid values: check, convert, device, doctor, explain, fake, health, inventory`},
+		{[]string{"fly"}, `unknown command "fly"; valid values: check, convert, defrag, device, doctor, explain, fake, health, inventory`},
 		{[]string{"fake", "fly"}, "valid values: add-gpu, allocate, condition, create, driver-version"},
 		{[]string{"fake", "mig", "fly"}, "valid values: clients-block, create, destroy, mode, small-partitions, vgpu-guest"},
 		{[]string{"fake", "show", "--fly"}, "unknown flag: --fly"},
