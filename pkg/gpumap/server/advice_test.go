@@ -179,7 +179,11 @@ func TestATenantIsSentNothingOfOtherTenantsPods(t *testing.T) {
 		shown string
 	}{
 		"a move and an eviction": {shown: fmt.Sprint(secretLow)},
-		"a higher priority":      {shown: fmt.Sprint(secretHigh), share: func(p *plantest.Pod) { p.Priority, p.Owner = secretHigh, plantest.NoOwner }},
+		"a higher priority": {shown: fmt.Sprint(secretHigh), share: func(p *plantest.Pod) { p.Priority = secretHigh }, objects: func(c *plantest.Cluster) []runtime.Object {
+			c.Remove("secret-large") // With that GPU held whole, no move helps.
+			c.AddPod(plantest.Pod{Namespace: "secret", Name: "secret-other", Node: "b", Wants: plantest.GPUs(1), Priority: secretHigh})
+			return nil
+		}},
 		"a budget": {shown: "secret-budget", share: func(p *plantest.Pod) { p.Labels = labels }, objects: func(c *plantest.Cluster) []runtime.Object {
 			c.AddBudget(plantest.Budget{Namespace: "secret", Name: "secret-budget", Labels: labels})
 			c.Remove("secret-large")
