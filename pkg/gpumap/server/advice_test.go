@@ -161,11 +161,14 @@ func TestAPodThatMustStayIsNotOfferedForAMove(t *testing.T) {
 	for key, value := range map[string]string{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", simulate.DoNotDisrupt: "true"} {
 		c := fragmented(t, func(share *plantest.Pod) { share.Annotations = map[string]string{key: value} })
 		followObjects(t, c.Objects(), func(t *testing.T, _ *fake.Clientset, f *feed.Feed) {
-			for _, way := range decode[gpumap.Advice](t, get(f, tenant, "pending/own/urgent")).Ways {
+			var moved []string
+			for _, way := range decode[gpumap.Advice](t, get(f, server.ByToken("right"), "pending/own/urgent")).Ways {
 				if way.Kind == why.HelpMove {
-					t.Errorf("with %s: %+v", key, way)
+					moved = append(moved, fmt.Sprint(way.Pods))
 				}
 			}
+			// The larger share can join it instead.
+			sameJSON(t, []string{"[{{secret secret-large} a}]"}, moved)
 		})
 	}
 }
