@@ -284,6 +284,10 @@ func TestWhatKeepsAGPUFromBeingFreed(t *testing.T) {
 		"named claim":    {pod: func(p *plantest.Pod) { p.SharedClaim = "common" }, want: simulate.ObstacleNamedClaim},
 		"terminating":    {pod: func(p *plantest.Pod) { p.Terminating = true }, want: simulate.ObstacleNotReady},
 		"no room":        {pod: func(p *plantest.Pod) { p.Wants = plantest.Share("75Gi") }, want: defrag.ObstacleNoRoom},
+		"another scheduler": {
+			pod:  func(p *plantest.Pod) { p.Edit = func(pod *corev1.Pod) { pod.Spec.SchedulerName = "volcano" } },
+			want: simulate.ObstacleGang,
+		},
 		"tolerates all": {
 			pod: func(p *plantest.Pod) {
 				p.Wants[0].Exactly.Tolerations = []resourceapi.DeviceToleration{{Operator: resourceapi.DeviceTolerationOpExists}}

@@ -13,7 +13,6 @@ import (
 
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
-	"apportion.dev/apportion/pkg/plan/internal/gang"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -71,7 +70,7 @@ func (p *Preemptor) newSearch(ctx context.Context, c *Cluster, open map[string]b
 			return !s.closed[node.Name] && !c.Now.Before(p.shunned[node.Name]) && (s.node == "" || s.node == node.Name)
 		},
 		Keep: func(pod *corev1.Pod) bool {
-			return overdue[pod.UID] || gang.MayInclude(pod) || c.Now.Before(p.spared[pod.UID]) || s.victims != nil && !s.victims[pod.UID]
+			return overdue[pod.UID] || c.Now.Before(p.spared[pod.UID]) || s.victims != nil && !s.victims[pod.UID]
 		},
 	})
 	if err != nil {

@@ -89,7 +89,7 @@ const (
 	Priority ReasonKind = "Priority"
 	// Budget is for a Pod that disruption budgets protect, alone or after the others that must go.
 	Budget ReasonKind = "Budget"
-	// Unmovable is for a Pod that may not be moved or, as it ends only with its node, evicted.
+	// Unmovable is for a Pod that may not be moved or, for a [simulate.EvictionObstacle], evicted.
 	Unmovable ReasonKind = "Unmovable"
 	// Kept is for a Pod that [Options.Keep] names.
 	Kept ReasonKind = "Kept"

@@ -8,7 +8,7 @@
 // that are ending count as gone, and room that is promised to another pending pod as taken. No answer
 // violates a disruption budget (see [simulate.Budgets]).
 //
-// Victims have a lower priority than the pending pod, and are neither a DaemonSet's nor static. Sets
+// Victims have a lower priority than the pending pod, and no [simulate.EvictionObstacle]. Sets
 // of victims are ordered as by kube-scheduler's pickOneNodeForPreemption:
 //
 //  1. the lowest highest priority,

@@ -198,6 +198,7 @@ func TestReasonsForNoEviction(t *testing.T) {
 		{name: "too large", pods: held, urgent: spec{Wants: plantest.GPUs(2)}, want: "NoNode"},
 		{name: "equal priority", pods: pods{{Name: "s", Wants: share("1Gi")}, {Name: "x", Wants: share("1Gi"), Priority: 100}}, urgent: needsGPU, want: "Priority a x"},
 		{name: "a DaemonSet", pods: pods{{Name: "x", Wants: oneGPU, Owner: "DaemonSet"}}, urgent: needsGPU, want: "Unmovable a x EndsWithNode"},
+		{name: "a gang", pods: pods{{Name: "x", Wants: oneGPU, Edit: inPodGroup}}, urgent: needsGPU, want: "Unmovable a x Gang"},
 		{name: "a static pod", pods: pods{{Name: "x", CPU: "60", Owner: "Node"}}, urgent: spec{Wants: oneGPU, CPU: "30"}, want: "Unmovable a x EndsWithNode"},
 		{name: "kept", pods: held, urgent: needsGPU, options: room.Options{Keep: func(*corev1.Pod) bool { return true }}, want: "Kept a x"},
 		{name: "a budget", pods: held, urgent: needsGPU, budgets: []plantest.Budget{{Name: "web", Labels: app("web")}}, want: "Budget a x Budget web"},

@@ -181,3 +181,5 @@ func listed(prefix string, from, to int) (text string) {
 	}
 	return text
 }
+
+func inPodGroup(pod *corev1.Pod) { pod.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{} }

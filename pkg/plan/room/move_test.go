@@ -88,6 +88,7 @@ func TestPodsThatAreNotMoved(t *testing.T) {
 		with("equal priority", spec{Priority: 100}, "a: s>b"),
 		with("higher priority", spec{Priority: 101}, "a: s>b"),
 		with("bare", spec{Owner: plantest.NoOwner}, "Unmovable a s NoController"),
+		with("a gang", spec{Edit: inPodGroup}, "Unmovable a s Gang"),
 		with("a DaemonSet", spec{Owner: "DaemonSet"}, "Unmovable a s EndsWithNode"),
 		with("a Job", spec{Owner: "Job"}, "Unmovable a s Job"),
 		with("a workflow", spec{Owner: "Workflow", Edit: func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyNever }}, "Unmovable a s Job"),

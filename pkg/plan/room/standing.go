@@ -43,11 +43,11 @@ func (a *attempt) standingsOn(node *corev1.Node) []standing {
 }
 
 func (a *attempt) standingOf(pod *corev1.Pod, node *corev1.Node) standing {
-	switch {
+	switch lasting := simulate.EvictionObstacle(pod); {
 	case pod.Spec.NodeName == "":
 		return standing{stays: Promised}
-	case a.way == evicting && simulate.EndsWithNode(pod):
-		return standing{stays: Unmovable, obstacle: simulate.Obstacle{Kind: simulate.ObstacleEndsWithNode}}
+	case lasting.Kind != "":
+		return standing{stays: Unmovable, obstacle: lasting}
 	case a.way == evicting && corehelpers.PodPriority(pod) >= corehelpers.PodPriority(a.pod):
 		return standing{stays: Priority}
 	case a.way == moving:

@@ -7,6 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/plan/internal/gang"
 )
 
 // SafeToEvict is the cluster autoscaler's annotation. With the value "false", a pod must stay.
@@ -26,6 +28,7 @@ type ObstacleKind string
 const (
 	ObstacleBare           ObstacleKind = "NoController"
 	ObstacleEndsWithNode   ObstacleKind = "EndsWithNode"
+	ObstacleGang           ObstacleKind = "Gang"
 	ObstacleJob            ObstacleKind = "Job"
 	ObstacleAnnotation     ObstacleKind = "Annotation"
 	ObstacleNodeAnnotation ObstacleKind = "NodeAnnotation"
@@ -42,6 +45,8 @@ func (o Obstacle) String() string {
 		return "no controller would make it again"
 	case ObstacleEndsWithNode:
 		return "it belongs to its node, as a DaemonSet's pod or a static pod"
+	case ObstacleGang:
+		return "it may be one of a gang, as it has a PodGroup or another scheduler"
 	case ObstacleJob:
 		return "it runs to completion, and its work would be lost"
 	case ObstacleAnnotation:
@@ -60,6 +65,18 @@ func (o Obstacle) String() string {
 	return string(o.Kind)
 }
 
+// EvictionObstacle says what keeps a pod from being evicted by itself, whatever its priority and its
+// disruption budgets. The end of one pod of a gang may end the work of all.
+func EvictionObstacle(pod *corev1.Pod) Obstacle {
+	switch {
+	case EndsWithNode(pod):
+		return Obstacle{Kind: ObstacleEndsWithNode}
+	case gang.MayInclude(pod):
+		return Obstacle{Kind: ObstacleGang}
+	}
+	return Obstacle{}
+}
+
 // MoveRules say which pods may be moved.
 type MoveRules struct {
 	// Jobs allows pods that run to completion, whose work so far is lost.
@@ -69,10 +86,7 @@ type MoveRules struct {
 // Obstacle says what keeps a pod from being moved while its node stays open to other pods. To move a
 // pod is to evict it so that its controller replaces it. For disruption budgets see [Budgets].
 func (r MoveRules) Obstacle(pod *corev1.Pod, node *corev1.Node) Obstacle {
-	if EndsWithNode(pod) {
-		return Obstacle{Kind: ObstacleEndsWithNode}
-	}
-	if obstacle := mustStay(pod); obstacle.Kind != "" {
+	if obstacle := cmp.Or(EvictionObstacle(pod), mustStay(pod)); obstacle.Kind != "" {
 		return obstacle
 	}
 	// The replacement would join a named claim before that is deallocated.
