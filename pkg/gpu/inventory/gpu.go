@@ -46,6 +46,8 @@ type gpuReading struct {
 	pass *reading
 	dev  nvml.Device
 	gpu  GPU
+	// failed says that a property could not be read, although the GPU may have it.
+	failed bool
 }
 
 // ok says whether a property was read. Codes about the whole GPU are noted as its
@@ -63,12 +65,13 @@ func (g *gpuReading) ok(property string, ret nvml.Return) bool {
 			g.gpu.Problem, g.gpu.NeedsReset, g.gpu.Unconfirmed = problemReset, true, false
 		}
 	}
+	g.failed = true
 	g.pass.logger.V(4).Info("Property of GPU cannot be read", "property", property, "index", g.gpu.Index, "gpu", g.gpu.UUID, "reason", ret.Error())
 	return false
 }
 
-// gpu reads the GPU with an index.
-func (r *reading) gpu(index int) GPU {
+// open begins to read the GPU with an index. If that fails, the GPU has only its problem.
+func (r *reading) open(index int) (_ *gpuReading, opened bool) {
 	g := &gpuReading{pass: r, gpu: GPU{Index: index}}
 	var ret nvml.Return
 	if g.dev, ret = r.lib.DeviceGetHandleByIndex(index); ret != nvml.SUCCESS {
@@ -76,6 +79,14 @@ func (r *reading) gpu(index int) GPU {
 			g.gpu.Problem = handleProblem(ret)
 			g.gpu.Unconfirmed = ret != nvml.ERROR_INSUFFICIENT_POWER && ret != nvml.ERROR_IRQ_ISSUE && ret != nvml.ERROR_NO_PERMISSION
 		}
+	}
+	return g, ret == nvml.SUCCESS
+}
+
+// gpu reads the GPU with an index.
+func (r *reading) gpu(index int) GPU {
+	g, opened := r.open(index)
+	if !opened {
 		return g.gpu
 	}
 	g.identity()
@@ -92,6 +103,12 @@ func (r *reading) gpu(index int) GPU {
 	if g.gpu.Problem != problemLost && !known {
 		g.memoryLimits()
 		g.nvlink()
+	}
+	// A GPU that broke while it was read would pass for a healthy one with fewer properties.
+	if g.failed && g.gpu.Problem == "" {
+		if now, opened := r.open(index); !opened {
+			return now.gpu
+		}
 	}
 	return g.gpu
 }

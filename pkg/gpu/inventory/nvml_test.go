@@ -221,6 +221,23 @@ func TestLostGPU(t *testing.T) {
 	}
 }
 
+func TestAGPUThatBreaksWhileItIsReadKeepsItsPartitionProfiles(t *testing.T) {
+	dev := migGPU(nvml.DEVICE_MIG_DISABLE, nil, nil)
+	lib := newFakeLibrary(dev)
+	n := NewNVML(Options{Library: lib, SysFS: sysFS("0000:07:00.0")})
+	snapshot(t, n)
+	dev.GetMigModeFunc = func() (int, int, nvml.Return) {
+		lib.set(func(f *fakeLibrary) { f.devices[0] = nil })
+		return 0, 0, nvml.ERROR_IRQ_ISSUE
+	}
+	for reading := range 2 {
+		gpu := snapshot(t, n).GPUs[0]
+		if diff := cmp.Diff(h100Profiles, gpu.MIG.Profiles); diff != "" || gpu.Problem == "" {
+			t.Errorf("reading %d: the problem is %q, profiles (-want +got):\n%s", reading, gpu.Problem, diff)
+		}
+	}
+}
+
 func TestLostGPUThatComesBackIsRead(t *testing.T) {
 	healthy := plainGPU(uuid0, "00000000:07:00.0")
 	lib := newFakeLibrary(healthy)
