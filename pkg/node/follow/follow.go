@@ -111,7 +111,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 	case Found:
 		s.judge.Used = nil
 		owned := compare(e.Node, nil, e.Held, nil)
-		if !e.Node.RestartNeeded && s.surprising(e.Node, owned) {
+		if !e.Node.RestartNeeded && (s.surprising(e.Node, owned) || s.view.missesGPUIn(e.Node)) {
 			return s, []Effect{ReadAgain{}}
 		}
 		owned.lost = slices.DeleteFunc(slices.Clone(s.owned.lost), func(p inventory.Partition) bool {

@@ -191,9 +191,15 @@ func TestSteps(t *testing.T) {
 			started, {Found{Node: with(node(), unloaded)}, []string{"show "}},
 			{Found{Node: with(node(), upgraded)}, []string{"show part+gpu", "repair >590.44.01", "renewstatus"}},
 		}},
+		{"a GPU that only one reading lacks stays healthy", []row{
+			started,
+			{Found{Node: with(node(), unbound)}, []string{"readagain"}},
+			{Reread{Node: node()}, []string{"show part+gpu"}},
+		}},
 		{"claims reach their GPU after it came back with the device node of another", []row{
 			{Started{Node: with(node(), numbered(0))}, []string{"show part+gpu", "reconcile", "renewstatus"}},
-			{Found{Node: with(node(), unbound)}, []string{"show "}},
+			{Found{Node: with(node(), unbound)}, []string{"readagain"}},
+			{Reread{Node: with(node(), unbound)}, []string{"show "}},
 			{Found{Node: with(node(), numbered(1))}, []string{"show part+gpu", "repair 580.95.05>580.95.05", "renewstatus"}},
 			{Found{Node: with(node(), numbered(1))}, []string{"show part+gpu"}},
 		}},

@@ -50,3 +50,11 @@ func (v View) answersAgain(gpu inventory.GPU) bool {
 		return before.UUID == gpu.UUID && before.Problem != ""
 	})
 }
+
+// missesGPUIn says whether a reading lacks a GPU of the view. That needs a second reading: this one may
+// be older than the view, or NVML may have renumbered its GPUs while it was made.
+func (v View) missesGPUIn(node inventory.Node) bool {
+	return node.Problem == "" && node.Changing == "" && slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
+		return !slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == before.UUID || gpu.PCIBusID == before.PCIBusID })
+	})
+}
