@@ -82,7 +82,7 @@ func TestARestartDoesNotLiftACordon(t *testing.T) {
 
 	// The Node is the last thing that the next plugin learns.
 	r.client.ClearActions()
-	r.client.PrependReactor("list", "nodes", func() clienttesting.ReactionFunc {
+	r.interceptLists("nodes", func() clienttesting.ReactionFunc {
 		refusals := 2
 		return func(clienttesting.Action) (bool, runtime.Object, error) {
 			refusals--

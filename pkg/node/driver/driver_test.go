@@ -378,7 +378,7 @@ func TestADriverThatCannotPublishYetFollowsTheHardwareAndEndsWhenTold(t *testing
 	r := newRig(t, "l4")
 	uuid := *r.published(1)[0].Attributes["uuid"].StringValue
 	r.stop()
-	r.client.PrependReactor("list", "resourceslices", func(clienttesting.Action) (bool, runtime.Object, error) {
+	r.interceptLists("resourceslices", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, errors.New("the API server is away")
 	})
 	r.client.ClearActions()

@@ -336,8 +336,8 @@ func TestNoOwnerIsWrongWhileTheDriverStartsAgain(t *testing.T) {
 
 func TestClaimsArePreparedWhileNobodySaysWhichPodsThereAre(t *testing.T) {
 	o := newOwnershipRig(t, nil, "t4")
-	o.stop() // Reactors cannot be added while the driver runs.
-	o.rig.client.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+	o.stop()
+	o.interceptLists("pods", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, errors.New("pods are not served")
 	})
 	o.start()

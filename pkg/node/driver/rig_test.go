@@ -371,3 +371,10 @@ func (r *rig) specs() []string {
 	}
 	return names
 }
+
+// interceptLists adds a reactor after a driver has run, whose reflectors may have left a list under way.
+func (r *rig) interceptLists(resource string, react clienttesting.ReactionFunc) {
+	r.client.Lock()
+	defer r.client.Unlock()
+	r.client.PrependReactor("list", resource, react)
+}
