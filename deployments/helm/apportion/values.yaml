@@ -329,7 +329,7 @@ preemption:
   dryRun: false
   # How many pods preemption may evict in a minute, in the whole cluster.
   evictionsPerMinute: 60
-  # Resources of the operator's container with preemption, over those of operator.resources. A search reads the whole cluster, as the map's what-if does; allow 600Mi for every 1,000 nodes.
+  # Resources of the operator's container with preemption, over those of operator.resources. A search reads the whole cluster, as the map's what-if does; allow 700Mi for every 1,000 nodes.
   resources:
     requests:
       cpu: 50m
