@@ -3,9 +3,6 @@ package report
 import (
 	"fmt"
 	"io"
-	"regexp"
-	"strings"
-	"unicode/utf8"
 
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -15,59 +12,24 @@ import (
 // Answer writes why a pod waits, in lines of at most width characters.
 func Answer(out io.Writer, a *why.Answer, width int) error {
 	t := a.Text()
-	_, err := io.WriteString(out, wrapped(t.Summary, "", "", width)+body(t, "", "\n", width))
+	_, err := io.WriteString(out, display.Wrap(t.Summary, "", "", width)+body(t, "", "\n", width))
 	return err
 }
 
 // body is a text without its summary. gap comes before each heading.
 func body(t why.Text, indent, gap string, width int) string {
-	text := wrapped(t.Asks, indent, indent, width)
+	text := display.Wrap(t.Asks, indent, indent, width)
 	part := func(heading string, sentences []why.Sentence) {
 		if len(sentences) > 0 {
 			text += gap + indent + heading + ":\n"
 		}
 		for _, s := range sentences {
-			text += wrapped(s.Text, indent+"- ", indent+"  ", width)
+			text += display.Wrap(s.Text, indent+"- ", indent+"  ", width)
 		}
 	}
 	part(why.HeadingObstacles, t.Obstacles)
 	part(why.HeadingHelp, t.Help)
 	return text
-}
-
-// unbroken matches a word. What is in backticks counts as one, so that a command can be copied.
-var unbroken = regexp.MustCompile("(?:`[^`]*`|\\S)+")
-
-// wordsOf keeps what is in backticks together if it fits in a line.
-func wordsOf(text string, width int) (words []string) {
-	for _, word := range unbroken.FindAllString(text, -1) {
-		if utf8.RuneCountInString(word) > width {
-			words = append(words, strings.Fields(word)...)
-		} else {
-			words = append(words, word)
-		}
-	}
-	return words
-}
-
-// wrapped makes text visible and breaks it into lines. Only a word that is too long exceeds the width.
-func wrapped(text, first, next string, width int) string {
-	var lines strings.Builder
-	line, empty := first, true
-	for _, word := range wordsOf(display.Visible(text), width-len(next)) {
-		if !empty && utf8.RuneCountInString(line+" "+word) > width {
-			lines.WriteString(line + "\n")
-			line, empty = next, true
-		}
-		if !empty {
-			line += " "
-		}
-		line, empty = line+word, false
-	}
-	if !empty {
-		lines.WriteString(line + "\n")
-	}
-	return lines.String()
 }
 
 // PlanWithAnswers is [Plan] with the answers of [why.ExplainPlan] for the pods without a place.
@@ -83,9 +45,9 @@ func answerTexts(answers []*why.Answer, width int) (texts []string) {
 		t := a.Text()
 		text := body(t, "  ", "", width)
 		if a.Problem != "" {
-			text = wrapped(a.Problem, "  ", "  ", width)
+			text = display.Wrap(a.Problem, "  ", "  ", width)
 		} else if len(t.Obstacles) == 0 {
-			text = wrapped(t.Summary, "  ", "  ", width) + text
+			text = display.Wrap(t.Summary, "  ", "  ", width) + text
 		}
 		names := []string{a.Namespace + "/" + a.Name}
 		for _, name := range a.Alike {
@@ -101,13 +63,13 @@ func answerTexts(answers []*why.Answer, width int) (texts []string) {
 		}
 		pods[text] = append(pods[text], names...)
 	}
-	heading := func(names []string) string { return wrapped(someNames(names, 4), "NOT PLACED: ", "  ", width) }
+	heading := func(names []string) string { return display.Wrap(someNames(names, 4), "NOT PLACED: ", "  ", width) }
 	for _, text := range bodies {
 		texts = append(texts, heading(pods[text])+text)
 	}
 	if len(rest) > 0 {
 		more := fmt.Sprintf("For the reasons of %s, add --details, or ask `apportion explain pod` about one.", counted(len(rest), "more pod"))
-		texts = append(texts, heading(rest)+wrapped(more, "  ", "  ", width))
+		texts = append(texts, heading(rest)+display.Wrap(more, "  ", "  ", width))
 	}
 	return texts
 }
