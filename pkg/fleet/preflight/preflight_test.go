@@ -173,12 +173,12 @@ func TestVersionsAndGates(t *testing.T) {
 		want     []string
 	}{
 		{"1.37 without metrics", version.Info{GitVersion: "v1.37.2"}, nil, 3, nil},
-		{"1.36 without metrics", version.Info{GitVersion: "v1.36.3"}, nil, 4, nil},
-		{"1.35 without metrics", version.Info{GitVersion: "v1.35.4-gke.100"}, nil, 4, []string{noResource, noReplicas, noFeature, noFeature}},
+		{"1.36 without metrics", version.Info{GitVersion: "v1.36.5"}, nil, 4, nil},
+		{"1.35 without metrics", version.Info{GitVersion: "v1.35.9-gke.100"}, nil, 4, []string{noResource, noReplicas, noFeature, noFeature}},
 		{"1.37 as 1.35", version.Info{GitVersion: "v1.37.2", EmulationMajor: "1", EmulationMinor: "35"}, nil, 4, []string{noResource, noReplicas, noFeature, noFeature}},
-		{"1.35 with gates", version.Info{GitVersion: "v1.35.4"}, allOn, 0, []string{noFeature}},
-		{"1.34 with gates", version.Info{GitVersion: "v1.34.4"}, allOn, 0, []string{noReplicas, noFeature}},
-		{"1.36 with one gate off", version.Info{GitVersion: "v1.36.3"}, map[string]bool{gateExtendedResource: false}, 3, []string{noResource}},
+		{"1.35 with gates", version.Info{GitVersion: "v1.35.9"}, allOn, 0, []string{noFeature}},
+		{"1.34 with gates", version.Info{GitVersion: "v1.34.12"}, allOn, 0, []string{noReplicas, noFeature}},
+		{"1.36 with one gate off", version.Info{GitVersion: "v1.36.5"}, map[string]bool{gateExtendedResource: false}, 3, []string{noResource}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s, o := named(t, "two replicas of two GPUs")
@@ -197,7 +197,7 @@ func TestVersionsAndGates(t *testing.T) {
 
 func TestAClassWithTheResourceShowsThatItsGateIsOn(t *testing.T) {
 	s, o := named(t, "clean and installed")
-	s.Version.GitVersion = "v1.35.4"
+	s.Version.GitVersion = "v1.35.9"
 	o.BlockersOnly = true
 	wantFindings(t, Check(s, o).Blockers())
 	s.Classes[0].Spec.ExtendedResourceName = nil
@@ -387,5 +387,23 @@ func TestTheGuideListsTheChecksAndEachBlockerHasACluster(t *testing.T) {
 	}
 	if diff := cmp.Diff(Names(), listed); diff != "" {
 		t.Errorf("checks (-code +guide):\n%s", diff)
+	}
+}
+
+// The patches are those of Kubernetes' changelogs.
+func TestKnownBugsGoByThePatchRelease(t *testing.T) {
+	for release, want := range map[string]string{
+		"v1.36.1-gke.1200": "Blocker 1.36.2, Warning 1.36.5", "v1.36.2": "Warning 1.36.5", "v1.36.5+k3s1": "",
+		"v1.37.0": "Warning 1.37.1", "v1.37.1": "", "v1.38.0": "", "v1.35.0": "Warning 1.35.9, Warning 1.35.1",
+		"v1.34.1": "Warning 1.34.12, Warning 1.34.4, Warning 1.34.2",
+	} {
+		c := &cluster{Snapshot: Snapshot{Version: version.Info{GitVersion: release}}}
+		var got []string
+		for _, finding := range c.knownBugs() {
+			got = append(got, string(finding.Severity)+" "+strings.Fields(finding.Remedy)[3])
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%s: got %q, want %s", release, got, want)
+		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/version"
+
+	"apportion.dev/apportion/internal/kubebugs"
 )
 
 const (
@@ -71,17 +73,42 @@ func (g Gate) off() string {
 	return "The feature gate " + g.Name + " is off"
 }
 
-const turnGateOn = "Use Kubernetes 1.36 or newer, with the gate on in the API server, the scheduler, the controller manager and the kubelets."
+const turnGateOn = "Use Kubernetes " + kubebugs.Recommended + " or newer, with the gate on in the API server, the scheduler, the controller manager and the kubelets."
 
 func (c *cluster) kubernetesVersion() []Finding {
 	if slices.Contains(c.APIs, resourceapi.SchemeGroupVersion.String()) {
-		return nil
+		return c.knownBugs()
 	}
 	return []Finding{{
 		Severity: Blocker,
 		Message:  "The cluster does not serve the API resource.k8s.io/v1, which every DRA driver needs.",
-		Remedy:   "Use Kubernetes 1.34 or newer, preferably 1.36 or newer, and do not turn the API off.",
+		Remedy:   "Use Kubernetes 1.34 or newer, preferably " + kubebugs.Recommended + " or newer, and do not turn the API off.",
 	}}
+}
+
+// knownBugs goes by the API server's own version, as one that it emulates has no bugs of its own.
+// kube-scheduler's cannot be read.
+func (c *cluster) knownBugs() (findings []Finding) {
+	release, err := version.ParseGeneric(c.Version.GitVersion)
+	if err != nil {
+		return []Finding{{
+			Severity: Warning, Message: fmt.Sprintf("The version %q cannot be compared with those that have known bugs.", c.Version.GitVersion),
+			Remedy: "Check that it has the fixes of Kubernetes " + kubebugs.Recommended + ".",
+		}}
+	}
+	report := func(bug kubebugs.Bug, severity Severity, more string) {
+		if fixed := bug.FixedIn(release); fixed != "" {
+			findings = append(findings, Finding{
+				Severity: severity, Message: fmt.Sprintf("In Kubernetes %s, %s (kubernetes#%d).%s", release, bug.Effect, bug.Pull, more),
+				Remedy: "Upgrade to Kubernetes " + fixed + " or a later patch.",
+			})
+		}
+	}
+	report(kubebugs.Counters, Blocker, " The plugin would therefore offer no MIG partitions on demand.")
+	for _, bug := range kubebugs.Others {
+		report(bug, Warning, "")
+	}
+	return findings
 }
 
 func (c *cluster) featureGates() []Finding {

@@ -2,17 +2,19 @@ package driver
 
 import (
 	"context"
-	"strings"
+	"fmt"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/kubebugs"
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
@@ -43,23 +45,27 @@ func untilAnswered(ctx context.Context, ask wait.ConditionWithContextFunc) error
 // askGates sends the API server a slice as a dry run, and looks at which of its fields
 // come back.
 func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
-	version, err := d.Client.Discovery().ServerVersion()
+	info, err := d.Client.Discovery().ServerVersion()
 	if err != nil {
 		return follow.Gates{}, err
 	}
+	release, err := version.ParseGeneric(info.GitVersion)
+	if err != nil {
+		// Without its patch number, a release counts as the first of its minor version.
+		if release, err = version.ParseGeneric(info.Major + "." + info.Minor); err != nil {
+			return follow.Gates{}, fmt.Errorf("read the API server's version %q: %w", info.GitVersion, err)
+		}
+	}
 	probe := d.gateProbe()
-	switch version.Major + "." + strings.TrimSuffix(version.Minor, "+") {
-	case "1.34":
-		// With its gates on, Kubernetes 1.34 refuses counters of another slice, and once the
-		// first shared GPU of a slice is full it gives out none of the others
-		// (github.com/kubernetes/kubernetes/issues/133705).
+	unsafeCounters := !kubebugs.CountersAreSafe(release)
+	if unsafeCounters {
 		probe.Spec.Devices[0].ConsumesCounters = nil
+	}
+	if release.Major() == 1 && release.Minor() == 34 {
+		// Once the first shared GPU of a slice is full, its scheduler gives out none of the others
+		// (github.com/kubernetes/kubernetes/issues/133705).
 		probe.Spec.Devices[0].AllowMultipleAllocations = nil
 		probe.Spec.Devices[0].Capacity = nil
-	case "1.35":
-		// Its scheduler crashes on a claim for all devices if they consume counters, and
-		// charges none for shares (github.com/kubernetes/kubernetes/pull/139040).
-		probe.Spec.Devices[0].ConsumesCounters = nil
 	}
 	slice, err := d.Client.ResourceV1().ResourceSlices().Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
@@ -70,9 +76,10 @@ func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
 	}
 	device := slice.Spec.Devices[0]
 	return follow.Gates{
-		Partitions: len(device.ConsumesCounters) > 0,
-		Taints:     len(device.Taints) > 0,
-		Shares:     device.AllowMultipleAllocations != nil && device.Capacity["probe"].RequestPolicy != nil,
+		Partitions:     len(device.ConsumesCounters) > 0,
+		Taints:         len(device.Taints) > 0,
+		Shares:         device.AllowMultipleAllocations != nil && device.Capacity["probe"].RequestPolicy != nil,
+		UnsafeCounters: unsafeCounters,
 	}, nil
 }
 

@@ -341,7 +341,7 @@ func TestWhereNvidiaComGPUIsNotServedAnEventSaysWhyPodsStayPending(t *testing.T)
 // slice, and gives out only the first GPU of a slice whose GPUs can be shared.
 func TestOnKubernetes134WithItsGatesOnWholeGPUsAreOffered(t *testing.T) {
 	r := newStoppedRig(t, nil, "h100-sxm5-80gb")
-	r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{Major: "1", Minor: "34+"}
+	r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{Major: "1", Minor: "34+", GitVersion: "v1.34.9-eks-4096722"}
 	r.client.PrependReactor("create", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		slice := action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice)
 		if len(slice.Spec.SharedCounters) > 0 || len(slice.Spec.Devices) == 0 || len(slice.Spec.Devices[0].ConsumesCounters) == 0 {
@@ -358,12 +358,19 @@ func TestOnKubernetes134WithItsGatesOnWholeGPUsAreOffered(t *testing.T) {
 	}
 }
 
-func TestAClaimForAllGPUsDoesNotCrashTheSchedulerOfKubernetes135(t *testing.T) {
-	r := newStoppedRig(t, nil, "h100-sxm5-80gb")
-	r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{Major: "1", Minor: "35"}
-	r.start()
-	if d := r.published(1)[0]; len(d.ConsumesCounters) > 0 || d.AllowMultipleAllocations == nil {
-		t.Errorf("published is %+v, want a GPU with shares and without counters", d)
+// The scheduler's bugs with counters are mended in 1.36.2, and in no patch of 1.35.
+func TestAClaimForAllGPUsDoesNotCrashTheScheduler(t *testing.T) {
+	for _, server := range []version.Info{
+		{GitVersion: "v1.35.12"}, {GitVersion: "v1.36.0"}, {GitVersion: "v1.36.1-gke.100"}, {Major: "1", Minor: "36+", GitVersion: "custom"},
+	} {
+		t.Run(server.GitVersion, func(t *testing.T) {
+			r := newStoppedRig(t, nil, "h100-sxm5-80gb")
+			r.client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &server
+			r.start()
+			if d := r.published(1)[0]; len(d.ConsumesCounters) > 0 || d.AllowMultipleAllocations == nil {
+				t.Errorf("published is %+v, want a GPU with shares and without counters", d)
+			}
+			r.eventually("an Event about the version", func() bool { return r.hasEvent("PartitionsNotOffered", "node-a", "upgrade Kubernetes") })
+		})
 	}
-	r.eventually("an Event about the version", func() bool { return r.hasEvent("PartitionsNotOffered", "node-a", "Kubernetes 1.36") })
 }

@@ -187,6 +187,8 @@ type Gates struct {
 	// would be handed out. Shares is true if it keeps consumable capacity, Taints if it
 	// keeps taints.
 	Partitions, Shares, Taints bool
+	// UnsafeCounters says that Partitions is false because of bugs in this release of Kubernetes.
+	UnsafeCounters bool
 }
 
 // without is what is left of the gates if some turn out to be off.

@@ -301,7 +301,12 @@ func (s State) setGates(found Gates) (State, []Effect) {
 	}
 	var effects []Effect
 	if before.Partitions && !found.Partitions && !s.policy.NoPartitions {
-		effects = append(effects, warnOff("PartitionsNotOffered", "MIG partitions, which need Kubernetes 1.36 or newer, are not offered", PartitionsGate))
+		const what = "MIG partitions, which need Kubernetes 1.36.2 or newer, are not offered"
+		warning := warnOff("PartitionsNotOffered", what, PartitionsGate)
+		if found.UnsafeCounters {
+			warning.Message = what + ": an older kube-scheduler can crash on them, or allocate their GPU twice; upgrade Kubernetes and restart the driver"
+		}
+		effects = append(effects, warning)
 	}
 	if before.Shares && !found.Shares && !s.policy.NoShares {
 		effects = append(effects, warnOff("SharesNotOffered", "Shares of GPUs, which need Kubernetes 1.35 or newer, are not offered", SharesGate))

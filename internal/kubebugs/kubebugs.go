@@ -1,0 +1,50 @@
+// Package kubebugs knows which patch release of Kubernetes mended each bug that can crash
+// kube-scheduler or give out a GPU twice. The sources are Kubernetes' changelogs and the
+// differences between releases of k8s.io/dynamic-resource-allocation.
+package kubebugs
+
+import (
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/util/version"
+)
+
+// Recommended is the oldest release that has all features on by default and none of the bugs.
+const Recommended = "1.36.5"
+
+// Bug is one bug of Kubernetes.
+type Bug struct {
+	// Effect is a sentence without its full stop.
+	Effect string
+	// Pull is the number of a pull request that mended it.
+	Pull int
+	// fixed has, for each minor version of Kubernetes 1 that began with the bug, the first patch without it.
+	fixed map[uint]uint
+}
+
+// Counters is why no device consumes counters before 1.36.2. In 1.34 and 1.35 the second half was
+// never mended, so see [CountersAreSafe].
+var Counters = Bug{
+	Effect: "kube-scheduler crashes on a claim for all devices if they consume counters, and allocates a GPU beside its own partitions",
+	Pull:   139211, fixed: map[uint]uint{36: 2},
+}
+
+// Others cannot be avoided by what a driver publishes.
+var Others = []Bug{
+	{Effect: "any user can crash kube-scheduler with a claim whose counts overflow", Pull: 141922, fixed: map[uint]uint{34: 12, 35: 9, 36: 5, 37: 1}},
+	{Effect: "kube-scheduler can allocate one device to two claims that arrive together; the plugin then refuses the second", Pull: 136566, fixed: map[uint]uint{34: 4, 35: 1}},
+	{Effect: "the kubelet's connection to the plugin hangs after 30 idle minutes", Pull: 133934, fixed: map[uint]uint{34: 2}},
+}
+
+// FixedIn returns the patch release that mends the bug in a release that has it, and otherwise "".
+func (b Bug) FixedIn(release *version.Version) string {
+	if patch := b.fixed[release.Minor()]; release.Major() == 1 && release.Patch() < patch {
+		return fmt.Sprintf("1.%d.%d", release.Minor(), patch)
+	}
+	return ""
+}
+
+// CountersAreSafe says whether the scheduler of a release may be given devices that consume counters.
+func CountersAreSafe(release *version.Version) bool {
+	return release.Major() != 1 || release.Minor() >= 36 && Counters.FixedIn(release) == ""
+}
