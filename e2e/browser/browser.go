@@ -29,20 +29,20 @@ type Map struct {
 	URL, Token string
 }
 
-// StartMap builds the program from a source tree into a folder, and starts it with flags.
-func StartMap(ctx context.Context, source, dir string, flags ...string) (m Map, err error) {
-	m.Program = filepath.Join(dir, "apportion")
-	if output, err := exec.CommandContext(ctx, "go", "build", "-C", source, "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", m.Program, "./cmd/apportion").CombinedOutput(); err != nil {
-		return m, fmt.Errorf("build apportion: %w: %s", err, output)
+// StartMap starts the map with flags, and its log in a folder.
+func StartMap(ctx context.Context, dir string, flags ...string) (m Map, err error) {
+	if m.Program, err = cluster.Program(ctx, "apportion"); err != nil {
+		return m, err
 	}
+	log := filepath.Join(dir, "apportion.log")
 	cmd := exec.Command(m.Program, append([]string{"map", "--no-browser"}, flags...)...)
 	cmd.Env = append(os.Environ(), "NO_PROXY=*", "no_proxy=*") // the cluster is on this machine
 	cmd.Env = append(cmd.Env, "GOGC=25")                       // as the chart sets it
-	if m.Process, err = child.Start(cmd, m.Program+".log"); err != nil {
+	if m.Process, err = child.Start(cmd, log); err != nil {
 		return m, err
 	}
 	return m, cluster.Eventually(ctx, "the map says its address", func(context.Context) (bool, error) {
-		said := child.Tail(m.Program+".log", 20)
+		said := child.Tail(log, 20)
 		if found := regexp.MustCompile(`(http://\S+)#token=(\w+)`).FindStringSubmatch(said); found != nil {
 			m.URL, m.Token = found[1], found[2]
 		}

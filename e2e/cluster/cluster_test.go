@@ -255,7 +255,7 @@ func TestBuildOnce(t *testing.T) {
 	made := 0
 	build := func(key string) {
 		t.Helper()
-		err := b.once("tool", key, func(path string) error {
+		err := b.once(t.Context(), "tool", key, func(path string) error {
 			made++
 			return os.WriteFile(path, nil, 0o755)
 		})

@@ -39,7 +39,7 @@ func Down(ctx context.Context, dir string, log io.Writer) error {
 	if !exists(dir) {
 		return remove(ctx, dir, nil)
 	}
-	unlock, err := lock(ctx, dir, log)
+	unlock, err := lockCluster(ctx, dir, log)
 	if err != nil {
 		return err
 	}

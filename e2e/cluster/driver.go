@@ -32,16 +32,16 @@ const (
 // returns when all its pods are ready and the devices of each node are published. A
 // driver that is installed already is updated.
 func (c *Cluster) InstallDriver(ctx context.Context, values map[string]any) error {
-	return c.InstallDriverFrom(ctx, c.state.SourceDir, values)
-}
-
-// InstallDriverFrom is InstallDriver for the driver and chart of another copy of the
-// repository, such as one with fault points.
-func (c *Cluster) InstallDriverFrom(ctx context.Context, source string, values map[string]any) error {
-	tar, err := c.BuildDriver(ctx, source, groupName(c.dir))
+	tar, err := c.builder().ownDriver(ctx)
 	if err != nil {
 		return err
 	}
+	return c.InstallDriverFrom(ctx, c.state.SourceDir, tar, values)
+}
+
+// InstallDriverFrom is InstallDriver for the chart of another copy of the repository, such as
+// one with fault points, and the image that [Cluster.BuildDriver] has made of it.
+func (c *Cluster) InstallDriverFrom(ctx context.Context, source, tar string, values map[string]any) error {
 	digest, err := imageDigest(tar)
 	if err != nil {
 		return err
@@ -80,12 +80,6 @@ func (c *Cluster) applyCRDs(ctx context.Context, source string) error {
 	}
 	_, err = c.RunKubectl(ctx, crds, "wait", "--for=condition=Established", "--timeout=1m", "-f", "-")
 	return err
-}
-
-// BuildDriver builds the image of the repository at source and returns its tar. Programs that
-// have not changed since the last build with this name are not linked again.
-func (c *Cluster) BuildDriver(ctx context.Context, source, name string) (string, error) {
-	return image.BuildFakeDriver(ctx, source, filepath.Join(c.state.BinDir, "driver", name), c.log)
 }
 
 // Helm has the program helm "install" or "uninstall" the chart. It takes over what
@@ -131,12 +125,20 @@ func (c *Cluster) driverValues(digest string) map[string]any {
 		}
 	}
 	annotations := map[string]any{"apportion.dev/image-digest": digest}
-	return map[string]any{
-		"fake":           map[string]any{"enabled": true, "gpus": strings.Join(gpus, ";")},
-		"podAnnotations": annotations,
-		"webhook":        map[string]any{"podAnnotations": annotations},
-		"exporter":       map[string]any{"podAnnotations": annotations},
+	values := map[string]any{
+		// An installation need not wait. Tests of updates set the chart's default.
+		"minReadySeconds": 0,
+		"fake":            map[string]any{"enabled": true, "gpus": strings.Join(gpus, ";")},
+		"podAnnotations":  annotations,
+		"webhook":         map[string]any{"podAnnotations": annotations},
+		"exporter":        map[string]any{"podAnnotations": annotations},
 	}
+	if c.state.Kind {
+		// The chart's pods tolerate every taint, and kind's control plane is a Node too. It has
+		// neither GPUs nor the image.
+		values["nodeSelector"] = map[string]any{workerLabel: "true"}
+	}
+	return values
 }
 
 // waitDriver waits until the driver's pods are ready and each node's devices are

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,28 +33,34 @@ const (
 	MachineDir = "/var/lib/apportion/fake"
 )
 
+// OptionsForTests are the options of a test's own cluster, whose directory has the name, or
+// E2E_CLUSTER_NAME so that one package can run twice at once. E2E_KUBERNETES is the release of
+// Kubernetes, such as 1.34.4.
+func OptionsForTests(name string, log io.Writer) Options {
+	return Options{Dir: "/var/lib/apportion-e2e-" + cmp.Or(os.Getenv("E2E_CLUSTER_NAME"), name), Kubernetes: os.Getenv("E2E_KUBERNETES"), Log: log}
+}
+
 // UpForTests starts a cluster with the driver on it, whose chart gets the values: the
 // cluster in the folder E2E_CLUSTER_DIR, which down then leaves running, or one of the
-// tests' own. With E2E_KIND it is one that kind makes. E2E_KUBERNETES is the release of
-// Kubernetes, such as 1.34.4, and E2E_FEATURE_GATES are settings such as DRADeviceTaints=true.
+// tests' own, as [OptionsForTests] says. With E2E_KIND it is one that kind makes, and
+// E2E_FEATURE_GATES are settings such as DRADeviceTaints=true.
 func UpForTests(ctx context.Context, values map[string]any, log io.Writer) (c *Cluster, down func() error, err error) {
-	options := Options{
-		Dir: os.Getenv("E2E_CLUSTER_DIR"), Kind: os.Getenv("E2E_KIND") != "", Log: log,
-		Kubernetes: os.Getenv("E2E_KUBERNETES"),
+	// Runs on different releases, and one on kind, can go on side by side.
+	name, _, _ := strings.Cut(cmp.Or(os.Getenv("E2E_KUBERNETES"), "main"), "-") // A candidate's suffix is too long for the sockets.
+	onKind := os.Getenv("E2E_KIND") != ""
+	if onKind {
+		name = "kind"
 	}
+	options := OptionsForTests(name, log)
+	options.Kind = onKind
 	if gates := os.Getenv("E2E_FEATURE_GATES"); gates != "" {
 		if err := cliflag.NewMapStringBool(&options.FeatureGates).Set(gates); err != nil {
 			return nil, nil, fmt.Errorf("E2E_FEATURE_GATES: %w", err)
 		}
 	}
-	keep := options.Dir != ""
-	if !keep {
-		// Runs on different releases, and one on kind, can go on side by side.
-		release, _, _ := strings.Cut(options.Kubernetes, "-") // A candidate's suffix is too long for the sockets.
-		options.Dir = strings.TrimSuffix("/var/lib/apportion-e2e-"+release, "-")
-		if options.Kind {
-			options.Dir = "/var/lib/apportion-e2e-kind"
-		}
+	keep := os.Getenv("E2E_CLUSTER_DIR") != ""
+	if keep {
+		options.Dir = os.Getenv("E2E_CLUSTER_DIR")
 	}
 	if c, err = Up(ctx, options); err != nil {
 		return nil, nil, err
@@ -76,6 +83,10 @@ func (c *Cluster) Client() (kubernetes.Interface, error) { return c.client() }
 // Patience is how long tests wait for the cluster to do something. It is long because the
 // machine may be busy; nothing is measured by it.
 const Patience = 3 * time.Minute
+
+// Timed says whether this run is a benchmark with the machine to itself, as "make bench-reaction" is.
+// Only then may a test fail for how long something took.
+func Timed() bool { return os.Getenv("E2E_TIMED") != "" }
 
 // Eventually polls until f returns true, for as long as [Patience]. what describes
 // the condition. After a timeout, the error includes the last one from f.

@@ -21,7 +21,7 @@ func imagePath(bin, name string) string { return filepath.Join(bin, name+".tar")
 // images makes the images that every cluster has.
 func (b *builder) images(ctx context.Context) error {
 	pauseFile := filepath.Join(b.bin, pause)
-	err := b.imageOf(pause, image.Spec{
+	err := b.imageOf(ctx, pause, image.Spec{
 		Name:       PauseImage,
 		Files:      []image.File{{Path: "/pause", Source: pauseFile, Mode: 0o755}},
 		Entrypoint: []string{"/pause"},
@@ -44,7 +44,7 @@ func (b *builder) busyboxImage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.imageOf(busybox, spec)
+	return b.imageOf(ctx, busybox, spec)
 }
 
 func busyboxSpec(ctx context.Context, program string) (image.Spec, error) {
@@ -59,7 +59,7 @@ func busyboxSpec(ctx context.Context, program string) (image.Spec, error) {
 }
 
 // imageOf makes the image name.tar if it is missing or something in it changed.
-func (b *builder) imageOf(name string, spec image.Spec) error {
+func (b *builder) imageOf(ctx context.Context, name string, spec image.Spec) error {
 	key := fmt.Sprintf("%+v", spec)
 	for _, file := range append(spec.Files, image.File{Source: spec.Base}) {
 		if file.Source == "" {
@@ -71,7 +71,7 @@ func (b *builder) imageOf(name string, spec image.Spec) error {
 		}
 		key += fmt.Sprintf(" %d %d", info.Size(), info.ModTime().UnixNano())
 	}
-	return b.once(name+".tar", key, func(path string) error {
+	return b.once(ctx, name+".tar", key, func(path string) error {
 		_, _ = fmt.Fprintf(b.log, "making the image %s\n", spec.Name)
 		return image.Write(spec, path)
 	})

@@ -17,6 +17,9 @@ const kindName = "apportion"
 
 const docker = "docker"
 
+// workerLabel is on each of kind's nodes but the control plane.
+const workerLabel = "example.com/worker"
+
 // containerName is that of kind's worker number index.
 func containerName(index int) string {
 	if index == 0 {
@@ -170,7 +173,7 @@ func (c *Cluster) kindConfig(madeHere bool) string {
 	}
 	text.WriteString("nodes:\n- role: control-plane\n")
 	for _, node := range c.nodes {
-		fmt.Fprintf(&text, "- role: worker\n  kubeadmConfigPatches:\n  - \"{kind: JoinConfiguration, nodeRegistration: {name: %s}}\"\n", node.Name)
+		fmt.Fprintf(&text, "- role: worker\n  labels: {%s: \"true\"}\n  kubeadmConfigPatches:\n  - \"{kind: JoinConfiguration, nodeRegistration: {name: %s}}\"\n", workerLabel, node.Name)
 	}
 	return text.String()
 }

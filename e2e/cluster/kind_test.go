@@ -11,9 +11,11 @@ func TestKindConfig(t *testing.T) {
 	const workers = `nodes:
 - role: control-plane
 - role: worker
+  labels: {example.com/worker: "true"}
   kubeadmConfigPatches:
   - "{kind: JoinConfiguration, nodeRegistration: {name: node-a}}"
 - role: worker
+  labels: {example.com/worker: "true"}
   kubeadmConfigPatches:
   - "{kind: JoinConfiguration, nodeRegistration: {name: node-b}}"
 `

@@ -60,7 +60,7 @@ func (b *builder) kindImage(ctx context.Context) error {
 		return err
 	}
 	const version = "kind-version"
-	err = b.once(version, KubernetesVersion, func(path string) error { return writeFile(path, []byte(KubernetesVersion), 0o644) })
+	err = b.once(ctx, version, KubernetesVersion, func(path string) error { return writeFile(path, []byte(KubernetesVersion), 0o644) })
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (b *builder) kindImage(ctx context.Context) error {
 		files = append(files, image.File{Path: filepath.Join(folder, "multi-user.target.wants", name), Link: filepath.Join(folder, name)})
 	}
 	slices.SortFunc(files, func(a, b image.File) int { return strings.Compare(a.Path, b.Path) })
-	return b.imageOf(kindNode, image.Spec{
+	return b.imageOf(ctx, kindNode, image.Spec{
 		Name: KindImage, Base: filepath.Join(b.bin, debianRoot), Files: files,
 		Entrypoint: []string{"/usr/local/bin/entrypoint", "/sbin/init"},
 		Env:        []string{"container=docker", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
@@ -100,7 +100,7 @@ func (b *builder) debian(ctx context.Context) error {
 		return err
 	}
 	suite := strings.TrimSpace(string(release))
-	return b.once(debianRoot, suite+debianPackages+debianSettings, func(path string) error {
+	return b.once(ctx, debianRoot, suite+debianPackages+debianSettings, func(path string) error {
 		_, _ = fmt.Fprintf(b.log, "making a Debian %s for the nodes, which takes about two minutes\n", suite)
 		_, err := output(exec.CommandContext(ctx, "mmdebstrap",
 			"--variant=minbase", "--include="+debianPackages, "--customize-hook="+debianSettings, suite, path))
@@ -133,7 +133,7 @@ func (b *builder) kubernetesImage(ctx context.Context) error {
 	for _, name := range []string{apiServer, controllerManager, scheduler} {
 		files = append(files, image.File{Path: "/usr/bin/" + name, Link: kube})
 	}
-	return b.imageOf(kube, image.Spec{
+	return b.imageOf(ctx, kube, image.Spec{
 		Name: images[0], Aliases: images[1:], Files: files, Libraries: true, Env: []string{"PATH=/usr/bin"},
 	})
 }

@@ -25,6 +25,8 @@ import (
 	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm"
 	"k8s.io/kubernetes/cmd/kubeadm/app/util/pkiutil"
 	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/e2e/image"
 )
 
 // Kueue's module, and the names under which it looks for its own objects.
@@ -42,7 +44,7 @@ func kueueTool() tool {
 	const quickly = "=-N -l -dwarf=false"
 	return tool{
 		name: "kueue", what: "Kueue " + kueueVersion + " (some minutes)", pkg: kueueModule + "/cmd/kueue@" + kueueVersion,
-		flags: []string{"-tags", "exclude_scheduler_library", "-gcflags=k8s.io/..." + quickly, "-gcflags=sigs.k8s.io/..." + quickly, "-ldflags", "-s -w"},
+		flags: []string{"-tags", "exclude_scheduler_library," + image.BuildTag, "-gcflags=k8s.io/..." + quickly, "-gcflags=sigs.k8s.io/..." + quickly},
 	}
 }
 

@@ -50,22 +50,29 @@ func (n network) nodePods(index int) string {
 
 func (n network) hostLink() string { return fmt.Sprintf("apportion%d", n.number) }
 
-// freeNetwork returns the first layout that collides with nothing on the host.
-func freeNetwork() (network, error) {
+// reserveNetwork returns the first layout that collides with nothing on the host. Until release
+// is called no other program gets it; after that the cluster's link shows that it is taken.
+func reserveNetwork() (_ network, release func(), err error) {
 	taken, err := net.InterfaceAddrs()
 	if err != nil {
-		return network{}, fmt.Errorf("list the host's addresses: %w", err)
+		return network{}, nil, fmt.Errorf("list the host's addresses: %w", err)
 	}
 	for number := range maxClusters {
 		n := network{number: number}
-		if _, err := net.InterfaceByName(n.hostLink()); err == nil {
+		// An abstract socket is a lock that has no file and ends with its process.
+		held, err := net.Listen("unix", "@"+n.hostLink())
+		if errors.Is(err, unix.EADDRINUSE) {
 			continue
+		} else if err != nil {
+			return network{}, nil, fmt.Errorf("reserve addresses for the cluster: %w", err)
 		}
-		if !n.overlaps(taken) {
-			return n, nil
+		release = func() { _ = held.Close() } // nobody has connected
+		if _, err := net.InterfaceByName(n.hostLink()); err != nil && !n.overlaps(taken) {
+			return n, release, nil
 		}
+		release()
 	}
-	return network{}, fmt.Errorf("find addresses for the cluster: all of its %d ranges in 198.18.0.0/15 are in use on this host", maxClusters)
+	return network{}, nil, fmt.Errorf("find addresses for the cluster: all of its %d ranges in 198.18.0.0/15 are in use on this host", maxClusters)
 }
 
 func (n network) overlaps(taken []net.Addr) bool {

@@ -51,8 +51,7 @@ func (c *Cluster) Upgrade(ctx context.Context, release string) error {
 	if err != nil {
 		return err
 	}
-	build := &builder{source: c.state.SourceDir, bin: c.state.BinDir, log: c.log}
-	if err := build.kubernetes(ctx, release); err != nil {
+	if err := c.builder().kubernetes(ctx, release); err != nil {
 		return err
 	}
 	c.state.Kubernetes = release

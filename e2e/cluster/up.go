@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 // Up starts a cluster, or returns the one that is up already; it returns when all
@@ -33,7 +31,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 			return nil, err
 		}
 	}
-	unlock, err := lock(ctx, o.Dir, o.Log)
+	unlock, err := lockCluster(ctx, o.Dir, o.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +47,11 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		if err := build.all(ctx, o.Kind, o.Kubernetes); err != nil {
 			return nil, err
 		}
-		if layout, err = freeNetwork(); err != nil {
+		var release func()
+		if layout, release, err = reserveNetwork(); err != nil {
 			return nil, err
 		}
+		defer release()
 	} else if err := errors.Join(build.folder(), build.busyboxImage(ctx)); err != nil {
 		return nil, err
 	}
@@ -258,51 +258,6 @@ func requireRoot() error {
 		return errors.New("the local cluster needs root, for namespaces, mounts and control groups: run it again with sudo")
 	}
 	return nil
-}
-
-// lock makes dir and keeps other programs from starting or stopping the cluster in it.
-// The lock is on the folder itself, so it leaves nothing behind.
-func lock(ctx context.Context, dir string, log io.Writer) (unlock func(), err error) {
-	for {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, err
-		}
-		folder, err := os.Open(dir)
-		if err != nil {
-			return nil, err
-		}
-		if err := flock(ctx, folder, log); err != nil {
-			return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), folder.Close())
-		}
-		// The folder may have been removed and made again while this call waited.
-		held, err := folder.Stat()
-		if err != nil {
-			return nil, errors.Join(err, folder.Close())
-		}
-		if now, err := os.Stat(dir); err == nil && os.SameFile(held, now) {
-			return func() { _ = folder.Close() }, nil
-		}
-		if err := folder.Close(); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// flock waits for an exclusive lock until the context ends. It polls, because the
-// kernel's wait cannot be ended by a context.
-func flock(ctx context.Context, file *os.File, log io.Writer) error {
-	told := false
-	return wait.PollUntilContextCancel(ctx, 100*time.Millisecond, true, func(context.Context) (bool, error) {
-		err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.EINTR) {
-			if !told {
-				_, _ = fmt.Fprintf(log, "waiting for another program that starts or stops the cluster in %s\n", file.Name())
-				told = true
-			}
-			return false, nil
-		}
-		return err == nil, err
-	})
 }
 
 func since(start time.Time) time.Duration { return time.Since(start).Round(100 * time.Millisecond) }

@@ -41,9 +41,15 @@ var (
 	}
 )
 
-// cgoEnv are the Makefile's settings, which has the reasons. Other values would compile
+// CgoEnv are the Makefile's settings, which has the reasons. Other values would compile
 // every package with C code again, and all that imports one.
-var cgoEnv = []string{"CGO_ENABLED=1", "CGO_CFLAGS=-O2 -g -Wno-deprecated-declarations", "CGO_LDFLAGS=-O2 -g -Wl,-z,lazy"}
+func CgoEnv() []string {
+	return []string{"CGO_ENABLED=1", "CGO_CFLAGS=-O2 -g -Wno-deprecated-declarations", "CGO_LDFLAGS=-O2 -g -Wl,-z,lazy"}
+}
+
+// BuildTag leaves out gRPC's tracing pages. They use html/template, whose calls by name make the
+// linker keep every method of every type: the plugin then is half as large again.
+const BuildTag = "grpcnotrace"
 
 // compileDriver compiles the programs into the directory bin of outDir, and returns them as
 // files of the image.
@@ -82,7 +88,7 @@ func BuildCLI(ctx context.Context, repoRoot, output, system string, options Opti
 
 // run compiles to output: a file, or a directory if it ends with a slash.
 func (b goBuild) run(ctx context.Context, repoRoot, output string, options Options) error {
-	env := cgoEnv
+	env := CgoEnv()
 	if options.foreign() {
 		env = slices.Concat(env, []string{"GOARCH=" + options.Arch, "CC=" + architectures[options.Arch].triplet + "-gcc"})
 	}
@@ -94,9 +100,7 @@ func (b goBuild) runWith(ctx context.Context, repoRoot, output string, options O
 	if options.Version != "" {
 		ldflags = append(ldflags, "-X", "apportion.dev/apportion/cmd/internal/command.version="+options.Version)
 	}
-	// gRPC's tracing pages use html/template, whose calls by name make the linker keep
-	// every method of every type: the plugin then is half as large again.
-	tags := append([]string{"grpcnotrace"}, options.Tags...)
+	tags := append([]string{BuildTag}, options.Tags...)
 	cmd := exec.CommandContext(ctx, "go", slices.Concat(
 		[]string{"build", "-buildvcs=false", "-trimpath"}, b.flags,
 		[]string{"-ldflags=" + strings.Join(ldflags, " "), "-o", output, "-tags=" + strings.Join(tags, ",")}, b.packages)...)

@@ -5,7 +5,6 @@ package kwok
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,6 +35,7 @@ import (
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -45,7 +45,7 @@ import (
 
 const (
 	root            = "../../.."
-	karpenterModule = root + "/pkg/plan/catalog/karpenter"
+	karpenterModule = root + "/" + cluster.KarpenterModule
 	// TypeFile lists a few instance types with their offerings.
 	TypeFile = root + "/e2e/kwok/testdata/types.yaml"
 	// Account is the provisioner's user name.
@@ -57,11 +57,13 @@ type object = map[string]any
 // Rig is the cluster as one test uses it.
 type Rig struct {
 	*testing.T
-	dir     string
-	options Options
-	Central *cluster.Central
-	Client  kubernetes.Interface
-	Types   []*simulate.InstanceType
+	dir string
+	// provisioner is the path of the program.
+	provisioner string
+	options     Options
+	Central     *cluster.Central
+	Client      kubernetes.Interface
+	Types       []*simulate.InstanceType
 }
 
 // Must ends the test on an error.
@@ -117,8 +119,13 @@ func NewWith(t *testing.T, options Options) Rig {
 	r.Central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: r.dir, Log: os.Stderr})
 	r.Must(err)
 	t.Cleanup(func() { r.Must(r.Central.Stop()) })
-	r.goTool("build", "-C", root, "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", r.dir, cmp.Or(options.Program, "./cmd/apportion-provisioner"))
-	r.goTool("build", "-C", karpenterModule, "-buildvcs=false", "-ldflags=-s -w", "-o", r.dir, "sigs.k8s.io/karpenter/kwok")
+	if options.Program != "" {
+		r.provisioner = filepath.Join(r.dir, "apportion-provisioner")
+		r.goTool("build", "-C", root, "-buildvcs=false", "-tags="+image.BuildTag, "-ldflags=-s -w", "-o", r.provisioner, options.Program)
+	} else {
+		r.provisioner, err = cluster.Program(t.Context(), "apportion-provisioner")
+		r.Must(err)
+	}
 	r.Client = kubernetes.NewForConfigOrDie(r.Central.Config)
 	r.Types, err = typefile.Load([]string{TypeFile}, typefile.Options{})
 	r.Must(err)
@@ -137,11 +144,12 @@ func NewWith(t *testing.T, options Options) Rig {
 }
 
 func (r Rig) start(cmd *exec.Cmd) *child.Process {
-	process, err := child.Start(cmd, cmd.Path+".log")
+	log := filepath.Join(r.dir, filepath.Base(cmd.Path)+".log")
+	process, err := child.Start(cmd, log)
 	r.Must(err)
 	r.Cleanup(func() {
 		if r.Must(process.Stop(os.Kill)); r.Failed() {
-			r.Log(child.Tail(cmd.Path+".log", 12))
+			r.Log(child.Tail(log, 12))
 		}
 	})
 	return process
@@ -173,7 +181,9 @@ func (r Rig) startKarpenter() {
 	data, err := json.Marshal(append(all, unlistedTypes()...))
 	file := filepath.Join(r.dir, "kwok.json")
 	r.Must(errors.Join(err, os.WriteFile(file, data, 0o600)))
-	cmd := exec.Command(filepath.Join(r.dir, "kwok"))
+	program, err := cluster.BuildKarpenter(r.Context(), cluster.Options{Log: os.Stderr})
+	r.Must(err)
+	cmd := exec.Command(program)
 	cmd.Env = []string{"KUBECONFIG=" + r.Central.Kubeconfig(), "DISABLE_LEADER_ELECTION=true", "METRICS_PORT=0", "HEALTH_PROBE_PORT=0", "INSTANCE_TYPES_FILE_PATH=" + file}
 	r.start(cmd)
 }
@@ -243,7 +253,7 @@ func (r Rig) StartProvisioner(between Middleware, flags ...string) *child.Proces
 	r.Cleanup(front.Close)
 	kubeconfig := filepath.Join(r.TempDir(), "kubeconfig")
 	r.Must(os.WriteFile(kubeconfig, fmt.Appendf(nil, "clusters: [{name: c, cluster: {server: %q}}]\ncontexts: [{name: c, context: {cluster: c}}]\ncurrent-context: c", front.URL), 0o600))
-	return r.start(exec.Command(filepath.Join(r.dir, "apportion-provisioner"),
+	return r.start(exec.Command(r.provisioner,
 		append([]string{"--kubeconfig=" + kubeconfig, "--instance-types=" + TypeFile, "--health-address=0", "--metrics-address=0"}, flags...)...))
 }
 

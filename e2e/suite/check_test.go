@@ -41,11 +41,7 @@ func newChecker(t *testing.T) checker {
 	t.Helper()
 	needs(t, partitionsGate, sharesGate, taintsGate)
 	binary := filepath.Join(t.TempDir(), "kubectl-apportion")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", binary, "./cmd/apportion")
-	build.Dir = filepath.Join("..", "..")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build apportion: %v: %s", err, output)
-	}
+	must(t, os.Symlink(cli(t), binary))
 	return checker(binary)
 }
 

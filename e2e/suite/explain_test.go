@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
+
+	"apportion.dev/apportion/e2e/cluster"
 )
 
 // apportion runs the program on the cluster and returns what it printed and its exit
@@ -27,14 +28,17 @@ func apportion(t *testing.T, binary string, args ...string) (output string, stat
 	return string(stdout), cmd.ProcessState.ExitCode()
 }
 
+// cli is the path of the program apportion.
+func cli(t *testing.T) string {
+	t.Helper()
+	path, err := cluster.Program(t.Context(), "apportion")
+	must(t, err)
+	return path
+}
+
 // An administrator asks why a pod waits, and what node it needs.
 func TestAPendingPodIsExplained(t *testing.T) {
-	binary := filepath.Join(t.TempDir(), "apportion")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", binary, "./cmd/apportion")
-	build.Dir = filepath.Join("..", "..")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build apportion: %v: %s", err, output)
-	}
+	binary := cli(t)
 	s := newSpace(t)
 	s.template("four", asks(request("gpu", counted(wholeOf(is("productName", "NVIDIA A100-SXM4-40GB")), 4))))
 	s.start(usesTemplate("waits", "four"))

@@ -32,13 +32,13 @@ var (
 // for as long as it runs.
 func TestKilledInTheMiddle(t *testing.T) {
 	slow(t)
-	source := faultySource(t)
+	source, tar := faultyDriver(t)
 	t.Cleanup(func() {
 		if err := theCluster.InstallDriver(context.Background(), nil); err != nil {
 			t.Errorf("put the real plugin back: %v", err)
 		}
 	})
-	err := theCluster.InstallDriverFrom(t.Context(), source, map[string]any{
+	err := theCluster.InstallDriverFrom(t.Context(), source, tar, map[string]any{
 		"extraEnv": []any{map[string]any{"name": "GOFAIL_HTTP", "value": fmt.Sprintf("0.0.0.0:%d", faultPort)}},
 	})
 	if err != nil {
@@ -95,13 +95,14 @@ var (
 	faultySourceDir  string
 )
 
-func faultySource(t *testing.T) string {
+// faultyDriver returns that source and its image.
+func faultyDriver(t *testing.T) (source, tar string) {
 	t.Helper()
 	source, err := faultySourceOnce()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return source
+	must(t, err)
+	tar, err = theCluster.BuildDriver(t.Context(), source, "faults")
+	must(t, err)
+	return source, tar
 }
 
 func removeFaultySource() error {

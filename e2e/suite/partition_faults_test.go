@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/standalone"
 )
 
@@ -168,22 +165,8 @@ func newFaultRig(t *testing.T) *faultRig {
 // faultyPlugin builds the plugin with fault points, once for all tests.
 func faultyPlugin(t *testing.T) string {
 	t.Helper()
-	source := faultySource(t)
-	binary := filepath.Join(source, program)
-	if _, err := os.Stat(binary); err == nil {
-		return binary
-	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", binary, "./cmd/"+program)
-	build.Dir = source
-	build.Env = append(os.Environ(), "CGO_ENABLED=1")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the plugin with fault points: %v\n%s", err, output)
-	}
-	// The rig takes the library beside the plugin.
-	if err := image.BuildFakeLibrary(t.Context(), source, filepath.Join(source, "libnvidia-ml.so")); err != nil {
-		t.Fatal(err)
-	}
-	return binary
+	_, tar := faultyDriver(t)
+	return filepath.Join(filepath.Dir(tar), "bin", program)
 }
 
 // freeAddress is one on which nothing listens.

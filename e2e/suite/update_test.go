@@ -29,6 +29,9 @@ func (s *space) runToEnd(pod *corev1.Pod) error {
 func TestTenUpdatesOfTheDriverFailNoPrepareAndWithdrawNoSlice(t *testing.T) {
 	slow(t)
 	needs(t, partitionsGate, sharesGate)
+	// The chart's default: for so long the old plugin runs beside the new one.
+	must(t, theCluster.InstallDriver(t.Context(), map[string]any{"minReadySeconds": 10}))
+	t.Cleanup(func() { must(t, theCluster.InstallDriver(context.Background(), nil)) })
 	s := newSpace(t)
 	s.template("whole", asks(request("gpu", wholeOf(is("productName", a100)))))
 	s.template("partition", asks(request("gpu", partitionOf("1g.10gb", is("productName", h100)))))

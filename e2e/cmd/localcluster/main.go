@@ -36,7 +36,7 @@ func command() *cobra.Command {
 	}
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.PersistentFlags().StringVar(&dir, "dir", cluster.DefaultDir, "folder of the cluster; there can be one cluster in each")
-	root.AddCommand(upCommand(&dir), downCommand(&dir), statusCommand(&dir), kindImageCommand())
+	root.AddCommand(upCommand(&dir), downCommand(&dir), statusCommand(&dir), kindImageCommand(), prepareCommand())
 	return root
 }
 
@@ -139,4 +139,18 @@ func statusCommand(dir *string) *cobra.Command {
 			return err
 		},
 	}
+}
+
+func prepareCommand() *cobra.Command {
+	var long bool
+	prepare := &cobra.Command{
+		Use:   "prepare",
+		Short: "Build the programs and images that the tests share",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cluster.Prepare(cmd.Context(), cluster.Options{Log: cmd.ErrOrStderr()}, long)
+		},
+	}
+	prepare.Flags().BoolVar(&long, "long", false, "also those that only make e2e-long needs")
+	return prepare
 }

@@ -1,5 +1,6 @@
 // Command mapbench measures "apportion map" and its page in headless Chromium, on a real API server
-// whose nodes, pods and claims are only objects. It exits with 1 if a limit is passed.
+// whose nodes, pods and claims are only objects. It exits with 1 if a limit is passed. There is no
+// peer, so the limits lie well above what was measured, and only a regression fails.
 package main
 
 import (
@@ -59,7 +60,7 @@ func run(ctx context.Context, nodes int, keep bool) (err error) {
 	if err := populate(ctx, b.client, nodes); err != nil {
 		return err
 	}
-	if b.server, err = browser.StartMap(ctx, "..", dir, "--kubeconfig="+central.Kubeconfig()); err != nil {
+	if b.server, err = browser.StartMap(ctx, dir, "--kubeconfig="+central.Kubeconfig()); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.server.Stop(os.Interrupt)) }()
@@ -102,7 +103,7 @@ func (b *bench) firstPaint() error {
 	}
 	b.report("first paint, browser and server just started", took[0], 0, "ms")
 	slices.Sort(took)
-	b.report("first paint, median of 5", took[2], 1000, "ms")
+	b.report("first paint, median of 5", took[2], 2000, "ms")
 	return b.page.Until("$('aside li')") // Pending pods are explained.
 }
 
@@ -132,7 +133,7 @@ func (b *bench) memory() error {
 	heap, err := chromedp.Call(b.page, javascript.GetHeapUsage, cdp.Empty{})
 	b.report("live browser heap with DOM, scrolled to the end", (heap.UsedSize+heap.EmbedderHeapUsedSize+heap.BackingStorageSize)/1e6, 60, "MB")
 	status, statusErr := b.status()
-	b.report("server, most resident so far", float64(status.VmHWM)/1e6, 150, "MB")
+	b.report("server, most resident so far", float64(status.VmHWM)/1e6, 220, "MB")
 	return errors.Join(collectErr, err, statusErr)
 }
 

@@ -50,7 +50,7 @@ func run(ctx context.Context) (err error) {
 	if _, err := c.RunKubectl(ctx, nil, "rollout", "status", "--namespace=research", "--timeout=3m", "deployment/embed"); err != nil {
 		return err
 	}
-	m, err := browser.StartMap(ctx, "..", dir, "--kubeconfig="+c.Kubeconfig(), "--instance-types=../demo/simulate/types.yaml")
+	m, err := browser.StartMap(ctx, dir, "--kubeconfig="+c.Kubeconfig(), "--instance-types=../demo/simulate/types.yaml")
 	if err != nil {
 		return err
 	}

@@ -47,11 +47,9 @@ type demo struct {
 func start(t *testing.T) *demo {
 	repository, err := image.FindRepository()
 	must(t, err)
-	dir := t.TempDir()
-	d := &demo{program: filepath.Join(dir, "apportion"), kubeconfig: filepath.Join(dir, "kubeconfig")}
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", d.program, "./cmd/apportion")
-	build.Dir, build.Stderr = repository, os.Stderr
-	must(t, build.Run())
+	d := &demo{kubeconfig: filepath.Join(t.TempDir(), "kubeconfig")}
+	d.program, err = cluster.Program(t.Context(), "apportion")
+	must(t, err)
 	d.Cluster, err = cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-defrag", Nodes: cluster.DemoNodes, Log: os.Stderr})
 	must(t, err)
 	t.Cleanup(func() { must(t, d.Down(context.WithoutCancel(t.Context()))) })
@@ -242,7 +240,7 @@ func TestDefragOnTheDemoCluster(t *testing.T) {
 	t.Run("makes room for a pending pod", func(t *testing.T) {
 		d.askFor(t, "waits", d.runAlone(t, "deployment", "small", "limited-shares", nil))
 		d.kubectl(t, "wait --for=condition=PodScheduled=false --timeout=1m pod/waits")
-		if _, _, status := d.defrag(t, "--for waits --apply"); status != 0 {
+		if _, _, status := d.defrag(t, "--pod waits --apply"); status != 0 {
 			t.Errorf("status %d", status)
 		}
 		d.kubectl(t, "wait --for=condition=Ready --timeout=2m pod/waits")

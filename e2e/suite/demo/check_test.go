@@ -58,8 +58,7 @@ func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
 	must(t, c.Helm(t.Context(), helm, "install", "--set=fake.driverVersion="+cluster.LimitingDriver))
 	kubectl(t, "rollout status daemonset,deployment --timeout=5m")
 	must(t, c.ApplyDemo(t.Context(), filepath.Join(repository, "demo")))
-	program := filepath.Join(t.TempDir(), "apportion")
-	_, err = run(t, repository, "go", "build", "-buildvcs=false", "-o", program, "./cmd/apportion")
+	program, err := cluster.Program(t.Context(), "apportion")
 	must(t, err)
 
 	const allPassed = "5 passed, 0 failed, 0 skipped."

@@ -112,7 +112,7 @@ func newRig(t *testing.T) (r rig) {
 	r.must(r.cluster.ApplyDemo(ctx, root+"/demo"))
 	r.client, err = r.cluster.Client()
 	r.must(err)
-	r.server, err = browser.StartMap(ctx, root, dir, "--kubeconfig="+r.cluster.Kubeconfig(), types)
+	r.server, err = browser.StartMap(ctx, dir, "--kubeconfig="+r.cluster.Kubeconfig(), types)
 	r.must(err)
 	t.Cleanup(func() { r.must(r.server.Stop(os.Interrupt)) })
 	r.page, err = browser.Open(ctx, 1400, 900)

@@ -91,7 +91,9 @@ func userEnvironment(t *testing.T, c *cluster.Cluster, certificates string) []st
 
 func TestTheReadmesCommandsGivePodsAGPU(t *testing.T) {
 	ctx := t.Context()
-	c, err := cluster.Up(ctx, cluster.Options{Dir: "/var/lib/apportion-e2e-install", Nodes: []cluster.NodeSpec{{Name: "node-a"}}, Log: t.Output()})
+	options := cluster.OptionsForTests("install", t.Output())
+	options.Nodes = []cluster.NodeSpec{{Name: "node-a"}}
+	c, err := cluster.Up(ctx, options)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(ctx))) })
 	server, certificates := startRegistry(t, c)

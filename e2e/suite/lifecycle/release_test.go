@@ -62,7 +62,7 @@ func eventually(t *testing.T, what string, f func(context.Context) (bool, error)
 }
 
 func newRelease(t *testing.T) *release {
-	c, err := cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-helm", Log: os.Stderr})
+	c, err := cluster.Up(t.Context(), cluster.OptionsForTests("helm", os.Stderr))
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
 	r := &release{cluster: c, charts: map[string]string{}}
@@ -72,15 +72,13 @@ func newRelease(t *testing.T) *release {
 	must(t, err)
 	source, err := image.FindRepository()
 	must(t, err)
-	r.load(t, source, current)
+	must(t, c.LoadDriver(t.Context()))
+	r.tag(t, source, current)
 	return r
 }
 
-// load builds the image of a source tree and gives it a tag on all nodes.
-func (r *release) load(t *testing.T, source, tag string) {
-	tar, err := r.cluster.BuildDriver(t.Context(), source, "lifecycle-"+tag)
-	must(t, err)
-	must(t, r.cluster.LoadImage(t.Context(), tar))
+// tag names the image that was loaded last on all nodes, which is that of a source tree.
+func (r *release) tag(t *testing.T, source, tag string) {
 	for _, node := range r.cluster.Nodes() {
 		_, err := node.Exec(t.Context(), "ctr", "--namespace", "k8s.io", "images", "tag", "--force", image.DriverName, "apportion.dev/apportion:"+tag)
 		must(t, err)
@@ -98,7 +96,10 @@ func (r *release) loadPrevious(t *testing.T) {
 			t.Fatalf("%s: %v: %s\nThe test needs a clone with its history.", command, err, output)
 		}
 	}
-	r.load(t, source, previous)
+	tar, err := r.cluster.BuildDriver(t.Context(), source, previous)
+	must(t, err)
+	must(t, r.cluster.LoadImage(t.Context(), tar))
+	r.tag(t, source, previous)
 }
 
 // helm returns all that Helm printed.

@@ -118,13 +118,12 @@ func (r *rig) startOperator(dir string) {
 		proxy.ServeHTTP(w, request)
 	}))
 	r.Cleanup(counter.Close)
-	program, kubeconfig, templates := filepath.Join(dir, "apportion-operator"), filepath.Join(dir, "counted"), filepath.Join(dir, "templates")
+	kubeconfig, templates := filepath.Join(dir, "counted"), filepath.Join(dir, "templates")
 	r.must(os.WriteFile(kubeconfig, fmt.Appendf(nil, "clusters: [{name: c, cluster: {server: %q}}]\ncontexts: [{name: c, context: {cluster: c}}]\ncurrent-context: c", counter.URL), 0o600))
 	r.must(os.WriteFile(templates, []byte(r.kubectl("", "get", "configmap/apportion-operator", `-o=jsonpath={.data.templates\.yaml}`)), 0o600))
-	if output, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", program, "./cmd/apportion-operator").CombinedOutput(); err != nil {
-		r.Fatalf("%v: %s", err, output)
-	}
-	r.log = program + ".log"
+	program, err := cluster.Program(r.Context(), "apportion-operator")
+	r.must(err)
+	r.log = filepath.Join(dir, "apportion-operator.log")
 	r.command = []string{program, "--kubeconfig=" + kubeconfig, "--templates=" + templates}
 	r.operator = r.start(r.log, "--health-address=0", "--metrics-address="+metricsAddress)
 }

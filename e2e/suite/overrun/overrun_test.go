@@ -82,7 +82,7 @@ func TestAContainerAboveItsShareIsReportedAndEvicted(t *testing.T) {
 	c := r.condition("reported", "AboveShare")
 	took := time.Since(started)
 	t.Logf("reported at most %s after the container's start: %s", took.Round(100*time.Millisecond), c.Message)
-	if want := "container work of pod reported uses 5120Mi, but the share has 4096Mi"; took > reportedWithin || c.Message != want {
+	if want := "container work of pod reported uses 5120Mi, but the share has 4096Mi"; cluster.Timed() && took > reportedWithin || c.Message != want {
 		t.Errorf("want within %s: %s", reportedWithin, want)
 	}
 	r.event("ResourceClaim", "reported", "MemoryOverrun")

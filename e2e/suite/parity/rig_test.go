@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -49,21 +48,14 @@ func newRig(t *testing.T, pools []pool) *rig {
 	c, err := cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-parity", Nodes: nodes, Log: os.Stderr})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
-	r := &rig{cluster: c, cli: filepath.Join(t.TempDir(), "apportion")}
+	r := &rig{cluster: c}
 	r.client, err = c.Client()
 	must(t, err)
 	r.helm, err = c.HelmProgram(t.Context())
 	must(t, err)
-	source, err := image.FindRepository()
+	must(t, c.LoadDriver(t.Context()))
+	r.cli, err = cluster.Program(t.Context(), "apportion")
 	must(t, err)
-	tar, err := c.BuildDriver(t.Context(), source, "parity")
-	must(t, err)
-	must(t, c.LoadImage(t.Context(), tar))
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-tags=grpcnotrace", "-o", r.cli, "./cmd/apportion")
-	build.Dir = source
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the CLI: %v\n%s", err, output)
-	}
 	r.kubectl(t, "create namespace "+nvidia)
 	return r
 }

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 )
 
 const (
@@ -104,8 +103,6 @@ func start(t *testing.T) platform {
 	for _, node := range nodes {
 		options.Nodes = append(options.Nodes, cluster.NodeSpec{Name: node.name})
 	}
-	tar, err := image.BuildFakeDriver(t.Context(), repository, t.TempDir(), t.Output())
-	must(t, err)
 	c, err := cluster.Up(t.Context(), options)
 	must(t, err)
 	t.Cleanup(func() {
@@ -116,7 +113,7 @@ func start(t *testing.T) platform {
 		}
 		must(t, c.Down(ctx))
 	})
-	must(t, c.LoadImage(t.Context(), tar))
+	must(t, c.LoadDriver(t.Context()))
 	p := platform{c}
 	p.kubectl(t, "create", "serviceaccount", "machines", "--namespace=kube-system")
 	for _, node := range nodes {

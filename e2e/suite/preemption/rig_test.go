@@ -106,13 +106,13 @@ func start(t *testing.T) *rig {
 	must(t, err)
 	r.helmProgram, err = r.cluster.HelmProgram(ctx)
 	must(t, err)
-	tar, err := r.cluster.BuildDriver(ctx, "../../..", "preemption")
+	cli, err := cluster.Program(ctx, "apportion")
 	must(t, err)
-	r.programs = filepath.Join(filepath.Dir(tar), "bin")
-	must(t, r.cluster.LoadImage(ctx, tar))
+	r.programs = filepath.Dir(cli)
+	must(t, r.cluster.LoadDriver(ctx))
 	must(t, r.cluster.Apply(ctx, []byte(classes)))
 	// With other tolerations than the default, nothing of the chart tolerates a reservation by chance.
-	r.helm(t, "install", "--create-namespace", "--set=exporter.enabled=false,webhook.enabled=false,mps.enabled=false,minReadySeconds=0",
+	r.helm(t, "install", "--create-namespace", "--set=exporter.enabled=false,webhook.enabled=false,mps.enabled=false",
 		"--set-json=tolerations=[]")
 	r.awaitRollout(t)
 	_, machine, err := workload.Machine(r.cluster.Node(nodeName))

@@ -10,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/e2e/cluster"
 )
 
 // bystander holds GPUs that a scenario does not need, at a priority that keeps it from being evicted.
@@ -109,7 +111,7 @@ func (r *rig) testRoom(t *testing.T) {
 			}
 			test.urgent.name, test.urgent.priority = "urgent", urgent
 			s.create(test.urgent)
-			if took := s.wantRoom("urgent", victims...); took > boundWithin {
+			if took := s.wantRoom("urgent", victims...); cluster.Timed() && took > boundWithin {
 				t.Errorf("it was bound %s after the last victim's end, want at most %s", took, boundWithin)
 			}
 			for _, victim := range victims {

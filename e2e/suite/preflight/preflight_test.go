@@ -89,10 +89,8 @@ type rig struct {
 
 func build(t *testing.T) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "apportion")
-	if output, err := exec.CommandContext(t.Context(), "go", "build", "-C", repository, "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", program, "./cmd/apportion").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
-	}
+	program, err := cluster.Program(t.Context(), "apportion")
+	must(t, err)
 	return program
 }
 

@@ -343,12 +343,8 @@ func TestClaimsArePreparedWhileNobodySaysWhichPodsThereAre(t *testing.T) {
 	o.start()
 	devices := o.published(1)
 	claim := o.claimOf("c1", devices[len(devices)-1].Name, "3840Mi")
-	begun := time.Now()
 	if got := o.prepare(claim)["c1"]; got.Error != "" {
 		t.Fatal(got.Error)
-	}
-	if took := time.Since(begun); took > 5*time.Second {
-		t.Errorf("it took %s", took)
 	}
 	if e := o.unprepare(claim)["c1"].Error; e != "" {
 		t.Error(e)

@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"apportion.dev/apportion/e2e/image"
+)
+
+// Program returns the path of a program of the driver's image, such as apportion. All tests share
+// one build, which is renewed when the source has changed.
+func Program(ctx context.Context, name string) (string, error) {
+	b, err := newBuilder(Options{Log: os.Stderr})
+	if err != nil {
+		return "", err
+	}
+	tar, err := b.ownDriver(ctx)
+	return filepath.Join(filepath.Dir(tar), "bin", name), err
+}
+
+// LoadDriver loads the image of this repository's driver into all nodes.
+func (c *Cluster) LoadDriver(ctx context.Context) error {
+	tar, err := c.builder().ownDriver(ctx)
+	if err != nil {
+		return err
+	}
+	return c.LoadImage(ctx, tar)
+}
+
+// BuildDriver builds the image of another copy of the repository, and returns its tar. The
+// programs are in the directory bin beside it. The last build of each name is kept.
+func (c *Cluster) BuildDriver(ctx context.Context, source, name string) (string, error) {
+	return c.builder().driver(ctx, source, name)
+}
+
+// ownDriver has a name for each checkout, as several may share the directory of programs.
+func (b *builder) ownDriver(ctx context.Context) (string, error) {
+	return b.driver(ctx, b.source, groupName(b.source))
+}
+
+func (b *builder) driver(ctx context.Context, source, name string) (string, error) {
+	key, err := sourceKey(os.DirFS(source))
+	if err != nil {
+		return "", fmt.Errorf("read the driver's source in %s: %w", source, err)
+	}
+	tar := filepath.Join("driver", name, "apportion.tar")
+	return filepath.Join(b.bin, tar), b.once(ctx, tar, key, func(path string) error {
+		_, err := image.BuildFakeDriver(ctx, source, filepath.Dir(path), b.log)
+		return err
+	})
+}
+
+// sourceKey identifies all that the image is made from. Tests are left out: no program has them.
+func sourceKey(source fs.FS) (string, error) {
+	hash := sha256.New()
+	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "internal", "pkg", "e2e/image"} {
+		err := fs.WalkDir(source, root, func(path string, entry fs.DirEntry, err error) error {
+			switch {
+			case path == root && errors.Is(err, fs.ErrNotExist): // a copy need not have them all
+				return nil
+			case err != nil:
+				return err
+			case entry.Name() == "testdata":
+				return fs.SkipDir
+			case !entry.Type().IsRegular() || strings.HasSuffix(path, "_test.go"):
+				return nil
+			}
+			data, err := fs.ReadFile(source, path)
+			fmt.Fprintln(hash, path, len(data))
+			hash.Write(data)
+			return err
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	return hex.EncodeToString(hash.Sum(nil)), nil
+}
