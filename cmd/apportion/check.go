@@ -16,7 +16,7 @@ const errCheckFailed = command.Status(3)
 func newCheckCommand(s surroundings) *cobra.Command {
 	var cluster clusterFlags
 	var timeout time.Duration
-	output := newOutputFlag("table", "json")
+	output := newOutputFlag("table", "json", "yaml")
 	cmd := &cobra.Command{
 		Use:   "check [NODE]",
 		Short: "Prove with real pods that GPUs, partitions, shares, MPS and metrics work",

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"io"
-	"slices"
-	"strings"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -13,11 +15,10 @@ import (
 	"apportion.dev/apportion/pkg/fleet/convert"
 )
 
-var convertOutputs = []string{"yaml", "values", "objects"}
-
 func newConvertCommand() *cobra.Command {
 	var files []string
-	var output string
+	var recursive bool
+	output := newOutputFlag("yaml", "values", "objects")
 	var converter convert.Converter
 	cmd := &cobra.Command{
 		Use:   "convert",
@@ -38,8 +39,9 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 			if len(files) == 0 && len(converter.MIGProfiles) == 0 {
 				return command.Usagef("nothing to convert: specify a file with -f, or --mig-profiles")
 			}
-			if !slices.Contains(convertOutputs, output) {
-				return command.Usagef("--output %q is unknown; valid values: %s", output, strings.Join(convertOutputs, ", "))
+			files, err := filesOf(files, recursive)
+			if err != nil {
+				return command.Usage(err)
 			}
 			for _, file := range files {
 				read := userfile.ReadFile
@@ -54,7 +56,7 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 					return command.Usagef("convert %s: %w", file, err)
 				}
 			}
-			text, err := converted(&converter, output)
+			text, err := converted(&converter, output.value)
 			if err != nil {
 				return command.Usage(err)
 			}
@@ -63,11 +65,40 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&files, "filename", "f", nil, "A file of YAML or JSON, or - for the standard input; may be repeated.")
-	flags.StringVarP(&output, "output", "o", convertOutputs[0], "yaml for all objects; values for a values file of the chart, with the GPUFleet's spec; objects for what that file cannot hold.")
+	flags.StringArrayVarP(&files, "filename", "f", nil, "File or directory of YAML or JSON, - for standard input. May be repeated.")
+	flags.BoolVarP(&recursive, "recursive", "R", false, "Read subdirectories too.")
+	flags.VarP(output, "output", "o", "yaml for all objects; values for a values file of the chart, with the GPUFleet's spec; objects for what that file cannot hold.")
 	flags.StringVar(&converter.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
 	flags.StringSliceVar(&converter.MIGProfiles, "mig-profiles", nil, "MIG profiles whose nvidia.com/mig-* resources get a DeviceClass, beside those that the files name.")
 	return cmd
+}
+
+// filesOf puts the manifests of each directory in its place.
+func filesOf(paths []string, recursive bool) (files []string, err error) {
+	for _, path := range paths {
+		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() {
+			files = append(files, path) // Reading it reports the error.
+			continue
+		}
+		before := len(files)
+		err := fs.WalkDir(os.DirFS(path), ".", func(name string, entry fs.DirEntry, err error) error {
+			switch {
+			case err != nil:
+			case entry.IsDir() && name != "." && !recursive:
+				return fs.SkipDir
+			case !entry.IsDir() && userfile.IsManifest(name):
+				files = append(files, filepath.Join(path, name))
+			}
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("read the directory %s: %w", path, err)
+		}
+		if len(files) == before {
+			return nil, fmt.Errorf("directory %s has no .yaml, .yml or .json file: specify another, or add --recursive to read its subdirectories", path)
+		}
+	}
+	return files, nil
 }
 
 func converted(converter *convert.Converter, output string) (string, error) {

@@ -45,18 +45,18 @@ Nothing is changed without --apply. With it, pods are moved one at a time. For e
 that its replacement must not get are tainted until that has a node. A step that no longer
 holds is given up, and the run stops if a replacement does not become ready.
 
-The exit status is 3 if a step was given up, or if no moves make room for the pod of --for.`,
+The exit status is 3 if a step was given up, or if no moves make room for the pod of --pod.`,
 		Example: `# What could be gained?
 apportion defrag
 # Do it, with no more than five evictions
 apportion defrag --max-moves 5 --apply
 # Make room for one pending pod
-apportion defrag --for train-0 -n team-a --apply
+apportion defrag --pod train-0 -n team-a --apply
 # The same plan from saved objects
 apportion defrag -f cluster.yaml`,
 		RunE: o.run,
 	}
-	o.addCluster(cmd, "Namespace of the pod of --for; without --for, the same as --namespaces.")
+	o.addCluster(cmd, "Namespace of the pod of --pod; without --pod, the same as --namespaces.")
 	o.addInput(cmd)
 	flags := cmd.Flags()
 	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "The most pods to evict; 0 for any number.")
@@ -64,7 +64,8 @@ apportion defrag -f cluster.yaml`,
 	flags.StringSliceVar(&o.limits.Namespaces, "namespaces", nil, "Move only pods of these namespaces.")
 	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost, and a Job may count it as a failure.")
 	flags.BoolVar(&o.limits.WholeOnly, "whole-only", false, "Move no pods for large partitions.")
-	flags.StringVar(&o.pending, "for", "", "Name of a pending pod: make room for it, and for nothing else.")
+	flags.StringVar(&o.pending, "pod", "", "Make room for this pending pod, and for nothing else: name or namespace/name.")
+	command.Alias(flags, "for", "pod")
 	flags.BoolVar(&o.all, "all", false, "List every step, and every GPU that stays partly used.")
 	flags.BoolVar(&o.apply, "apply", false, "Make the moves.")
 	flags.DurationVar(&o.timeout, "timeout", 10*time.Minute, "How long each move may take, until the replacement is ready.")
@@ -86,22 +87,25 @@ func (o *defragOptions) validate() error {
 	return nil
 }
 
-func (o *defragOptions) run(cmd *cobra.Command, args []string) error {
+func (o *defragOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err := o.validate(); err != nil {
 		return err
 	}
 	// An empty value, as from a variable that is not set, must not widen what is evicted.
-	for _, name := range []string{"nodes", "namespaces", "namespace", "for"} {
+	for _, name := range []string{"nodes", "namespaces", "namespace", "pod"} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && slices.Contains([]string{"", "[]"}, flag.Value.String()) {
 			return command.Usagef("--%s is empty: give it a value, or leave it out", name)
 		}
+	}
+	if o.pending, err = o.podName(cmd, o.pending); err != nil {
+		return err
 	}
 	if o.limits.DriverName = o.driverName; o.pending == "" && o.namespace != "" {
 		o.limits.Namespaces = append(o.limits.Namespaces, o.namespace)
 	}
 	// Planning has nothing to clean up, and ends at once on Ctrl-C. Moving has.
 	var plan *defrag.Plan
-	err := longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, _ []string) (err error) {
+	err = longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, _ []string) (err error) {
 		plan, err = o.plan(cmd)
 		return err
 	})(cmd, args)

@@ -81,7 +81,7 @@ func TestDefragFlags(t *testing.T) {
 		"--apply":                      {2, "leave out -f"},
 		"--nodes c":                    {2, `there is no node "c"`},
 		"--nodes=":                     {2, "--nodes is empty"},
-		"--for=":                       {2, "--for is empty"},
+		"--for=":                       {2, "--pod is empty"},
 		"--max-moves -1":               {2, "specify a positive number"},
 		"--timeout 0":                  {2, "specify a positive duration"},
 		"--driver-name other":          {2, "no node with ResourceSlices of driver other"},

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,7 @@ type doctorOptions struct {
 
 func newDoctorCommand(s surroundings) *cobra.Command {
 	o := &doctorOptions{surroundings: s}
+	output := newOutputFlag("table", "json", "yaml")
 	cmd := &cobra.Command{
 		Use:   "doctor [NODE]",
 		Short: "Show each node's readiness, and how to fix it",
@@ -49,6 +51,8 @@ A large cluster is also told what its partitions cost kube-scheduler, and what t
 The exit status is 3 if a node with GPUs is not ready.`,
 		Example: `# All nodes
 apportion doctor
+# For a script
+apportion doctor -o json
 # On a node, as root
 apportion doctor --local`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,8 +64,12 @@ apportion doctor --local`,
 			if err != nil {
 				return err
 			}
-			text, ready := o.neighbours.Report(nodes)
-			if _, err := io.WriteString(cmd.OutOrStdout(), text+o.schedulerCost); err != nil || ready {
+			table, ready := o.neighbours.Report(nodes)
+			text, err := output.text(o.report(nodes, ready), table+o.schedulerCost)
+			if err != nil {
+				return err
+			}
+			if _, err := io.WriteString(cmd.OutOrStdout(), text); err != nil || ready {
 				return err
 			}
 			return errNotReady
@@ -71,8 +79,33 @@ apportion doctor --local`,
 	o.addClusterFlags(flags, "Namespace in which Apportion is installed; all namespaces are searched by default.")
 	flags.BoolVar(&o.local, "local", false, "Check the node on which this command runs.")
 	flags.StringVar(&o.driverRoot, "driver-root", "/", "With --local, the root directory of the node or of the NVIDIA driver, below which the driver is searched for.")
+	flags.VarP(output, "output", "o", "Output format.")
 	o.driver.addFlags(flags)
 	return cmd
+}
+
+// doctorReport is the output for scripts. Ready is what the exit status says.
+type doctorReport struct {
+	Ready         bool         `json:"ready"`
+	Nodes         []doctorNode `json:"nodes"`
+	SchedulerCost string       `json:"schedulerCost,omitempty"`
+}
+
+// doctorNode is ready also if it has no GPUs. Its status is the GPUNode's, corrected for a dead plugin.
+type doctorNode struct {
+	Name     string              `json:"name"`
+	Ready    bool                `json:"ready"`
+	Status   fleet.GPUNodeStatus `json:"status"`
+	Warnings []string            `json:"warnings,omitempty"`
+}
+
+func (o *doctorOptions) report(nodes []fleet.GPUNode, ready bool) doctorReport {
+	report := doctorReport{Ready: ready, SchedulerCost: strings.TrimSpace(o.schedulerCost)}
+	for i, node := range nodes {
+		_, ready := doctor.Report(nodes[i : i+1])
+		report.Nodes = append(report.Nodes, doctorNode{node.Name, ready, node.Status, o.neighbours[node.Name]})
+	}
+	return report
 }
 
 func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.GPUNode, error) {

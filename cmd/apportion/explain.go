@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,26 +20,25 @@ import (
 )
 
 func newExplainCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "explain",
-		Short: "Explain where something fits, and why it does not fit elsewhere",
-		Example: `# Why is this pod pending?
-apportion explain pod train-0 -n team-a`,
-	}
-	cmd.AddCommand(newExplainPodCommand(connect))
+	cmd := newExplainPodCommand("explain", connect)
+	// "explain pod NAME" is as kubectl has it.
+	long := newExplainPodCommand("pod", connect)
+	long.Aliases = []string{"pods", "po"}
+	long.Hidden, long.Example = true, "apportion explain pod train-0 -n team-a"
+	cmd.AddCommand(long)
 	return cmd
 }
 
-// explainOptions are the flags of "explain pod".
+// explainOptions are the flags of "explain".
 type explainOptions struct {
 	planFlags
 	cluster bool
 }
 
-func newExplainPodCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
+func newExplainPodCommand(name string, connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
 	o := &explainOptions{planFlags: newPlanFlags(connect)}
 	cmd := &cobra.Command{
-		Use:   "pod NAME",
+		Use:   name + " POD",
 		Short: "Explain where a pending pod fits, and why it does not fit elsewhere",
 		Long: `Checks every node of the cluster and every instance type for one pending pod. If it fits on
 no node, it says what the pod asks for, what is in its way, and what would help: pods to
@@ -49,12 +49,18 @@ configured, only the files count.
 
 The exit status is 0 if the pod fits somewhere and 3 if it fits nowhere.`,
 		Example: `# Why is this pod pending?
-apportion explain pod train-0 -n team-a
+apportion explain train-0 -n team-a
 # Would it fit on a new node of these types?
-apportion explain pod train-0 -n team-a --instance-types 'p5*'
+apportion explain train-0 -n team-a --instance-types 'p5*'
 # The same from saved objects, with a row for each node and instance type
-apportion explain pod train-0 -n team-a --cluster=false -f saved/ --details`,
-		RunE: longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) }),
+apportion explain train-0 -n team-a --cluster=false -f saved/ --details`,
+		RunE: longRun(o.progress, &memorySaver{}, func(cmd *cobra.Command, args []string) error {
+			name, err := o.podName(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			return o.run(cmd, name)
+		}),
 	}
 	o.namespace = metav1.NamespaceDefault
 	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")
@@ -118,6 +124,23 @@ func (o *explainOptions) print(out io.Writer, explanation *simulate.Explanation,
 	}
 	fmt.Fprintln(out)
 	return report.Explanation(out, explanation)
+}
+
+// podName reads NAME or NAMESPACE/NAME, and sets the namespace to the latter's. As for kubectl,
+// "pod/NAME" names a kind.
+func (o *planFlags) podName(cmd *cobra.Command, text string) (string, error) {
+	namespace, name, qualified := strings.Cut(text, "/")
+	switch {
+	case !qualified:
+		return text, nil
+	case namespace == "" || name == "" || strings.Contains(name, "/"):
+		return "", command.Usagef("%q is neither the name of a pod nor namespace/name", text)
+	case namespace == "pod" || namespace == "pods":
+		return name, nil
+	case cmd.Flags().Changed("namespace") && o.namespace != namespace:
+		return "", command.Usagef("pod %q is not in --namespace %q", text, o.namespace)
+	}
+	return name, cmd.Flags().Set("namespace", namespace)
 }
 
 // pod finds the pod, which must wait for a node.

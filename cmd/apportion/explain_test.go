@@ -44,7 +44,7 @@ In its way:
 
 What would help:
 - Move team-b/notebook (one 10Gi share) to another place on node-a, which restarts it:
-  ` + "`apportion defrag --for urgent -n team-a --apply`" + `
+  ` + "`apportion defrag --pod urgent -n team-a --apply`" + `
 - Evict team-b/batch-1 (priority -10) from node-a. kube-scheduler does not preempt for devices;
   Apportion does only where its opt-in ` + "`preemption.enabled`" + ` is set.
 - Ask for less. There is room for a share of up to 69Gi or a 4g.40gb partition on node-a.

@@ -41,7 +41,7 @@ the machine's driver root, with an NVML library like NVIDIA's: the node driver p
 the GPUs and hands them to pods as it does with real ones. A machine can be changed while
 it is in use. GPUs are named by index, UUID or PCI address.`,
 		Example: `# A machine with eight H100
-apportion fake create --machine /var/lib/apportion/fake --node node-a --gpus h100-sxm5-80gb:8
+apportion fake create --machine /var/lib/apportion/fake --node-name node-a --gpus h100-sxm5-80gb:8
 # Let one of them fall off the bus
 export FAKE_MACHINE=/var/lib/apportion/fake
 apportion fake lose-gpu --gpu 3
@@ -124,18 +124,18 @@ func (o *fakeOptions) createCommand() *cobra.Command {
 		Use:   "create",
 		Short: "Create a fake machine, or keep the one that exists",
 		Long: `Creates a fake machine in a directory. --gpus is a list of products with numbers, or a
-table with a list for each node, from which the entry of --node is taken ("*" is for
+table with a list for each node, from which the entry of --node-name is taken ("*" is for
 the nodes that have none). At most 16 GPUs. "none" is a machine without GPUs.
 The same node gets the same machine every time. If the directory has one already, only its
 NVML library is replaced.`,
-		Example: `apportion fake create --machine /tmp/machine --node node-a --gpus h100-sxm5-80gb:8
-apportion fake create --machine /tmp/machine --node node-a --gpus 'node-a=a100-sxm4-40gb:2;*=t4:1'`,
+		Example: `apportion fake create --machine /tmp/machine --node-name node-a --gpus h100-sxm5-80gb:8
+apportion fake create --machine /tmp/machine --node-name node-a --gpus 'node-a=a100-sxm4-40gb:2;*=t4:1'`,
 	}, func([]string) (string, error) {
 		switch {
 		case o.machine == "":
 			return "", errNoMachine
 		case node == "":
-			return "", command.Usagef("--node is missing: the node's name (or set %s)", nodeEnv)
+			return "", command.Usagef("--node-name is missing: the node's name (or set %s)", nodeEnv)
 		case gpus == "":
 			return "", command.Usagef(`--gpus is missing: for example h100-sxm5-80gb:8, or "none"`)
 		}
@@ -155,12 +155,14 @@ apportion fake create --machine /tmp/machine --node node-a --gpus 'node-a=a100-s
 		return fmt.Sprintf("fake machine %s in %s: %d GPUs, driver %s", s.Node, m.Dir(), len(s.GPUs), cmp.Or(s.DriverVersion, "none")), err
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&node, "node", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+").")
+	flags.StringVar(&node, "node-name", os.Getenv(nodeEnv), "Name of the node (environment: "+nodeEnv+").")
+	command.Alias(flags, "node", "node-name")
 	flags.StringVar(&gpus, "gpus", "", "Products with numbers, such as h100-sxm5-80gb:8,l4:2, or a table by node.")
 	flags.StringVar(&version, "driver-version", fakegpu.DefaultDriverVersion, `Version of the NVIDIA driver, or "none".`)
 	flags.StringVar(&layout, "layout", string(fakeroot.LayoutHost),
 		"Platform whose directories the NVIDIA driver is installed in: host, gpu-operator, gke, bottlerocket, talos or ld-cache.")
-	flags.StringVar(&library, "library", os.Getenv(libraryEnv),
+	command.Alias(flags, "library", "nvml-library")
+	flags.StringVar(&library, "nvml-library", os.Getenv(libraryEnv),
 		"The machine's NVML library; looked for beside this executable if empty (environment: "+libraryEnv+").")
 	return cmd
 }
@@ -173,7 +175,7 @@ func findLibrary(path string) (string, error) {
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find this executable (specify --library): %w", err)
+		return "", fmt.Errorf("find this executable (specify --nvml-library): %w", err)
 	}
 	folder := filepath.Dir(program)
 	candidates := []string{filepath.Join(folder, "libnvidia-ml.so"), filepath.Join(folder, "../lib/apportion/libnvidia-ml.so")}
@@ -182,7 +184,7 @@ func findLibrary(path string) (string, error) {
 			return candidate, nil
 		}
 	}
-	return "", fmt.Errorf("no NVML library for fake GPUs is at %s: build it with \"make build\", and name it with --library (or %s)",
+	return "", fmt.Errorf("no NVML library for fake GPUs is at %s: build it with \"make build\", and name it with --nvml-library (or %s)",
 		strings.Join(candidates, " or "), libraryEnv)
 }
 

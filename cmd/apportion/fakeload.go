@@ -60,7 +60,7 @@ apportion fake set --gpu 0 --idle`,
 		load.MemoryBytes, err = parseBytes(text)
 		return err
 	})
-	flags.Func("process", "A `PROCESS`: pid=NUMBER[,memory=AMOUNT][,type=compute|graphics][,mig=UUID][,name=NAME].", func(text string) error {
+	flags.Func("process", "A `PROCESS`: pid=NUMBER and, after commas, any of memory=AMOUNT, type=compute|graphics, mig=UUID and name=NAME.", func(text string) error {
 		p, err := parseProcess(text)
 		load.Processes = append(load.Processes, p)
 		return err

@@ -156,7 +156,7 @@ func TestFakeCreatePutsTheLibraryInPlace(t *testing.T) {
 func TestWithoutALibraryFakeCreateSaysHowToGetOne(t *testing.T) {
 	t.Setenv(libraryEnv, "")
 	code, _, stderr := call(t, "fake", "create", "--machine", t.TempDir(), "--node", "node-a", "--gpus", "t4")
-	if code != exitFailure || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "make build") || !strings.Contains(stderr, "--library") {
+	if code != exitFailure || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "make build") || !strings.Contains(stderr, "--nvml-library") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 }
@@ -229,14 +229,14 @@ func TestMistakesAreOneLineAndExit2(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"fly"}, `unknown command "fly"; valid values: check, convert, defrag, device, doctor, explain, fake, health, inventory`},
+		{[]string{"fly"}, `unknown command "fly"; valid values: check, completion, convert, defrag, device, doctor, explain, fake, health, inventory`},
 		{[]string{"fake", "fly"}, "valid values: add-gpu, allocate, condition, create, driver-version"},
 		{[]string{"fake", "mig", "fly"}, "valid values: clients-block, create, destroy, mode, small-partitions, vgpu-guest"},
 		{[]string{"fake", "show", "--fly"}, "unknown flag: --fly"},
 		{[]string{"fake", "show", "now"}, `unexpected argument "now"`},
 		{[]string{"fake", "show", "-o", "xml"}, "valid values: table, json, yaml"},
 		{[]string{"inventory", "-o", "xml"}, "valid values: table, json, yaml, slices"},
-		{[]string{"fake", "create", "--gpus", "t4"}, "--node is missing"},
+		{[]string{"fake", "create", "--gpus", "t4"}, "--node-name is missing"},
 		{[]string{"fake", "create", "--node", "n"}, "--gpus is missing"},
 		{[]string{"fake", "create", "--node", "n", "--gpus", "gtx"}, "valid values: a100-pcie-80gb"},
 		{[]string{"fake", "create", "--node", "n", "--gpus", "t4:17"}, "more than 16"},

@@ -26,7 +26,7 @@ const (
 func newPreflightCommand(s surroundings) *cobra.Command {
 	cluster := clusterFlags{namespace: "apportion-system"}
 	options := preflight.Options{Presets: helm.Platforms}
-	output := newOutputFlag("text", "json", "values", "objects")
+	output := newOutputFlag("text", "json", "yaml", "values", "objects")
 	cmd := &cobra.Command{
 		Use:   "preflight",
 		Short: "Show what would break in a cluster, and the values to install with",
@@ -65,15 +65,19 @@ apportion preflight -o objects > objects.yaml`,
 	cluster.addClusterFlags(flags, "Namespace in which Apportion is to be installed.")
 	flags.StringVar(&options.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
 	flags.StringSliceVar(&options.Ignore, "ignore", nil, "Checks whose findings do not change the exit status.")
-	flags.VarP(output, "output", "o", "What to print: the report as text or JSON, a values file for Helm, or the objects to apply beside the chart.")
+	flags.VarP(output, "output", "o", "What to print: the report as text, JSON or YAML, a values file for Helm, or the objects to apply beside the chart.")
 	return cmd
 }
 
-func validatePreflight(o preflight.Options) error {
-	var names []string
+func preflightChecks() (names []string) {
 	for _, name := range preflight.Names() {
 		names = append(names, string(name))
 	}
+	return names
+}
+
+func validatePreflight(o preflight.Options) error {
+	names := preflightChecks()
 	for _, name := range o.Ignore {
 		if !slices.Contains(names, name) {
 			return command.Usagef("--ignore: unknown check %q; valid values: %s", name, strings.Join(names, ", "))
@@ -91,7 +95,7 @@ func validatePreflight(o preflight.Options) error {
 // printPreflight keeps the files for Helm and kubectl clean: their blockers go to stderr.
 func printPreflight(stdout, stderr io.Writer, form string, report preflight.Report) error {
 	switch form {
-	case "json":
+	case "json", "yaml":
 		return display.PrintObject(stdout, form, report)
 	case "values":
 		fmt.Fprint(stderr, report.Problems())

@@ -23,6 +23,9 @@ func (f *outputFlag) String() string { return f.value }
 func (f *outputFlag) Type() string   { return strings.Join(f.allowed, "|") }
 
 func (f *outputFlag) Set(value string) error {
+	if forPeople(value) && forPeople(f.allowed[0]) {
+		value = f.allowed[0]
+	}
 	if !slices.Contains(f.allowed, value) {
 		return fmt.Errorf("valid values: %s", strings.Join(f.allowed, ", "))
 	}
@@ -30,9 +33,12 @@ func (f *outputFlag) Set(value string) error {
 	return nil
 }
 
+// forPeople says whether a form is one of the two names that commands have for their plain output.
+func forPeople(form string) bool { return form == "table" || form == "text" }
+
 // text is a value in the form that was asked for.
 func (f *outputFlag) text(value any, table string) (string, error) {
-	if f.value == "table" {
+	if forPeople(f.value) {
 		return table, nil
 	}
 	return display.Object(f.value, value)

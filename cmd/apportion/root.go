@@ -33,6 +33,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cmd := newRootCommand(displayName(args[0]), surroundings{connect, report.DialNode, time.Now, terminalSize})
 	cmd.SetOut(stdout)
 	cmd.SetErr(stderr)
+	if strings.HasPrefix(programName(args[0]), kubectlCompleter) {
+		return command.Execute(ctx, cmd, append([]string{cobra.ShellCompRequestCmd}, args[1:]...), stderr)
+	}
 	return command.Execute(ctx, cmd, args[1:], stderr)
 }
 
@@ -45,9 +48,13 @@ func terminalSize(out io.Writer) (width, height int, ok bool) {
 	return width, height, err == nil
 }
 
+func programName(path string) string {
+	return strings.TrimSuffix(strings.ToLower(filepath.Base(path)), ".exe")
+}
+
 // displayName is how the program is called: "kubectl apportion" for a plugin.
 func displayName(program string) string {
-	if plugin, ok := strings.CutPrefix(strings.TrimSuffix(strings.ToLower(filepath.Base(program)), ".exe"), "kubectl-"); ok {
+	if plugin, ok := strings.CutPrefix(programName(program), "kubectl-"); ok {
 		return "kubectl " + plugin
 	}
 	return "apportion"
@@ -60,34 +67,34 @@ func newRootCommand(name string, s surroundings) *cobra.Command {
 		Long: `Apportion is a Dynamic Resource Allocation driver for NVIDIA GPUs. This command shows
 what a node would publish, without a cluster; who holds the GPUs of a cluster; and which
 nodes pods need. It also creates fake GPUs.`,
-		Example: `# What would this node publish?
-apportion inventory
-# Check the health of this node's GPUs
-apportion health
-# What would break if Apportion were installed in this cluster?
+		Example: `# What would break if Apportion were installed in this cluster?
 apportion preflight
-# Are the GPU nodes ready?
-apportion doctor
-# Do GPUs, partitions and shares work?
-apportion check
 # Who holds the cluster's GPUs?
 apportion owners
-# The same and more, in a browser
-apportion map
+# Why is this pod pending?
+apportion explain train-0
 # Which nodes would these pods need?
 apportion simulate -f manifests/
-# Which pods would have to move to free whole GPUs?
-apportion defrag
 # What would a node with eight H100 publish?
 apportion inventory --fake h100-sxm5-80gb:8`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: name},
 		DisableAutoGenTag: true,
 	}
-	cmd.CompletionOptions.HiddenDefaultCmd = true
-	cmd.AddCommand(newInventoryCommand(), newHealthCommand(), newDeviceCommand(), newFakeCommand(), newOwnersCommand(s), newTemplatesCommand(),
-		newSimulateCommand(s.connect), newExplainCommand(s.connect), newDoctorCommand(s), newConvertCommand(), newMapCommand(s), newTopCommand(s))
-	cmd.AddCommand(newPreflightCommand(s), newCheckCommand(s), newCheckPodCommand(), newSupportBundleCommand(s), newDefragCommand(s.connect))
+	group := func(title string, commands ...*cobra.Command) {
+		cmd.AddGroup(&cobra.Group{ID: title, Title: title})
+		for _, c := range commands {
+			c.GroupID = title
+			cmd.AddCommand(c)
+		}
+	}
+	group("Install Commands", newPreflightCommand(s), newConvertCommand(), newCheckCommand(s), newDoctorCommand(s), newSupportBundleCommand(s))
+	group("Cluster Commands", newOwnersCommand(s), newMapCommand(s), newTopCommand(s), newExplainCommand(s.connect), newDefragCommand(s.connect))
+	group("Planning Commands", newSimulateCommand(s.connect), newTemplatesCommand())
+	group("Node Commands", newInventoryCommand(), newHealthCommand(), newDeviceCommand(), newFakeCommand())
+	cmd.AddCommand(newVersionCommand(), newCheckPodCommand())
 	complete(cmd, name)
+	addCompletions(cmd, s)
+	cmd.SetHelpFunc(printHelp)
 	return cmd
 }
 
@@ -113,9 +120,12 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	var known []string
 	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() && c.Name() != "help" {
+		if c.IsAvailableCommand() {
 			known = append(known, c.Name())
 		}
+	}
+	if suggestion := command.Suggest(args[0], known); suggestion != "" {
+		return command.Usagef("unknown command %q; did you mean %s?", args[0], suggestion)
 	}
 	return command.Usagef("unknown command %q; valid values: %s", args[0], strings.Join(known, ", "))
 }

@@ -93,6 +93,8 @@ func (o *planFlags) addCluster(cmd *cobra.Command, namespaceUsage string) {
 func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&o.instanceTypes, "instance-types", nil, `What new nodes may become: names or patterns of the catalog ("p5*"), and files of instance types; all of the catalog by default.`)
+	command.Alias(flags, "instance-type", "instance-types")
+	command.Alias(flags, "types", "instance-types")
 	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes are available, for instance types whose zones no file lists.")
 	flags.StringVar(&o.driverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
 	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")

@@ -202,7 +202,7 @@ func TestSimulateWrongly(t *testing.T) {
 		{[]string{"-f", demos + "packing", "--instance-types", plugin}, exitUsage, "instance type p5.48xlarge: its allocatable names nvidia.com/gpu, which comes from devices of DeviceClass gpu.apportion.dev: leave it out"},
 		{[]string{"-f", demos + "packing", "--driver-version", "new"}, exitUsage, `driver version "new" is not a version`},
 		{[]string{"-f", demos + "packing", "--policy", "worst-fit"}, exitUsage, "valid values: predict, best-fit"},
-		{[]string{"-f", demos + "packing", "-o", "table"}, exitUsage, "valid values: text, json, yaml"},
+		{[]string{"-f", demos + "packing", "-o", "xml"}, exitUsage, "valid values: text, json, yaml"},
 		{[]string{"-f", demos + "packing", "more"}, exitUsage, `unexpected argument "more"`},
 		{[]string{"--cluster"}, exitFailure, "no cluster is configured: specify --kubeconfig"},
 	} {
@@ -409,8 +409,8 @@ func TestExplainWrongly(t *testing.T) {
 	for _, test := range []struct {
 		args, want string
 	}{
-		{"explain pod", "NAME is missing"},
-		{"explain pods", `unknown command "pods"; valid values: pod`},
+		{"explain pod", "POD is missing"},
+		{"explain pods", "POD is missing"},
 		{"explain pod lost --instance-types g6.xlarge", `there is no pod "lost" in namespace default: specify its namespace with -n`},
 		{"explain pod running -n team-a --instance-types g6.xlarge", "pod team-a/running is not pending: it is on node node-a"},
 	} {

@@ -11,17 +11,20 @@ import (
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/plan/simulate/typefile"
 )
 
 // templatesOptions are the flags of "templates".
 type templatesOptions struct {
-	instanceTypes []string
-	typeFiles     []string
-	policy        catalog.Policy
-	noEnforcement bool
-	sharing       sharing.Flags
-	output        *outputFlag
+	selection []string
+	// instanceTypes and typeFiles are the released flags: names, and files that select nothing.
+	instanceTypes, typeFiles []string
+	policy                   catalog.Policy
+	noEnforcement            bool
+	sharing                  sharing.Flags
+	output                   *outputFlag
 }
 
 func newTemplatesCommand() *cobra.Command {
@@ -29,7 +32,7 @@ func newTemplatesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "templates",
 		Short: "Show what nodes of an instance type will publish, before there is one",
-		Long: `Lists the instance types that are known or, with --instance-type, prints the ResourceSlices
+		Long: `Lists the instance types that are known or, with --instance-types, prints the ResourceSlices
 that nodes of a type will publish, without what only the running node knows: names of
 devices are placeholders (gpu-00000000 is the first GPU), and UUIDs, PCI addresses, PCIe
 roots and NUMA nodes are absent. The annotation ` + catalog.BindingsAnnotation + ` says
@@ -39,14 +42,16 @@ The slices are not for an API server. "simulate" reads them.`,
 		Example: `# Which instance types are known?
 apportion templates
 # What will a p5.48xlarge publish?
-apportion templates --instance-type p5.48xlarge --driver-version 580.95.05 --cuda-driver-version 13.0 -o yaml
-# And one of my own?
-apportion templates --types my-types.yaml --instance-type dgx-h100`,
+apportion templates --instance-types p5.48xlarge --driver-version 580.95.05 --cuda-driver-version 13.0 -o yaml
+# And my own?
+apportion templates --instance-types my-types.yaml`,
 		RunE: stoppable(func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&o.instanceTypes, "instance-type", nil, "Names of instance types to show, separated by commas; all are listed if empty.")
-	flags.StringSliceVar(&o.typeFiles, "types", nil, "Files of more instance types. One with the name of a known type takes its place.")
+	flags.StringSliceVar(&o.selection, "instance-types", nil, `Types to show: names or patterns of the catalog ("p5*"), and files of instance types.`)
+	flags.StringSliceVar(&o.instanceTypes, "instance-type", nil, "Use --instance-types.")
+	flags.StringSliceVar(&o.typeFiles, "types", nil, "Use --instance-types.")
+	flags.Lookup("instance-type").Hidden, flags.Lookup("types").Hidden = true, true
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
 	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of the NVIDIA driver on the nodes, such as 580.95.05; the attribute is left out if empty.")
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0; the attribute is left out if empty.")
@@ -59,11 +64,14 @@ apportion templates --types my-types.yaml --instance-type dgx-h100`,
 }
 
 func (o *templatesOptions) run(cmd *cobra.Command) error {
+	if len(o.selection) > 0 && len(o.instanceTypes)+len(o.typeFiles) > 0 {
+		return command.Usagef("--instance-types takes the place of --instance-type and --types: give it all names and files")
+	}
 	types, err := o.types()
 	if err != nil {
 		return err
 	}
-	if len(o.instanceTypes) == 0 {
+	if len(o.selection)+len(o.instanceTypes) == 0 {
 		return o.list(cmd, types)
 	}
 	if o.output.value == "table" {
@@ -75,7 +83,10 @@ func (o *templatesOptions) run(cmd *cobra.Command) error {
 	if err := o.completePolicy(); err != nil {
 		return err
 	}
-	var objects []*resourceapi.ResourceSlice
+	objects, err := o.selected()
+	if err != nil {
+		return command.Usage(err)
+	}
 	for _, name := range o.instanceTypes {
 		more, err := o.slices(types, name)
 		if err != nil {
@@ -110,19 +121,41 @@ func (o *templatesOptions) completePolicy() error {
 	return nil
 }
 
+// selected are the slices of the types of --instance-types, which is read as "simulate" reads it.
+func (o *templatesOptions) selected() (objects []*resourceapi.ResourceSlice, err error) {
+	if len(o.selection) == 0 {
+		return nil, nil
+	}
+	types, err := typefile.Load(o.selection, typefile.Options{Policy: o.policy})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range types {
+		more, err := templateObjects(t.Name, t.Templates)
+		if err != nil {
+			return nil, err
+		}
+		objects = append(objects, more...)
+	}
+	return objects, nil
+}
+
 // slices are those of one instance type.
 func (o *templatesOptions) slices(types []catalog.InstanceType, name string) ([]*resourceapi.ResourceSlice, error) {
 	t, err := catalog.Find(types, name)
 	if err != nil {
-		return nil, fmt.Errorf("%w (--types)", err)
+		return nil, fmt.Errorf("%w (--instance-types)", err)
 	}
 	templates, err := catalog.Templates(t, o.policy)
 	if err != nil {
 		return nil, err
 	}
-	var objects []*resourceapi.ResourceSlice
+	return templateObjects(t.Name, templates)
+}
+
+func templateObjects(name string, templates []allocator.Template) (objects []*resourceapi.ResourceSlice, err error) {
 	for _, template := range templates {
-		more, err := catalog.Objects(t.Name, template)
+		more, err := catalog.Objects(name, template)
 		if err != nil {
 			return nil, err
 		}

@@ -252,7 +252,7 @@ func TestTemplatesMistakesAreOneLineAndExit2(t *testing.T) {
 	}{
 		{[]string{"p5.48xlarge"}, `unexpected argument "p5.48xlarge"`},
 		{[]string{"--instance-type", "p5.48xlrge"}, `unknown instance type "p5.48xlrge"; similar names: p5.48xlarge`},
-		{[]string{"--instance-type", "m7.huge"}, "with a file of instance types (--types)"},
+		{[]string{"--instance-type", "m7.huge"}, "with a file of instance types (--instance-types)"},
 		{[]string{"--instance-type", "p5.48xlarge", "-o", "table"}, "-o table is for the list"},
 		{[]string{"--instance-type", "p5.48xlarge", "-o", "xml"}, "valid values: table, json, yaml"},
 		{[]string{"--instance-type", "p5.48xlarge", "--driver-version", "new"}, `driver version "new" is not a version`},

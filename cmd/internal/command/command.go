@@ -48,7 +48,7 @@ func Execute(ctx context.Context, cmd *cobra.Command, args []string, stderr io.W
 	cmd.SetArgs(args)
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
 	cmd.Version = version
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return Usage(err) })
+	cmd.SetFlagErrorFunc(flagError)
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {
 		return 0

@@ -16,6 +16,12 @@ func AddDeprecated(flags *pflag.FlagSet, value *string, name, advice string) {
 	flag.Hidden, flag.Deprecated = true, advice
 }
 
+// Alias keeps a released spelling of a flag that takes a value. Help does not show it.
+func Alias(flags *pflag.FlagSet, name, of string) {
+	flags.Func(name, "Use --"+of+".", func(value string) error { return flags.Set(of, value) })
+	flags.Lookup(name).Hidden = true
+}
+
 // FakeMachine is the deprecated flag --fake-machine: the directory of a machine from
 // "apportion fake create". It stands for that machine's driver root.
 type FakeMachine struct{ dir string }

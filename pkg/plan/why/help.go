@@ -106,7 +106,7 @@ func (a *Answer) moveText(r *room.Room) string {
 	if r.Assumed || a.Manifest || slices.ContainsFunc(r.Pods, func(pod room.Pod) bool { return len(pod.Devices) == 0 }) { // defrag would refuse.
 		return text + "." + assumedText(r)
 	}
-	return fmt.Sprintf("%s, which restarts %s: `apportion defrag --for %s -n %s --apply`", text, byNumber(len(r.Pods), "it", "them"), a.Name, a.Namespace)
+	return fmt.Sprintf("%s, which restarts %s: `apportion defrag --pod %s -n %s --apply`", text, byNumber(len(r.Pods), "it", "them"), a.Name, a.Namespace)
 }
 
 func (a *Answer) evictText(r *room.Room) string {

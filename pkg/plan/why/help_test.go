@@ -20,7 +20,7 @@ import (
 
 const (
 	optIn  = " kube-scheduler does not preempt for devices; Apportion does only where its opt-in `preemption.enabled` is set."
-	defrag = "`apportion defrag --for urgent -n ml --apply`"
+	defrag = "`apportion defrag --pod urgent -n ml --apply`"
 	wait   = "Wait until other pods end: `apportion owners` shows who holds the GPUs."
 )
 

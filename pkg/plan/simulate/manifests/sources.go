@@ -109,7 +109,7 @@ func filesIn(dir string, recursive bool) ([]source, error) {
 	var sources []source
 	for _, entry := range entries {
 		switch path := filepath.Join(dir, entry.Name()); {
-		case !entry.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path)):
+		case !entry.IsDir() && userfile.IsManifest(path):
 			sources = append(sources, fileSource(path))
 		case !entry.IsDir() || !recursive:
 		case HasKustomization(path):
