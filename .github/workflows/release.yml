@@ -24,7 +24,7 @@ jobs:
         with:
           persist-credentials: false
       - run: make packages
-      - run: make release VERSION="${GITHUB_REF_NAME#v}"
+      - run: make release VERSION="${GITHUB_REF_NAME#v}" RELEASE_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
           name: release

@@ -41,10 +41,12 @@ func run(ctx context.Context, args []string) error {
 func files(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("files", flag.ExitOnError)
 	dir := flags.String("o", "release", "`directory` to write the files to")
+	url := flags.String("url", "", "`URL` of the directory in which the files will be published, for krew")
 	source, err := parse(flags, args)
 	if err != nil {
 		return err
 	}
+	source.URL = *url
 	if err := release.WriteFiles(ctx, source, release.Platforms(), *dir); err != nil {
 		return err
 	}

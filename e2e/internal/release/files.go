@@ -22,6 +22,9 @@ type Source struct {
 	Version string
 	// Archs are the image's architectures, such as [Archs].
 	Archs []string
+	// URL is where the files of the release will be, for the manifest of krew. Without it, the
+	// manifest has their bare names, and serves only for "kubectl krew install --archive".
+	URL string
 	// Progress gets a line for each step.
 	Progress io.Writer
 }
@@ -101,7 +104,7 @@ func checkReplaceable(dir string) error {
 		return err
 	}
 	for _, entry := range entries {
-		if entry.IsDir() || entry.Name() != checksumsFile && !strings.HasPrefix(entry.Name(), "apportion-") {
+		if entry.IsDir() || entry.Name() != checksumsFile && entry.Name() != krewFile && !strings.HasPrefix(entry.Name(), "apportion-") {
 			return fmt.Errorf("%s would be replaced, but has %s, which is no file of a release; move it, or choose another directory", dir, entry.Name())
 		}
 	}
@@ -126,10 +129,16 @@ func (w writer) all(ctx context.Context, platforms []Platform) error {
 			return err
 		}
 	}
+	var plugins []krewPlatform
 	for _, platform := range platforms {
-		if err := w.cli(ctx, platform); err != nil {
+		plugin, err := w.cli(ctx, platform)
+		if err != nil {
 			return err
 		}
+		plugins = append(plugins, plugin)
+	}
+	if err := w.krewManifest(plugins); err != nil {
+		return err
 	}
 	return w.checksums()
 }
@@ -171,26 +180,39 @@ func (w writer) driver(ctx context.Context, arch string) error {
 	return w.archive("apportion-"+suffix, ".tar.gz", tarGz, members)
 }
 
-// cli packs apportion also as kubectl-apportion, by which name kubectl finds it.
-func (w writer) cli(ctx context.Context, p Platform) error {
-	name := fmt.Sprintf("apportion-cli-%s-%s-%s", w.Version, p.OS, p.Arch)
+// cli packs apportion also by the names under which kubectl finds it and its completions, and once
+// more for krew, which unpacks no links.
+func (w writer) cli(ctx context.Context, p Platform) (krewPlatform, error) {
+	suffix := fmt.Sprintf("%s-%s-%s", w.Version, p.OS, p.Arch)
+	name := "apportion-cli-" + suffix
 	w.say("compiling %s", name)
 	program := filepath.Join(w.scratch, name)
 	if err := image.BuildCLI(ctx, w.Root, program, p.OS, image.Options{Arch: p.Arch, Version: w.Version}); err != nil {
-		return err
+		return krewPlatform{}, err
 	}
 	content, err := os.ReadFile(program)
 	if err != nil {
-		return err
+		return krewPlatform{}, err
 	}
-	file, extension, pack := "apportion", ".tar.gz", tarGz
-	if p.OS == "windows" {
-		file, extension, pack = "apportion.exe", ".zip", zipped
+	own := member{name: "apportion", mode: 0o755, content: content}
+	link := func(prefix string) member {
+		return member{name: prefix + own.name, mode: own.mode, content: content, sameAs: own.name}
 	}
-	return w.archive(name, extension, pack, []member{
-		{name: file, mode: 0o755, content: content},
-		{name: "kubectl-" + file, mode: 0o755, content: content, sameAs: file},
-	})
+	if p.OS == "windows" { // A zip has copies, so one serves both.
+		own.name += ".exe"
+		if err := w.archive(name, ".zip", zipped, []member{own, link("kubectl-")}); err != nil {
+			return krewPlatform{}, err
+		}
+		return w.krewPlatform(p, name, ".zip", own.name)
+	}
+	plain := "apportion-krew-" + suffix
+	err = errors.Join(
+		w.archive(name, ".tar.gz", tarGz, []member{own, link("kubectl-"), link("kubectl_complete-")}),
+		w.archive(plain, ".tar.gz", tarGz, []member{own}))
+	if err != nil {
+		return krewPlatform{}, err
+	}
+	return w.krewPlatform(p, plain, ".tar.gz", own.name)
 }
 
 // archive packs the members and the license into a directory of the archive's name.

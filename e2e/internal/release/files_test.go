@@ -66,6 +66,11 @@ apportion-image-1.2.3-rc.1-linux-amd64.cdx.json: OK
 apportion-image-1.2.3-rc.1-linux-amd64.tar: OK
 apportion-image-1.2.3-rc.1-linux-arm64.cdx.json: OK
 apportion-image-1.2.3-rc.1-linux-arm64.tar: OK
+apportion-krew-1.2.3-rc.1-darwin-amd64.tar.gz: OK
+apportion-krew-1.2.3-rc.1-darwin-arm64.tar.gz: OK
+apportion-krew-1.2.3-rc.1-linux-amd64.tar.gz: OK
+apportion-krew-1.2.3-rc.1-linux-arm64.tar.gz: OK
+apportion.yaml: OK
 `
 	if diff := cmp.Diff(want, run(t, dir, "env", "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS")); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
