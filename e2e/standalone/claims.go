@@ -16,7 +16,7 @@ import (
 // Allocate makes a claim that has one published device, as the scheduler gives it
 // to a claim that asks for no capacity, and a pod of the same name that uses it.
 func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceapi.ResourceClaim, error) {
-	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: DriverName, Pool: Node, Device: device.Name}
+	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: DriverName, Pool: p.Node(), Device: device.Name}
 	if ptr.Deref(device.AllowMultipleAllocations, false) {
 		result.ShareID = &uid
 		result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{}
@@ -47,7 +47,7 @@ func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceap
 	_, err := p.api.put("pods", &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: claim.Name, UID: uid},
 		Spec: corev1.PodSpec{
-			NodeName: Node, ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim.Name}},
+			NodeName: p.Node(), ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim.Name}},
 			Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
 		},
 	})

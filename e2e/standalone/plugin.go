@@ -1,14 +1,14 @@
 // Package standalone runs the real kubelet plugin as a process of its own, on a
 // fake machine, and calls it over its socket as the kubelet does. There is no
-// kubelet, scheduler or container runtime: the caller says which claims exist and which
-// devices they have. The API server is a small one in this
-// process. It needs no root.
+// kubelet or container runtime: the caller says which devices claims have, or leaves that to
+// [Schedule]. The API server is a small one in this process. It needs no root.
 //
 // It knows the plugin's flags and the folders that it leaves on a node, but not how the
 // plugin works.
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +24,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
 	"apportion.dev/apportion/e2e/child"
@@ -33,7 +34,7 @@ import (
 // Names in every standalone plugin.
 const (
 	DriverName = "gpu.apportion.dev"
-	// Node is the node, and its pool of devices.
+	// Node is the node, and its pool of devices, unless the options have another.
 	Node = "standalone"
 	// Namespace is that of all claims.
 	Namespace = "standalone"
@@ -60,6 +61,12 @@ type Options struct {
 	Environment []string
 	// NoPods has [Plugin.Allocate] make claims that no pod uses.
 	NoPods bool
+	// API is a server that several plugins share, and Node this one's node in it. Without them the
+	// plugin has a server of its own.
+	API  *API
+	Node *corev1.Node
+	// Volatile is the folder for what a node keeps on no disk; /dev/shm if empty.
+	Volatile string
 }
 
 // Plugin is a running plugin and what it needs. Its methods for claims may be
@@ -71,7 +78,7 @@ type Plugin struct {
 	machine *fakegpu.Machine
 	// hardware is the machine's folder.
 	hardware string
-	api      *apiServer
+	api      *API
 	process  *child.Process
 	conn     *grpc.ClientConn
 }
@@ -79,7 +86,9 @@ type Plugin struct {
 // Start runs the program on a new fake machine, or over a library, and waits until it
 // has published the devices and answers. Stop must be called.
 func Start(ctx context.Context, o Options) (p *Plugin, err error) {
-	p = &Plugin{options: o}
+	o.Volatile = cmp.Or(o.Volatile, "/dev/shm")
+	o.Node = cmp.Or(o.Node, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: Node}})
+	p = &Plugin{options: o, api: o.API}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.remove())
@@ -95,7 +104,7 @@ func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 		}
 	}
 	// CDI specs lie below /run, which is a tmpfs on any node.
-	if p.cdi, err = os.MkdirTemp("/dev/shm", "plugin-cdi-"); err != nil {
+	if p.cdi, err = os.MkdirTemp(o.Volatile, "plugin-cdi-"); err != nil {
 		return p, err
 	}
 	if o.Library == "" {
@@ -103,8 +112,10 @@ func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 			return p, err
 		}
 	}
-	p.api = startAPIServer()
-	if _, err := p.api.put("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: Node}}); err != nil {
+	if o.API == nil {
+		p.api = StartAPI()
+	}
+	if err := Write(p.api, o.Node); err != nil {
 		return p, err
 	}
 	kubeconfig, err := p.api.kubeconfig()
@@ -127,11 +138,11 @@ func (p *Plugin) makeMachine() error {
 	if err != nil {
 		return err
 	}
-	if p.hardware, err = os.MkdirTemp("/dev/shm", "plugin-machine-"); err != nil {
+	if p.hardware, err = os.MkdirTemp(p.options.Volatile, "plugin-machine-"); err != nil {
 		return err
 	}
 	p.machine, err = fakegpu.Create(p.hardware, fakegpu.Spec{
-		Node: Node, DriverVersion: p.options.DriverVersion, GPUs: gpus,
+		Node: p.Node(), DriverVersion: p.options.DriverVersion, GPUs: gpus,
 		Library: filepath.Join(filepath.Dir(p.options.Program), "libnvidia-ml.so"),
 	})
 	return err
@@ -147,7 +158,7 @@ func (p *Plugin) arguments() []string {
 		hardware = []string{"--nvidia-driver-root=" + root, "--container-driver-root=" + root}
 	}
 	return append(hardware,
-		"--node-name="+Node, "--driver-name="+DriverName, "--cdi-root="+p.cdi,
+		"--node-name="+p.Node(), "--driver-name="+DriverName, "--cdi-root="+p.cdi,
 		"--kubelet-plugins-directory-path="+p.path("plugins"), "--kubelet-registrar-directory-path="+p.path("registry"),
 		"--kubelet-device-plugins-directory-path="+p.path("device-plugins"), "--kubelet-pod-resources-socket="+p.path("kubelet.sock"),
 		"--cdi-hook-path=", "--limit-hook-path=", "--healthcheck-port=-1", "--metrics-address=", "--kubeconfig="+p.path("kubeconfig"),
@@ -156,7 +167,7 @@ func (p *Plugin) arguments() []string {
 
 // launch runs the process and waits until its slices are published and it answers.
 func (p *Plugin) launch(ctx context.Context) (err error) {
-	synced := p.api.synced()
+	synced := p.api.synced(p.Node())
 	command := exec.Command(p.options.Program, p.arguments()...)
 	command.Env = append(os.Environ(), p.options.Environment...)
 	if p.process, err = child.Start(command, p.path("log")); err != nil {
@@ -216,7 +227,7 @@ func (p *Plugin) end(signal os.Signal) error {
 // with an error, its folder stays.
 func (p *Plugin) Stop() error {
 	if err := p.end(os.Interrupt); err != nil {
-		p.api.stop()
+		p.stopOwnAPI()
 		return fmt.Errorf("%w; see %s", err, p.path("log"))
 	}
 	return p.remove()
@@ -225,15 +236,29 @@ func (p *Plugin) Stop() error {
 // remove ends the process and deletes the folders, if they were made.
 func (p *Plugin) remove() error {
 	err := p.end(os.Kill)
-	if p.api != nil {
-		p.api.stop()
-	}
+	p.stopOwnAPI()
 	for _, dir := range []string{p.dir, p.cdi, p.hardware} {
 		if dir != "" {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}
 	return err
+}
+
+func (p *Plugin) stopOwnAPI() {
+	if p.api != nil && p.options.API == nil {
+		p.api.Stop()
+	}
+}
+
+// Node is the name of the node.
+func (p *Plugin) Node() string { return p.options.Node.Name }
+
+// NodeObject is the node as the API server has it now.
+func (p *Plugin) NodeObject() *corev1.Node {
+	p.api.mu.Lock()
+	defer p.api.mu.Unlock()
+	return p.api.objects["nodes"][types.NamespacedName{Name: p.Node()}].object.(*corev1.Node)
 }
 
 // Machine is the fake machine.
@@ -258,8 +283,20 @@ func (p *Plugin) PID() int { return p.process.PID() }
 // PluginsDir is the kubelet's folder for plugins' data.
 func (p *Plugin) PluginsDir() string { return p.path("plugins") }
 
-// Devices are the published devices, in the order of publishing.
-func (p *Plugin) Devices() []resourceapi.Device { return p.api.devices() }
+// Slices are those that the plugin has published, in that order.
+func (p *Plugin) Slices() []*resourceapi.ResourceSlice {
+	p.api.mu.Lock()
+	defer p.api.mu.Unlock()
+	return p.api.slices(p.Node())
+}
+
+// Devices are the devices of those slices.
+func (p *Plugin) Devices() (devices []resourceapi.Device) {
+	for _, slice := range p.Slices() {
+		devices = append(devices, slice.Spec.Devices...)
+	}
+	return devices
+}
 
 // ProcessorTime is how long the process has kept processors busy since it was
 // launched, all its threads and the kernel for them.

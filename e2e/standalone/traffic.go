@@ -75,7 +75,7 @@ func (t Traffic) Of(resource string) Amount {
 	return sum
 }
 
-func (a *apiServer) count(kind Request, more Amount) {
+func (a *API) count(kind Request, more Amount) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	is := a.traffic[kind]

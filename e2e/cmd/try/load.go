@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	corev1 "k8s.io/api/core/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/kustomize"
+	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/simulate/manifests"
+)
+
+// mostPods is about what the two nodes could run. Each pod is planned on its own.
+const mostPods = 200
+
+// machines are the fake nodes.
+var machines = []struct{ name, gpus string }{{"node-a", "h100-sxm5-80gb:4"}, {"node-b", "l4:2"}}
+
+// cluster is the objects of the files, on the fake nodes.
+type cluster struct {
+	simulate.Input
+	priorities []*schedulingv1.PriorityClass
+}
+
+// load reads the files as "apportion simulate" does.
+func load(ctx context.Context, paths []string) (*cluster, error) {
+	files, err := manifests.LoadContext(ctx, paths, manifests.Options{Stdin: os.Stdin, Namespace: metav1.NamespaceDefault, Kustomize: kustomize.Build})
+	if err != nil {
+		return nil, err
+	}
+	if err := check(files); err != nil {
+		return nil, err
+	}
+	c := &cluster{priorities: files.PriorityClasses}
+	for _, machine := range machines {
+		c.Nodes = append(c.Nodes, newNode(machine.name))
+	}
+	files.AddClasses(manifests.DriverClasses(standalone.DriverName))
+	files.MergeInto(&c.Input)
+	if err := c.Validate(); err != nil {
+		return nil, err
+	}
+	warnings := files.Warnings()
+	for _, unplanned := range files.Unplanned {
+		warnings = append(warnings, unplanned.String())
+	}
+	for _, warning := range warnings {
+		fmt.Fprintln(os.Stderr, display.Line(warning))
+	}
+	if len(c.Pods) == 0 {
+		return nil, errors.New("the files make no pods: add a Pod, or a workload such as a Deployment")
+	}
+	return c, nil
+}
+
+// check refuses what cannot run on the fake nodes.
+func check(files *manifests.Objects) error {
+	const remedy = `leave it out, or use "apportion simulate"`
+	if len(files.Nodes)+len(files.Slices)+len(files.Templates)+len(files.TaintRules) > 0 {
+		return errors.New("the files have a Node, a ResourceSlice or a DeviceTaintRule, but the nodes here are fixed: " + remedy)
+	}
+	if len(files.Pods) > mostPods {
+		return fmt.Errorf(`the files make %d pods, and at most %d run here: lower their replicas, or use "apportion simulate"`, len(files.Pods), mostPods)
+	}
+	for _, pod := range files.Pods {
+		if !simulate.Pending(pod) {
+			return fmt.Errorf("pod %s/%s has a node already, or has ended: %s", pod.Namespace, pod.Name, remedy)
+		}
+	}
+	for _, claim := range files.Claims {
+		if claim.Status.Allocation != nil {
+			return fmt.Errorf("ResourceClaim %s/%s is allocated already: %s", claim.Namespace, claim.Name, remedy)
+		}
+	}
+	return nil
+}
+
+func newNode(name string) *corev1.Node {
+	resources := corev1.ResourceList{
+		corev1.ResourceCPU: resource.MustParse("96"), corev1.ResourceMemory: resource.MustParse("1Ti"),
+		corev1.ResourceEphemeralStorage: resource.MustParse("1Ti"), corev1.ResourcePods: resource.MustParse("110"),
+	}
+	return &corev1.Node{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{
+			corev1.LabelHostname: name, corev1.LabelOSStable: "linux", corev1.LabelArchStable: "amd64",
+		}},
+		Status: corev1.NodeStatus{
+			Capacity: resources, Allocatable: resources, Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
+		},
+	}
+}

@@ -1,0 +1,170 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// makeTry is the README's command. When the test ends, no file or process of it may be left.
+func makeTry(t *testing.T, manifest string) *exec.Cmd {
+	t.Helper()
+	temporary, err := os.MkdirTemp("", "t") // t.TempDir is too long for sockets.
+	must(t, err)
+	cmd := exec.Command("make", "--no-print-directory", "-C", "../../..", "try")
+	cmd.Env = append(os.Environ(), "TMPDIR="+temporary)
+	if manifest != "" {
+		file := filepath.Join(t.TempDir(), "own.yaml")
+		must(t, os.WriteFile(file, []byte(manifest), 0o644))
+		cmd.Args = append(cmd.Args, "FILES="+file)
+	}
+	t.Cleanup(func() {
+		if err := os.Remove(temporary); err != nil {
+			t.Errorf("files are left: %v", err)
+		}
+		processes, err := procfs.AllProcs()
+		must(t, err)
+		for _, process := range processes {
+			if words, _ := process.CmdLine(); strings.Contains(strings.Join(words, " "), temporary) { // It may have ended.
+				t.Errorf("%q still runs", words)
+			}
+		}
+	})
+	return cmd
+}
+
+func wantLines(t *testing.T, output []byte, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).Match(output) {
+			t.Errorf("no line matches %s in\n%s", pattern, output)
+		}
+	}
+}
+
+func TestItShowsAWholeGPUTwoSharesAndAPartition(t *testing.T) {
+	output, err := makeTry(t, "").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	wantLines(t, output, `stand-ins, and no container runs`, `^node-a +4 x NVIDIA H100`, ` whole .* train +Running`, ` 1g.10gb@\d .* notebook +Running`,
+		`created these MIG devices on demand: 1g.10gb$`, `^devices .*/dev/nvidia\d`, `^apportion_device_owner_info\{.*pod="serve-1".*\} 1$`,
+		`^Pod default/pretrain fits on none of the 2 nodes`, `^- Add a node of type `)
+	shares := regexp.MustCompile(`(gpu-\w+) +share +20Gi`).FindAllSubmatch(output, -1)
+	if len(shares) != 2 || !bytes.Equal(shares[0][1], shares[1][1]) {
+		t.Errorf("want two shares of one GPU:\n%s", output)
+	}
+}
+
+// The second node has two L4, which only its plugin's label tells.
+const threeOnL4 = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: own, namespace: team}
+spec:
+  replicas: 3
+  selector: {matchLabels: {app: own}}
+  template:
+    metadata: {labels: {app: own}}
+    spec:
+      nodeSelector: {nvidia.com/gpu.product: NVIDIA-L4}
+      containers:
+        - {name: work, image: example.com/work, resources: {limits: {nvidia.com/gpu: 1}}}
+`
+
+func TestItRunsAManifestAsWindowsSavesIt(t *testing.T) {
+	output, err := makeTry(t, "\ufeff"+strings.ReplaceAll(threeOnL4, "\n", "\r\n")).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	wantLines(t, output, `^node-b .* whole .* team .*Running.*\nnode-b .* whole .* team .*Running.*\n\n`, `^Pod team/own-\S+ fits on none`)
+}
+
+func TestAFaultyFileGivesOneError(t *testing.T) {
+	for manifest, want := range map[string]string{
+		strings.Replace(threeOnL4, "replicas: 3", "replicas: many", 1):      `own.yaml.*replicas`,
+		strings.Replace(threeOnL4, "replicas: 3", "replicas: 201", 1):       `201 pods, and at most 200`,
+		"{apiVersion: v1, kind: Node, metadata: {name: mine}}":              `the nodes here are fixed`,
+		"{apiVersion: v1, kind: Namespace, metadata: {name: without-pods}}": `the files make no pods`,
+	} {
+		cmd := makeTry(t, manifest)
+		output, err := cmd.CombinedOutput()
+		// make has the status 2 for any failure, and names that of the program.
+		if cmd.ProcessState.ExitCode() != 2 || !regexp.MustCompile(`(?m)\A(Compiling.*\n)?try: .*`+want+`.*\nmake.*Error 2\n\z`).Match(output) {
+			t.Errorf("got %v and %s, want status 2 and one line with %s", err, output, want)
+		}
+	}
+}
+
+// onTerminal starts a command on a new pseudoterminal, and returns that.
+func onTerminal(t *testing.T, cmd *exec.Cmd) *os.File {
+	t.Helper()
+	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	must(t, err)
+	t.Cleanup(func() { must(t, terminal.Close()) })
+	must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPTN)
+	must(t, err)
+	other, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	must(t, err)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = other, other, other
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	must(t, errors.Join(cmd.Start(), other.Close()))
+	return terminal
+}
+
+func TestCtrlCLeavesNothingBehind(t *testing.T) {
+	for _, at := range []string{"What the nodes offer", "The map is at "} {
+		cmd := makeTry(t, "")
+		terminal := onTerminal(t, cmd)
+		lines, pressed := bufio.NewScanner(terminal), false
+		for lines.Scan() { // until the last program has closed the terminal
+			_, rest, found := strings.Cut(lines.Text(), at)
+			if address, token, isMap := strings.Cut(rest, "#token="); isMap {
+				wantMap(t, address, token)
+			}
+			if found {
+				_, err := terminal.WriteString("\x03")
+				must(t, err)
+				pressed = true
+			}
+			if strings.HasPrefix(lines.Text(), "try:") {
+				t.Error(lines.Text())
+			}
+		}
+		if err := cmd.Wait(); !pressed {
+			t.Errorf("it ended with %v before %q", err, at)
+		}
+	}
+}
+
+func wantMap(t *testing.T, address, token string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address+"api/v1/map", nil)
+	must(t, err)
+	request.Header.Set("Authorization", "Bearer "+token)
+	response, err := http.DefaultClient.Do(request)
+	must(t, err)
+	body, err := io.ReadAll(response.Body)
+	must(t, errors.Join(err, response.Body.Close()))
+	wantLines(t, body, `"node-b"`, `serve-0`, `pretrain`)
+}
