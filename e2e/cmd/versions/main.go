@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/internal/kubebugs"
 )
 
 // Files of the repository.
@@ -100,8 +102,12 @@ func (r run) gatesToTurnOn() string {
 
 // test runs the suite and keeps its results. Its output is shown as it comes.
 func test(ctx context.Context, source, release, gates, flags string) (run, error) {
-	arguments := append([]string{"test", "-json", "-count=1", "-timeout=90m"}, strings.Fields(flags)...)
-	cmd := exec.CommandContext(ctx, "go", append(arguments, "./suite")...)
+	arguments := append([]string{"test", "-json", "-count=1", "-p=3", "-vet=off", "-timeout=90m"}, strings.Fields(flags)...)
+	arguments = append(arguments, "./suite")
+	if gates == "" && compare(release, kubebugs.Recommended) >= 0 { // These two need all features.
+		arguments = append(arguments, "./suite/lifecycle", "./suite/install")
+	}
+	cmd := exec.CommandContext(ctx, "go", arguments...)
 	cmd.Dir = filepath.Join(source, "e2e")
 	cmd.Env = append(os.Environ(), "E2E_KUBERNETES="+release, "E2E_FEATURE_GATES="+gates)
 	cmd.Stderr = os.Stderr
@@ -138,6 +144,9 @@ func record(source string, events io.Reader, flags string) (run, error) {
 		return found, errors.New("the tests did not say which version the cluster has: run TestFeaturesOfTheCluster too")
 	}
 	found.Flags, found.Date = flags, time.Now().UTC().Format(time.DateOnly)
+	if found.Apportion, err = tested(source); err != nil {
+		return found, err
+	}
 	runs, err := read(source)
 	if err != nil {
 		return found, err
@@ -147,6 +156,28 @@ func record(source string, events io.Reader, flags string) (run, error) {
 		return found, err
 	}
 	return found, os.WriteFile(filepath.Join(source, runsFile), append(data, '\n'), 0o644)
+}
+
+// tested names the checkout's commit and the latest release before it. Releases have a list in
+// hack/compat/released, under the name of their commit.
+func tested(source string) (string, error) {
+	lists, err := filepath.Glob(filepath.Join(source, "hack/compat/released/*.txt"))
+	if err != nil {
+		return "", err
+	}
+	history, err := exec.Command("git", "-C", source, "rev-list", "HEAD").Output()
+	if err != nil {
+		return "", fmt.Errorf("list the commits of %s: %w", source, err)
+	}
+	for i, commit := range strings.Fields(string(history)) {
+		if slices.ContainsFunc(lists, func(list string) bool { return filepath.Base(list) == commit[:7]+".txt" }) {
+			if i == 0 {
+				return commit[:7], nil
+			}
+			return fmt.Sprintf("%s, after %s", history[:7], commit[:7]), nil
+		}
+	}
+	return "", errors.New("no release is in the checkout's history: run git fetch --unshallow")
 }
 
 func read(source string) (runs []run, err error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +23,10 @@ type run struct {
 	// Flags are those of "go test" by which tests were chosen; empty for all tests.
 	Flags string `json:"flags,omitempty"`
 	Date  string `json:"date"`
+	// Apportion names the code that was tested: a commit, and its place among the releases.
+	Apportion string `json:"apportion"`
+	// Suites are the packages of e2e/suite that ran, which is itself "main".
+	Suites []string `json:"suites"`
 	// Gates are the API server's feature gates for DRA: on or off.
 	Gates map[string]bool `json:"gates"`
 	// Seen says what users see without a feature, by its gate.
@@ -38,7 +43,7 @@ type run struct {
 }
 
 // event is a line of "go test -json" (see go doc test2json).
-type event struct{ Action, Test, Output, Key, Value string }
+type event struct{ Action, Package, Test, Output, Key, Value string }
 
 var reason = regexp.MustCompile(`^\s+\w+\.go:\d+: (.*)\n$`)
 
@@ -75,6 +80,10 @@ func (r *run) add(e event, said string) {
 		r.Gates[gate] = e.Value == "on"
 	case e.Action == "attr" && kind == "seen":
 		r.Seen[gate] = e.Value
+	case e.Action == "start":
+		r.Suites = append(r.Suites, strings.Replace(path.Base(e.Package), "suite", "main", 1))
+	case e.Test == "" && e.Action == "fail" && len(r.Failed) == 0: // before its first test, or after its last
+		r.Failed = append(r.Failed, path.Base(e.Package))
 	case e.Test == "" || strings.Contains(e.Test, "/"): // the package, or a part of a test
 	case e.Action == "pass":
 		r.Passed++

@@ -64,7 +64,7 @@ func TestTheDocumentHasAColumnForEachVersion(t *testing.T) {
 		"| Shares of GPUs (`DRAConsumableCapacity`) | off | on |\n",
 		"(`DRAResourceClaimGranularStatusAuthorization`) | absent | on |\n",
 		"| Shares of GPUs | 1.34.4 | A whole GPU. |\n",
-		"| 1.34.4 | all | 1 | 1 | `TestWhatUsersSee` |\n| 1.34.4 with feature gates on | all | 40 | 0 | none |\n| 1.37.2 | all | 44 | 0 | none |\n",
+		"| 1 | 1 | `TestWhatUsersSee` |\n| 1.34.4 with feature gates on |  |  | 40 | 0 | none |\n| 1.37.2 |  |  | 44 | 0 | none |\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the document lacks %q:\n%s", want, got)
@@ -94,9 +94,9 @@ func TestTheDocumentIsThatOfTheResults(t *testing.T) {
 }
 
 func TestARunOfSomeTestsHidesNoFailure(t *testing.T) {
-	all := run{Kubernetes: "v1.36.3", Passed: 40, Failed: []string{"TestA", "TestB"}}
+	all := run{Kubernetes: "v1.36.3", Apportion: "5202e85", Suites: []string{"main", "install"}, Passed: 40, Failed: []string{"TestA", "TestB"}}
 	got := testTable(keep([]run{all}, run{Kubernetes: "v1.36.3", Flags: "-run=TestA", Passed: 1, Passing: []string{"TestA"}}))
-	for _, want := range []string{"| 1.36.3 | all | 40 | 0 |", "| `TestA` (passed on retry), `TestB` |"} {
+	for _, want := range []string{"| 1.36.3 | 5202e85 | main, install | 40 | 0 |", "| `TestA` (passed on retry), `TestB` |"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nlacks %q", got, want)
 		}
