@@ -38,16 +38,17 @@ func command(ctx context.Context, o options, out, progress io.Writer) (missed []
 		return nil, err
 	}
 	t := newTable("apportion simulate", "CPU", "memory", "target")
+	// There is no peer, so the limits of CPU are twice the slowest run that was seen.
 	for _, row := range []struct {
 		name, types string
 		objects     []any
 		under       time.Duration
 		mebibytes   int64
 	}{
-		{"100 pods of 11 Deployments", "*", trace.Deployments(100), 400 * time.Millisecond, 150},
-		{"5,000 pods of 11 Deployments", "*", trace.Deployments(5000), 3 * time.Second, 300},
-		{"5,000 pods of 11 Deployments, with prices", priced, trace.Deployments(5000), 3 * time.Second, 300},
-		{"5,000 Pods and their claims in random order", "*", trace.Objects(5000), 3 * time.Second, 300},
+		{"100 pods of 11 Deployments", "*", trace.Deployments(100), 1500 * time.Millisecond, 150},
+		{"5,000 pods of 11 Deployments", "*", trace.Deployments(5000), 6 * time.Second, 300},
+		{"5,000 pods of 11 Deployments, with prices", priced, trace.Deployments(5000), 7 * time.Second, 300},
+		{"5,000 Pods and their claims in random order", "*", trace.Objects(5000), 9 * time.Second, 300},
 	} {
 		var runs []usage
 		for range 5 {

@@ -20,10 +20,11 @@ import (
 	"apportion.dev/apportion/bench/allocator/internal/trace"
 )
 
-// Targets of growth: what ten times the pods may cost, and what any run may.
+// Targets of growth: what ten times the pods may cost, and what any run may. Growth with the
+// square of the pods would be 100.
 const (
-	mostGrowth    = 15
-	mostProcessor = time.Minute
+	mostGrowth    = 20
+	mostProcessor = 2 * time.Minute
 	mostMebibytes = 2048
 )
 

@@ -9,11 +9,11 @@ import (
 
 func TestGrowthMissed(t *testing.T) {
 	sizes := []int{500, 5000, 50_000}
-	if got := growthMissed("r", sizes, []usage{{time.Second / 5, 80}, {3 * time.Second, 200}, {45 * time.Second, 2047}}); got != nil {
+	if got := growthMissed("r", sizes, []usage{{time.Second / 5, 80}, {4 * time.Second, 200}, {80 * time.Second, 2047}}); got != nil {
 		t.Errorf("targets that are just met: %q", got)
 	}
-	want := []string{"r: 5000 pods cost 20.0 times as much as 500, and not at most 15", "r: 50000 pods take 60 s and 900 MiB"}
-	if diff := cmp.Diff(want, growthMissed("r", sizes, []usage{{time.Second / 4, 80}, {5 * time.Second, 200}, {time.Minute, 900}})); diff != "" {
+	want := []string{"r: 5000 pods cost 24.0 times as much as 500, and not at most 20", "r: 50000 pods take 120 s and 900 MiB"}
+	if diff := cmp.Diff(want, growthMissed("r", sizes, []usage{{time.Second / 4, 80}, {6 * time.Second, 200}, {2 * time.Minute, 900}})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

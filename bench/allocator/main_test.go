@@ -16,7 +16,7 @@ func result(times ...time.Duration) measure.Result {
 }
 
 func TestRowMissed(t *testing.T) {
-	r := row{name: "r", under: 20, kubeScheduler: 1.2, karpenter: 50}
+	r := row{name: "r", kubeScheduler: 2, karpenter: 50}
 	cut := measure.Result{Over: true, Median: 5 * time.Second}
 	for _, tc := range []struct {
 		name                           string
@@ -25,7 +25,7 @@ func TestRowMissed(t *testing.T) {
 	}{
 		{
 			name: "all met, just",
-			ours: result(12, 19, 19), kubeScheduler: result(10, 19, 19), karpenter: result(600, 950, 950),
+			ours: result(12, 19, 19), kubeScheduler: result(24, 38, 38), karpenter: result(600, 950, 950),
 		},
 		{
 			name: "peers cut",
@@ -33,10 +33,9 @@ func TestRowMissed(t *testing.T) {
 		},
 		{
 			name: "all missed",
-			ours: result(20), kubeScheduler: result(16), karpenter: result(980),
+			ours: result(20), kubeScheduler: result(38), karpenter: result(980),
 			want: []string{
-				"r: 20 ns, and not under 20 ns",
-				"r: 1.25 times as long as kube-scheduler, and not at most 1.2",
+				"r: 1.9 times as fast as kube-scheduler, and not at least 2",
 				"r: 49.0 times as fast as Karpenter, and not at least 50",
 			},
 		},
@@ -45,7 +44,7 @@ func TestRowMissed(t *testing.T) {
 			ours: cut, kubeScheduler: cut, karpenter: cut,
 			want: []string{
 				"r: not decided in 5 s",
-				"r: 5 s, and not under 20 ns",
+				"r: 1.0 times as fast as kube-scheduler, and not at least 2",
 				"r: 1.0 times as fast as Karpenter, and not at least 50",
 			},
 		},
@@ -63,8 +62,8 @@ func TestRowMissed(t *testing.T) {
 }
 
 func TestRowTarget(t *testing.T) {
-	r := row{under: 20 * time.Microsecond, kubeScheduler: 1.2, karpenter: 50}
-	if want, got := "< 20 us, <= 1.2 x kube-scheduler, 50 x faster than Karpenter", r.target(); got != want {
+	r := row{kubeScheduler: 2, karpenter: 50}
+	if want, got := "2 x faster than kube-scheduler, 50 x faster than Karpenter", r.target(); got != want {
 		t.Errorf("got %q", got)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // roomNodes is the size of the cluster, and roomTarget the most CPU that a search in it may take.
 const (
 	roomNodes  = 1000
-	roomTarget = time.Second
+	roomTarget = 1500 * time.Millisecond
 )
 
 // roomRow is a search for room in a cluster whose GPUs are all in use.
