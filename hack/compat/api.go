@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/packages"
@@ -23,6 +25,9 @@ type release struct {
 }
 
 var releases = []release{{
+	commit:  "5202e85",
+	modules: map[string][]string{".": {"./..."}, "pkg/plan/catalog/karpenter": {"."}, "pkg/catalog/karpenter": {"."}},
+}, {
 	commit:  "4ecf7c2",
 	modules: map[string][]string{".": {"./..."}, "pkg/plan/catalog/karpenter": {"."}},
 }, {
@@ -40,17 +45,31 @@ var releases = []release{{
 	},
 }}
 
-var currentModules = map[string][]string{".": {"./api/...", "./pkg/...", "./deployments/..."}, "pkg/plan/catalog/karpenter": {"."}, "pkg/catalog/karpenter": {"."}}
+// currentModules are those of the working tree, but for the tests' and the benchmarks'.
+func currentModules(ctx context.Context) (map[string][]string, error) {
+	files, err := output(ctx, ".", nil, "git", "ls-files", "--cached", "--others", "--exclude-standard", "*go.mod", ":!e2e", ":!bench", ":!*/testdata/*")
+	modules := map[string][]string{}
+	for file := range strings.FieldsSeq(files) {
+		modules[filepath.Dir(file)] = []string{"./..."}
+	}
+	return modules, err
+}
 
 // api holds importable packages by their path below the main module.
 type api map[string]*types.Package
 
-// checkAPI compares the exported Go names of each release with those of the working tree.
+// checkAPI compares the exported Go names of each release with those of the working tree, which may
+// have no new public package that is not a library.
 func checkAPI(ctx context.Context, dir string) ([]string, error) {
-	current, err := load(ctx, ".", currentModules)
+	modules, err := currentModules(ctx)
 	if err != nil {
 		return nil, err
 	}
+	current, err := load(ctx, ".", modules)
+	if err != nil {
+		return nil, err
+	}
+	added := maps.Clone(current)
 	var broken []string
 	for _, r := range releases {
 		tree := filepath.Join(dir, r.commit)
@@ -63,8 +82,13 @@ func checkAPI(ctx context.Context, dir string) ([]string, error) {
 		}
 		fmt.Printf("    %d packages of %s\n", len(old), r.commit)
 		broken = append(broken, r.compare(old, current)...)
+		maps.DeleteFunc(added, func(path string, _ *types.Package) bool { return old[path] != nil })
 	}
-	return broken, nil
+	manual, err := os.ReadFile(manualPage)
+	if err != nil {
+		return broken, err
+	}
+	return broken, checkListed(string(manual), slices.Sorted(maps.Keys(added)))
 }
 
 func export(ctx context.Context, commit, dir string) error {

@@ -91,3 +91,15 @@ Global Flags:
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestANewPublicPackageMustBeListedAsALibrary(t *testing.T) {
+	const manual = "# Compatibility\n\n## Go libraries\n\n| Package | Use |\n|---|---|\n| `api/...` | Types |\n| `pkg/a`, `pkg/b` | Unlike `pkg/c` |\n\n" +
+		"## Deprecated\n\n| `pkg/d` | `pkg/a` |\n"
+	for path, listed := range map[string]bool{
+		"api": true, "api/new/v1": true, "pkg/a": true, "pkg/b": true, "apiary": false, "pkg/a/below": false, "pkg/c": false, "pkg/d": false,
+	} {
+		if err := checkListed(manual, []string{path}); (err == nil) != listed || err != nil && !strings.HasSuffix(err.Error(), "  "+path) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
