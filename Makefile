@@ -8,8 +8,11 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 # NVML is loaded while a program runs, and its symbols are undefined until then: some
 # compilers bind all of them at start (-z now) unless they are told not to.
 export CGO_LDFLAGS ?= -O2 -g -Wl,-z,lazy
-# With the flag that releases are built with, all targets and all checkouts share one build cache.
-export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+# With the flags that releases are built with, all targets and all checkouts share one build cache.
+# gRPC's tracing pages use html/template, whose calls by name make the linker keep every method of
+# every type: the plugin then is half as large again.
+SHARED_FLAGS := -trimpath -tags=grpcnotrace
+export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(SHARED_FLAGS)
 # Fewer garbage collections in the compiler, the linker and the linters: a quarter less time.
 COLLECT_LESS := GOGC=400
 
@@ -17,9 +20,6 @@ COLLECT_LESS := GOGC=400
 GO_138 := GOTOOLCHAIN=go1.27.3 go
 
 BIN := bin
-# gRPC's tracing pages use html/template, whose calls by name make the linker keep
-# every method of every type: the plugin then is half as large again.
-TAGS := -tags grpcnotrace
 # demo: "local" builds and starts a cluster without Docker, "kind" has kind make one in
 # Docker, and "auto" is kind where a Docker daemon answers.
 DEMO_CLUSTER ?= auto
@@ -27,6 +27,22 @@ DEMO_CLUSTER ?= auto
 .PHONY: help
 help: ## List the targets.
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+# The node's programs, the fake GPUs and the clusters need Linux and a C compiler.
+.PHONY: linux
+linux:
+	@[ "$$(uname -s)" = Linux ] || { echo "This needs Linux. On macOS and Windows, open the repository in its dev container or a Linux VM; the CLI alone builds with: go build ./cmd/apportion" >&2; exit 1; }
+	@command -v go >/dev/null || { echo "This needs Go: see https://go.dev/doc/install" >&2; exit 1; }
+	@command -v $$(go env CC) >/dev/null || { echo "This needs a C compiler; on Debian and Ubuntu: sudo apt-get install gcc libc6-dev" >&2; exit 1; }
+
+FILES ?= demo/try/pods.yaml
+.PHONY: try
+try: linux ## See pods get fake GPUs, without root, Docker or a cluster. FILES=... runs your manifests.
+	@[ -e $(BIN)/try ] || echo "Compiling. The first time, that takes about five minutes on two cores."
+	@$(MAKE) --silent fake-library
+	@$(COLLECT_LESS) go build -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter
+	@$(COLLECT_LESS) go build -C e2e -o $(abspath $(BIN))/ ./cmd/try
+	@$(BIN)/try $(FILES)
 
 .PHONY: packages
 packages: ## Install the Debian packages that the other targets need. Needs root.
@@ -39,42 +55,45 @@ packages: ## Install the Debian packages that the other targets need. Needs root
 
 .PHONY: build
 build: fake-library ## Build the programs and the fake libnvidia-ml into bin/.
-	go build $(TAGS) -o $(BIN)/ ./cmd/...
+	$(COLLECT_LESS) go build -o $(BIN)/ ./cmd/...
 
 # Go's linker takes no name for a shared library, so the C linker is told.
 FAKE_LIBRARY := $(BIN)/libnvidia-ml.so
 .PHONY: fake-library
-fake-library: ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
-	go build $(TAGS) -buildmode=c-shared -ldflags '-extldflags "-Wl,-soname,libnvidia-ml.so.1"' -o $(FAKE_LIBRARY) ./pkg/fake/libnvidia-ml
+fake-library: linux ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
+	go build -buildmode=c-shared -ldflags '-extldflags "-Wl,-soname,libnvidia-ml.so.1"' -o $(FAKE_LIBRARY) ./pkg/fake/libnvidia-ml
 
 .PHONY: image
 image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm with ARCH=arm64.
 	cd e2e && go run ./cmd/buildimage -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
 
 .PHONY: release
-release: ## Build the files of a release into bin/release: make release VERSION=0.2.0
-	cd e2e && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -o ../$(BIN)/release
+release: ## Build the files of a release into bin/release: make release VERSION=0.2.0 [RELEASE_URL=]
+	cd e2e && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -url "$(RELEASE_URL)" -o ../$(BIN)/release
 
 .PHONY: push
 push: ## Build the image, push it and the chart: make push REGISTRY=registry.example.com/gpu [VERSION=] [ARCHS=amd64] [PLAIN_HTTP=true]
 	@cd e2e && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
 
 .PHONY: test
-test: ## Run all unit and integration tests with the race detector. Needs no root.
+test: linux ## Run all unit and integration tests; RACE=1 with the race detector. Needs no root.
 	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
 	@# Twice as many packages as processors, since some wait, and first the one that waits
 	@# most. "make lint" does the vetting.
-	$(COLLECT_LESS) go test -race -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
+	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
 	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
 
 .PHONY: test-fast
-test-fast: ## Test one tree without the race detector: make test-fast PKG=./pkg/gpu/...
+test-fast: ## Test one tree: make test-fast PKG=./pkg/gpu/...
 	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
 
 .PHONY: test-scheduler
-test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38, and the search for room and defrag with brute force.
+test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38 on CASES cases.
 	cd bench/kube138 && $(GO_138) build -o ../../$(BIN)/allocate-1.38 ./cmd/allocate
-	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases 200000 -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
+	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases $(or $(CASES),200000) -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
+
+.PHONY: test-bruteforce
+test-bruteforce: ## Compare the allocator, the search for room and defrag with brute force, on more cases than make test.
 	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
 	go test -count=1 -timeout 30m -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
 
@@ -97,7 +116,7 @@ test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 # Of the platforms of a release, this one has the least in common with a node.
 .PHONY: test-portable
 test-portable: ## Check that the CLI compiles without cgo and Unix.
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build $(TAGS) -o /dev/null ./cmd/apportion
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/apportion
 
 .PHONY: test-nvidia
 test-nvidia: ## Test against the files of real NVIDIA drivers, which it downloads from Debian. Needs root, no GPU.
@@ -122,15 +141,29 @@ compat: ## Check that what was released still works. Needs the repository's hist
 fuzz: ## Run every fuzz target for FUZZTIME.
 	hack/fuzz $(or $(FUZZTIME),10s)
 
+# It asks the Go vulnerability database, so the workflows run it and .ci/run does not.
+.PHONY: vulncheck
+vulncheck: ## Look for known vulnerabilities in what the programs call. Needs the internet.
+	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/...
+
+# The three gates. ONLY=pattern chooses steps by name, and LANES says how many clusters run at once.
+GATE = go run ./hack/gate -only '$(ONLY)' $(LANES:%=-lanes %) $@
+
+.PHONY: check
+check: linux ## Run all that must pass before a change lands. Needs root and make packages.
+	@$(GATE)
+
 .PHONY: e2e
-e2e: ## Test the chart, the images and everything on a local cluster. Needs root, chromium and npm.
-	cd e2e && go test -vet=off -count=1 -short $$(go list ./... | grep -v /suite)
-	cd e2e && go test -vet=off -count=1 -short -p 1 -timeout 60m -v ./suite/...
+e2e: linux ## Run only its tests of the chart, the images and local clusters.
+	@$(GATE)
 
 .PHONY: e2e-long
-e2e-long: ## Test as e2e does, with the slow scenarios, test-nvidia, the other architectures and the benchmark. Needs root.
-	cd e2e && go test -vet=off -count=1 -p 1 -timeout 120m -v ./...
-	$(MAKE) test-arm64 bench
+e2e-long: linux ## Run those with their slow scenarios, and the other slow checks. Needs root and make packages.
+	@$(GATE)
+
+.PHONY: e2e-prepare
+e2e-prepare: linux ## Build the programs and the image that the tests of clusters share.
+	cd e2e && $(COLLECT_LESS) go run ./cmd/localcluster prepare $(if $(LONG),--long)
 
 .PHONY: e2e-kind
 e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. Needs root.
@@ -142,10 +175,10 @@ e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. N
 e2e-versions: ## Test on another release of Kubernetes and note what it can do. Needs root.
 	cd e2e && go run ./cmd/versions $(or $(K8S),$(error name a release, such as make e2e-versions K8S=1.34.4))
 
-# For example: make e2e-upgrade K8S=1.36.3
+# For example: make e2e-upgrade K8S=1.36.5
 .PHONY: e2e-upgrade
 e2e-upgrade: ## Upgrade a cluster from another release of Kubernetes while pods hold devices. Needs root.
-	cd e2e && E2E_UPGRADE=1 E2E_KUBERNETES=$(or $(K8S),$(error name a release, such as make e2e-upgrade K8S=1.36.3)) \
+	cd e2e && E2E_UPGRADE=1 E2E_KUBERNETES=$(or $(K8S),$(error name a release, such as make e2e-upgrade K8S=1.36.5)) \
 		go test -count=1 -timeout 60m -v -run UpgradeOfKubernetes ./suite
 
 .PHONY: kind-image
@@ -163,8 +196,9 @@ generate: ## Generate the config API's files, the ownership service and the fake
 
 .PHONY: bench
 bench: fake-library ## Measure prepare and unprepare of the real plugin, ownership and scrapes.
-	go build $(TAGS) -ldflags "-s -w" -o $(BIN)/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
-	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/apportion-kubelet-plugin
+	go build -ldflags "-s -w" -o $(BIN)/stripped/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
+	cp $(FAKE_LIBRARY) $(BIN)/stripped/
+	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/stripped/apportion-kubelet-plugin
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter
 	go test -count=1 -v -run '^TestAScrapeCopiesNothing$$' ./pkg/metrics/exporter
@@ -185,6 +219,10 @@ bench-map: ## Measure the map on 1,000 nodes that are only objects. Needs chromi
 bench-operator: ## Measure the operator on 200 nodes that are only objects.
 	cd e2e && go test -run '^$$' -bench . -benchtime 10x ./suite/operator
 
+.PHONY: bench-reaction
+bench-reaction: ## Measure how soon an overrun is reported, and an urgent pod is bound. Needs root.
+	cd e2e && E2E_TIMED=1 go test -vet=off -count=1 -p 1 -timeout 20m -v -run 'AboveItsShare|Preemption/^(room|without)' ./suite/overrun ./suite/preemption
+
 .PHONY: bench-scheduler
 bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish, in 1.37 and 1.38. Takes 45 minutes.
 	cd bench/kube138 && $(GO_138) build -o $(abspath $(BIN))/ ./cmd/schedulercost
@@ -192,8 +230,8 @@ bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish, in 
 	cd e2e && go run ./cmd/schedulerbench
 
 .PHONY: demo
-demo: ## Start a cluster with fake GPUs and show pods that use them. Needs Docker or root.
-	cd e2e && go run ./cmd/demo up --cluster $(DEMO_CLUSTER)
+demo: linux ## Start a real cluster with fake GPUs and show pods that use them. Needs Docker or root.
+	cd e2e && $(COLLECT_LESS) go run ./cmd/demo up --cluster $(DEMO_CLUSTER)
 
 .PHONY: screenshots
 screenshots: ## Make the README's pictures of the map from the demo. Needs root and chromium.
@@ -203,7 +241,7 @@ screenshots: ## Make the README's pictures of the map from the demo. Needs root 
 	cp $(BIN)/shots/move-wide-dark.png docs/images/map-pending.png
 
 .PHONY: demo-down
-demo-down: ## Stop the demo's cluster and remove all it made.
+demo-down: linux ## Stop the demo's cluster and remove all it made.
 	cd e2e && go run ./cmd/demo down --cluster $(DEMO_CLUSTER)
 
 .PHONY: clean

@@ -1,4 +1,4 @@
-# Every command here is a make target, so a failure can be repeated in a checkout.
+# The checks are listed in hack/gate/steps.go alone, so a failure can be repeated in a checkout.
 name: CI
 
 on:
@@ -25,14 +25,12 @@ env:
 
 jobs:
   check:
-    name: ${{ matrix.target }}
-    strategy:
-      fail-fast: false
-      matrix:
-        target: [lint, compat, test]
     runs-on: ubuntu-24.04
-    container: golang:1.26-bookworm
-    timeout-minutes: 60
+    container: &cluster
+      image: golang:1.26-bookworm
+      # The local cluster creates namespaces, mounts and cgroups.
+      options: --privileged --cgroupns=host --init
+    timeout-minutes: 120
     steps:
       - &checkout
         uses: actions/checkout@v5
@@ -40,34 +38,28 @@ jobs:
           # Compatibility and upgrades are checked against earlier commits.
           fetch-depth: 0
           persist-credentials: false
-      - &cache
-        uses: actions/cache@v4
+      - uses: actions/cache@v4
         with:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
-            e2e/.bin
-          key: ${{ env.TARGET }}-${{ hashFiles('**/go.sum') }}
-          restore-keys: ${{ env.TARGET }}-
-      - run: make packages
-      - run: make "$TARGET"
-    env:
-      TARGET: ${{ matrix.target }}
+          key: check-${{ hashFiles('**/go.sum') }}
+          restore-keys: check-
+      - run: .ci/run
+      - &logs
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ github.job }}
+          path: bin/logs
 
-  e2e:
+  vulncheck:
     runs-on: ubuntu-24.04
-    container: &cluster
-      image: golang:1.26-bookworm
-      # The local cluster creates namespaces, mounts and cgroups.
-      options: --privileged --cgroupns=host --init
-    timeout-minutes: 120
-    env:
-      TARGET: e2e
+    container: golang:1.26-bookworm
+    timeout-minutes: 30
     steps:
       - *checkout
-      - *cache
-      - run: make packages
-      - run: make e2e
+      - run: make vulncheck
 
   e2e-long:
     if: github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -78,3 +70,4 @@ jobs:
       - *checkout
       - run: make packages
       - run: make e2e-long
+      - *logs

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAFailureIsShownAndEndsNoOtherStep(t *testing.T) {
+	var out strings.Builder
+	r := &runner{logs: t.TempDir(), out: &out}
+	err := r.all(t.Context(), gate{
+		first:     []step{{"first", "printf 'ok  \\tapportion.dev/apportion/pkg/slow\\t12.5s\\nok  \\tapportion.dev/apportion/pkg/quick\\t0.5s\\n'"}},
+		computing: []step{{"broken", "echo the reason; exit 3"}, {"after", "true"}},
+		clusters:  []step{{"lane", `test "$E2E_CLUSTER_NAME" = lane0`}},
+		budget:    time.Hour,
+	}, 1)
+	if err == nil || err.Error() != "these failed: broken" {
+		t.Errorf("got the error %v", err)
+	}
+	for _, want := range []string{"\nthe reason\n", "ok    after", "ok    lane", "  pkg/slow ", "within the 60", "\n3 passed, 1 failed\n"} {
+		if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "pkg/quick") {
+			t.Errorf("want %q and no quick package in\n%s", want, &out)
+		}
+	}
+}
+
+func TestNothingRunsAfterAFirstStepHasFailed(t *testing.T) {
+	var out strings.Builder
+	r := &runner{logs: t.TempDir(), out: &out}
+	if err := r.all(t.Context(), gate{first: []step{{"build", "false"}}, clusters: []step{{"lane", "true"}}}, 1); err == nil || !strings.HasSuffix(out.String(), "0 passed, 1 failed\n") {
+		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
+
+func TestThePartsOfAPackageHaveEachOfItsTestsOnce(t *testing.T) {
+	_, steps := endToEnd([]string{"suite/new", "suite"}, "", map[string][]string{"suite": {"^TestA", "^TestB"}})
+	var got []string
+	for _, s := range steps {
+		_, selection, _ := strings.Cut(s.command, " -v ")
+		got = append(got, strings.TrimSpace(selection))
+	}
+	if want := []string{"-run='^TestA' ./suite", "-run='^TestB' ./suite", "-skip='^TestA|^TestB' ./suite", "./suite/new"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"apportion.dev/apportion/internal/kubebugs"
+)
+
+// step is one command for the shell, in the repository's root.
+type step struct{ name, command string }
+
+func target(command string) step { return step{strings.Fields(command)[0], "make " + command} }
+
+// gate is a list of checks. Its first steps run alone, in order. Then those that compute run in one
+// lane, with the processor time that the clusters' lanes leave.
+type gate struct {
+	first, computing, clusters []step
+	// budget is how long it may take on two cores with a warm build cache.
+	budget time.Duration
+}
+
+// gateOf is the one list of checks: .ci/run, the workflows and the Makefile all come here.
+func gateOf(name string, packages []string) (gate, error) {
+	short := gate{first: []step{target("build"), target("e2e-prepare")}, budget: 25 * time.Minute}
+	short.computing, short.clusters = endToEnd(packages, "-short", nil)
+	switch name {
+	case "e2e":
+		return short, nil
+	case "check":
+		// The unit tests keep both cores busy and have timers, so nothing runs beside them.
+		short.first = append(short.first, target("test RACE=1"))
+		short.computing = slices.Concat([]step{
+			target("lint"), target("compat"), target("test-scheduler CASES=20000"),
+			target("test-nvml-errors"), target("test-karpenter"),
+		}, short.computing)
+		return short, nil
+	case "e2e-long":
+		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 75 * time.Minute}
+		long.computing, long.clusters = endToEnd(packages, "", parts)
+		long.computing = append(long.computing, target("test-portable"), target("test-arm64"), target("test-arm64-image"),
+			target("test-scheduler"), target("test-bruteforce"), target("bench"))
+		long.clusters = append(long.clusters,
+			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
+		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short -skip=TheProgramOf", nil)
+		for _, s := range oldest {
+			long.clusters = append(long.clusters, step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command})
+		}
+		return long, nil
+	}
+	return gate{}, fmt.Errorf("unknown gate %q; valid values: check, e2e, e2e-long", name)
+}
+
+// longest are the packages that start first, so that no lane is left with one of them at the end.
+var longest = []string{"suite", "suite/lifecycle", "suite/preemption", "suite/draining", "suite/install", "suite/parity"}
+
+// parts are patterns of tests that get a cluster of their own. All other tests of their package
+// make one more part, so none is left out.
+var parts = map[string][]string{
+	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|APartition|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|BesideADevice|WithoutTheFence)"},
+	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$"},
+}
+
+// endToEnd has a step for each package of the module e2e, or for each of its parts.
+func endToEnd(packages []string, flags string, parts map[string][]string) (computing, clusters []step) {
+	rank := func(pkg string) uint { return uint(slices.Index(longest, pkg)) } // -1 becomes the last
+	for _, pkg := range slices.SortedStableFunc(slices.Values(packages), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) }) {
+		test := func(name, selection string) step {
+			return step{"e2e/" + name, strings.Join([]string{"go test -C e2e -vet=off -count=1 -timeout=60m -v", flags, selection, "./" + pkg}, " ")}
+		}
+		var steps []step
+		for i, pattern := range parts[pkg] {
+			steps = append(steps, test(fmt.Sprint(pkg, " ", i+1), "-run='"+pattern+"'"))
+		}
+		if len(steps) == 0 {
+			steps = []step{test(pkg, "")}
+		} else {
+			steps = append(steps, test(fmt.Sprint(pkg, " ", len(steps)+1), "-skip='"+strings.Join(parts[pkg], "|")+"'"))
+		}
+		if strings.HasPrefix(pkg, "suite") || pkg == "cluster" || pkg == "promtest" {
+			clusters = append(clusters, steps...)
+		} else {
+			computing = append(computing, steps...)
+		}
+	}
+	return computing, clusters
+}
+
+// testedPackages are the directories of the module e2e that have tests.
+func testedPackages(ctx context.Context) ([]string, error) {
+	listed, err := exec.CommandContext(ctx, "go", "list", "-C", "e2e", "-e", "-find", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...").Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the packages of e2e, from the repository's root: %w", err)
+	}
+	return strings.Fields(strings.ReplaceAll(string(listed), "apportion.dev/apportion/e2e/", "")), nil
+}
