@@ -1,5 +1,6 @@
 // Package samples gives tests a frozen sample of everything that a release stores. A sample is
-// never changed: a new format gets a new directory beside "first".
+// never changed: a release with new formats gets a directory beside "first", with what its own
+// programs wrote.
 package samples
 
 import (
@@ -10,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-//go:embed first
+//go:embed first 5202e85
 var files embed.FS
 
 // Read returns a sample, such as "first/fence.json".

@@ -394,12 +394,18 @@ func TestTheFileOfWaitingClaimsLoadsWholeOrNotAtAll(t *testing.T) {
 		}
 		return file.load()
 	}
-	sample := samples.Read(t, "first/waiting.json")
-	all, err := load(sample)
-	if err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"first/waiting.json", "5202e85/waiting.json"} {
+		sample := samples.Read(t, name)
+		all, err := load(sample)
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded := waitingContent{Header: stored.Header{Version: 1}}
+		for _, uid := range slices.Sorted(maps.Keys(all)) {
+			loaded.Claims = append(loaded.Claims, all[uid])
+		}
+		samples.Whole(t, sample, loaded)
 	}
-	samples.Whole(t, sample, waitingContent{Header: stored.Header{Version: 1}, Claims: slices.Collect(maps.Values(all))})
 	for _, bad := range []string{"", `{"version": 2, "claims": [{"uid": "c"}]}`} {
 		if all, err := load([]byte(bad)); err == nil || all == nil || len(all) > 0 {
 			t.Errorf("%q gave %v and the error %v", bad, all, err)

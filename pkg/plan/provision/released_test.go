@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -27,4 +28,16 @@ func TestAReleasedNodeClaimLoadsWhole(t *testing.T) {
 	if got := podsOf(&claim, pending); !slices.Equal(got, []*corev1.Pod{first, second}) {
 		t.Errorf("got %d pods or another order, want both as listed", len(got))
 	}
+}
+
+func TestReleasedPausesLoadWhole(t *testing.T) {
+	p, sample := New(Options{}), samples.Read(t, "5202e85/pauses.json")
+	if err := p.Restore(time.Date(2026, 12, 27, 0, 34, 0, 0, time.UTC), sample); err != nil {
+		t.Fatal(err)
+	}
+	data, err := p.Record()
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, sample, json.RawMessage(data))
 }

@@ -1,0 +1,27 @@
+package cordon
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/internal/compat/samples"
+)
+
+func TestAReleasedRequestLoadsWhole(t *testing.T) {
+	var node corev1.Node
+	if err := json.Unmarshal(samples.Read(t, "5202e85/cordoned-node.json"), &node); err != nil {
+		t.Fatal(err)
+	}
+	request, err := Of(&node, time.Date(2026, 12, 27, 0, 17, 0, 0, time.UTC))
+	if err != nil || request == nil {
+		t.Fatalf("got %v, %v", request, err)
+	}
+	value, err := request.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, []byte(node.Annotations["apportion.dev/cordon-gpus"]), json.RawMessage(value))
+}

@@ -1,0 +1,36 @@
+package withdrawn
+
+import (
+	"encoding/json"
+	"maps"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/internal/compat/samples"
+)
+
+// The sample is an H100 with a claim on a 7g.80gb, for which all its other partitions are withdrawn.
+func TestThePartitionsOfReleasedSlicesAreRestored(t *testing.T) {
+	var sample struct {
+		Slices []*resourceapi.ResourceSlice
+		Claims []*resourceapi.ResourceClaim
+	}
+	if err := json.Unmarshal(samples.Read(t, "5202e85/slices.json"), &sample); err != nil {
+		t.Fatal(err)
+	}
+	full, assumed := New(sample.Claims).Restore(sample.Slices)
+	got := map[string]int{}
+	for _, slice := range full {
+		for _, device := range slice.Spec.Devices {
+			if profile := device.Attributes["profile"].StringValue; profile != nil {
+				got[*profile]++
+			}
+		}
+	}
+	// The placements of NVIDIA's MIG user guide.
+	want := map[string]int{"1g.10gb": 7, "1g.10gb+me": 7, "1g.20gb": 4, "2g.20gb": 3, "3g.40gb": 2, "4g.40gb": 1, "7g.80gb": 1}
+	if assumed || !maps.Equal(got, want) {
+		t.Errorf("got %v, assumed: %t; want %v as the node listed them", got, assumed, want)
+	}
+}
