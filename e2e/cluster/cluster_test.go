@@ -131,11 +131,12 @@ func TestDriverValues(t *testing.T) {
 	c := newCluster("/c", state{Nodes: nodes}, nil)
 	over := map[string]any{"fake": map[string]any{"driverVersion": "570.1"}, "podAnnotations": nil, "logging": map[string]any{"verbosity": 6}}
 	want := map[string]any{
-		"fake":           map[string]any{"enabled": true, "gpus": "node-a=h100-sxm5-80gb:8;node-b=a100-sxm4-40gb:2", "driverVersion": "570.1"},
-		"podAnnotations": nil,
-		"webhook":        map[string]any{"podAnnotations": map[string]any{"apportion.dev/image-digest": "0123"}},
-		"exporter":       map[string]any{"podAnnotations": map[string]any{"apportion.dev/image-digest": "0123"}},
-		"logging":        map[string]any{"verbosity": 6},
+		"fake":            map[string]any{"enabled": true, "gpus": "node-a=h100-sxm5-80gb:8;node-b=a100-sxm4-40gb:2", "driverVersion": "570.1"},
+		"podAnnotations":  nil,
+		"webhook":         map[string]any{"podAnnotations": map[string]any{"apportion.dev/image-digest": "0123"}},
+		"exporter":        map[string]any{"podAnnotations": map[string]any{"apportion.dev/image-digest": "0123"}},
+		"logging":         map[string]any{"verbosity": 6},
+		"minReadySeconds": 0,
 	}
 	if diff := cmp.Diff(want, loader.MergeMaps(c.driverValues("0123"), over)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -131,7 +131,7 @@ func (c *Cluster) stop(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := c.releaseMountPoints(); err != nil {
+	if err := c.releaseMountPoints(ctx); err != nil {
 		return fmt.Errorf("remove the places that were made to mount on: %w", err)
 	}
 	return unmountBelow(c.dir)
@@ -144,7 +144,12 @@ func mountPointsOf(dir string) mountPoints {
 // releaseMountPoints removes the folders that were made on the host. While another
 // cluster is up they are its mount points too, and it removes them later: removing a
 // folder undoes what is mounted on it, on all machines.
-func (c *Cluster) releaseMountPoints() error {
+func (c *Cluster) releaseMountPoints(ctx context.Context) error {
+	unlock, err := lockMountPoints(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	others, err := holders()
 	if err != nil {
 		return err

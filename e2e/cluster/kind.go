@@ -213,10 +213,7 @@ func (c *Cluster) startDocker(ctx context.Context) error {
 		return err
 	}
 	// kind mounts this folder.
-	if err := mountPointsOf(c.dir).make([]string{"/lib/modules"}); err != nil {
-		return err
-	}
-	if err := c.controlPlane.boot(c.binary(pause)); err != nil {
+	if err := c.bootWithMountPoints(ctx, []string{"/lib/modules"}); err != nil {
 		return err
 	}
 	if err := c.network().connectControlPlane(c.controlPlane); err != nil {

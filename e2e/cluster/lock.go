@@ -60,3 +60,8 @@ func flock(ctx context.Context, file *os.File, work string, log io.Writer) error
 func lockCluster(ctx context.Context, dir string, log io.Writer) (unlock func(), err error) {
 	return lock(ctx, dir, "starts or stops the cluster in "+dir, log)
 }
+
+// lockMountPoints is one lock for all clusters of the host, as they share their mount points.
+func lockMountPoints(ctx context.Context) (unlock func(), err error) {
+	return lock(ctx, "/var/lib", "changes the mount points", io.Discard)
+}

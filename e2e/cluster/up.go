@@ -114,7 +114,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if c.state.Kind {
 		return c.startKind(ctx)
 	}
-	if err := c.prepare(); err != nil {
+	if err := c.prepare(ctx); err != nil {
 		return err
 	}
 	c.say("starting the control plane and %d nodes", len(c.nodes))
@@ -142,7 +142,7 @@ func (c *Cluster) start(ctx context.Context) error {
 }
 
 // prepare makes what the programs need: files, control groups, machines.
-func (c *Cluster) prepare() error {
+func (c *Cluster) prepare(ctx context.Context) error {
 	ca, err := c.writeControlPlaneFiles()
 	if err != nil {
 		return err
@@ -150,13 +150,10 @@ func (c *Cluster) prepare() error {
 	if err := c.writeKubectl(); err != nil {
 		return err
 	}
-	if err := mountPointsOf(c.dir).make(nodeFolders); err != nil {
-		return fmt.Errorf("make places to mount on: %w", err)
-	}
 	if err := c.makeGroups(); err != nil {
 		return err
 	}
-	if err := c.controlPlane.boot(c.binary(pause)); err != nil {
+	if err := c.bootWithMountPoints(ctx, nodeFolders); err != nil {
 		return err
 	}
 	if err := c.network().connectControlPlane(c.controlPlane); err != nil {
@@ -174,6 +171,20 @@ func (c *Cluster) prepare() error {
 		}
 	}
 	return nil
+}
+
+// bootWithMountPoints makes folders on the host and starts the cluster's first machine, in one step:
+// by that machine a cluster that goes down sees that it must leave the folders.
+func (c *Cluster) bootWithMountPoints(ctx context.Context, folders []string) error {
+	unlock, err := lockMountPoints(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := mountPointsOf(c.dir).make(folders); err != nil {
+		return fmt.Errorf("make places to mount on: %w", err)
+	}
+	return c.controlPlane.boot(c.binary(pause))
 }
 
 // chooseSnapshotter takes overlayfs if the file system of the cluster's folder supports

@@ -42,7 +42,10 @@ func gateOf(name string, packages []string) (gate, error) {
 		return short, nil
 	case "e2e-long":
 		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 75 * time.Minute}
-		long.computing, long.clusters = endToEnd(packages, "", parts)
+		// Package cluster checks that a cluster leaves nothing on the host, so no other may be up.
+		alone, _ := endToEnd([]string{"cluster"}, "", nil)
+		long.first = append(long.first, alone...)
+		long.computing, long.clusters = endToEnd(slices.DeleteFunc(slices.Clone(packages), func(pkg string) bool { return pkg == "cluster" }), "", parts)
 		long.computing = append(long.computing, target("test-portable"), target("test-arm64"), target("test-arm64-image"),
 			target("test-scheduler"), target("test-bruteforce"), target("bench"))
 		long.clusters = append(long.clusters,
@@ -82,7 +85,7 @@ func endToEnd(packages []string, flags string, parts map[string][]string) (compu
 		} else {
 			steps = append(steps, test(fmt.Sprint(pkg, " ", len(steps)+1), "-skip='"+strings.Join(parts[pkg], "|")+"'"))
 		}
-		if strings.HasPrefix(pkg, "suite") || pkg == "cluster" || pkg == "promtest" {
+		if strings.HasPrefix(pkg, "suite") || pkg == "promtest" {
 			clusters = append(clusters, steps...)
 		} else {
 			computing = append(computing, steps...)
