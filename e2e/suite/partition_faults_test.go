@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/standalone"
 )
 
@@ -34,7 +35,7 @@ var (
 // a kubelet: two of these points are also in TestKilledInTheMiddle, on the cluster.
 func TestAKilledPluginLeavesNoPartitionBehind(t *testing.T) {
 	slow(t)
-	rig := newFaultRig(t)
+	rig := newFaultRig(t, faultyPlugin(t))
 	// The neighbour has a partition of another GPU all the time.
 	neighbour := rig.allocate(rig.partition(1))
 	rig.prepare(neighbour)
@@ -104,7 +105,9 @@ func TestAKilledPluginLeavesNoPartitionBehind(t *testing.T) {
 // TestAPartitionThatSomebodyElseDestroyedIsMadeAgain: a restarted kubelet asks for a
 // prepared claim again.
 func TestAPartitionThatSomebodyElseDestroyedIsMadeAgain(t *testing.T) {
-	rig := newFaultRig(t)
+	binary, err := cluster.Program(t.Context(), program)
+	must(t, err)
+	rig := newFaultRig(t, binary)
 	claim := rig.allocate(rig.partition(0))
 	rig.prepare(claim)
 	old := rig.uuids(0)
@@ -138,9 +141,8 @@ type faultRig struct {
 	next   int
 }
 
-func newFaultRig(t *testing.T) *faultRig {
+func newFaultRig(t *testing.T, binary string) *faultRig {
 	t.Helper()
-	binary := faultyPlugin(t)
 	address, err := freeAddress()
 	if err != nil {
 		t.Fatal(err)

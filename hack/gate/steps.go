@@ -28,7 +28,7 @@ type gate struct {
 // gateOf is the one list of checks: .ci/run, the workflows and the Makefile all come here.
 func gateOf(name string, packages []string) (gate, error) {
 	short := gate{first: []step{target("build"), target("e2e-prepare")}, budget: 25 * time.Minute}
-	short.computing, short.clusters = endToEnd(packages, "-short", nil)
+	short.computing, short.clusters = endToEnd(packages, "-short", shortParts)
 	switch name {
 	case "e2e":
 		return short, nil
@@ -50,7 +50,7 @@ func gateOf(name string, packages []string) (gate, error) {
 			target("test-scheduler"), target("test-bruteforce"), target("bench"))
 		long.clusters = append(long.clusters,
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
-		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short -skip=TheProgramOf", nil)
+		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short", nil)
 		for _, s := range oldest {
 			long.clusters = append(long.clusters, step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command})
 		}
@@ -65,9 +65,14 @@ var longest = []string{"suite", "suite/lifecycle", "suite/preemption", "suite/dr
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.
 var parts = map[string][]string{
-	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|APartition|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|BesideADevice|WithoutTheFence)"},
+	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
 	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$"},
 }
+
+// shortParts are those of a run with -short.
+var shortParts = map[string][]string{"suite": {disruptions}}
+
+const disruptions = "^Test(NothingLeaks|ForceDeleted|DeletedPod|AfterAReboot|UnreadableRecords|BesideADevice)"
 
 // endToEnd has a step for each package of the module e2e, or for each of its parts.
 func endToEnd(packages []string, flags string, parts map[string][]string) (computing, clusters []step) {

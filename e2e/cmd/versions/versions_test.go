@@ -26,8 +26,8 @@ const output = `{"Action":"start","Package":"suite"}
 
 var older = run{
 	Kubernetes: "v1.34.4", Date: "2026-01-02",
-	Gates:  map[string]bool{"DRAConsumableCapacity": false, "DRAAdminAccess": true},
-	Seen:   map[string]string{"DRAConsumableCapacity": "A whole GPU."},
+	Gates: map[string]bool{"DRAConsumableCapacity": false, "DRAAdminAccess": true},
+	Seen:  map[string]string{"DRAConsumableCapacity": "A whole GPU."}, Suites: []string{"main"},
 	Passed: 1, Passing: []string{"TestFeaturesOfTheCluster"}, Failed: []string{"TestWhatUsersSee"}, Skipped: map[string]string{"TestSharesAreLimits": "the gate is off"},
 }
 

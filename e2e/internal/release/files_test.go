@@ -85,12 +85,17 @@ apportion.yaml: OK
 	for archive, want := range map[string]string{
 		"apportion-1.2.3-rc.1-linux-arm64": "LICENSE apportion apportion-cdi-hook apportion-exporter apportion-kubelet-plugin apportion-mps " +
 			"apportion-operator apportion-provisioner apportion-webhook libnvidia-ml.so nvidia-cdi-hook",
-		"apportion-cli-1.2.3-rc.1-darwin-arm64": "LICENSE apportion kubectl-apportion",
+		"apportion-cli-1.2.3-rc.1-darwin-arm64":  "LICENSE apportion kubectl-apportion kubectl_complete-apportion",
+		"apportion-krew-1.2.3-rc.1-darwin-arm64": "LICENSE apportion",
 	} {
 		run(t, dir, "tar", "-xzf", archive+".tar.gz")
 		if got := strings.Join(strings.Fields(run(t, dir, "env", "LC_ALL=C", "ls", archive)), " "); got != want {
 			t.Errorf("%s has %s, want %s", archive, got, want)
 		}
+	}
+	sum := strings.Fields(run(t, dir, "sha256sum", "apportion-krew-1.2.3-rc.1-darwin-arm64.tar.gz"))[0]
+	if manifest := run(t, dir, "cat", "apportion.yaml"); !strings.Contains(manifest, "os: darwin\n    sha256: "+sum+"\n    uri: apportion-krew-1.2.3-rc.1-darwin-arm64.tar.gz\n") {
+		t.Errorf("krew's manifest lacks the archive with the checksum %s:\n%s", sum, manifest)
 	}
 	const plugin = "apportion-cli-1.2.3-rc.1-darwin-arm64/kubectl-apportion"
 	run(t, dir, "test", "-x", plugin)

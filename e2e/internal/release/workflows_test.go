@@ -16,15 +16,14 @@ func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
 	must(t, err)
 	files, err := filepath.Glob("../../../.github/workflows/*")
 	must(t, err)
-	call := regexp.MustCompile(`^make (\S+)( [A-Z]+="[^"]*")*$`)
+	call := regexp.MustCompile(`^make (\S+)( [A-Z_]+="[^"]*")*$`)
 	var targets []string
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		must(t, err)
 		var workflow struct {
 			Jobs map[string]struct {
-				Strategy struct{ Matrix struct{ Target []string } }
-				Steps    []struct{ Run string }
+				Steps []struct{ Run string }
 			}
 		}
 		must(t, yaml.Unmarshal(text, &workflow))
@@ -32,10 +31,10 @@ func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
 			for _, step := range job.Steps {
 				switch match := call.FindStringSubmatch(step.Run); {
 				case step.Run == "":
+				case step.Run == ".ci/run":
+					targets = append(targets, "check")
 				case match == nil:
 					t.Errorf("%s runs %q, which is not one make target", file, step.Run)
-				case match[1] == `"$TARGET"`:
-					targets = append(targets, job.Strategy.Matrix.Target...)
 				default:
 					targets = append(targets, match[1])
 				}
@@ -48,7 +47,7 @@ func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
 			t.Errorf("the Makefile has no target %s", target)
 		}
 	}
-	for _, target := range []string{"lint", "compat", "test", "e2e", "e2e-long", "release", "push"} {
+	for _, target := range []string{"check", "vulncheck", "e2e-long", "release", "push"} {
 		if !slices.Contains(targets, target) {
 			t.Errorf("no workflow runs make %s", target)
 		}

@@ -49,18 +49,15 @@ func wantSimulation(t *testing.T, program string) {
 	}
 }
 
-// With -short only the archive of the image's programs is built, which shares their build cache.
 func TestTheProgramOfAReleaseArchiveSimulates(t *testing.T) {
-	source := release.Source{Root: absolute(t, repository), Version: "1.2.3", Archs: []string{runtime.GOARCH}, Progress: t.Output()}
-	programs := []string{"apportion-1.2.3-linux-" + runtime.GOARCH + "/apportion"}
-	var platforms []release.Platform
-	if !testing.Short() {
-		source.Archs, platforms = release.Archs(), release.Platforms()
-		cli := "apportion-cli-1.2.3-linux-" + runtime.GOARCH
-		programs = append(programs, cli+"/apportion", cli+"/kubectl-apportion")
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
 	}
+	source := release.Source{Root: absolute(t, repository), Version: "1.2.3", Archs: release.Archs(), Progress: t.Output()}
+	cli := "apportion-cli-1.2.3-linux-" + runtime.GOARCH
+	programs := []string{"apportion-1.2.3-linux-" + runtime.GOARCH + "/apportion", cli + "/apportion", cli + "/kubectl-apportion"}
 	files := t.TempDir()
-	must(t, release.WriteFiles(t.Context(), source, platforms, files))
+	must(t, release.WriteFiles(t.Context(), source, release.Platforms(), files))
 	run(t, files, nil, "sha256sum", "--check", "SHA256SUMS")
 	for _, program := range programs {
 		dir := t.TempDir()
@@ -72,22 +69,18 @@ func TestTheProgramOfAReleaseArchiveSimulates(t *testing.T) {
 	}
 }
 
-// It installs the last commit, not the work tree. With -short it keeps the image's compiler
-// settings, for their build cache; otherwise it has Go's defaults, as a user does.
+// It installs the last commit, not the work tree. It has Go's defaults, as a user does.
 func TestTheProgramOfGoInstallSimulates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
 	proxy, bin := t.TempDir(), t.TempDir()
 	run(t, repository, nil, "go", "mod", "download")
 	version, err := moduleproxy.Write(t.Context(), proxy, "HEAD", "")
 	must(t, err)
 	env, err := moduleproxy.Env(t.Context(), proxy)
 	must(t, err)
-	env = append(env, "GOBIN="+bin)
-	install := []string{"go", "install"}
-	if testing.Short() {
-		install = append(install, "-trimpath", "-tags=grpcnotrace")
-	} else {
-		env = append(env, "CGO_CFLAGS=", "CGO_LDFLAGS=")
-	}
-	run(t, bin, env, append(install, moduleproxy.Root+"/cmd/apportion@"+version)...)
+	env = append(env, "GOBIN="+bin, "CGO_CFLAGS=", "CGO_LDFLAGS=", "GOFLAGS=-modcacherw -trimpath")
+	run(t, bin, env, "go", "install", moduleproxy.Root+"/cmd/apportion@"+version)
 	wantSimulation(t, filepath.Join(bin, "apportion"))
 }
