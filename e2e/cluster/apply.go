@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
@@ -13,10 +14,14 @@ import (
 func (c *Cluster) Kubectl() string { return filepath.Join(c.dir, "kubectl") }
 
 func (c *Cluster) writeKubectl() error {
+	return c.writeKubectlScript(strconv.Quote(c.kubernetes()) + " kubectl")
+}
+
+func (c *Cluster) writeKubectlScript(command string) error {
 	// The cluster is on this host, so it is reached without a proxy; the cache is
 	// removed with the cluster.
-	script := fmt.Sprintf("#!/bin/sh\nexport NO_PROXY='*' no_proxy='*' KUBECONFIG=%q\nexec %q kubectl --cache-dir=%q \"$@\"\n",
-		c.Kubeconfig(), c.kubernetes(), filepath.Join(c.dir, "kubectl-cache"))
+	script := fmt.Sprintf("#!/bin/sh\nexport NO_PROXY='*' no_proxy='*' KUBECONFIG=%q\nexec %s --cache-dir=%q \"$@\"\n",
+		c.Kubeconfig(), command, filepath.Join(c.dir, "kubectl-cache"))
 	return writeFile(c.Kubectl(), []byte(script), 0o755)
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -125,11 +126,15 @@ func (c *Cluster) startKind(ctx context.Context) error {
 		return fmt.Errorf("%w\n(Where kindest/node cannot be pulled, \"make kind-image\" makes an image for the nodes, and KIND_IMAGE names one that is there.)", err)
 	}
 	c.say("kind has made the cluster after %s", since(started))
-	script := fmt.Sprintf("#!/bin/sh\nexec docker exec --interactive %s-control-plane kubectl \"$@\"\n", kindName)
-	if c.ownDocker() {
-		script = strings.Replace(script, "exec", "DOCKER_HOST="+c.dockerHost()+" exec", 1)
+	// It runs on the host, where the user's manifests are.
+	kubectl := filepath.Join(c.dir, "of-kind", "kubectl")
+	if err := os.MkdirAll(filepath.Dir(kubectl), 0o755); err != nil {
+		return err
 	}
-	if err := writeFile(c.Kubectl(), []byte(script), 0o755); err != nil {
+	if _, err := c.docker(ctx, "cp", "--follow-link", kindName+"-control-plane:/usr/bin/kubectl", kubectl); err != nil {
+		return err
+	}
+	if err := c.writeKubectlScript(strconv.Quote(kubectl)); err != nil {
 		return err
 	}
 	if err := c.LoadImage(ctx, imagePath(c.state.BinDir, busybox)); err != nil {
