@@ -20,7 +20,7 @@ func (c *Cluster) writeKubectl() error {
 func (c *Cluster) writeKubectlScript(command string) error {
 	// The cluster is on this host, so it is reached without a proxy; the cache is
 	// removed with the cluster.
-	script := fmt.Sprintf("#!/bin/sh\nexport NO_PROXY='*' no_proxy='*' KUBECONFIG=%q\nexec %s --cache-dir=%q \"$@\"\n",
+	script := fmt.Sprintf("#!/bin/sh\nexport GOGC=400 NO_PROXY='*' no_proxy='*' KUBECONFIG=%q\nexec %s --cache-dir=%q \"$@\"\n",
 		c.Kubeconfig(), command, filepath.Join(c.dir, "kubectl-cache"))
 	return writeFile(c.Kubectl(), []byte(script), 0o755)
 }

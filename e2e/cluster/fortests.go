@@ -93,10 +93,18 @@ func Timed() bool { return os.Getenv("E2E_TIMED") != "" }
 func Eventually(ctx context.Context, what string, f func(ctx context.Context) (bool, error)) error {
 	var last error
 	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, Patience, true, func(ctx context.Context) (bool, error) {
+		started := time.Now()
 		done, err := f(ctx)
 		// An attempt that the deadline cut short says less than the one before.
 		if ctx.Err() == nil || last == nil {
 			last = err
+		}
+		if !done {
+			// Five runs of kubectl a second would take a whole processor from the cluster.
+			select {
+			case <-time.After(min(3*time.Since(started), 1500*time.Millisecond)):
+			case <-ctx.Done():
+			}
 		}
 		return done, nil
 	})

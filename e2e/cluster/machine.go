@@ -33,6 +33,7 @@ func newMachine(dir, binDir, name string) machine {
 		// A clean environment: the caller's proxy must not come between the parts of
 		// the cluster.
 		environment: []string{
+			"GOGC=400", // Memory is less scarce than processors where several clusters run.
 			"PATH=" + binDir + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 			"HOME=/root",
 			"LANG=C.UTF-8",
