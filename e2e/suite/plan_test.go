@@ -149,7 +149,8 @@ func (f *follower) follow(ctx context.Context, claim *simulate.NodeClaim, pod *c
 			}
 		}
 		pod = now
-		return now.Spec.NodeName != "", nil
+		// On 1.36 the status was seen to lack one claim of a bound pod.
+		return now.Spec.NodeName != "" && len(now.Status.ResourceClaimStatuses) == len(now.Spec.ResourceClaims), nil
 	})
 	if err != nil {
 		return fmt.Errorf("pod %s was planned on %s (%s) and is not scheduled: %s: %w", pod.Name, node, claim.InstanceType, problem, err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/e2e/cluster"
 )
@@ -31,6 +32,15 @@ func TestConfigOfAPrioritizedListIsForTheDeviceThatWasTaken(t *testing.T) {
 	list = withConfig(list, gpuConfig(`"sharing":{"mps":{"activeThreadPercentage":30}}`), "gpu")
 	list = withConfig(list, migConfig(`"memory":{"enforcement":"None"}`), "gpu")
 
+	// The last test's partitions may still be withdrawn, and a list does not wait for its first choice.
+	waitPublished(t, "node-a", "the largest partition is offered", func(devices []resourceapi.Device) error {
+		if !slices.ContainsFunc(devices, func(d resourceapi.Device) bool {
+			return strings.Contains(d.Name, "-7g-80gb-") && ptr.Deref(d.Attributes["parentUUID"].StringValue, "") == partitioned
+		}) {
+			return errors.New("it is withdrawn")
+		}
+		return nil
+	})
 	s := newSpace(t)
 	s.template("list", list)
 	percentage := func(pod string) string {
