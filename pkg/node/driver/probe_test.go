@@ -66,6 +66,7 @@ func newProbedRig(t *testing.T, uvm fakeroot.UVM, gpus ...string) *rig {
 }
 
 func TestABootWithoutUVMIsRepairedBeforeDevicesArePublished(t *testing.T) {
+	skipWithoutDeviceNodes(t)
 	t.Parallel()
 	r := newProbedRig(t, fakeroot.UVMUnloaded, "t4")
 	r.start()
@@ -80,6 +81,7 @@ func TestABootWithoutUVMIsRepairedBeforeDevicesArePublished(t *testing.T) {
 }
 
 func TestDevicesAreTaintedWhileUVMCannotBeLoaded(t *testing.T) {
+	skipWithoutDeviceNodes(t)
 	t.Parallel()
 	r := newProbedRig(t, fakeroot.UVMBroken, "t4", "t4")
 	r.start()
@@ -198,4 +200,11 @@ func TestTheSpecOfARunningPodFollowsASocketThatGoesAndComes(t *testing.T) {
 	r.must(os.MkdirAll(filepath.Dir(socket), 0o755))
 	r.must(os.WriteFile(socket, nil, 0o600))
 	r.eventually("the spec has the socket again", mounted)
+}
+
+func skipWithoutDeviceNodes(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("the plugin creates the device nodes of nvidia-uvm, which needs root")
+	}
 }
