@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/cmd/internal/service"
@@ -32,15 +33,14 @@ type options struct {
 
 func defaultOptions() *options {
 	return &options{
-		driver:       service.DefaultDriver(),
-		sharedMemory: resource.QuantityValue{Quantity: resource.MustParse("1Gi")}, multiUser: true, isolate: true,
+		driver: service.DefaultDriver(), multiUser: true, isolate: true,
 	}
 }
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	o.driver.AddFlags(flags, `; must be the same path here as on the host. The socket, sockets of daemons and shared memory are below "mps" in the driver's directory there.`)
-	flags.Var(&o.sharedMemory, "shared-memory", "Size of the shared memory of a GPU's clients, which is /dev/shm in their containers.")
+	flags.Var(&o.sharedMemory, "shared-memory", "Size of the shared memory of a GPU's clients, which is /dev/shm in their containers; 0 for half of the node's memory.")
 	flags.BoolVar(&o.multiUser, "multi-user", o.multiUser, "Let clients that run as different users use a GPU at the same time; their work is then done as root. It needs NVIDIA driver 555 or newer. Otherwise a user's clients wait until the other user's clients have ended.")
 	flags.StringVar(&o.httpAddress, "http-address", "", "Where /metrics, /healthz and /readyz are served; nowhere if empty.")
 }
@@ -48,7 +48,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 // Complete checks the flags.
 func (o *options) Complete(context.Context) error {
 	err := o.driver.Complete()
-	if o.sharedMemory.Value() < 1<<20 {
+	if !o.sharedMemory.IsZero() && o.sharedMemory.Value() < 1<<20 {
 		err = errors.Join(err, fmt.Errorf("--shared-memory %s: specify 1Mi or more", &o.sharedMemory))
 	}
 	if _, _, wrong := net.SplitHostPort(o.httpAddress); wrong != nil && o.httpAddress != "" {
@@ -64,6 +64,14 @@ func (o *options) Run(ctx context.Context) error {
 		Requests:   release.In(o.driver.Folder()),
 		DriverRoot: o.driver.Root, FindDriverRoot: o.driver.FindRoot, MultiUser: o.multiUser,
 		Isolate: o.isolate, SharedMemoryBytes: o.sharedMemory.Value(),
+	}
+	if o.sharedMemory.IsZero() {
+		// The size that NVIDIA's device plugin gives. Only pages in use take memory.
+		var node unix.Sysinfo_t
+		if err := unix.Sysinfo(&node); err != nil {
+			return fmt.Errorf("read the size of the node's memory: %w", err)
+		}
+		settings.SharedMemoryBytes = int64(node.Totalram) * int64(node.Unit) / 2
 	}
 	self, err := os.Executable()
 	if err != nil {

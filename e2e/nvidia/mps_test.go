@@ -35,9 +35,15 @@ func TestTheRealMPSDaemonServesTheRealLibcuda(t *testing.T) {
 		singleUser := d.Branch < 555
 		for _, uid := range []uint32{0, 1000} {
 			before := len(log())
-			service, err := client.AcquireService(t.Context(), mpsGPU, "claim")
+			service, err := client.AcquireWithin(t.Context(), mpsGPU, "claim", mps.Limits{Percent: 50, PinnedBytes: 1 << 30})
 			if err != nil || service.SingleUser != singleUser {
 				t.Fatalf("the service is %+v, %v; want a single user: %v", service, err, singleUser)
+			}
+			if got := askMPS(t, d, "get_default_active_thread_percentage\nget_default_device_pinned_mem_limit 0"); got != "50.0 1G" {
+				t.Errorf("the daemon's limits are %q", got)
+			}
+			if got := run(t, "findmnt", "-nbo", "SIZE", filepath.Join(mpsDir, mpsGPU, "shm")); !isHalfOfMemory(t, got) {
+				t.Errorf("the shared memory has %s bytes", got)
 			}
 			// Without a daemon, the error would be that there is no device.
 			if failure := runMPSClient(t, d, uid).Error; failure == nil || failure.Call != "cuInit" || failure.Code != measure.MPSConnectionFailed {
@@ -152,4 +158,30 @@ func runMPSClient(t *testing.T, d driver, uid uint32) measure.Report {
 		t.Fatalf("apportion check-pod ended with %v and wrote %q: %v", ended, output, err)
 	}
 	return report
+}
+
+// askMPS returns the words with which the daemon answers.
+func askMPS(t *testing.T, d driver, commands string) string {
+	t.Helper()
+	pipe := filepath.Join(d.Root, "tmp/nvidia-mps")
+	run(t, "mkdir", "-p", pipe)
+	run(t, "mount", "-n", "--bind", filepath.Join(mpsDir, mpsGPU, "pipe"), pipe)
+	defer run(t, "umount", "-n", pipe)
+	cmd := exec.CommandContext(t.Context(), "chroot", d.Root, "nvidia-cuda-mps-control")
+	cmd.Stdin = strings.NewReader(commands + "\n")
+	answer, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("ask the daemon: %v: %s", err, answer)
+	}
+	return strings.Join(strings.Fields(string(answer)), " ")
+}
+
+// isHalfOfMemory compares with the size that NVIDIA's MPS manager mounts, to within a page.
+func isHalfOfMemory(t *testing.T, bytes string) bool {
+	t.Helper()
+	var size, totalKiB int64
+	if _, err := fmt.Sscanf(strings.TrimSpace(bytes)+" "+run(t, "grep", "MemTotal", "/proc/meminfo"), "%d MemTotal: %d", &size, &totalKiB); err != nil {
+		t.Fatal(err)
+	}
+	return max(size-totalKiB*512, totalKiB*512-size) < int64(os.Getpagesize())
 }

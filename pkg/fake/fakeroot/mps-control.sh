@@ -61,6 +61,8 @@ obey() {
 		*) echo "$name Invalid percentage" ;;
 		esac
 		;;
+	get_default_device_pinned_mem_limit) echo "$name $pinned" ;;
+	set_default_device_pinned_mem_limit) pinned=${3-} ;;
 	*) echo "$name Unknown command \"$1\"" ;;
 	esac >&8
 	echo "$name" >&8
@@ -74,7 +76,7 @@ serve() {
 	chmod 666 "$pipe/.control" "$pipe/control_lock" "$pipe/reply"
 	exec 6<>"$pipe/control_lock" 7<>"$pipe/.control" 8<>"$pipe/reply" || exit 1
 	echo free >&6
-	percent=100
+	percent=100 pinned=0M
 	trap finish TERM INT
 	note "Starting control daemon using socket $pipe/control"
 	note "CUDA_VISIBLE_DEVICES=${CUDA_VISIBLE_DEVICES-} $multiuser"

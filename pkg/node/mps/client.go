@@ -32,6 +32,10 @@ const maxAnswer = 1 << 20
 
 // Client asks a supervisor. It may be used concurrently.
 type Client struct {
+	// Deployed says that the node has a supervisor, so one that is away will be back: acquiring
+	// waits for it, and its absence is never ErrUnavailable.
+	Deployed bool
+
 	socket string
 	http   http.Client
 	// forgetting is held while forget changes the file of users.
@@ -55,21 +59,53 @@ func New(socket string) *Client {
 // fails, the claim is not a user unless it was one before. It fails with ErrUnavailable if
 // there can be no daemon here.
 func (c *Client) Acquire(ctx context.Context, gpu string, claim types.UID) error {
-	return c.ofClaim(ctx, http.MethodPut, gpu, claim, nil)
+	_, err := c.AcquireService(ctx, gpu, claim)
+	return err
 }
 
 // AcquireService is [Client.Acquire], and also returns how the daemon serves its clients.
 func (c *Client) AcquireService(ctx context.Context, gpu string, claim types.UID) (Service, error) {
-	var service Service
-	err := c.ofClaim(ctx, http.MethodPut, gpu, claim, &service)
+	return c.AcquireWithin(ctx, gpu, claim, Limits{})
+}
+
+// AcquireWithin is [Client.AcquireService] for a claim whose processes need no more than the limits.
+func (c *Client) AcquireWithin(ctx context.Context, gpu string, claim types.UID, limits Limits) (service Service, err error) {
+	err = c.whenBack(ctx, func(ctx context.Context) error {
+		return c.ofClaim(ctx, http.MethodPut, gpu, claim, limits.query(), &service)
+	})
 	return service, err
+}
+
+// Ping returns nil if the supervisor answers. It waits for one that is deployed.
+func (c *Client) Ping(ctx context.Context) error {
+	return c.whenBack(ctx, func(ctx context.Context) error { return c.call(ctx, http.MethodGet, gpusPath, nil) })
+}
+
+// dialAgain is how soon an absent supervisor is looked for again. That it listens causes no event.
+const dialAgain = 200 * time.Millisecond
+
+// whenBack repeats a call for as long as a deployed supervisor is away, up to answerTimeout.
+func (c *Client) whenBack(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	for {
+		err := call(ctx)
+		if away := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED); !away || !c.Deployed {
+			return err
+		}
+		select {
+		case <-time.After(dialAgain):
+		case <-ctx.Done():
+			return fmt.Errorf("apportion-mps is away from %s; pods with MPS start when the container mps of the plugin's pod runs again", c.socket)
+		}
+	}
 }
 
 // Release ends the claim's use of the GPU's daemon. It returns when the daemon has ended, if this
 // was its last user. It is not an error if the claim is not a user. If the supervisor is not
 // running, the claim is taken out of the file that the next supervisor reads.
 func (c *Client) Release(ctx context.Context, gpu string, claim types.UID) error {
-	err := c.ofClaim(ctx, http.MethodDelete, gpu, claim, nil)
+	err := c.ofClaim(ctx, http.MethodDelete, gpu, claim, "", nil)
 	if errors.Is(err, ErrUnavailable) {
 		return c.forget(ctx, err, gpu, claim)
 	}
@@ -138,12 +174,12 @@ func (c *Client) List(ctx context.Context) ([]GPU, error) {
 	return gpus, err
 }
 
-func (c *Client) ofClaim(ctx context.Context, method, gpu string, claim types.UID, result any) error {
+func (c *Client) ofClaim(ctx context.Context, method, gpu string, claim types.UID, query string, result any) error {
 	if err := checkNames(gpu, claim); err != nil {
 		return err
 	}
 	path := strings.NewReplacer("{gpu}", gpu, "{claim}", string(claim)).Replace(claimPath)
-	return c.call(ctx, method, path, result)
+	return c.call(ctx, method, path+query, result)
 }
 
 // call decodes the answer into result if it is not nil.
@@ -158,9 +194,9 @@ func (c *Client) call(ctx context.Context, method, path string, result any) erro
 	response, err := c.http.Do(request)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return unavailable("nothing is at its socket %s, apportion-mps is not deployed or has just ended", c.socket)
+		return unavailable("its socket %s: %w; apportion-mps is not deployed or has just ended", c.socket, fs.ErrNotExist)
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Errorf("nothing listens at the socket %s: apportion-mps is starting again; remove the socket if it is no longer deployed", c.socket)
+		return fmt.Errorf("nothing listens at the socket %s (%w): apportion-mps is starting again; remove the socket if it is no longer deployed", c.socket, syscall.ECONNREFUSED)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("apportion-mps does not answer at %s: %w; see its log, and restart its container if that lasts", c.socket, err)
 	case err != nil:

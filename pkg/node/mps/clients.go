@@ -32,8 +32,8 @@ func (p *process) mayHaveClients(ctx context.Context) bool {
 }
 
 // processes returns the process IDs with which the daemon answers a command, one on each line.
-func (p *process) processes(ctx context.Context, command string) ([]string, error) {
-	answer, err := p.tell(ctx, command)
+func (l launcher) processes(ctx context.Context, command string) ([]string, error) {
+	answer, err := l.tell(ctx, command)
 	var pids []string
 	for line := range strings.Lines(answer) {
 		line = strings.TrimSpace(line)

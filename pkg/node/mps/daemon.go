@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -45,6 +46,10 @@ type daemon struct {
 	pid      int
 	// singleUser is true if it served one user at a time when it was last ready.
 	singleUser bool
+	// limits are what its users need, applied what its process has. limiting, and not the
+	// supervisor's lock, guards applied.
+	limits, applied Limits
+	limiting        sync.Mutex
 	// changed is closed and replaced when the state is set.
 	changed chan struct{}
 	// wake has a value when an administrator may have asked for the driver, or given it back.
@@ -174,6 +179,9 @@ func (s *Supervisor) runOnce(ctx context.Context, d *daemon) error {
 	if err := l.folder().prepare(); err != nil {
 		return err
 	}
+	if err := l.folder().relabel(selinuxSwitch); err != nil {
+		klog.FromContext(ctx).Error(err, "Containers that SELinux confines may run without MPS", "gpu", d.gpu)
+	}
 	// Whoever asks for the driver waits until the daemon has ended.
 	if held := release.Hold(l.folder().path); held != nil {
 		defer held.Close()
@@ -188,6 +196,12 @@ func (s *Supervisor) runOnce(ctx context.Context, d *daemon) error {
 	}
 	if err != nil {
 		return err
+	}
+	d.limiting.Lock()
+	d.applied = Limits{}
+	d.limiting.Unlock()
+	if err := s.applyLimits(ctx, d); err != nil {
+		return errors.Join(err, p.kill())
 	}
 	klog.FromContext(ctx).Info("MPS daemon is ready", "gpu", d.gpu, "pid", p.cmd.Process.Pid, "multiUser", p.option != singleUser)
 	s.mu.Lock()

@@ -31,8 +31,8 @@
 //
 //   - A fault of one client ends all clients on the GPU.
 //   - The percentage and the memory limit of MPS ("pinned device memory") are in the
-//     container's environment, where a process can raise its own. Only a limit
-//     that is set through NVML holds against that.
+//     container's environment, where a process can raise its own, up to the daemon's
+//     [Limits]. Only a limit that is set through NVML holds against that.
 //   - Clients of a GPU share one /dev/shm: a client that runs as root, or as the same
 //     user, can read and change what another one puts there.
 //   - A process that reaches the control socket can send the daemon commands, such as

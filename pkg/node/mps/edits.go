@@ -26,6 +26,9 @@ const (
 // SocketName is the name of the supervisor's socket in its folder.
 const SocketName = "mps.sock"
 
+// ControlSocket exists while the daemon of a GPU runs; dir is the supervisor's folder.
+func ControlSocket(dir, gpu string) string { return filepath.Join(dir, gpu, pipeFolder, "control") }
+
 // Edits are what a container needs to be a client of the GPU's daemon: dir is the
 // supervisor's folder on the host, gpu the UUID with which the daemon was acquired,
 // percent the part of the GPU's threads that it may use (1 to 100; 0 for no limit) and
@@ -45,7 +48,7 @@ func Edits(dir, gpu string, percent int, pinned int64) specs.ContainerEdits {
 	if pinned > 0 {
 		// Device 0 is the only one that a client of this daemon has. An entry for a device that
 		// it cannot see would void all limits.
-		env = append(env, fmt.Sprintf("CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0=%dM", max(pinned>>20, 1)))
+		env = append(env, "CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0="+mebibytes(pinned))
 	}
 	return specs.ContainerEdits{
 		Env: env,

@@ -45,6 +45,23 @@ func (f folder) prepare() error {
 	return empty(f.sub(logFolder))
 }
 
+// selinuxSwitch exists where SELinux is on.
+const selinuxSwitch = "/sys/fs/selinux/enforce"
+
+// relabel lets containers that SELinux confines use the sockets and the shared memory, if the file
+// at switchPath exists. Files that are created later get the type of their directory.
+func (f folder) relabel(switchPath string) error {
+	if _, err := os.Stat(switchPath); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, name := range []string{pipeFolder, shmFolder} {
+		if err := unix.Lsetxattr(f.sub(name), "security.selinux", []byte("system_u:object_r:container_file_t:s0"), 0); err != nil {
+			return fmt.Errorf("set the SELinux label of %s: %w", f.sub(name), err)
+		}
+	}
+	return nil
+}
+
 // mountShm mounts the tmpfs, once: containers keep it from one daemon to the next.
 func (f folder) mountShm() error {
 	shm := f.sub(shmFolder)

@@ -155,7 +155,7 @@ func (p *process) answers(ctx context.Context, watch *fsnotify.Watcher) error {
 		// The socket exists a moment before the daemon listens on it, and listening causes no
 		// event.
 		var again <-chan time.Time
-		if _, err := os.Stat(filepath.Join(p.folder().sub(pipeFolder), "control")); err == nil {
+		if _, err := os.Stat(ControlSocket(p.Dir, p.gpu)); err == nil {
 			if _, err := p.tell(ctx, "get_server_list"); err == nil {
 				return nil
 			}

@@ -34,8 +34,8 @@ type Service struct {
 }
 
 // The protocol: PUT and DELETE on a GPU's claim acquire and release it; GET on all GPUs lists them.
-// PUT answers with a Service, or with null from a supervisor that does not know it.
-// An error has a non-success status and a failure as its body.
+// PUT may have Limits as its query, and answers with a Service, or with null from a supervisor
+// that does not know it. An error has a non-success status and a failure as its body.
 const (
 	gpusPath  = "/v1/gpus"
 	claimPath = gpusPath + "/{gpu}/claims/{claim}"
@@ -97,7 +97,10 @@ func (s *Supervisor) serve(ctx context.Context, l *net.UnixListener) error {
 func (s *Supervisor) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT "+claimPath, func(w http.ResponseWriter, r *http.Request) {
-		err := s.Acquire(r.Context(), r.PathValue("gpu"), types.UID(r.PathValue("claim")))
+		limits, err := limitsOf(r.URL.Query())
+		if err == nil {
+			err = s.acquire(r.Context(), r.PathValue("gpu"), types.UID(r.PathValue("claim")), limits)
+		}
 		reply(w, r, s.service(r.PathValue("gpu")), err)
 	})
 	mux.HandleFunc("DELETE "+claimPath, func(w http.ResponseWriter, r *http.Request) {

@@ -162,7 +162,12 @@ func (s *Supervisor) resume(base context.Context, kept users) {
 	s.base = base
 	for gpu, claims := range kept {
 		if len(claims) > 0 {
+			limits, err := s.launcher(gpu).folder().keptLimits()
+			if err != nil {
+				klog.FromContext(base).Error(err, "An MPS daemon runs without limits of its own", "gpu", gpu)
+			}
 			d := s.begin(gpu)
+			d.limits = limits
 			for _, claim := range claims {
 				d.held[claim] = true
 			}
@@ -176,6 +181,10 @@ func (s *Supervisor) launcher(gpu string) launcher { return launcher{s.Options, 
 // claim is a user until Release, even across a restart. It may be called again. If it fails, the
 // claim is not a user unless it was one before.
 func (s *Supervisor) Acquire(ctx context.Context, gpu string, claim types.UID) error {
+	return s.acquire(ctx, gpu, claim, Limits{})
+}
+
+func (s *Supervisor) acquire(ctx context.Context, gpu string, claim types.UID, limits Limits) error {
 	if err := checkNames(gpu, claim); err != nil {
 		return err
 	}
@@ -187,11 +196,14 @@ func (s *Supervisor) Acquire(ctx context.Context, gpu string, claim types.UID) e
 	} else if err != nil {
 		return err
 	}
-	d, failures, err := s.join(ctx, gpu)
+	d, failures, err := s.join(ctx, gpu, limits)
 	if err != nil {
 		return err
 	}
-	return s.settle(d, claim, s.awaitReady(ctx, d, failures))
+	if err = s.awaitReady(ctx, d, failures); err == nil {
+		err = s.applyLimits(ctx, d)
+	}
+	return s.settle(d, claim, err)
 }
 
 // service says how the GPU's daemon serves its clients.
@@ -204,7 +216,7 @@ func (s *Supervisor) service(gpu string) Service {
 
 // join registers the caller as waiting for the GPU's daemon, which is started if there is none. If
 // the daemon is being stopped, join waits until it has ended.
-func (s *Supervisor) join(ctx context.Context, gpu string) (d *daemon, failures int, err error) {
+func (s *Supervisor) join(ctx context.Context, gpu string, limits Limits) (d *daemon, failures int, err error) {
 	for {
 		s.mu.Lock()
 		if s.base == nil || s.base.Err() != nil {
@@ -214,8 +226,10 @@ func (s *Supervisor) join(ctx context.Context, gpu string) (d *daemon, failures 
 		d := s.daemons[gpu]
 		if d == nil {
 			d = s.begin(gpu)
+			d.limits = limits
 		}
 		if d.state != StateStopping {
+			d.limits = d.limits.Max(limits)
 			d.waiting++
 			failures := d.failures
 			s.mu.Unlock()
