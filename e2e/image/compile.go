@@ -22,8 +22,9 @@ type goBuild struct {
 
 var (
 	// apportion-cdi-hook runs on the host, but opens the host's NVML and is therefore not static.
+	// apportion-mps-hook is, as it imports nothing with cgo.
 	ownPrograms = goBuild{what: "the driver's programs", packages: []string{
-		"./cmd/apportion-kubelet-plugin", "./cmd/apportion-cdi-hook", "./cmd/apportion-mps", "./cmd/apportion-exporter",
+		"./cmd/apportion-kubelet-plugin", "./cmd/apportion-cdi-hook", "./cmd/apportion-mps-hook", "./cmd/apportion-mps", "./cmd/apportion-exporter",
 		"./cmd/apportion-webhook", "./cmd/apportion-operator", "./cmd/apportion-provisioner", "./cmd/apportion",
 	}}
 	// toolkitHook is static: it runs on the host, whose C library may be another one or none.

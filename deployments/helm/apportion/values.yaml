@@ -75,8 +75,8 @@ mps:
   enabled: true
   # Let processes of different users use a GPU through MPS at the same time; their work is then done as root. It needs NVIDIA driver 555 or newer. Otherwise one user's processes wait until the other user's have ended.
   multiUser: true
-  # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers.
-  sharedMemory: 1Gi
+  # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers; empty for half of the node's memory.
+  sharedMemory: ""
   # Port of the mps container's /metrics and probes. 0 is the first port from 8082 that the plugin does not use.
   port: 0
   # Resources of the mps container. The MPS servers of all GPUs run in it.

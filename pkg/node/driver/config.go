@@ -44,8 +44,10 @@ type Config struct {
 	FindDriverRoot bool
 	// HookPath and LimitHookPath are the programs nvidia-cdi-hook and apportion-cdi-hook
 	// that are installed for the container runtime; empty to use the one that is already
-	// in its place.
+	// in its place. apportion-mps-hook is installed from the directory of the second.
 	HookPath, LimitHookPath string
+	// MPSDeployed says that apportion-mps runs on the node: claims wait for it while it is away.
+	MPSDeployed bool
 	// BootID identifies this boot of the machine.
 	BootID string
 	// Policy says which devices are offered, and how.

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +34,6 @@ import (
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/mig"
-	"apportion.dev/apportion/pkg/node/mps"
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/node/timeslice"
@@ -270,8 +268,9 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 	timeSlices.FindRoot = d.config.FindDriverRoot
 	d.preparer, err = prepare.New(prepare.Options{
 		Driver: d.config.DriverName, Pool: d.config.NodeName, Dir: d.config.Dir(), BootID: d.config.BootID,
-		Specs: specs, Partitions: mig.New(d.Library), Compute: mps.New(filepath.Join(d.config.MPSDir(), mps.SocketName)), TimeSlices: timeSlices,
-		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
+		Specs: specs, Partitions: mig.New(d.Library), Compute: d.config.mpsClient(), TimeSlices: timeSlices,
+		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, MPSHook: d.config.mpsHook,
+		Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
 		CheckFence: d.checkFence, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.recordsChanged, Observe: d.Metrics.observePhase,
 	})
 	if err != nil {

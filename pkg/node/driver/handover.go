@@ -98,7 +98,11 @@ func (d *Driver) whileServing(ctx context.Context, request any, info *grpc.Unary
 		return nil, status.Error(codes.Unavailable, "the driver is stopping; the kubelet asks again when it is back")
 	}
 	defer d.calls.RUnlock()
-	return handler(ctx, request)
+	response, err := handler(ctx, request)
+	if prepared, ok := response.(*drapb.NodePrepareResourcesResponse); ok && err == nil && isAboutClaims(request) {
+		err = addWholeClaimDevices(d.preparer, prepared)
+	}
+	return response, err
 }
 
 func (d *Driver) isActive() bool {

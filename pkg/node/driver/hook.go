@@ -14,8 +14,8 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/mpshook"
 	"apportion.dev/apportion/pkg/node/memlimit"
-	"apportion.dev/apportion/pkg/node/mps"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 
@@ -24,7 +24,11 @@ import (
 type hookProgram struct{ flag, from, to string }
 
 func (c Config) hooks() []hookProgram {
-	return []hookProgram{{"--cdi-hook-path", c.HookPath, c.HookOnHost()}, {"--limit-hook-path", c.LimitHookPath, c.LimitHookOnHost()}}
+	hooks := []hookProgram{{"--cdi-hook-path", c.HookPath, c.HookOnHost()}, {"--limit-hook-path", c.LimitHookPath, c.LimitHookOnHost()}}
+	if c.LimitHookPath == "" {
+		return hooks
+	}
+	return append(hooks, hookProgram{"the directory of --limit-hook-path", filepath.Join(filepath.Dir(c.LimitHookPath), mpshook.Program), c.mpsHookOnHost()})
 }
 
 func (h hookProgram) failed(err error) error {
@@ -83,9 +87,4 @@ func (c Config) memoryHook(args ...string) *specs.Hook {
 	return &specs.Hook{HookName: "createRuntime", Path: c.LimitHookOnHost(), Timeout: &seconds, Args: slices.Concat(
 		[]string{"apportion-cdi-hook"}, args, []string{"--driver-root", c.onHost(c.driverSearch().Root())},
 	)}
-}
-
-// mpsEdits are what a container needs to use the MPS daemon of the GPU.
-func (c Config) mpsEdits(gpu string, m prepare.MPS) specs.ContainerEdits {
-	return mps.Edits(c.MPSDir(), gpu, m.Percent, m.PinnedBytes)
 }

@@ -27,6 +27,9 @@ import (
 // takes the first that it knows, and KubeVirt 1.9 knows only v1alpha1.
 var metadataVersions = []schema.GroupVersion{metadatav1beta1.SchemeGroupVersion, metadatav1alpha1.SchemeGroupVersion}
 
+// metadataDir is where the helper library keeps the metadata files.
+func (c Config) metadataDir() string { return filepath.Join(c.Dir(), "dra-device-metadata") }
+
 // metadataSpec is the path of the CDI spec that mounts a request's metadata file (KEP-5304).
 func (c Config) metadataSpec(claim types.UID, request string) string {
 	return filepath.Join(c.CDIRoot, fmt.Sprintf("%s_metadata_%s_%s.json", c.DriverName, claim, request))
@@ -61,7 +64,7 @@ func (c Config) restoreMetadataSpec(claim prepare.ClaimRef, request string) erro
 	if spec, err := os.ReadFile(c.metadataSpec(claim.UID, request)); err == nil && json.Valid(spec) {
 		return nil
 	}
-	file := filepath.Join(c.Dir(), "dra-device-metadata", claim.Namespace+"_"+claim.Name, request, "metadata.json")
+	file := filepath.Join(c.metadataDir(), claim.Namespace+"_"+claim.Name, request, "metadata.json")
 	data, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,8 +13,8 @@ import (
 	"apportion.dev/apportion/pkg/node/mps"
 )
 
-// runMPS runs a supervisor of MPS with the chart's default, until the test ends.
-func (r *rig) runMPS() {
+// runMPS runs a supervisor of MPS with the chart's default, until the test ends or halt is called.
+func (r *rig) runMPS() (halt func()) {
 	supervisor, err := mps.NewSupervisor(mps.Options{Dir: r.config.MPSDir(), DriverRoot: r.machine.DriverRoot(), MultiUser: true})
 	if err != nil {
 		r.t.Fatal(err)
@@ -21,16 +22,18 @@ func (r *rig) runMPS() {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- supervisor.Run(ctx) }()
-	r.t.Cleanup(func() {
+	halt = sync.OnceFunc(func() {
 		stop()
 		if err := <-ended; err != nil {
 			r.t.Error(err)
 		}
 	})
+	r.t.Cleanup(halt)
 	r.eventually("the supervisor of MPS answers", func() bool {
 		_, err := mps.New(filepath.Join(r.config.MPSDir(), mps.SocketName)).List(ctx)
 		return err == nil
 	})
+	return halt
 }
 
 func TestAClaimSaysThatMPSServesOneUserAtATime(t *testing.T) {

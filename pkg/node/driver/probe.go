@@ -195,7 +195,7 @@ func (p *prober) probeGPUs(ctx context.Context, specs *cdi.Writer, gpus []invent
 func (p *prober) probeMPS(ctx context.Context) gpunode.Problem {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if _, err := mps.New(filepath.Join(p.config.MPSDir(), mps.SocketName)).List(ctx); err != nil && !errors.Is(err, mps.ErrUnavailable) {
+	if err := p.config.mpsClient().Ping(ctx); err != nil && !errors.Is(err, mps.ErrUnavailable) {
 		return gpunode.Problem{Reason: fleet.MPSNotAnswering, Message: err.Error()}
 	}
 	return gpunode.Problem{}

@@ -1,106 +1,147 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"tags.cncf.io/container-device-interface/specs-go"
 
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/mps"
 )
 
-// serviceAcquirer is a [Compute] that also says how a daemon serves its clients.
-type serviceAcquirer interface {
-	AcquireService(ctx context.Context, gpu string, claim types.UID) (mps.Service, error)
+// MPS's limits are environment variables, so a container has those of its last CDI device. The
+// devices of a request carry the sum of that request. A container that names no request gets one
+// more device after them, with the sum of the claim. [Options.MPSHook] refuses every other
+// combination.
+
+// limitsAcquirer is a [Compute] whose daemons have limits, and say how they serve their clients.
+type limitsAcquirer interface {
+	AcquireWithin(ctx context.Context, gpu string, claim types.UID, limits mps.Limits) (mps.Service, error)
 }
 
-var _ serviceAcquirer = (*mps.Client)(nil)
+var _ limitsAcquirer = (*mps.Client)(nil)
+
+// acquireCompute starts the MPS daemons that the devices want. had are the claim's prepared devices.
+func (p *Preparer) acquireCompute(ctx context.Context, uid types.UID, had, devices []Device) error {
+	// A prepared claim keeps its CDI devices, which name the daemon.
+	prepared := sameDevices(had, devices)
+	for i := range devices {
+		d := &devices[i]
+		if d.MPS == nil {
+			continue
+		}
+		err := p.acquireMPS(ctx, uid, d)
+		if errors.Is(err, mps.ErrUnavailable) && !d.isMPSReplica() && (!prepared || had[i].MPS == nil) {
+			err = d.withoutMPS(err)
+		}
+		if err != nil {
+			return fmt.Errorf("MPS for GPU %s: %w", d.GPU, err)
+		}
+	}
+	return nil
+}
+
+// isMPSReplica says whether the device's GPU has replicas that count on MPS to keep each other in bounds.
+func (d Device) isMPSReplica() bool {
+	return d.planned.target.Replicas > 0 && d.planned.target.Strategy == devicemodel.StrategyMPS
+}
 
 // acquireMPS makes a claim a user of the daemon of a device with MPS, and notes what it gets.
 func (p *Preparer) acquireMPS(ctx context.Context, uid types.UID, d *Device) error {
-	compute, ok := p.Compute.(serviceAcquirer)
+	compute, ok := p.Compute.(limitsAcquirer)
 	if !ok {
 		return p.Compute.Acquire(ctx, d.GPU, uid)
 	}
-	service, err := compute.AcquireService(ctx, d.GPU, uid)
+	var limits mps.Limits
+	if d.isMPSReplica() {
+		limits = mps.Limits{Percent: d.planned.mostMPS.Percent, PinnedBytes: d.planned.mostMPS.PinnedBytes}
+	}
+	service, err := compute.AcquireWithin(ctx, d.GPU, uid, limits)
 	d.MPS.SingleUser = service.SingleUser
 	return err
 }
 
-// plus is what a container with both parts may use. A part without a limit has 0.
-func (m MPS) plus(other MPS) MPS {
-	sum := MPS{}
-	if m.Percent > 0 && other.Percent > 0 {
-		sum.Percent = min(m.Percent+other.Percent, 100)
-	}
-	if m.PinnedBytes > 0 && other.PinnedBytes > 0 {
-		sum.PinnedBytes = m.PinnedBytes + other.PinnedBytes
-	}
-	return sum
-}
-
-// mpsOf is what a container with the given request may use, or with all requests if request is
-// empty. It is nil for a container without MPS.
-func (r *Record) mpsOf(request string) *MPS {
-	var sum *MPS
-	for _, d := range r.Devices {
-		if d.MPS == nil || request != "" && d.Request != request {
+// sumMPS is what a container with these devices of one GPU may use. It has a limit only if one of
+// the devices has, as it must override that; all of the GPU then stands for none.
+func sumMPS(devices []Device) MPS {
+	var sum, limited MPS
+	for _, d := range devices {
+		own := MPS{}
+		if d.MPS != nil {
+			own = *d.MPS
+		}
+		limited.Percent, limited.PinnedBytes = limited.Percent+own.Percent, limited.PinnedBytes+own.PinnedBytes
+		switch {
+		case d.AdminAccess:
 			continue
+		case own.PinnedBytes > 0:
+		case d.MemoryLimit != nil || d.NotLimited != "":
+			own.PinnedBytes = d.ShareBytes()
+		default:
+			own.PinnedBytes = mps.AllMemory
 		}
-		both := *d.MPS
-		if sum != nil {
-			both = sum.plus(both)
-		}
-		sum = &both
+		sum.Percent, sum.PinnedBytes = sum.Percent+cmp.Or(own.Percent, 100), sum.PinnedBytes+own.PinnedBytes
 	}
-	return sum
+	if limited.Percent > 0 {
+		limited.Percent = min(sum.Percent, 100)
+	}
+	if limited.PinnedBytes > 0 {
+		limited.PinnedBytes = min(sum.PinnedBytes, mps.AllMemory)
+	}
+	return limited
 }
 
-// The CDI devices that carry only MPS settings: for the first request with MPS, for the last one,
-// and for all requests together.
-const (
-	mpsFirst = "mps-first"
-	mpsLast  = "mps-last"
-	mpsAll   = "mps-all"
-)
-
-// mpsDevices are the indices of the first and the last device with MPS. several is false unless
-// they belong to different requests on one GPU. Requests with MPS on several GPUs are each for a
-// container of its own.
-func (r *Record) mpsDevices() (first, last int, several bool) {
-	hasMPS := func(d Device) bool { return d.MPS != nil }
-	first = slices.IndexFunc(r.Devices, hasMPS)
-	for i, d := range r.Devices {
-		if !hasMPS(d) {
-			continue
-		}
-		if d.GPU != r.Devices[first].GPU {
-			return first, i, false
-		}
-		last = i
+// mpsEdits are for a container with these devices, of which one or more have MPS on the GPU.
+func (p *Preparer) mpsEdits(r *Record, gpu string, devices []Device) specs.ContainerEdits {
+	edits := p.MPSEdits(gpu, sumMPS(devices))
+	if r.MPSByRequest && p.MPSHook != nil {
+		edits.Hooks = append(edits.Hooks, p.MPSHook(gpu, countRequests(devices)))
 	}
-	return first, last, first >= 0 && r.Devices[first].Request != r.Devices[last].Request
+	return edits
 }
 
-// CDIDevices returns, in order, the CDI devices for containers that use the request of the record's
-// device at index.
-//
-// The MPS settings are environment variables, so the last device wins. A container that names no
-// request gets the devices of all requests, and should get the sum of their parts. The kubelet only
-// concatenates the lists, but containerd skips a device that it has already seen. So the first
-// request lists mpsLast, then mpsFirst, and the last request lists mpsAll, then mpsLast: mpsAll then
-// comes last for a container with both requests, and a request's own settings for a container with
-// only that request. CRI-O skips nothing, so there a container with both gets the last request's part.
-func (p *Preparer) CDIDevices(r *Record, index int) []string {
-	devices := []string{r.Devices[index].CDIDevice}
-	name := func(device string) string { return p.Specs.QualifiedName(cdi.DeviceName(r.Claim.UID, device, nil)) }
-	first, last, several := r.mpsDevices()
-	switch {
-	case several && index == first:
-		return append(devices, name(mpsLast), name(mpsFirst))
-	case several && index == last:
-		return append(devices, name(mpsAll), name(mpsLast))
+func countRequests(devices []Device) int {
+	requests := map[string]bool{}
+	for _, d := range devices {
+		requests[resourceclaim.BaseRequestRef(d.Request)] = true
 	}
-	return devices
+	return len(requests)
+}
+
+// ofRequest returns the record's devices of one request.
+func (r *Record) ofRequest(request string) []Device {
+	return slices.DeleteFunc(slices.Clone(r.Devices), func(d Device) bool { return d.Request != request })
+}
+
+// mpsAll is the CDI device with the sum of a claim.
+const mpsAll = "mps-all"
+
+// needsSum says whether a container with all of the claim needs mpsAll. With several GPUs, only a
+// claim for extended resources has MPS, and no container has all of that.
+func (r *Record) needsSum() bool {
+	return r.MPSByRequest && countRequests(r.Devices) > 1 && len(gpus(r.Devices)) == 1
+}
+
+// WholeClaimDevice returns the CDI device that a container which names no request must get after all
+// others, and no other container; empty if there is none.
+func (p *Preparer) WholeClaimDevice(r *Record) string {
+	if !r.needsSum() {
+		return ""
+	}
+	return p.Specs.QualifiedName(cdi.DeviceName(r.Claim.UID, mpsAll, nil))
+}
+
+// mpsSpecDevices are the CDI devices that carry only MPS's settings.
+func (p *Preparer) mpsSpecDevices(r *Record) []cdi.Device {
+	if !r.needsSum() {
+		return p.orderedSpecDevices(r)
+	}
+	return []cdi.Device{{Name: cdi.DeviceName(r.Claim.UID, mpsAll, nil), Edits: p.mpsEdits(r, r.Devices[0].GPU, r.Devices)}}
 }

@@ -89,26 +89,12 @@ func whyNVMLCannotLimit(d *Device) string {
 
 // pinMemory lets MPS keep each process to its share's memory where NVML does not, and to that of a
 // replica in any case, as NVIDIA's device plugin does. A limit in the config can only lower that.
-// The devices are those that one container may have together.
-func pinMemory(devices []*Device) {
-	// Such a container may also use the memory of its shares without MPS, which sets no limit for them.
-	var withoutMPS int64
-	for _, d := range devices {
-		switch {
-		case d.AdminAccess:
-		case d.MemoryLimit == nil && d.NotLimited == "":
-			return
-		case d.MPS == nil:
-			withoutMPS += d.ShareBytes()
-		}
+func pinMemory(d *Device) {
+	if wanted := d.NotLimited != "" || d.MemoryLimit != nil && d.isMPSReplica(); d.MPS == nil || !wanted {
+		return
 	}
-	for _, d := range devices {
-		if d.MPS == nil || d.MemoryLimit != nil && d.planned.target.Strategy != devicemodel.StrategyMPS {
-			continue
-		}
-		if most := d.ShareBytes() + withoutMPS; d.MPS.PinnedBytes == 0 || d.MPS.PinnedBytes > most {
-			d.MPS.PinnedBytes = most
-		}
+	if most := d.ShareBytes(); d.MPS.PinnedBytes == 0 || d.MPS.PinnedBytes > most {
+		d.MPS.PinnedBytes = most
 	}
 }
 

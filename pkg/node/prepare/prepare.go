@@ -86,6 +86,8 @@ type Options struct {
 	ClearLimitHook func(gpu string) *specs.Hook
 	// MPSEdits are what a container needs to use the GPU's MPS daemon.
 	MPSEdits func(gpu string, m MPS) specs.ContainerEdits
+	// MPSHook refuses a container with more requests than its MPS limits are for; nil for none.
+	MPSHook func(gpu string, requests int) *specs.Hook
 
 	// Resolve returns the device of that name; false if this node has none.
 	Resolve func(device string) (devicemodel.Device, bool)
@@ -203,7 +205,7 @@ func (p *Preparer) prepareClaim(ctx context.Context, ref ClaimRef, devices []Dev
 // devices, if any, which may be the same or different.
 func (p *Preparer) acquireAndPrepare(ctx context.Context, ref ClaimRef, had, devices []Device) (*Record, error) {
 	// A daemon is slow to start, but blocks no other claim: the GPUs are not held yet.
-	if err := p.acquireCompute(ctx, ref.UID, devices); err != nil {
+	if err := p.acquireCompute(ctx, ref.UID, had, devices); err != nil {
 		return nil, err
 	}
 	started := time.Now()
@@ -263,7 +265,7 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 func (p *Preparer) reserve(ctx context.Context, ref ClaimRef, devices []Device) (*Record, error) {
 	record := &Record{
 		Version: recordVersion, Claim: ref, State: Preparing, Since: time.Now().UTC(), Devices: devices,
-		BootID: p.BootID, DriverVersion: p.DriverVersion(),
+		BootID: p.BootID, DriverVersion: p.DriverVersion(), MPSByRequest: slices.ContainsFunc(devices, Device.hasMPS),
 	}
 	if err := p.renderEarly(ctx, record); err != nil {
 		return nil, err

@@ -48,6 +48,8 @@ type Record struct {
 	// different boot or version is prepared again.
 	BootID        string `json:"bootID,omitempty"`
 	DriverVersion string `json:"driverVersion,omitempty"`
+	// MPSByRequest is true for a claim with MPS whose CDI devices do not depend on their order.
+	MPSByRequest bool `json:"mpsByRequest,omitempty"`
 
 	// spec holds the CDI spec from when it is known until it is written.
 	spec []byte
@@ -120,6 +122,8 @@ type planned struct {
 	// mpsRequired says whether the claim cannot do without MPS, tolerant whether it
 	// tolerates the state of the device's health.
 	mpsRequired, tolerant bool
+	// mostMPS is what a container with this device and all that it can have beside it may use.
+	mostMPS MPS
 	// wrongAmounts says why a share of these amounts cannot be given.
 	wrongAmounts error
 }
@@ -177,6 +181,8 @@ func (d Device) WatchedBytes() int64 {
 	}
 	return d.ShareBytes()
 }
+
+func (d Device) hasMPS() bool { return d.MPS != nil }
 
 // onDemand says whether the device is a partition that the claim makes.
 func (d Device) onDemand() bool {

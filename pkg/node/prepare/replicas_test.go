@@ -13,6 +13,7 @@ import (
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/mps"
 )
 
 // withReplicas gives both GPUs of a node that many replicas, or none. Its specs also show pinned
@@ -211,32 +212,41 @@ func TestEachContainerOfAPodGetsItsOwnMPSReplica(t *testing.T) {
 	}
 }
 
-func TestAPinnedLimitIsNeverBelowWhatAContainerHas(t *testing.T) {
-	for name, test := range map[string]struct{ second, class, first, both string }{
-		"both with MPS":   {second: "memory=12Gi computePercent=20", first: "GPU-a/10%/4Gi", both: "GPU-a/30%/16Gi"},
-		"one without MPS": {second: "memory=12Gi", first: "GPU-a/10%/16Gi", both: "GPU-a/10%/16Gi"},
-		"one without a limit": {
-			second: "memory=12Gi computePercent=20", class: `"memory":{"enforcement":"None"}`, first: "GPU-a/10%/0Gi", both: "GPU-a/30%/0Gi",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := withReplicas(newNode(t, t.TempDir()), 0, "", false)
-			c := claim("1", taking("first", "gpu-a", "memory=4Gi computePercent=10"), taking("second", "gpu-a", test.second))
-			if test.class != "" {
-				configured(c, config(fromClass, "GPUConfig", test.class, "second"))
-			}
-			record, err := n.Prepare(t.Context(), c)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if first, both := n.mpsIn(record, "first"), n.mpsIn(record, "first", "second"); first != test.first || both != test.both {
-				t.Errorf("containers have %q and %q, want %q and %q", first, both, test.first, test.both)
-			}
-			if got, want := record.Devices[0].LimitedByMPS(), test.first == "GPU-a/10%/4Gi"; got != want {
-				t.Errorf("limited by MPS is %t, want %t", got, want)
-			}
-		})
+// The kubelet keeps the names of a claim's CDI devices across an update of the plugin.
+func TestAClaimOfAnEarlierReleaseKeepsItsCDIDevices(t *testing.T) {
+	n := withReplicas(newNode(t, t.TempDir()), 0, "", false)
+	prepared, err := n.Prepare(t.Context(), claim("1", taking("a", "gpu-a", "memory=4Gi computePercent=10"), taking("b", "gpu-a", "memory=12Gi computePercent=20")))
+	if err != nil {
+		t.Fatal(err)
 	}
+	earlier := *prepared
+	earlier.MPSByRequest = false
+	if err := n.writeSpec(t.Context(), &earlier); err != nil {
+		t.Fatal(err)
+	}
+	got := []string{n.mpsIn(&earlier, "a"), n.mpsIn(&earlier, "b"), n.mpsIn(&earlier, "a", "b"), n.WholeClaimDevice(&earlier)}
+	if want := []string{"GPU-a/10%/4Gi", "GPU-a/20%/12Gi", "GPU-a/30%/16Gi", ""}; !slices.Equal(got, want) {
+		t.Errorf("containers have %q, want %q", got, want)
+	}
+}
+
+func TestWhoDoesNotStartWithoutMPS(t *testing.T) {
+	unavailable := fmt.Errorf("no daemon: %w", mps.ErrUnavailable)
+	t.Run("a replica", func(t *testing.T) {
+		n := withReplicas(newNode(t, t.TempDir()), 4, devicemodel.StrategyMPS, false)
+		n.mps.failure = unavailable
+		_, err := n.Prepare(t.Context(), claim("1", taking("gpu", "gpu-a", mpsReplica)))
+		wantError(t, err, "MPS for GPU GPU-a", "no daemon")
+	})
+	t.Run("a pod that had it before a reboot", func(t *testing.T) {
+		dir := t.TempDir()
+		n, c := newNode(t, dir), claim("1", withCompute(share("gpu-a", "s", "10Gi"), "50"))
+		n.mustPrepare(t, c)
+		n.start(t, dir, "boot-2")
+		n.mps.failure = unavailable
+		_, err := n.Prepare(t.Context(), c)
+		wantError(t, err, "MPS for GPU GPU-a", "no daemon")
+	})
 }
 
 func TestAWholeGPUStaysExclusiveWhenReplicasChange(t *testing.T) {

@@ -76,7 +76,14 @@ func planMPS(claim *resourceapi.ResourceClaim, devices []Device) error {
 		if err := oneMPS(together); err != nil {
 			return err
 		}
-		pinMemory(together)
+		var all []Device
+		for _, d := range together {
+			pinMemory(d)
+			all = append(all, *d)
+		}
+		for _, d := range together {
+			d.planned.mostMPS = sumMPS(all)
+		}
 	}
 	return nil
 }
@@ -123,24 +130,6 @@ func (d *Device) withoutMPS(reason error) error {
 		return fmt.Errorf("request %s requires MPS, which device %s cannot have: %w; to run without, set sharing.mps.enforcement to Preferred where Required is set, in the claim or in its DeviceClass", d.Request, d.Device, reason)
 	}
 	d.MPS, d.NoMPS = nil, reason.Error()
-	return nil
-}
-
-// acquireCompute starts the MPS daemons that the devices want.
-func (p *Preparer) acquireCompute(ctx context.Context, uid types.UID, devices []Device) error {
-	for i := range devices {
-		d := &devices[i]
-		if d.MPS == nil {
-			continue
-		}
-		err := p.acquireMPS(ctx, uid, d)
-		if errors.Is(err, mps.ErrUnavailable) {
-			err = d.withoutMPS(err)
-		}
-		if err != nil {
-			return fmt.Errorf("MPS for GPU %s: %w", d.GPU, err)
-		}
-	}
 	return nil
 }
 

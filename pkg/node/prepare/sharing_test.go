@@ -163,56 +163,6 @@ func TestMPSOfShares(t *testing.T) {
 	}
 }
 
-// Two shares of 25 percent in one container gave it 25.
-func TestSharesOfComputeInOneContainerAddUp(t *testing.T) {
-	n := newNode(t, t.TempDir())
-	part := func(request, id, percent string) resourceapi.DeviceRequestAllocationResult {
-		r := withCompute(share("gpu-a", id, "5Gi"), percent)
-		r.Request = request
-		return r
-	}
-	record, err := n.Prepare(t.Context(), claim("1", part("a", "a1", "5"), part("a", "a2", "6"), part("b", "b1", "20"), part("c/small", "c1", "30")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	// What the kubelet and the container runtime do.
-	container := func(requests string, claims ...*Record) (percent string) {
-		seen := map[string]bool{}
-		for _, record := range claims {
-			of := map[string]string{}
-			for _, device := range n.specs.of(record.Claim.UID) {
-				name, edits, _ := strings.Cut(device, "=")
-				_, of["gpu.apportion.dev/claim="+name], _ = strings.Cut(edits, "PERCENT=")
-			}
-			for i, device := range record.Devices {
-				for _, id := range n.CDIDevices(record, i) {
-					if slices.Contains(strings.Fields(requests), device.Request) && !seen[id] {
-						percent, seen[id] = of[id], true
-					}
-				}
-			}
-		}
-		return percent
-	}
-	for _, test := range []struct{ requests, want string }{{"a", "11"}, {"b", "20"}, {"c/small", "30"}, {"a b c/small", "61"}} {
-		if got := container(test.requests, record); got != test.want {
-			t.Errorf("a container with %s has %q percent, want %s", test.requests, got, test.want)
-		}
-	}
-	// The container of a claim with one request needs no other devices.
-	other, err := n.Prepare(t.Context(), claim("2", part("gpu", "s1", "10"), part("gpu", "s2", "10")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ids := n.CDIDevices(other, 1); len(ids) != 1 || len(n.specs.of("2")) != 2 || !strings.HasSuffix(n.specs.of("2")[1], "PERCENT=20") {
-		t.Errorf("CDI devices are %q, spec is %q", ids, n.specs.of("2"))
-	}
-	// Claims are prepared one by one, and the kubelet names those of a container in any order.
-	if got := container("a b c/small gpu", record, other); got != "20" {
-		t.Errorf("a container with both claims has %q percent, want those of the last one", got)
-	}
-}
-
 func TestWithoutMPS(t *testing.T) {
 	n := newNode(t, t.TempDir())
 	n.mps.failure = fmt.Errorf("no daemon: %w", mps.ErrUnavailable)

@@ -184,19 +184,14 @@ func (p *Preparer) specDevices(r *Record) []cdi.Device {
 			out = append(out, cdi.Device{Name: name, GPU: d.visible(), Edits: p.edits(r, d), Host: r.hostDevicesInSpec(d)})
 		}
 	}
-	if first, last, several := r.mpsDevices(); several {
-		for _, part := range []struct{ name, request string }{{mpsFirst, r.Devices[first].Request}, {mpsLast, r.Devices[last].Request}, {mpsAll, ""}} {
-			out = append(out, cdi.Device{Name: cdi.DeviceName(r.Claim.UID, part.name, nil), Edits: p.MPSEdits(r.Devices[first].GPU, *r.mpsOf(part.request))})
-		}
-	}
-	return out
+	return append(out, p.mpsSpecDevices(r)...)
 }
 
 // edits keep a share within its limits.
 func (p *Preparer) edits(r *Record, d Device) specs.ContainerEdits {
 	var edits specs.ContainerEdits
 	if d.MPS != nil {
-		edits = p.MPSEdits(d.GPU, *r.mpsOf(d.Request))
+		edits = p.mpsEdits(r, d.GPU, r.ofRequest(d.Request))
 	}
 	if d.MemoryLimit != nil {
 		edits.Hooks = append(edits.Hooks, p.LimitHook(d.GPU, *d.MemoryLimit))

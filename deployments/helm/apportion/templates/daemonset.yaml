@@ -119,6 +119,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            {{- if .Values.mps.enabled }}
+            - name: MPS_DEPLOYED
+              value: "true"
+            {{- end }}
             {{- with include "apportion.policyEnv" . | trim }}
             {{- . | nindent 12 }}
             {{- end }}
@@ -212,7 +216,9 @@ spec:
             - --driver-name={{ .Values.driverName }}
             - --kubelet-plugins-directory-path={{ dir $data }}
             {{- include "apportion.driverRootArgs" . | nindent 12 }}
-            - --shared-memory={{ .Values.mps.sharedMemory }}
+            {{- with .Values.mps.sharedMemory }}
+            - --shared-memory={{ . }}
+            {{- end }}
             - --multi-user={{ .Values.mps.multiUser }}
             - --http-address=:{{ $mpsPort }}
             - --logging-format={{ .Values.logging.format }}
