@@ -140,7 +140,18 @@ func (v gpuView) GetBAR1MemoryInfo() nvml.BAR1Memory {
 
 func (v gpuView) GetMemoryBusWidth() uint32 { return v.product.Memory.BusWidthBits }
 
-func (v gpuView) GetComputeMode() nvml.ComputeMode { return nvml.COMPUTEMODE_DEFAULT }
+func (v gpuView) GetComputeMode() nvml.ComputeMode { return v.ComputeMode }
+
+// SetComputeMode refuses EXCLUSIVE_THREAD, which nvml.h marks as removed.
+func (d device) SetComputeMode(mode nvml.ComputeMode) nvml.Return {
+	if mode < nvml.COMPUTEMODE_DEFAULT || mode >= nvml.COMPUTEMODE_COUNT || mode == nvml.COMPUTEMODE_EXCLUSIVE_THREAD {
+		return nvml.ERROR_INVALID_ARGUMENT
+	}
+	return d.change("SetComputeMode", func(v gpuView) nvml.Return {
+		v.ComputeMode = mode
+		return nvml.SUCCESS
+	})
+}
 
 func (v gpuView) GetPersistenceMode() nvml.EnableState { return nvml.FEATURE_ENABLED }
 

@@ -248,6 +248,10 @@ func (d device) createGPUInstance(call string, info *nvml.GpuInstanceProfileInfo
 		if v.guest() {
 			return nvml.ERROR_NOT_SUPPORTED
 		}
+		// The open kernel modules check this for the first instance (580, kmigmgr_ga100.c).
+		if v.MIGEnabled && len(v.Instances) == 0 && v.busy() {
+			return nvml.ERROR_IN_USE
+		}
 		id, ret = v.addInstance(p, place)
 		return ret
 	})

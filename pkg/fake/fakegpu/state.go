@@ -75,6 +75,8 @@ type gpu struct {
 	Failures map[string]string `json:"failures,omitempty"`
 	// Condition is what the driver says about the GPU's health.
 	Condition Condition `json:"condition,omitzero"`
+	// ComputeMode says how many processes may have a context.
+	ComputeMode nvml.ComputeMode `json:"computeMode,omitempty"`
 	// MIGEnabled is the current mode, MIGPending the mode after the next reset.
 	MIGEnabled bool                `json:"migEnabled,omitempty"`
 	MIGPending bool                `json:"migPending,omitempty"`

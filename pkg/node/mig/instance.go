@@ -102,6 +102,10 @@ func (g *gpu) create(profile inventory.NamedMIGProfile, start int, done *undo) (
 
 // whyNot explains why a GPU instance could not be made.
 func (g *gpu) whyNot(place nvml.GpuInstancePlacement, ret nvml.Return) error {
+	if ret == nvml.ERROR_IN_USE {
+		// The kernel refuses a GPU's first instance while channels or memory of its last user remain.
+		return fmt.Errorf("create the GPU instance: %w", inUse("GPU", inventory.Users(g.lib, g.device)))
+	}
 	err := fmt.Errorf("create the GPU instance: %w", inventory.Advise(ret))
 	if ret != nvml.ERROR_INSUFFICIENT_RESOURCES {
 		return err

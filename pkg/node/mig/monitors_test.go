@@ -90,3 +90,17 @@ func TestTheAdviceForAmpereReleasesTheDriverFirst(t *testing.T) {
 	must(t, m.SetMIGMode(uuid, true))
 	wantError(t, manager.EnsureWhole(t.Context(), uuid), "apportion device release "+uuid+", then nvidia-smi -i "+uuid+" -mig 0", "release --back")
 }
+
+// The kernel checks for users when a GPU gets its first instance, and the error was a bare code.
+func TestWhoKeepsAGPUFromItsFirstInstanceIsNamed(t *testing.T) {
+	m, uuids := newMachine(t, "h100-sxm5-80gb")
+	lib := m.NVML()
+	succeeded(t, lib.Init())
+	device, ret := lib.DeviceGetHandleByUUID(uuids[0])
+	succeeded(t, ret)
+	_, ret = device.SetMigMode(nvml.DEVICE_MIG_ENABLE)
+	succeeded(t, ret)
+	must(t, m.SetLoad(uuids[0], fakegpu.Load{Processes: []fakegpu.Process{{PID: 4711, Name: "trainer"}}}))
+	_, err := New(lib).Ensure(t.Context(), inventory.Partition{GPU: uuids[0], Profile: "1g.10gb"})
+	wantError(t, err, "create the GPU instance", "stop what uses the GPU", "4711")
+}
