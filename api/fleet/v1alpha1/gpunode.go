@@ -17,7 +17,7 @@ import (
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
-// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=2"
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=3"
 // +kubebuilder:printcolumn:name=GPUs,type=integer,JSONPath=.status.gpus
 // +kubebuilder:printcolumn:name=Product,type=string,JSONPath=.status.product
 // +kubebuilder:printcolumn:name=Driver,type=string,JSONPath=.status.driverVersion
@@ -86,6 +86,9 @@ type GPUNodeStatus struct {
 	// True while a device plugin or NVIDIA's DRA driver is on the node and claims hold GPUs,
 	// which may then be handed out twice.
 	FencedWithClaims bool `json:"fencedWithClaims,omitempty"`
+	// True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Their work
+	// would end with the daemon, so the operator does not move the node.
+	HasMPSClients bool `json:"hasMPSClients,omitempty"`
 	// The pods ("namespace/name") that hold GPUs without a claim, and those with
 	// claims if listsClaims is true. A holder whose pod is not known is named in other words.
 	// +listType=atomic
@@ -104,6 +107,11 @@ type GPUNodeStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	Overruns []Overrun `json:"overruns,omitempty"`
+	// The pods that have been unable to start for five minutes, and need another device. The operator
+	// evicts those that a controller replaces.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	StuckPods []PodReference `json:"stuckPods,omitempty"`
 }
 
 // PodReference identifies a pod.

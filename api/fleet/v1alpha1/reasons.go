@@ -30,6 +30,7 @@ const (
 	DiskNotWritable    Reason = "DiskNotWritable"
 	MPSNotAnswering    Reason = "MPSNotAnswering"
 	CDISpecFailed      Reason = "CDISpecFailed"
+	ComputeProhibited  Reason = "ComputeProhibited"
 	ExporterNotRunning Reason = "ExporterNotRunning"
 )
 
@@ -49,6 +50,7 @@ const (
 	NodesWaiting      Reason = "NodesWaiting"
 
 	FencedWithClaims    Reason = "FencedWithClaims"
+	MPSClientsRemain    Reason = "MPSClientsRemain"
 	OtherDRADriver      Reason = "OtherDRADriver"
 	UpgradeBlocked      Reason = "UpgradeBlocked"
 	DevicePluginEnabled Reason = "DevicePluginEnabled"
@@ -74,6 +76,7 @@ const (
 const (
 	OverrunEvicted    Reason = "OverrunEvicted"
 	OverrunNotEvicted Reason = "OverrunNotEvicted"
+	StuckPodEvicted   Reason = "StuckPodEvicted"
 )
 
 // Condition returns a condition with this reason and without a time. Its message is cut to 1,000

@@ -78,6 +78,12 @@ func findings(s fleet.GPUNodeStatus) []string {
 	if advice := cmp.Or(fencedAdvice[s.FencedBy], migrationAdvice[s.Migration]); advice != "" {
 		lines = append(lines, s.Migration+": "+advice)
 	}
+	if s.HasMPSClients {
+		lines = append(lines, "MPSClientsRemain: pods run under NVIDIA's MPS, and their work ends with its daemon; drain the node before you move it")
+	}
+	for _, pod := range s.StuckPods {
+		lines = append(lines, fmt.Sprintf("Stuck: pod %s/%s cannot start with its GPU; delete it so that it is scheduled again", pod.Namespace, pod.Name))
+	}
 	if len(s.Blockers) > 0 {
 		lines = append(lines, "Waits for: "+strings.Join(s.Blockers, ", "))
 	}

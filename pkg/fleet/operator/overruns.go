@@ -30,8 +30,8 @@ import (
 // evictAgain is the time until an eviction that a disruption budget refused is tried again.
 const evictAgain = 30 * time.Second
 
-// overrunEvictor evicts the pods that GPUNodes list as above their shares. It caches neither pods
-// nor claims: overruns are rare, and each costs two reads.
+// overrunEvictor evicts the pods that GPUNodes list as above their shares, or as stuck. It caches
+// neither pods nor claims: both are rare, and each costs at most two reads.
 type overrunEvictor struct {
 	driver     string
 	cache, api client.Reader
@@ -51,10 +51,10 @@ func addOverrunController(m manager.Manager, api client.Reader, evictions rest.I
 		return err
 	}
 	return c.Watch(source.Kind(m.GetCache(), &fleet.GPUNode{}, &handler.TypedEnqueueRequestForObject[*fleet.GPUNode]{},
-		predicate.NewTypedPredicateFuncs(func(n *fleet.GPUNode) bool { return len(n.Status.Overruns) > 0 })))
+		predicate.NewTypedPredicateFuncs(func(n *fleet.GPUNode) bool { return len(n.Status.Overruns)+len(n.Status.StuckPods) > 0 })))
 }
 
-// Reconcile acts on the overruns of one node.
+// Reconcile acts on the lists of one node.
 func (e *overrunEvictor) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	var node fleet.GPUNode
 	if err := e.cache.Get(ctx, request.NamespacedName, &node); err != nil {
@@ -65,13 +65,18 @@ func (e *overrunEvictor) Reconcile(ctx context.Context, request reconcile.Reques
 	}
 	var result reconcile.Result
 	var errs []error
-	for _, o := range node.Status.Overruns {
-		err := e.evictFor(ctx, node.Name, o)
+	note := func(pod fleet.PodReference, err error) {
 		if apierrors.IsTooManyRequests(err) {
 			result.RequeueAfter = evictAgain
 		} else if client.IgnoreNotFound(err) != nil {
-			errs = append(errs, fmt.Errorf("evict pod %s/%s: %w", o.Pod.Namespace, o.Pod.Name, err))
+			errs = append(errs, fmt.Errorf("evict pod %s/%s: %w", pod.Namespace, pod.Name, err))
 		}
+	}
+	for _, o := range node.Status.Overruns {
+		note(o.Pod, e.evictFor(ctx, node.Name, o))
+	}
+	for _, pod := range node.Status.StuckPods {
+		note(pod, e.evictStuck(ctx, node.Name, pod))
 	}
 	if len(errs) > 0 {
 		return reconcile.Result{}, errors.Join(errs...)

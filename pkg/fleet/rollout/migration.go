@@ -110,7 +110,10 @@ func (r *round) startMigration(n *Node) {
 	busy := n.pluginPaused() || n.gpuOperatorUpgrades() || n.note(fleet.AnnotationUpgrade).Step != ""
 	// A node without a device plugin serves nobody until it has the label.
 	turn := r.switching < max(m.MaxParallel, 1) || s.FencedBy == fleet.FencedByMissingLabel
-	if m.Pause || busy || !n.works() || !turn {
+	if s.HasMPSClients {
+		r.stuck(n, fleet.MPSClientsRemain, "has pods under NVIDIA's MPS, whose work would end with its daemon; drain the node to have it moved")
+	}
+	if m.Pause || busy || !n.works() || !turn || s.HasMPSClients {
 		r.WaitingToMove = append(r.WaitingToMove, n.Object.Name)
 		return
 	}
@@ -222,8 +225,8 @@ func (r *round) switchOver(n *Node, at note) {
 		if n.Status.FencedBy == fleet.FencedByDRADriver {
 			waits = "waits for NVIDIA's DRA driver to leave"
 		} else if off := m.OffLabel(); r.overdue(at, pluginPatience) {
-			r.stuck(n, fleet.DevicePluginStuck, "still has the device plugin; give its DaemonSet the node affinity "+off.Key+" NotIn "+off.Value+
-				", or set migration.devicePluginOffLabel to a label that it honors")
+			r.stuck(n, fleet.DevicePluginStuck, "still has the device plugin or its MPS daemon; give each DaemonSet the node affinity "+off.Key+" NotIn "+off.Value+
+				", or set migration.devicePluginOffLabel to a label that they honor")
 		}
 	}
 	r.switching++

@@ -131,3 +131,11 @@ func TestAPodThatIsNotPreparedYetKeepsTheDevicePluginAway(t *testing.T) {
 	w.step("")
 	w.is(w.a.Object.Labels[fleet.LabelDevicePlugin], "")
 }
+
+func TestANodeIsNotMovedFromUnderMPSPods(t *testing.T) {
+	w := replacing(t)
+	w.a.Status.HasMPSClients, w.spec.Migration.MaxParallel = true, 2
+	w.step("b MigrationStarted, MPSClientsRemain")
+	w.a.Status.HasMPSClients = false
+	w.step("a MigrationStarted")
+}

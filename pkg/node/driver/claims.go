@@ -35,10 +35,12 @@ func (d *Driver) prepareClaim(ctx context.Context, claim *resourceapi.ResourceCl
 	d.owners.Learn(claim)
 	started := time.Now()
 	var record *prepare.Record
-	err := d.knowsGPUs()
+	pods, _ := d.owners.Pods() // A pod's hostUsers never changes.
+	err := cmp.Or(d.knowsGPUs(), checkUsers(claim, pods))
 	if err == nil {
 		record, err = d.preparer.Prepare(klog.NewContext(ctx, logger), claim)
 	}
+	d.refusals.note(claim, err, d.now())
 	d.Metrics.observeOperation("prepare", started, err)
 	if err != nil {
 		logger.Error(err, "Claim could not be prepared")

@@ -75,6 +75,7 @@ type Driver struct {
 	events    *eventRecorder
 	statuses  workqueue.TypedRateLimitingInterface[types.UID]
 	owners    *ownershipnode.Owners
+	refusals  refusals
 	// watchdog is nil without owners.
 	watchdog *overrun.Watchdog
 	// fence is nil if it is off. fenceChanged has a value when the loop has yet to see its state.
@@ -117,7 +118,7 @@ func New(c Config, p Providers) *Driver {
 	d.watchdog = d.newWatchdog()
 	d.publisher = &publisher{config: c, client: p.Client, writes: &sliceWrites{}}
 	d.publisher.unpublished.Store(notYetPublished)
-	d.prober = &prober{config: c, seen: &d.seen, publisher: d.publisher, used: d.used, due: make(chan struct{}, 1), patience: firstProbe, answer: d.probeAnswered}
+	d.prober = &prober{config: c, seen: &d.seen, publisher: d.publisher, library: p.Library, used: d.used, due: make(chan struct{}, 1), patience: firstProbe, answer: d.probeAnswered}
 	d.seen.Store(newSeenView(d.state.View()))
 	return d
 }
@@ -271,7 +272,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 		Specs: specs, Partitions: mig.New(d.Library), Compute: d.config.mpsClient(), TimeSlices: timeSlices,
 		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, MPSHook: d.config.mpsHook,
 		Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
-		CheckFence: d.checkFence, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.recordsChanged, Observe: d.Metrics.observePhase,
+		CheckFence: d.checkFence, ClearLeftovers: d.clearLeftovers, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.recordsChanged, Observe: d.Metrics.observePhase,
 	})
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func (d *Driver) Status() fleet.GPUNodeStatus {
 		facts.FencedWithClaims = facts.Fence.Contested() && d.claimsHoldGPUs()
 	}
 	status := gpunode.Status(facts)
-	status.Overruns = d.overrunsToEvict()
+	status.Overruns, status.StuckPods = d.overrunsToEvict(), d.refusals.stuck(d.now())
 	return status
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 
@@ -21,6 +22,7 @@ import (
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
+	"apportion.dev/apportion/pkg/node/internal/computemode"
 	"apportion.dev/apportion/pkg/node/mps"
 )
 
@@ -48,6 +50,7 @@ type prober struct {
 	config    Config
 	seen      *atomic.Pointer[seenView]
 	publisher *publisher
+	library   nvml.Interface
 	// used returns the GPUs that claims have.
 	used func() map[string]bool
 	// result is that of the last probe, and due has a value when the next is due.
@@ -186,6 +189,9 @@ func (p *prober) probeGPUs(ctx context.Context, specs *cdi.Writer, gpus []invent
 		if err := specs.Probe(ctx, gpu.UUID); err != nil {
 			first = cmp.Or(first, gpunode.Problem{Reason: fleet.CDISpecFailed, Message: fmt.Sprintf("GPU %s: %v", gpu.UUID, err)})
 			reasons[gpu.UUID] = string(fleet.CDISpecFailed)
+		} else if _, err := computemode.Check(ctx, p.library, gpu.UUID, computemode.Alone); errors.Is(err, computemode.ErrProhibited) {
+			first = cmp.Or(first, gpunode.Problem{Reason: fleet.ComputeProhibited, Message: err.Error()})
+			reasons[gpu.UUID] = string(fleet.ComputeProhibited)
 		}
 	}
 	return first, reasons

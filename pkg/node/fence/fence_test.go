@@ -1,8 +1,11 @@
 package fence
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -119,5 +122,18 @@ func TestOnlyANodeWithoutADevicePluginIsFencedByTheMissingLabel(t *testing.T) {
 		if got := Step(test.before, test.seen, time.Unix(0, 0)); got.Phase != Fenced || got.By != test.want {
 			t.Errorf("%s: %+v, want it fenced by %q", name, got, test.want)
 		}
+	}
+}
+
+func TestNVIDIAsMPSDaemonKeepsTheFenceClosed(t *testing.T) {
+	daemon := &corev1.Pod{}
+	daemon.Name = "dp-nvidia-device-plugin-mps-control-daemon-x7k2p"
+	if seen := (Options{}).inCluster(Cluster{Pods: []*corev1.Pod{daemon}}); seen.Plugin != "" {
+		t.Errorf("a name alone closes the fence: %s", seen.Plugin)
+	}
+	daemon.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/run/nvidia/mps"}}}}
+	s := Step(State{Phase: Migrated}, Options{}.inCluster(Cluster{Pods: []*corev1.Pod{daemon}}), time.Now())
+	if s.Phase != Fenced || !strings.Contains(s.Reason, daemon.Name) {
+		t.Errorf("the fence is %+v", s)
 	}
 }

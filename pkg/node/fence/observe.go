@@ -78,6 +78,15 @@ func (o Options) isPluginPod(name string) bool {
 	return pluginPod.MatchString(name) || o.DevicePluginPod != "" && strings.Contains(name, o.DevicePluginPod)
 }
 
+// IsMPSDaemon says whether a pod is the MPS daemon of NVIDIA's device plugin. It keeps the GPUs in a
+// compute mode that admits only its own server. Any user can give a pod the name, but not a
+// directory of the host.
+func IsMPSDaemon(pod *corev1.Pod) bool {
+	// The API server cuts the prefix of a generated name to 58 characters.
+	return strings.Contains(pod.Name, "mps-control") && !ownership.HasEnded(pod) &&
+		slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.HostPath != nil })
+}
+
 // rival is the name of the DRA driver that hands out the same GPUs; empty if this one has that name.
 func (o Options) rival() string {
 	if o.DriverName == nvidiaDriver {
@@ -98,6 +107,9 @@ func (o Options) inCluster(c Cluster) Observation {
 		if registers && o.isPluginPod(pod.Name) && !ownership.HasEnded(pod) {
 			seen.found(fleet.FencedByDevicePlugin, fmt.Sprintf("the device plugin's pod %s/%s is on the node", pod.Namespace, pod.Name))
 		}
+	}
+	if i := slices.IndexFunc(c.Pods, IsMPSDaemon); i >= 0 {
+		seen.found(fleet.FencedByDevicePlugin, fmt.Sprintf("the pod %s/%s of NVIDIA's MPS daemon is on the node", c.Pods[i].Namespace, c.Pods[i].Name))
 	}
 	if c.Node == nil {
 		return seen

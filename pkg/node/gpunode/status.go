@@ -134,6 +134,7 @@ func (f Facts) migration(s *fleet.GPUNodeStatus) {
 	if f.Fence != nil {
 		s.Migration = cmp.Or(string(f.Fence.Phase), fleet.MigrationUnknown)
 		s.FencedBy, s.FencedWithClaims = f.Fence.By, f.FencedWithClaims
+		s.HasMPSClients = len(f.Fence.Holders) > 0 && slices.ContainsFunc(f.Pods, fence.IsMPSDaemon)
 		switch {
 		case f.Fence.Phase != fence.Fenced:
 		case object.Annotations[fleet.AnnotationFence] == "true":

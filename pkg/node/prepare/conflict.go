@@ -67,7 +67,7 @@ func conflict(others []*Record, uid types.UID, devices []Device) error {
 				}
 				continue
 			case whole && h.claim.UID == uid:
-				return fmt.Errorf("the claim was allocated device %s twice; delete the pod so that it is scheduled again", d.Device)
+				return Reschedule(fmt.Errorf("the claim was allocated device %s twice; delete the pod so that it is scheduled again", d.Device))
 			case whole, h.exclusiveOf(d, memory), d.exclusiveOf(h.Device, memory):
 				return fmt.Errorf("device %s is in use by claim %s (uid %s); it is free once that claim's last pod has ended", d.Device, h.claim, h.claim.UID)
 			}

@@ -321,3 +321,22 @@ func TestPartitionOfAClaimThatEndsIsNotTakenForDestroyed(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// After a migration no MIG Manager creates the layout again, and the first reboot left all pods stuck.
+func TestAnAdministratorsPartitionThatIsGoneIsCreatedOnDemand(t *testing.T) {
+	dir := t.TempDir()
+	n := newNode(t, dir)
+	target := devicemodel.Device{GPUUUID: "GPU-a", Partition: &inventory.Partition{GPU: "GPU-a", Profile: "1g.5gb"}, Size: 1, API: withMemory("5Gi"), MIGDevice: "MIG-old"}
+	n.targets["part"] = target
+	n.mustPrepare(t, claim("1", result("part")))
+	n.start(t, dir, "boot-2")
+	target.MIGDevice = ""
+	n.targets["part"] = target
+	n.mustPrepare(t, claim("1", result("part")))
+	if got := n.specs.of("1"); !slices.Equal(got, []string{"1-part=MIG-1"}) {
+		t.Errorf("the spec is %q", got)
+	}
+	if err := n.Unprepare(t.Context(), "1"); err != nil || len(n.mig.list()) > 0 {
+		t.Errorf("Unprepare: %v, and %q are left", err, n.mig.list())
+	}
+}

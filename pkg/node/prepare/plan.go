@@ -17,6 +17,15 @@ import (
 	"apportion.dev/apportion/pkg/node/mig"
 )
 
+// RescheduleError is a refusal from which the pod's way out is another device. Neither the kubelet nor
+// a controller replaces a pod that only fails to prepare.
+type RescheduleError struct{ error }
+
+func (e RescheduleError) Unwrap() error { return e.error }
+
+// Reschedule makes an error a [RescheduleError].
+func Reschedule(err error) error { return RescheduleError{err} }
+
 // plan reads from the claim's allocation which of this driver's devices it has. It changes
 // nothing, and skips results and configs of other drivers.
 func (p *Preparer) plan(claim *resourceapi.ResourceClaim) ([]Device, error) {
@@ -34,7 +43,7 @@ func (p *Preparer) plan(claim *resourceapi.ResourceClaim) ([]Device, error) {
 		}
 		target, ok := p.Resolve(result.Device)
 		if !ok {
-			return nil, fmt.Errorf("device %s is not on this node any more; was the GPU removed? Delete the pod so that it is scheduled again", result.Device)
+			return nil, Reschedule(fmt.Errorf("device %s is not on this node any more; was the GPU removed? Delete the pod so that it is scheduled again", result.Device))
 		}
 		d := p.device(claim.UID, result, target)
 		if err := p.applyConfig(&d, claim, result); err != nil {
@@ -107,7 +116,7 @@ func healthy(devices []Device) error {
 		switch {
 		case !target.Health.Unusable || d.AdminAccess || d.planned.tolerant:
 		case target.Health.Action != health.Fabric:
-			return fmt.Errorf("device %s (%s) cannot be used; delete the pod to get another one: %s", d.Device, d.GPU, target.Health)
+			return Reschedule(fmt.Errorf("device %s (%s) cannot be used; delete the pod to get another one: %s", d.Device, d.GPU, target.Health))
 		case !slices.ContainsFunc(target.API.Taints, ignoresFabric):
 			return fmt.Errorf("device %s (%s) cannot be used yet: %s", d.Device, d.GPU, target.Health)
 		}
@@ -132,23 +141,12 @@ func driverUsable(devices []Device) error {
 }
 
 // sameDevices says whether two lists mean the same allocation, of devices that are
-// still the same: an administrator may have made a partition again since.
+// still the same: an administrator's partition may have been made again since, or be gone, as after
+// a reboot. A device of its name is then one that the claim creates, and destroys.
 func sameDevices(before, now []Device) bool {
 	return slices.EqualFunc(before, now, func(x, y Device) bool {
-		madeAnew := x.given() && y.given() && x.MIG.UUID != y.MIG.UUID
+		madeAnew := x.given() && (!y.given() || x.MIG.UUID != y.MIG.UUID)
 		return ptr.Equal(x.ShareID, y.ShareID) && !madeAnew && x.Request == y.Request && x.Pool == y.Pool && x.Device == y.Device && x.GPU == y.GPU &&
 			x.AdminAccess == y.AdminAccess && maps.Equal(x.Consumed, y.Consumed)
 	})
-}
-
-// stillGiven fails if a partition that an administrator made is gone. A partition with that name
-// could be made on demand now, but according to the claim's record its partition is not the
-// driver's to destroy.
-func stillGiven(before, now []Device) error {
-	for i, d := range before {
-		if d.given() && !now[i].given() {
-			return fmt.Errorf("partition %s (%s), which an administrator created, no longer exists; delete the pod so that it is scheduled again", d.Device, d.MIG.UUID)
-		}
-	}
-	return nil
 }

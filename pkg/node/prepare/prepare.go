@@ -95,6 +95,9 @@ type Options struct {
 	DriverVersion func() string
 	// CheckFence returns why no claim may get the GPU with a UUID, as it is in other hands.
 	CheckFence func(ctx context.Context, gpu string) error
+	// ClearLeftovers undoes settings of a GPU that would break a claim which has it, or a share of
+	// it; nil for none.
+	ClearLeftovers func(ctx context.Context, gpu string, shared bool) error
 
 	// Damaged is called for a record that could not be read and was moved to path, and
 	// says whether it was restored from the claim's CDI spec.
@@ -232,12 +235,12 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 	if i := slices.IndexFunc(records, func(r *Record) bool { return r.Claim.UID == ref.UID }); i >= 0 {
 		before := records[i]
 		if before.State == Prepared && sameDevices(before.Devices, devices) {
-			if err := errors.Join(stillGiven(before.Devices, devices), driverUsable(devices), healthy(devices)); err != nil {
+			if err := errors.Join(driverUsable(devices), healthy(devices)); err != nil {
 				return nil, err
 			}
 			return p.repair(ctx, opPrepare, before, devices)
 		}
-		// An unfinished attempt, or one for an earlier allocation of the claim.
+		// An unfinished attempt, or one for an earlier allocation or partition of the claim.
 		if err := p.undo(ctx, opPrepare, before); err != nil {
 			return nil, err
 		}
@@ -248,7 +251,7 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 	// No toleration gets past this: any user can write one.
 	for _, d := range devices {
 		if err := p.CheckFence(ctx, d.GPU); err != nil && !d.AdminAccess {
-			return nil, err
+			return nil, Reschedule(err)
 		}
 	}
 	others := othersOf(records, ref.UID)

@@ -122,6 +122,8 @@ type planned struct {
 	// mpsRequired says whether the claim cannot do without MPS, tolerant whether it
 	// tolerates the state of the device's health.
 	mpsRequired, tolerant bool
+	// shared says whether other claims may have the device too.
+	shared bool
 	// mostMPS is what a container with this device and all that it can have beside it may use.
 	mostMPS MPS
 	// wrongAmounts says why a share of these amounts cannot be given.

@@ -28,6 +28,7 @@ func (p *Preparer) applyConfig(d *Device, claim *resourceapi.ResourceClaim, resu
 		return err
 	}
 	a := amountsOf(claim, result, d.planned.target)
+	d.planned.shared = d.ShareID != nil && !hasAllMemory(d, a) && !a.allReplicas()
 	// All of the memory by default: the claim was allocated before the device had replicas.
 	if !hasAllMemory(d, a) || a.names(devicemodel.CapacityMemory) {
 		d.Replicas = d.planned.target.Replicas

@@ -51,6 +51,11 @@ func (p *Preparer) steps(r *Record) []step {
 	for i := range r.Devices {
 		d := &r.Devices[i]
 		steps = append(steps, p.formSteps(d, unlessUsed)...)
+		if d.Placement == nil && !d.AdminAccess && p.ClearLeftovers != nil {
+			steps = append(steps, step{Name: "check the GPU's settings", Do: func(ctx context.Context) error {
+				return p.ClearLeftovers(ctx, d.GPU, d.planned.shared)
+			}})
+		}
 		reset := unlessUsed(
 			func(o Device) bool { return o.GPU == d.GPU && o.TimeSlice != "" },
 			func(ctx context.Context) error { return p.resetTimeSlice(ctx, *d) })

@@ -57,9 +57,10 @@ func NewNodePods(client kubernetes.Interface, node, file string) *NodePods {
 	})}
 }
 
-// pruneNodePod also keeps the host's folders, by which a device plugin's pod is known.
+// pruneNodePod also keeps the host's folders, by which a device plugin's pod is known, and hostUsers.
 func pruneNodePod(pod *corev1.Pod) *corev1.Pod {
 	pruned := ownership.PrunePod(pod)
+	pruned.Spec.HostUsers = pod.Spec.HostUsers
 	for _, volume := range pod.Spec.Volumes {
 		if volume.HostPath != nil {
 			pruned.Spec.Volumes = append(pruned.Spec.Volumes, volume)

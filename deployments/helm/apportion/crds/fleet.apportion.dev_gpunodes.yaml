@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    apportion.dev/crd-revision: "2"
+    apportion.dev/crd-revision: "3"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpunodes.fleet.apportion.dev
 spec:
@@ -192,6 +192,11 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              hasMPSClients:
+                description: |-
+                  True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Their work
+                  would end with the daemon, so the operator does not move the node.
+                type: boolean
               healthyGPUs:
                 description: How many of them are healthy enough for new claims.
                 format: int32
@@ -282,6 +287,32 @@ spec:
                 - Exporter
                 - Ready
                 type: string
+              stuckPods:
+                description: |-
+                  The pods that have been unable to start for five minutes, and need another device. The operator
+                  evicts those that a controller replaces.
+                items:
+                  description: PodReference identifies a pod.
+                  properties:
+                    name:
+                      description: The pod's name.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: The pod's namespace.
+                      maxLength: 63
+                      type: string
+                    uid:
+                      description: The pod's UID, if it is known. A later pod with
+                        the same name is then not mistaken for it.
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
             required:
             - gpus
             - healthyGPUs

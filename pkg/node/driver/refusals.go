@@ -1,0 +1,86 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/node/prepare"
+)
+
+// checkUsers refuses a pod with a user namespace. Its createContainer hooks run as the mapped user,
+// who cannot reach them below the kubelet's directory. A pod that is not known yet fails there.
+func checkUsers(claim *resourceapi.ResourceClaim, pods []*corev1.Pod) error {
+	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool {
+		return !slices.ContainsFunc(claim.Status.ReservedFor, func(r resourceapi.ResourceClaimConsumerReference) bool { return r.UID == pod.UID })
+	})
+	// One such pod must not keep the claim from its other pods.
+	if len(pods) == 0 || len(pods) < len(claim.Status.ReservedFor) || slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return ptr.Deref(pod.Spec.HostUsers, true) }) {
+		return nil
+	}
+	return fmt.Errorf("pod %s has hostUsers: false, and the hooks that set up the NVIDIA driver in a container cannot run in a user namespace; remove that field", pods[0].Name)
+}
+
+const (
+	// stuckAfter outlasts what heals by itself, such as a fence after a reboot or a GPU's reset.
+	stuckAfter = 5 * time.Minute
+	// askedWithin is twice the longest time after which the kubelet asks again for a pod that waits.
+	askedWithin = 3 * time.Minute
+)
+
+// refusals knows the claims that Prepare keeps refusing with a [prepare.RescheduleError]. It is not
+// stored: after a restart the time begins again.
+type refusals struct {
+	mu     sync.Mutex
+	claims map[types.UID]refusal
+}
+
+type refusal struct {
+	first, last time.Time
+	pods        []fleet.PodReference
+}
+
+// note takes the result of a Prepare.
+func (r *refusals) note(claim *resourceapi.ResourceClaim, err error, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.claims, func(_ types.UID, c refusal) bool { return now.Sub(c.last) > askedWithin })
+	if _, lasts := errors.AsType[prepare.RescheduleError](err); !lasts {
+		delete(r.claims, claim.UID)
+		return
+	}
+	next := refusal{first: now, last: now}
+	if before, known := r.claims[claim.UID]; known {
+		next.first = before.first
+	}
+	for _, consumer := range claim.Status.ReservedFor {
+		if consumer.APIGroup == "" && consumer.Resource == "pods" {
+			next.pods = append(next.pods, fleet.PodReference{Namespace: claim.Namespace, Name: consumer.Name, UID: consumer.UID})
+		}
+	}
+	if r.claims == nil {
+		r.claims = map[types.UID]refusal{}
+	}
+	r.claims[claim.UID] = next
+}
+
+// stuck returns the pods of the claims that have been refused for stuckAfter, and still are.
+func (r *refusals) stuck(now time.Time) (pods []fleet.PodReference) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, uid := range slices.Sorted(maps.Keys(r.claims)) {
+		if c := r.claims[uid]; c.last.Sub(c.first) >= stuckAfter && now.Sub(c.last) <= askedWithin {
+			pods = append(pods, c.pods...)
+		}
+	}
+	return pods[:min(len(pods), fleet.MaxBlockers)]
+}
