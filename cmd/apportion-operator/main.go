@@ -2,7 +2,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -81,6 +83,7 @@ func (o *options) Complete(context.Context) error {
 	data, err := os.ReadFile(o.templates)
 	if err == nil {
 		o.operator.Templates, err = daemonsets.Parse(data)
+		o.operator.TemplatesChecksum = fmt.Sprintf("%x", sha256.Sum256(bytes.TrimSpace(data)))
 	}
 	if err != nil {
 		return fmt.Errorf("--templates: %w; give the file from the ConfigMap that the chart creates with operator.enabled", err)

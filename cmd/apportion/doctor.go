@@ -33,6 +33,8 @@ type doctorOptions struct {
 	driverRoot string
 	// neighbours is what readCluster has found beside the GPUNodes.
 	neighbours doctor.Warnings
+	// halted is true if an update of the plugin has halted.
+	halted bool
 	// schedulerCost follows the report of a large cluster.
 	schedulerCost string
 }
@@ -48,7 +50,7 @@ because a plugin that has died cannot update its GPUNode. With --local it asks t
 this node, or reads the hardware if the plugin does not answer, and needs no API server.
 A large cluster is also told what its partitions cost kube-scheduler, and what to set.
 
-The exit status is 3 if a node with GPUs is not ready.`,
+The exit status is 3 if a node with GPUs is not ready, or an update of the plugin has halted.`,
 		Example: `# All nodes
 apportion doctor
 # For a script
@@ -65,6 +67,7 @@ apportion doctor --local`,
 				return err
 			}
 			table, ready := o.neighbours.Report(nodes)
+			ready = ready && !o.halted
 			text, err := output.text(o.report(nodes, ready), table+o.schedulerCost)
 			if err != nil {
 				return err
@@ -149,6 +152,7 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		}
 		o.neighbours = doctor.CheckNeighbours(gpuNodes, nodes.Items, validators.Items)
 		o.neighbours.AddReservations(nodes.Items, o.now())
+		o.halted = o.neighbours.AddHaltedUpdates(pods.Items, o.now())
 	}
 	if len(gpuNodes) == 0 {
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")

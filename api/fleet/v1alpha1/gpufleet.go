@@ -14,11 +14,12 @@ const FleetName = "default"
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
-// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=3"
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=4"
 // +kubebuilder:subresource:status
 // +kubebuilder:validation:XValidation:rule="self.metadata.name == 'default'",message="a cluster has one GPUFleet, named default; use profiles for nodes that differ"
 // +kubebuilder:printcolumn:name=Nodes,type=integer,JSONPath=.status.nodes
 // +kubebuilder:printcolumn:name=Ready,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name=Healthy,type=string,JSONPath=`.status.conditions[?(@.type=="Healthy")].status`
 // +kubebuilder:printcolumn:name=Migrating,type=string,JSONPath=`.status.conditions[?(@.type=="Migrating")].status`
 // +kubebuilder:printcolumn:name=Degraded,type=string,JSONPath=`.status.conditions[?(@.type=="Degraded")].message`
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=.metadata.creationTimestamp
@@ -30,6 +31,7 @@ type GPUFleet struct {
 	// +optional
 	Spec GPUFleetSpec `json:"spec"`
 	// A summary of the GPUNodes.
+	// +kubebuilder:default={"observedGeneration":-1}
 	// +optional
 	Status GPUFleetStatus `json:"status,omitzero"`
 }
@@ -76,6 +78,10 @@ type GPUFleetSpec struct {
 	// How nodes are moved to driver.version.
 	// +optional
 	Upgrade Upgrade `json:"upgrade,omitzero"`
+	// Set by the chart: the SHA-256 of the DaemonSets that it gives to the operator. The fleet is
+	// not Ready until an operator with these has rolled them out.
+	// +kubebuilder:validation:MaxLength=64
+	TemplatesChecksum string `json:"templatesChecksum,omitempty"`
 }
 
 // Driver is about the NVIDIA driver on the nodes.
@@ -283,7 +289,13 @@ type Upgrade struct {
 
 // Types of a GPUFleet's conditions.
 const (
-	ConditionReady       = "Ready"
+	// ConditionReady says that the spec is rolled out, and ConditionStalled that it will not be
+	// without a change. They follow kstatus, by which Helm 4 and Flux wait. The second is absent
+	// unless it is true.
+	ConditionReady   = "Ready"
+	ConditionStalled = "Stalled"
+	// ConditionHealthy says that all nodes and their GPUs are in order.
+	ConditionHealthy     = "Healthy"
 	ConditionProgressing = "Progressing"
 	ConditionDegraded    = "Degraded"
 	ConditionMigrating   = "Migrating"
@@ -293,7 +305,10 @@ const (
 
 // GPUFleetStatus sums up the GPUNodes.
 type GPUFleetStatus struct {
-	// Ready, Progressing, Degraded and Migrating; in the migration mode Replace also PreflightPassed.
+	// The generation that the status is about; -1 until the operator has seen the GPUFleet.
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+	// Ready, Healthy, Progressing, Degraded and Migrating; Stalled while an update has halted; in the
+	// migration mode Replace also PreflightPassed.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`

@@ -39,7 +39,7 @@ func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
 }
 
 func TestTheManualHasEveryEventOfThePlugin(t *testing.T) {
-	inCode := found(t, `(?:events\.(?:node|pod|claim|recorder\.Event)|warnOff|\.warn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go")
+	inCode := found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.warn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go")
 	inCode[MigrationFenced], inCode[MigrationDraining], inCode[MigrationMigrated] = true, true, true
 	inManual := map[string]bool{}
 	for cell := range found(t, "(?m)^\\| (`[^|]+`) \\| (?:Node|ResourceClaim)", "docs/reference/driver.md") {

@@ -46,11 +46,11 @@ func (w Warnings) Report(nodes []fleet.GPUNode) (text string, ready bool) {
 			row[i] = display.OrDash(display.Line(row[i]))
 		}
 		rows = append(rows, row)
-		if s.BlockedBy == string(fleet.NoGPUs) {
-			continue
+		lines := w[node.Name]
+		if s.BlockedBy != string(fleet.NoGPUs) {
+			ready, lines = ready && s.Stage == fleet.StageReady && !s.FencedWithClaims, append(findings(s), lines...)
 		}
-		ready = ready && s.Stage == fleet.StageReady && !s.FencedWithClaims
-		for i, line := range append(findings(s), w[node.Name]...) {
+		for i, line := range lines {
 			if i == 0 {
 				fmt.Fprintf(&advice, "\n%s\n", row[0])
 			}

@@ -39,11 +39,12 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/crds"
+	"apportion.dev/apportion/internal/installer"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 
 // name is the operator's name as a field manager and in Events, and the name of its Lease.
-const name = "apportion-operator"
+const name = installer.Operator
 
 var fleetKey = types.NamespacedName{Name: fleet.FleetName}
 
@@ -52,6 +53,8 @@ type Options struct {
 	// DriverName is the DRA driver's name, as it appears in claims.
 	DriverName string
 	Templates  daemonsets.Templates
+	// TemplatesChecksum is that of their file, to compare with the GPUFleet's.
+	TemplatesChecksum string
 	// CRDs has a CustomResourceDefinition in each file. They are applied at the start, unless the
 	// cluster has a later revision.
 	CRDs fs.FS
@@ -142,7 +145,7 @@ func RunWith(ctx context.Context, config *rest.Config, o Options, add func(manag
 		_, err := m.GetCache().GetInformer(ctx, kind)
 		errs = append(errs, err, c.Watch(source.Kind[client.Object](m.GetCache(), kind, toFleet, predicate.NewPredicateFuncs(r.gpuOperator.observe), predicate.Funcs{UpdateFunc: matters})))
 	}
-	errs = append(errs, addOverrunController(m, api, core.RESTClient(), o.DriverName), add(m))
+	errs = append(errs, addOverrunController(m, api, core.RESTClient(), o.DriverName), m.Add(manager.RunnableFunc(r.withdrawStalled)), add(m))
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
@@ -170,9 +173,7 @@ func prune(object any) (any, error) {
 	}
 	switch o := object.(type) {
 	case *appsv1.DaemonSet:
-		for _, entry := range managers {
-			o.ManagedFields = append(o.ManagedFields, metav1.ManagedFieldsEntry{Manager: entry.Manager})
-		}
+		o.ManagedFields = managers
 	case *corev1.Node:
 		conditions := o.Status.Conditions
 		o.Status = corev1.NodeStatus{Allocatable: o.Status.Allocatable}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -151,9 +152,15 @@ func (r *reconciler) advance(ctx context.Context, object *fleet.GPUFleet, spec f
 	for i, n := range all {
 		r.writeNode(ctx, &s.nodes.Items[i], n, f)
 	}
-	updating := r.applySets(ctx, plan, s.sets.Items, f)
+	updating := r.applySets(ctx, plan, s, f)
 	if len(f.errs) > 0 {
-		problems = append(problems, rollout.Event{Reason: fleet.WriteFailed, Message: f.errs[0].Error()})
+		progress.Pending = []rollout.Event{{Reason: fleet.WriteFailed, Message: f.errs[0].Error()}}
+		problems = append(problems, progress.Pending...)
+	}
+	if spec.TemplatesChecksum == "" || spec.TemplatesChecksum == r.options.TemplatesChecksum {
+		progress.Halted = plan.Problems
+	} else {
+		progress.Pending = append(progress.Pending, rollout.Event{Reason: fleet.UpdatingPods, Message: "the operator has yet to restart with the chart's new DaemonSets"})
 	}
 	progress.Stuck, progress.Profiles = slices.Concat(problems, plan.Problems, progress.Stuck), plan.Profiles
 	again := progress.Again
@@ -206,17 +213,19 @@ func (r *reconciler) delete(ctx context.Context, object client.Object) error {
 }
 
 // writeStatus applies a status if it differs from the fleet's. Conditions that it leaves out stay,
-// except PreflightPassed.
+// except PreflightPassed and Stalled.
 func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, status fleet.GPUFleetStatus) error {
 	conditions := slices.Clone(object.Status.Conditions)
-	if meta.FindStatusCondition(status.Conditions, fleet.ConditionPreflightPassed) == nil {
-		meta.RemoveStatusCondition(&conditions, fleet.ConditionPreflightPassed)
+	for _, kind := range []string{fleet.ConditionPreflightPassed, fleet.ConditionStalled} {
+		if meta.FindStatusCondition(status.Conditions, kind) == nil {
+			meta.RemoveStatusCondition(&conditions, kind)
+		}
 	}
 	for _, condition := range status.Conditions {
 		condition.ObservedGeneration = object.Generation
 		meta.SetStatusCondition(&conditions, condition)
 	}
-	status.Conditions = conditions
+	status.Conditions, status.ObservedGeneration = conditions, object.Generation
 	r.metrics.status.Store(&status)
 	if equality.Semantic.DeepEqual(status, object.Status) {
 		return nil
@@ -233,4 +242,23 @@ func (r *reconciler) writeStatus(ctx context.Context, object *fleet.GPUFleet, st
 	}
 	r.wrote(object, applied)
 	return nil
+}
+
+// withdrawStalled runs in the leader, and removes that condition when ctx ends. The successor may be
+// of a release that does not know it, and a rollback to that would never count as done. Ready stays false.
+func (r *reconciler) withdrawStalled(ctx context.Context) error {
+	<-ctx.Done()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	return client.IgnoreNotFound(retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		var object fleet.GPUFleet
+		if err := r.cache.Get(ctx, fleetKey, &object); err != nil {
+			return err
+		}
+		patch := client.MergeFromWithOptions(object.DeepCopy(), client.MergeFromWithOptimisticLock{})
+		if !meta.RemoveStatusCondition(&object.Status.Conditions, fleet.ConditionStalled) {
+			return nil
+		}
+		return r.api.Status().Patch(ctx, &object, patch)
+	}))
 }

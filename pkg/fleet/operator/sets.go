@@ -44,7 +44,8 @@ func (r *reconciler) planSets(ctx context.Context, spec fleet.GPUFleetSpec, memb
 //
 // They have no owner reference: the garbage collector would delete them from under claims when the
 // GPUFleet is deleted in the foreground, or loses its finalizer.
-func (r *reconciler) applySets(ctx context.Context, plan update.Plan, present []appsv1.DaemonSet, f *failures) (updating []string) {
+func (r *reconciler) applySets(ctx context.Context, plan update.Plan, s *snapshot, f *failures) (updating []string) {
+	present := s.sets.Items
 	unwanted := map[string]*appsv1.DaemonSet{}
 	for i := range present {
 		unwanted[present[i].Name] = &present[i]
@@ -58,7 +59,7 @@ func (r *reconciler) applySets(ctx context.Context, plan update.Plan, present []
 		if changed {
 			applied = f.ok(r.applySet(ctx, set), "apply DaemonSet", set.Name) && applied
 		}
-		if is == nil || is.Status.ObservedGeneration < r.applied[set.Name].generation || is.Status.UpdatedNumberScheduled < is.Status.DesiredNumberScheduled {
+		if !applied || is == nil || is.Generation < r.applied[set.Name].generation || !update.RolledOut(is, s.pods.Items, s.nodes.Items, time.Now()) {
 			updating = append(updating, set.Name)
 		}
 	}

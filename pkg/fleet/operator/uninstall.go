@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/installer"
 	"apportion.dev/apportion/internal/stranded"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/rollout"
@@ -42,8 +43,8 @@ func (r *reconciler) finalize(ctx context.Context, object *fleet.GPUFleet, s *sn
 		return lookAgain
 	}
 	for i := range s.sets.Items {
-		// A rollback to a release without the operator has Helm take a DaemonSet back.
-		if set := &s.sets.Items[i]; !managedBy(set, "helm") {
+		// A rollback to a release without the operator has the installer take a DaemonSet back.
+		if set := &s.sets.Items[i]; installer.Of(set) == "" {
 			r.deleteSet(ctx, set, f)
 		}
 	}
@@ -71,7 +72,7 @@ func (r *reconciler) pluginsAreStopping(s *snapshot) bool {
 	plugins := programOf(r.options.Templates.Plugin, s.pods.Items)
 	stopping := func(pod *corev1.Pod) bool {
 		return metav1.GetControllerOf(pod) != nil && !slices.ContainsFunc(s.sets.Items, func(set appsv1.DaemonSet) bool {
-			return metav1.IsControlledBy(pod, &set) && (!managedBy(&set, name) || managedBy(&set, "helm"))
+			return metav1.IsControlledBy(pod, &set) && (!managedBy(&set, name) || installer.Of(&set) != "")
 		})
 	}
 	return slices.ContainsFunc(s.nodes.Items, func(node corev1.Node) bool {

@@ -69,6 +69,8 @@ type Progress struct {
 	Profiles string
 	// Stuck are nodes that need an administrator.
 	Stuck []Event
+	// Halted is what keeps the spec from being rolled out until somebody acts, and Pending what else does.
+	Halted, Pending []Event
 	// Again is the time until the next deadline; 0 if there is none.
 	Again time.Duration
 }

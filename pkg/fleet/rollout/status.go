@@ -50,9 +50,13 @@ func Status(nodes []*Node, p Progress, updating []string) fleet.GPUFleetStatus {
 		s.Conditions = append(s.Conditions, condition)
 	}
 	const yes, no = metav1.ConditionTrue, metav1.ConditionFalse
-	add(fleet.ConditionReady, yes, no, notReady)
-	add(fleet.ConditionProgressing, no, yes, first(fleet.UpgradingDriver, p.Upgrading), Event{fleet.ChangingProfiles, p.Profiles},
-		Event{fleet.UpdatingPods, display.Some(updating, 3)}, p.waitingToUpgrade())
+	rolling := []Event{{fleet.ChangingProfiles, p.Profiles}, {fleet.UpdatingPods, display.Some(updating, 3)}}
+	add(fleet.ConditionReady, yes, no, slices.Concat(p.Halted, p.Pending, rolling)...)
+	if len(p.Halted) > 0 {
+		add(fleet.ConditionStalled, no, yes, p.Halted...)
+	}
+	add(fleet.ConditionHealthy, yes, no, notReady)
+	add(fleet.ConditionProgressing, no, yes, slices.Concat([]Event{first(fleet.UpgradingDriver, p.Upgrading)}, rolling, []Event{p.waitingToUpgrade()})...)
 	add(fleet.ConditionDegraded, no, yes, append(slices.Clone(p.Stuck), broken)...)
 	add(fleet.ConditionMigrating, no, yes, first(fleet.MovingNodes, p.Moving), waiting(p.WaitingToMove))
 	if migrating := &s.Conditions[len(s.Conditions)-1]; migrating.Status == no && p.LastStep != "" {

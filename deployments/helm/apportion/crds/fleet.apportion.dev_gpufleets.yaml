@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    apportion.dev/crd-revision: "3"
+    apportion.dev/crd-revision: "4"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpufleets.fleet.apportion.dev
 spec:
@@ -21,6 +21,9 @@ spec:
       type: integer
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Healthy")].status
+      name: Healthy
       type: string
     - jsonPath: .status.conditions[?(@.type=="Migrating")].status
       name: Migrating
@@ -398,6 +401,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              templatesChecksum:
+                description: |-
+                  Set by the chart: the SHA-256 of the DaemonSets that it gives to the operator. The fleet is
+                  not Ready until an operator with these has rolled them out.
+                maxLength: 64
+                type: string
               tolerations:
                 description: |-
                   Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
@@ -466,11 +475,14 @@ spec:
                 type: object
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: A summary of the GPUNodes.
             properties:
               conditions:
-                description: Ready, Progressing, Degraded and Migrating; in the migration
-                  mode Replace also PreflightPassed.
+                description: |-
+                  Ready, Healthy, Progressing, Degraded and Migrating; Stalled while an update has halted; in the
+                  migration mode Replace also PreflightPassed.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -532,6 +544,11 @@ spec:
               nodes:
                 description: How many nodes have NVIDIA GPUs, or may have.
                 format: int32
+                type: integer
+              observedGeneration:
+                description: The generation that the status is about; -1 until the
+                  operator has seen the GPUFleet.
+                format: int64
                 type: integer
               stages:
                 additionalProperties:

@@ -133,7 +133,10 @@ metadata:
   name: default
   labels:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
+  annotations:
+    # Argo CD deletes later waves first, so the operator is still there to finalize this.
+    argocd.argoproj.io/sync-wave: "1"
 spec:
-  {{- toYaml .Values.operator.fleet | nindent 2 }}
+  {{- set (deepCopy (.Values.operator.fleet | default dict)) "templatesChecksum" (trim $templates | sha256sum) | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}
