@@ -80,6 +80,9 @@ func renderAll(chartDir string, r Release, values map[string]any) ([]*helmreleas
 		capabilities.APIVersions = r.APIVersions
 	}
 
+	if err := chartutil.ProcessDependencies(chart, values); err != nil {
+		return nil, nil, err
+	}
 	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsInstall: true}
 	all, err := util.ToRenderValues(chart, values, options, capabilities)
 	if err != nil {

@@ -24,12 +24,15 @@ func hookObjects(t *testing.T, values string) (objects []runtime.Object) {
 }
 
 // Without a cluster the chart renders as for "helm template", whose output kubectl may apply at once.
-func TestHooksGuardEveryReleaseAndOnlyCheckInATemplate(t *testing.T) {
-	both := map[string]string{"pre-upgrade,pre-rollback": "--hook=pre-upgrade", "pre-delete": "--hook=check-delete"}
+func TestHooksGuardEveryReleaseAndAreHarmlessInATemplate(t *testing.T) {
+	all := map[string]string{
+		"pre-upgrade,pre-rollback": "--hook=pre-upgrade", "pre-delete": "--hook=check-delete",
+		"post-delete": "--hook=post-delete", "post-upgrade": "--hook=release-nodes",
+	}
 	for values, want := range map[string]map[string]string{
-		"":                          both,
-		"operator: {enabled: true}": both,
-		"hooks: null":               both, // As with --reuse-values from a chart without hooks.
+		"":                          all,
+		"operator: {enabled: true}": all,
+		"hooks: null":               all, // As with --reuse-values from a chart without hooks.
 		"hooks: {enabled: false}":   {},
 	} {
 		got, jobs := map[string]string{}, every[*batchv1.Job](hookObjects(t, values))

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/installer"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 
@@ -38,9 +39,8 @@ func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {
 		want := every[*appsv1.DaemonSet](decode(t, mustRender(t, release, test.common+"\n"+test.plain)))
 		for _, set := range want {
 			// Without these Helm could not adopt the set when the operator is turned off, or would delete it.
-			set.Annotations = map[string]string{
-				"meta.helm.sh/release-name": release.Name, "meta.helm.sh/release-namespace": release.Namespace, "helm.sh/resource-policy": "keep",
-			}
+			set.Annotations = installer.Keep()
+			set.Annotations["meta.helm.sh/release-name"], set.Annotations["meta.helm.sh/release-namespace"] = release.Name, release.Namespace
 		}
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%+v: %v (-plain +operator):\n%s", test, err, diff)

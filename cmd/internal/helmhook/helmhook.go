@@ -25,6 +25,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/installer"
 )
 
 // Labels of the chart's objects.
@@ -37,7 +38,7 @@ const (
 // Field managers.
 const (
 	managerHelm     = "helm"
-	managerOperator = "apportion-operator"
+	managerOperator = installer.Operator
 	managerHook     = "apportion-hook"
 )
 

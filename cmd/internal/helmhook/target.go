@@ -1,7 +1,7 @@
 package helmhook
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +14,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/installer"
 	"apportion.dev/apportion/internal/stranded"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
@@ -50,16 +51,15 @@ func (t Target) sets(live *fleet.GPUFleet) daemonsets.Templates {
 	return t.Templates.For(spec)
 }
 
-// setByOthers says whether a field of the GPUFleet's spec has a manager that is not Helm.
+// setByOthers says whether a field of the GPUFleet's spec has a manager that is not its installer.
 func setByOthers(object *fleet.GPUFleet, field string) bool {
 	return slices.ContainsFunc(object.ManagedFields, func(entry metav1.ManagedFieldsEntry) bool {
-		var fields struct {
-			Spec map[string]json.RawMessage `json:"f:spec"`
-		}
-		return !strings.HasPrefix(entry.Manager, managerHelm) && entry.FieldsV1 != nil &&
-			json.Unmarshal(entry.FieldsV1.GetRawBytes(), &fields) == nil && fields.Spec["f:"+field] != nil
+		return entry.Manager != installerOf(object) && installer.Owns(entry, "spec", field)
 	})
 }
+
+// installerOf is Helm's field manager unless an object shows another.
+func installerOf(object metav1.Object) string { return cmp.Or(installer.Of(object), managerHelm) }
 
 // refusal is the error with which the change to a target is refused; nil if it is safe. holders are
 // the pods with claims of the driver that runs now.

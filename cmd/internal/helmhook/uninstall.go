@@ -58,9 +58,9 @@ func (r Release) PreDelete(ctx context.Context, driver string) (err error) {
 	if err := r.CheckDelete(ctx, driver); err != nil {
 		return err
 	}
-	var classes resourceapi.DeviceClassList
-	if err := r.API.List(ctx, &classes, client.MatchingLabels{labelInstance: r.Name, labelComponent: componentPlugin}); err != nil {
-		return fmt.Errorf("list DeviceClasses: %w", err)
+	classes, err := r.classes(ctx)
+	if err != nil {
+		return err
 	}
 	var deleted []*resourceapi.DeviceClass
 	defer func() {
@@ -68,12 +68,10 @@ func (r Release) PreDelete(ctx context.Context, driver string) (err error) {
 			err = errors.Join(err, r.restore(context.WithoutCancel(ctx), deleted))
 		}
 	}()
-	for i := range classes.Items {
-		if class := &classes.Items[i]; r.owns(class) {
-			deleted = append(deleted, class)
-			if err := r.API.Delete(ctx, class); client.IgnoreNotFound(err) != nil {
-				return fmt.Errorf("delete DeviceClass %s: %w", class.Name, err)
-			}
+	for _, class := range classes {
+		deleted = append(deleted, class)
+		if err := r.API.Delete(ctx, class); client.IgnoreNotFound(err) != nil {
+			return fmt.Errorf("delete DeviceClass %s: %w", class.Name, err)
 		}
 	}
 	select {
@@ -85,6 +83,20 @@ func (r Release) PreDelete(ctx context.Context, driver string) (err error) {
 		return err
 	}
 	return r.finalizeFleet(ctx)
+}
+
+// classes returns the release's DeviceClasses.
+func (r Release) classes(ctx context.Context) (owned []*resourceapi.DeviceClass, err error) {
+	var classes resourceapi.DeviceClassList
+	if err := r.API.List(ctx, &classes, client.MatchingLabels{labelInstance: r.Name, labelComponent: componentPlugin}); err != nil {
+		return nil, fmt.Errorf("list DeviceClasses: %w", err)
+	}
+	for i := range classes.Items {
+		if class := &classes.Items[i]; r.owns(class) {
+			owned = append(owned, class)
+		}
+	}
+	return owned, nil
 }
 
 func (r Release) restore(ctx context.Context, classes []*resourceapi.DeviceClass) error {
@@ -124,7 +136,16 @@ func (r Release) finalizeFleet(ctx context.Context) error {
 // DaemonSets, the GPUNodes, the leaders' Leases, what the provisioner and preemption left, hook Jobs
 // that failed, and the pod of "helm test".
 // The kubelets delete the ResourceSlices.
+//
+// It does nothing while the release has DeviceClasses: kubectl runs the hooks in the output of "helm
+// template" at once, just after it has created those.
 func (r Release) PostDelete(ctx context.Context) error {
+	if classes, err := r.classes(ctx); err != nil {
+		return err
+	} else if len(classes) > 0 {
+		klog.FromContext(ctx).Info("The release is installed, so nothing is deleted", "class", classes[0].Name)
+		return nil
+	}
 	now, err := r.read(ctx)
 	if err != nil {
 		return err

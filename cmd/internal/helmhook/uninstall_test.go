@@ -103,3 +103,12 @@ func TestPostDeleteRemovesWhatHelmDoesNotKnow(t *testing.T) {
 		}
 	})
 }
+
+// kubectl runs it with the output of "helm template".
+func TestPostDeleteLeavesAnInstalledReleaseAlone(t *testing.T) {
+	r := newRelease(t, interceptor.Funcs{}, plugin(), class("gpu", "system"))
+	must(t, r.PostDelete(t.Context()))
+	if !exists(t, r, plugin()) {
+		t.Error("the plugin was deleted")
+	}
+}

@@ -4,29 +4,28 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/crds"
+	"apportion.dev/apportion/internal/installer"
 	"apportion.dev/apportion/internal/stranded"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 
-// resourcePolicy, with the value "keep" on the live object, stops Helm from deleting what a new
-// revision no longer has.
-const resourcePolicy = "helm.sh/resource-policy"
-
 // PreUpgrade runs before an upgrade or a rollback. If the target would remove the plugin from under
 // claims, it changes nothing and its error names the pods. Otherwise it upgrades the CRDs, and hands
-// the DaemonSets to whoever manages them in the target: Helm or the operator.
+// the DaemonSets to whoever manages them in the target: the installer or the operator.
 func (r Release) PreUpgrade(ctx context.Context, target Target, definitions fs.FS) error {
 	now, err := r.read(ctx)
 	if err != nil {
@@ -49,7 +48,7 @@ func (r Release) PreUpgrade(ctx context.Context, target Target, definitions fs.F
 	if target.Fleet != nil {
 		return r.handToOperator(ctx, now, target.sets(now.fleet))
 	}
-	return r.handToHelm(ctx, now, target.Templates)
+	return r.handToInstaller(ctx, now, target.Templates)
 }
 
 func (r Release) holders(ctx context.Context, drivers []string) ([]stranded.Pod, error) {
@@ -74,15 +73,15 @@ func successor(set *appsv1.DaemonSet, next daemonsets.Templates) *appsv1.DaemonS
 	return nil
 }
 
-// handToOperator keeps Helm from deleting the DaemonSets that the operator will adopt.
+// handToOperator keeps the installer from deleting the DaemonSets that the operator will adopt.
 func (r Release) handToOperator(ctx context.Context, now installation, next daemonsets.Templates) error {
 	for _, set := range now.sets {
 		if isOperators(set) || successor(set, next) == nil {
 			continue
 		}
 		err := r.edit(ctx, set, func() {
-			metav1.SetMetaDataAnnotation(&set.ObjectMeta, resourcePolicy, "keep")
-			renameManager(set, managerHelm, managerOperator)
+			set.Annotations = labels.Merge(set.Annotations, installer.Keep())
+			renameManager(set, installerOf(set), managerOperator)
 		})
 		if err != nil {
 			return err
@@ -91,8 +90,8 @@ func (r Release) handToOperator(ctx context.Context, now installation, next daem
 	return nil
 }
 
-// handToHelm takes the DaemonSets from the operator, which need not be running.
-func (r Release) handToHelm(ctx context.Context, now installation, next daemonsets.Templates) error {
+// handToInstaller takes the DaemonSets from the operator, which need not be running.
+func (r Release) handToInstaller(ctx context.Context, now installation, next daemonsets.Templates) error {
 	sets := slices.DeleteFunc(slices.Clone(now.sets), func(set *appsv1.DaemonSet) bool { return !isOperators(set) })
 	for _, set := range sets {
 		// Older operators make the GPUFleet their owner, and they would be collected with it.
@@ -100,7 +99,9 @@ func (r Release) handToHelm(ctx context.Context, now installation, next daemonse
 			return err
 		}
 	}
+	manager := managerHelm
 	if now.fleet != nil {
+		manager = installerOf(now.fleet)
 		if err := r.dropFleet(ctx); err != nil {
 			return err
 		}
@@ -109,7 +110,7 @@ func (r Release) handToHelm(ctx context.Context, now installation, next daemonse
 	for _, set := range sets {
 		if wanted := successor(set, next); wanted == nil {
 			others = append(others, set)
-		} else if err := r.applyAsHelm(ctx, set, wanted); err != nil {
+		} else if err := r.applyAs(ctx, manager, set, wanted); err != nil {
 			return err
 		}
 	}
@@ -127,22 +128,23 @@ func (r Release) handToHelm(ctx context.Context, now installation, next daemonse
 	return nil
 }
 
-// applyAsHelm leaves a DaemonSet as if Helm had made it. Helm's own write would conflict with the
-// operator's fields, or with client-side apply leave them in place.
-func (r Release) applyAsHelm(ctx context.Context, set, wanted *appsv1.DaemonSet) error {
+// applyAs leaves a DaemonSet as if the installer with that field manager had made it. Its own write
+// would conflict with the operator's fields, or with client-side apply leave them in place.
+func (r Release) applyAs(ctx context.Context, manager string, set, wanted *appsv1.DaemonSet) error {
+	keeps := func(key, _ string) bool { return installer.Keep()[key] != "" }
 	err := r.edit(ctx, set, func() {
-		delete(set.Annotations, resourcePolicy)
-		renameManager(set, managerOperator, managerHelm)
+		maps.DeleteFunc(set.Annotations, keeps)
+		renameManager(set, managerOperator, manager)
 	})
 	if err != nil {
 		return err
 	}
 	wanted = wanted.DeepCopy()
-	delete(wanted.Annotations, resourcePolicy)
+	maps.DeleteFunc(wanted.Annotations, keeps)
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(wanted)
 	if err == nil {
 		delete(content, "status")
-		err = r.API.Apply(ctx, client.ApplyConfigurationFromUnstructured(&unstructured.Unstructured{Object: content}), client.FieldOwner(managerHelm), client.ForceOwnership)
+		err = r.API.Apply(ctx, client.ApplyConfigurationFromUnstructured(&unstructured.Unstructured{Object: content}), client.FieldOwner(manager), client.ForceOwnership)
 	}
 	if err != nil {
 		return fmt.Errorf("apply DaemonSet %s: %w", set.Name, err)

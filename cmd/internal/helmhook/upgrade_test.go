@@ -75,7 +75,7 @@ func TestARefusedUpgradeChangesNothing(t *testing.T) {
 
 func TestTurningTheOperatorOnKeepsTheDaemonSet(t *testing.T) {
 	r := newRelease(t, interceptor.Funcs{})
-	apply(t, r, managerHelm, plugin(selects("name", "a")))
+	apply(t, r, "helm-controller", plugin(selects("name", "a")))
 	must(t, r.PreUpgrade(t.Context(), withFleet(fleet.GPUFleetSpec{}), fstest.MapFS{}))
 
 	apply(t, r, managerOperator, plugin())
@@ -84,7 +84,7 @@ func TestTurningTheOperatorOnKeepsTheDaemonSet(t *testing.T) {
 		t.Errorf("Helm would delete the DaemonSet: annotations %v", set.Annotations)
 	}
 	if selector := set.Spec.Template.Spec.NodeSelector; len(selector) > 0 {
-		t.Errorf("the operator could not remove Helm's selector %v", selector)
+		t.Errorf("the operator could not remove Flux's selector %v", selector)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestTurningTheOperatorOffLeavesNoFleetAndNoOwner(t *testing.T) {
 	r := newRelease(t, interceptor.Funcs{}, gpuFleet())
 	owned := func(set *appsv1.DaemonSet) {
 		set.OwnerReferences = []metav1.OwnerReference{{APIVersion: fleet.GroupVersion.String(), Kind: "GPUFleet", Name: fleet.FleetName, UID: "1"}}
-		set.Annotations = map[string]string{resourcePolicy: "keep"}
+		set.Annotations = map[string]string{"helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Prune=false"}
 	}
 	apply(t, r, managerOperator, plugin(owned, selects(fleet.LabelProfile, "none")))
 	apply(t, r, managerOperator, plugin(owned, ofProfile("big")))

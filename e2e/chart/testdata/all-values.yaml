@@ -441,6 +441,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: MPS_DEPLOYED
+              value: "true"
             - name: NO_PARTITIONS
               value: "true"
             - name: NO_SHARES

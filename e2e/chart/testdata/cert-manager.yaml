@@ -347,6 +347,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: MPS_DEPLOYED
+              value: "true"
             - name: GOMAXPROCS
               value: "2"
           ports:
@@ -418,7 +420,6 @@ spec:
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
             - --find-driver-root
-            - --shared-memory=1Gi
             - --multi-user=true
             - --http-address=:8082
             - --logging-format=text

@@ -170,6 +170,8 @@ data:
       kind: DaemonSet
       metadata:
         annotations:
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
+          argocd.argoproj.io/sync-options: Prune=false
           helm.sh/resource-policy: keep
           meta.helm.sh/release-name: apportion
           meta.helm.sh/release-namespace: apportion-system
@@ -326,6 +328,8 @@ data:
       kind: DaemonSet
       metadata:
         annotations:
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
+          argocd.argoproj.io/sync-options: Prune=false
           helm.sh/resource-policy: keep
           meta.helm.sh/release-name: apportion
           meta.helm.sh/release-namespace: apportion-system
@@ -391,6 +395,8 @@ data:
                 valueFrom:
                   fieldRef:
                     fieldPath: metadata.uid
+              - name: MPS_DEPLOYED
+                value: "true"
               - name: GOMAXPROCS
                 value: "2"
               image: apportion.dev/apportion:dev
@@ -452,7 +458,6 @@ data:
               - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
               - --container-driver-root=/driver-root
               - --find-driver-root
-              - --shared-memory=1Gi
               - --multi-user=true
               - --http-address=:8082
               - --logging-format=text
@@ -971,7 +976,7 @@ spec:
         app.kubernetes.io/component: operator
       annotations:
         # The file is read at start.
-        checksum/templates: b07b0fedd6f69a544eb95a76e3f9c6ff619f866e57c16576805d69174daf1578
+        checksum/templates: a4f9aa139bb82499f66ba0d00991517e776e8b5609310f521eddd5b56c6ec37c
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
@@ -1280,9 +1285,13 @@ metadata:
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: apportion-0.1.0
+  annotations:
+    # Argo CD deletes later waves first, so the operator is still there to finalize this.
+    argocd.argoproj.io/sync-wave: "1"
 spec:
   migration:
     mode: Replace
+  templatesChecksum: a4f9aa139bb82499f66ba0d00991517e776e8b5609310f521eddd5b56c6ec37c
 
 ---
 # Source: apportion/templates/admissionpolicy-claims.yaml

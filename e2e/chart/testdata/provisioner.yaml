@@ -406,6 +406,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: MPS_DEPLOYED
+              value: "true"
             - name: SHARING_MAX_SHARES
               value: "4"
             - name: GOMAXPROCS
@@ -479,7 +481,6 @@ spec:
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
             - --find-driver-root
-            - --shared-memory=1Gi
             - --multi-user=true
             - --http-address=:8082
             - --logging-format=text

@@ -191,6 +191,7 @@ spec:
 
 {{- define "apportion.postDeleteClusterRules" -}}
 {{ include "apportion.releaseNodesClusterRules" . }}
+- {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list]}
 - {apiGroups: [fleet.apportion.dev], resources: [gpufleets], verbs: [get]}
 - {apiGroups: [fleet.apportion.dev], resources: [gpunodes], verbs: [deletecollection]}
 - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [deletecollection]}

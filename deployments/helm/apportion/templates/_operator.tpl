@@ -33,10 +33,11 @@ apportion.dev/preemption of the operator's pod, by which preflight and the hooks
 {{- end }}
 
 {{/* The DaemonSets that the operator creates. The annotations let Helm adopt them when the operator
-is turned off, and keep it from deleting them when it leaves a revision that had them. */}}
+is turned off, and keep it and Argo CD from deleting them as objects that the chart no longer has. */}}
 {{- define "apportion.operatorTemplates" -}}
 {{- $context := dict "Values" .Values "Release" .Release "Chart" .Chart "Capabilities" .Capabilities "ForOperator" true }}
-{{- $annotations := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace "helm.sh/resource-policy" "keep" }}
+{{- $annotations := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace "helm.sh/resource-policy" "keep"
+  "argocd.argoproj.io/sync-options" "Prune=false" "argocd.argoproj.io/compare-options" "IgnoreExtraneous" }}
 {{- if include "apportion.extendedClasses" . }}
 {{- $_ := set $annotations "apportion.dev/extended-classes" "true" }}
 {{- end }}

@@ -10,16 +10,23 @@
 {{- include "apportion.hook" (dict "root" . "hook" "pre-upgrade" "args" $args "files" $files
   "clusterRules" (include "apportion.preUpgradeClusterRules" .) "rules" (include "apportion.preUpgradeRules" .)) }}
 
-{{- /* The output of "helm template" includes the hooks, and kubectl would run them at once. Hooks
-that delete are therefore rendered only where Helm itself is connected to the cluster. */}}
-{{- if lookup "v1" "Namespace" "" "kube-system" }}
+{{- /* Argo CD renders the chart without a cluster, as "helm template" does, and kubectl would run that
+output's hooks at once. So what is rendered there must do no harm to an installed release: pre-delete
+only checks, and post-delete and release-nodes find out that they have nothing to do. */}}
+{{- $connected := lookup "v1" "Namespace" "" "kube-system" }}
+{{- if $connected }}
 {{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=pre-delete")
   "clusterRules" (include "apportion.preDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
+{{- else }}
+{{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=check-delete")
+  "clusterRules" (include "apportion.checkDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
+{{- end }}
 {{- include "apportion.hook" (dict "root" . "hook" "post-delete" "args" (list "--hook=post-delete")
   "clusterRules" (include "apportion.postDeleteClusterRules" .) "rules" (include "apportion.postDeleteRules" .)) }}
+
 {{- if not (include "apportion.preemption" .) }}
 {{- /* A rollback runs the hooks as they were rendered for its target, which cannot know what it will replace. */}}
-{{- $hooks := list "post-rollback" }}
+{{- $hooks := $connected | empty | ternary (list "post-upgrade") (list "post-rollback") }}
 {{- if lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" (include "apportion.nameOf" (list . "preemption")) }}
 {{- $hooks = append $hooks "post-upgrade" }}
 {{- end }}
@@ -27,10 +34,6 @@ that delete are therefore rendered only where Helm itself is connected to the cl
 {{- include "apportion.hook" (dict "root" $ "hook" . "args" (list "--hook=release-nodes")
   "clusterRules" (include "apportion.releaseNodesClusterRules" $) "rules" (include "apportion.releaseNodesRules" $)) }}
 {{- end }}
-{{- end }}
-{{- else }}
-{{- include "apportion.hook" (dict "root" . "hook" "pre-delete" "args" (list "--hook=check-delete")
-  "clusterRules" (include "apportion.checkDeleteClusterRules" .) "rules" (include "apportion.preDeleteRules" .)) }}
 {{- end }}
 
 {{- end }}
