@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -27,6 +28,8 @@ type clients struct {
 	config   *rest.Config
 	// namespace is the one that kubectl would use without -n.
 	namespace string
+	// context is the name of the kubeconfig's context; empty in a pod.
+	context string
 }
 
 // clusterFlags are the flags with which kubectl selects a cluster and a namespace.
@@ -59,6 +62,10 @@ func connect(kubeconfig, context string) (*clients, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the namespace of the kubeconfig context: %w", err)
 	}
+	file, err := loader.RawConfig()
+	if err != nil {
+		return nil, fmt.Errorf("read the kubeconfig: %w", err)
+	}
 	// Warnings of the API server would appear in the middle of the table.
 	config.WarningHandler, config.WarningHandlerWithContext = nil, rest.NoWarnings{}
 	config.QPS, config.Burst = 50, 100
@@ -69,7 +76,7 @@ func connect(kubeconfig, context string) (*clients, error) {
 	if err := errors.Join(err, typedErr, gpuNodesErr); err != nil {
 		return nil, fmt.Errorf("create a client for the cluster: %w", err)
 	}
-	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes, config: config, namespace: namespace}, nil
+	return &clients{typed: typed, metadata: metadataClient, gpuNodes: gpuNodes, config: config, namespace: namespace, context: cmp.Or(context, file.CurrentContext)}, nil
 }
 
 // explainList adds a remedy to an error from reading the cluster.

@@ -55,6 +55,7 @@ apportion preflight -o objects > objects.yaml`,
 				return err
 			}
 			report := preflight.Check(snapshot, options)
+			report.Found.Context = c.context
 			if err := printPreflight(cmd.OutOrStdout(), cmd.ErrOrStderr(), output.value, report); err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
@@ -95,23 +96,34 @@ var needs = map[Feature][]need{
 			return !d.whole() || ptr.Deref(d.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false)
 		},
 		"no GPU supports MIG", "",
+	}, {
+		func(n *node, d device) bool { return !d.whole() || !n.turnsOff("NO_PARTITIONS") },
+		"partitions are turned off", "set the chart value partitions.enabled",
+	}, {
+		// In MIG mode, such a GPU is not offered whole.
+		func(_ *node, d device) bool { return !d.whole() || computeMajor(d) != ampere },
+		"the GPUs are not in MIG mode", "an A100 or A30 enters it only with a reset; see docs/guides/driver-upgrades.md",
 	}, needFree, {
 		func(_ *node, d device) bool { return !d.whole() },
-		"no free GPU offers partitions",
-		"partitions need the chart value partitions.enabled, the feature gate DRAPartitionableDevices, and on an A100 or A30 the MIG mode",
+		"no free GPU offers partitions", "the Node's Event PartitionsNotOffered says why",
 	}},
 	Share: {needWhole, {
+		func(n *node, d device) bool { return d.shareable() || !n.turnsOff("NO_SHARES") },
+		"shares are turned off", "set the chart value sharing.enabled",
+	}, {
 		func(_ *node, d device) bool { return d.shareable() },
-		"no GPU offers shares", "shares need the chart value sharing.enabled and the feature gate DRAConsumableCapacity",
+		"no GPU offers shares", "unless sharing.products turns them off, the cluster lacks the feature gate DRAConsumableCapacity",
 	}, {
 		func(_ *node, d device) bool { return d.memory() > 0 },
 		"GPUs whose memory is not known are shared by count, without limits", "",
 	}, {
-		func(_ *node, d device) bool {
-			return d.text(devicemodel.AttributeMemoryEnforcement) == devicemodel.MemoryEnforcementNVML
+		func(n *node, d device) bool {
+			return d.limited() || major(n.status.DriverVersion) >= gpu.MemoryLimitsSince
 		},
-		"the memory of shares is counted, but not limited",
-		fmt.Sprintf("limits need NVIDIA driver %d or newer and cgroup v2; with both, the Node's Event MemoryLimitsUnavailable says what is missing", gpu.MemoryLimitsSince),
+		"the memory of shares is counted, but not limited", fmt.Sprintf("limits need NVIDIA driver %d or newer", gpu.MemoryLimitsSince),
+	}, {
+		func(_ *node, d device) bool { return d.limited() },
+		"the memory of shares is counted, but not limited", "the Node's Event MemoryLimitsUnavailable says why",
 	}},
 	MPS: {needWhole, {
 		func(n *node, _ device) bool { return container(n.plugin.Spec.Containers, mpsContainer) != nil },
@@ -135,10 +147,38 @@ var (
 	needFree = need{nil, "no suitable GPU is free", `wait until one is, or name another node; "apportion owners" shows who holds them`}
 )
 
-func beforeVolta(d device) bool {
-	major, _, _ := strings.Cut(ptr.Deref(d.Attributes[devicemodel.AttributeCUDAComputeCapability].VersionValue, ""), ".")
-	n, err := strconv.Atoi(major)
-	return err == nil && n < 7
+// Major compute capabilities.
+const (
+	volta  = 7
+	ampere = 8
+)
+
+func beforeVolta(d device) bool { return computeMajor(d) > 0 && computeMajor(d) < volta }
+
+func computeMajor(d device) int {
+	return major(ptr.Deref(d.Attributes[devicemodel.AttributeCUDAComputeCapability].VersionValue, ""))
+}
+
+// major is the first number of a version, 0 if it has none.
+func major(version string) int {
+	first, _, _ := strings.Cut(version, ".")
+	if n, err := strconv.Atoi(first); err == nil {
+		return n
+	}
+	return 0
+}
+
+func (d device) limited() bool {
+	return d.text(devicemodel.AttributeMemoryEnforcement) == devicemodel.MemoryEnforcementNVML
+}
+
+// turnsOff says whether the plugin has a switch on: as the chart's variable, or as a profile's flag, which wins.
+func (n *node) turnsOff(variable string) bool {
+	plugin := container(n.plugin.Spec.Containers, pluginContainer)
+	if flag := argument(plugin, "--"+strings.ReplaceAll(strings.ToLower(variable), "_", "-")); flag != "" {
+		return flag == "true"
+	}
+	return slices.Contains(plugin.Env, corev1.EnvVar{Name: variable, Value: "true"})
 }
 
 // choose finds the first node with a free device for a row. Without one, the target is nil and the

@@ -51,6 +51,20 @@ func TestChoose(t *testing.T) {
 		{"partitions withdrawn from a GPU in use", Partition, one(h100(1), h100(2, noMIG)), usedBy(holding("a", "gpu-00000001")), "skipped: no suitable GPU is free"},
 		{"no MIG", Partition, one(h100(1, noMIG)), nil, "skipped: no GPU supports MIG"},
 		{"MIG is off", Partition, one(h100(1)), nil, "skipped: no free GPU offers partitions"},
+		{
+			"partitions are off, also on a full node", Partition, edited(nodeWith("a", h100(1)), func(n *node) {
+				n.plugin.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "NO_PARTITIONS", Value: "true"}}
+			}), usedBy(holding("a", "gpu-00000001")), "skipped: partitions are turned off",
+		},
+		{
+			"waiting does not help on an A100", Partition, one(h100(1, with("cudaComputeCapability", resourceapi.DeviceAttribute{VersionValue: new("8.0.0")}))),
+			usedBy(holding("a", "gpu-00000001")), "skipped: the GPUs are not in MIG mode",
+		},
+		{
+			"a profile has no shares", Share, edited(nodeWith("a", h100(1, func(d *resourceapi.Device) { d.AllowMultipleAllocations = nil })), func(n *node) {
+				n.plugin.Spec.Containers[0].Args = append(n.plugin.Spec.Containers[0].Args, "--no-shares=true")
+			}), nil, "skipped: shares are turned off",
+		},
 		{"only partitions", WholeGPU, one(small(1)), nil, "skipped: no GPU is offered whole"},
 		{"no shares", Share, one(h100(1, func(d *resourceapi.Device) { d.AllowMultipleAllocations = nil })), nil, "skipped: no GPU offers shares"},
 		{"no limits", Share, one(h100(1, with("memoryEnforcement", word("none")))), nil, "skipped: the memory of shares is counted, but not limited"},

@@ -116,6 +116,7 @@ func (c *Converter) readSharing(where string, s settings, into *config) error {
 	section, strategy := cmp.Or(sharing.TimeSlicing, &replication{}), devicemodel.StrategyTimeSlicing
 	if sharing.MPS != nil {
 		section, strategy = sharing.MPS, devicemodel.StrategyMPS
+		c.notes.add(where, "pods under NVIDIA's MPS lose their daemon when their node is moved; drain it first")
 		if sharing.TimeSlicing != nil {
 			c.notes.add(where, "timeSlicing is left out; beside mps the device plugin ignores it")
 		}

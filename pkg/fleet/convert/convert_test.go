@@ -73,6 +73,7 @@ spec:
 `)
 	const want = `# config any: failRequestsGreaterThanOne is not needed; a request for two gets two different GPUs
 # config any: no counterpart: flags.plugin.deviceIDStrategy
+# config tesla_T4: pods under NVIDIA's MPS lose their daemon when their node is moved; drain it first
 # config tesla_T4: rename and devices of nvidia.com/gpu are left out; the device plugin ignores them
 # ClusterPolicy: no counterpart: toolkit.enabled
 ---

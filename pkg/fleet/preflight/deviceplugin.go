@@ -85,13 +85,15 @@ func runsOn(set *appsv1.DaemonSet) func(*corev1.Node) bool {
 }
 
 // staying names the device plugins that would remain on a moving node with a label.
-func (c *cluster) staying(label fleet.NodeLabel) []string {
+func (c *cluster) staying(label fleet.NodeLabel) []string { return c.stayingOf(c.plugins, label) }
+
+func (c *cluster) stayingOf(sets []*appsv1.DaemonSet, label fleet.NodeLabel) []string {
 	labeled := make([]*corev1.Node, len(c.moving))
 	for i, node := range c.moving {
 		labeled[i] = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node.Name, Labels: maps.Clone(node.Labels)}, Spec: node.Spec}
 		metav1.SetMetaDataLabel(&labeled[i].ObjectMeta, label.Key, label.Value)
 	}
-	return refs("DaemonSet", c.plugins, func(set *appsv1.DaemonSet) bool { return slices.ContainsFunc(labeled, runsOn(set)) })
+	return refs("DaemonSet", sets, func(set *appsv1.DaemonSet) bool { return slices.ContainsFunc(labeled, runsOn(set)) })
 }
 
 // suitableOffLabel is the label that the values name.

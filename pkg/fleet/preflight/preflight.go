@@ -43,9 +43,11 @@ const (
 	ContainerRuntime  Name = "container-runtime"
 	Platform          Name = "platform"
 	PodSecurity       Name = "pod-security"
+	NodeSelector      Name = "node-selector"
 	NVIDIADRADriver   Name = "nvidia-dra-driver"
 	SecondClass       Name = "second-class"
 	DevicePluginLabel Name = "device-plugin-label"
+	NVIDIAMPS         Name = "nvidia-mps"
 	HostDevicePlugin  Name = "host-device-plugin"
 	Settings          Name = "settings"
 	GPUOperator       Name = "gpu-operator"
@@ -69,33 +71,40 @@ type check struct {
 	needs []Source
 	// beforeInstall is true for a check that BlockersOnly leaves out.
 	beforeInstall bool
+	// about says whether the cluster has anything for run to look at; nil if every cluster has.
+	about func(*cluster) bool
 }
+
+func (c *cluster) hasGPUNodes() bool     { return len(c.gpuNodes) > 0 }
+func (c *cluster) hasDevicePlugin() bool { return len(c.moving) > 0 }
 
 var checks = []check{
 	{name: KubernetesVersion, run: (*cluster).kubernetesVersion},
 	{name: ExtendedResource, run: (*cluster).extendedResource, needs: []Source{Nodes, DeviceClasses}},
 	{name: FeatureGates, run: (*cluster).featureGates, needs: []Source{Nodes}},
-	{name: KubeletVersion, run: (*cluster).kubeletVersion, needs: []Source{Nodes}},
-	{name: ContainerRuntime, run: (*cluster).containerRuntime, needs: []Source{Nodes}},
+	{name: KubeletVersion, run: (*cluster).kubeletVersion, needs: []Source{Nodes}, about: (*cluster).hasGPUNodes},
+	{name: ContainerRuntime, run: (*cluster).containerRuntime, needs: []Source{Nodes}, about: (*cluster).hasGPUNodes},
 	{name: Platform, run: (*cluster).platformLimits, needs: []Source{Nodes, DaemonSets}},
 	{name: PodSecurity, run: (*cluster).podSecurity, needs: []Source{Nodes, Namespaces}, beforeInstall: true},
-	{name: NVIDIADRADriver, run: (*cluster).nvidiaDRADriver, needs: []Source{Nodes, DeviceClasses, ResourceSlices}},
+	{name: NodeSelector, run: (*cluster).nodeSelector, needs: []Source{Nodes, DeviceClasses, ResourceSlices, ClusterPolicies}, beforeInstall: true, about: (*cluster).hasGPUNodes},
+	{name: NVIDIADRADriver, run: (*cluster).nvidiaDRADriver, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: SecondClass, run: (*cluster).secondClass, needs: []Source{Nodes, DeviceClasses}},
-	{name: DevicePluginLabel, run: (*cluster).devicePluginLabel, needs: []Source{Nodes, DaemonSets, GPUFleets}},
-	{name: HostDevicePlugin, run: (*cluster).hostDevicePlugin, needs: []Source{Nodes, DaemonSets}},
-	{name: Settings, run: (*cluster).settings, needs: []Source{Nodes, DaemonSets, ConfigMaps, ClusterPolicies, ResourceQuotas, ClusterQueues}, beforeInstall: true},
-	{name: GPUOperator, run: (*cluster).gpuOperator, needs: []Source{Nodes, ClusterPolicies}},
-	{name: FewerPods, run: (*cluster).fewerPods, needs: []Source{Nodes, DeviceClasses, ResourceSlices}},
-	{name: SeveralReplicas, run: (*cluster).severalReplicas, needs: []Source{Nodes, Pods, ResourceSlices, DaemonSets, ConfigMaps}},
-	{name: Karpenter, run: (*cluster).karpenter, needs: []Source{Nodes, NodePools}},
-	{name: ClusterAutoscaler, run: (*cluster).clusterAutoscaler, needs: []Source{Nodes, AutoscalerStatus}},
-	{name: Volcano, run: (*cluster).volcano, needs: []Source{Nodes, Pods}},
-	{name: KAI, run: (*cluster).kai, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}},
-	{name: Kueue, run: (*cluster).kueue, needs: []Source{Nodes, Pods, ClusterQueues, ResourceFlavors}},
-	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}},
-	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}},
-	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}},
-	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true},
+	{name: DevicePluginLabel, run: (*cluster).devicePluginLabel, needs: []Source{Nodes, DaemonSets, GPUFleets}, about: (*cluster).hasDevicePlugin},
+	{name: NVIDIAMPS, run: (*cluster).nvidiaMPS, needs: []Source{Nodes, Pods, DaemonSets, GPUFleets}, about: (*cluster).hasDevicePlugin},
+	{name: HostDevicePlugin, run: (*cluster).hostDevicePlugin, needs: []Source{Nodes, DaemonSets}, about: (*cluster).hasDevicePlugin},
+	{name: Settings, run: (*cluster).settings, needs: []Source{Nodes, DaemonSets, ConfigMaps, ClusterPolicies, ResourceQuotas, ClusterQueues}, beforeInstall: true, about: (*cluster).hasDevicePlugin},
+	{name: GPUOperator, run: (*cluster).gpuOperator, needs: []Source{Nodes, ClusterPolicies}, about: (*cluster).hasGPUNodes},
+	{name: FewerPods, run: (*cluster).fewerPods, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, about: (*cluster).hasDevicePlugin},
+	{name: SeveralReplicas, run: (*cluster).severalReplicas, needs: []Source{Nodes, Pods, ResourceSlices, DaemonSets, ConfigMaps}, about: (*cluster).hasDevicePlugin},
+	{name: Karpenter, run: (*cluster).karpenter, needs: []Source{Nodes, NodePools}, about: (*cluster).hasGPUNodes},
+	{name: ClusterAutoscaler, run: (*cluster).clusterAutoscaler, needs: []Source{Nodes, AutoscalerStatus}, about: (*cluster).hasGPUNodes},
+	{name: Volcano, run: (*cluster).volcano, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
+	{name: KAI, run: (*cluster).kai, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
+	{name: Kueue, run: (*cluster).kueue, needs: []Source{Nodes, Pods, ClusterQueues, ResourceFlavors}, about: (*cluster).hasGPUNodes},
+	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
+	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
+	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
+	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }
 
 // Names returns the names of all checks, in the order in which they run.
@@ -111,7 +120,7 @@ func Names() []Name {
 // report's NotChecked.
 func Check(s Snapshot, o Options) Report {
 	c := newCluster(s, o)
-	r := Report{Kubernetes: s.Version.GitVersion, Platform: c.platform.name, Gates: c.gates(), Findings: []Finding{}, Passed: []Name{}}
+	r := Report{Kubernetes: s.Version.GitVersion, Platform: c.platform.name, Found: c.found(), Gates: c.gates(), Findings: []Finding{}, Passed: []Name{}}
 	skipped := map[Source][]Name{}
 	for _, check := range checks {
 		if o.BlockersOnly && check.beforeInstall {
@@ -128,8 +137,12 @@ func Check(s Snapshot, o Options) Report {
 			continue
 		}
 		findings := check.run(c)
-		if len(findings) == 0 {
+		switch {
+		case len(findings) > 0:
+		case check.about == nil || check.about(c):
 			r.Passed = append(r.Passed, check.name)
+		default:
+			r.NotApplicable = append(r.NotApplicable, check.name)
 		}
 		for _, f := range findings {
 			f.Check, f.Ignored = check.name, ignored

@@ -86,12 +86,15 @@ type Report struct {
 	Kubernetes string `json:"kubernetes"`
 	// Platform is empty if none was recognized.
 	Platform string `json:"platform,omitempty"`
+	Found    Found  `json:"found"`
 	Gates    []Gate `json:"gates"`
 	// Findings are ordered by severity, the worst first.
 	Findings   []Finding   `json:"findings"`
 	NotChecked []Unchecked `json:"notChecked,omitempty"`
 	// Passed are the checks that ran and found nothing.
 	Passed []Name `json:"passed"`
+	// NotApplicable are those that had no GPU node, or none with a device plugin, to look at.
+	NotApplicable []Name `json:"notApplicable,omitempty"`
 	// Values is a values file for the chart.
 	Values map[string]any `json:"values,omitempty"`
 	// DeviceClasses and Quotas are to be applied beside the chart.

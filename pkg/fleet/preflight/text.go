@@ -84,7 +84,7 @@ func (r Report) Problems() string {
 // Text is the whole report, for a terminal.
 func (r Report) Text() (string, error) {
 	var out strings.Builder
-	rows := [][]string{{"Kubernetes", r.Kubernetes}, {"Platform", display.OrDash(r.Platform)}}
+	rows := append(r.foundRows(), []string{"Kubernetes", r.Kubernetes}, []string{"Platform", display.OrDash(r.Platform)})
 	for _, gate := range r.Gates {
 		state := "off"
 		if gate.Enabled {
@@ -104,6 +104,10 @@ func (r Report) Text() (string, error) {
 	}
 	if len(r.Passed) > 0 {
 		paragraph(&out, "PASSED  ", joinNames(r.Passed))
+		out.WriteString("\n")
+	}
+	if len(r.NotApplicable) > 0 {
+		paragraph(&out, "NOTHING TO CHECK  ", joinNames(r.NotApplicable))
 		out.WriteString("\n")
 	}
 	if err := r.writeValues(&out); err != nil {
@@ -160,6 +164,8 @@ func (r Report) verdict() string {
 		return "Nothing found blocks the installation. Fix the blockers before you move a node." + unchecked
 	case unchecked != "":
 		return "No blocker was found, but some checks did not run, and the values may be incomplete."
+	case r.Found.GPUNodes == 0:
+		return "No blocker was found, and no GPU node either. Check that this is the cluster that you mean."
 	}
 	return "No blocker was found."
 }

@@ -333,6 +333,28 @@ clusters:
   - name: the cloud's label without cluster-autoscaler
     objects: [*aksNode, *plugin]
 
+  - name: NVIDIA's MPS daemon stays
+    objects:
+      - &mpsNode {<<: *node, metadata: {name: a, labels: {<<: *labels, nvidia.com/mps.capable: "true"}}}
+      - *plugin
+      - &mpsDaemon
+        <<: *plugin
+        metadata: {namespace: kube-system, name: dp-nvidia-device-plugin-mps-control-daemon}
+        spec:
+          selector: *selector
+          template:
+            metadata: *template
+            spec: &mpsPod
+              nodeSelector: {nvidia.com/mps.capable: "true"}
+              containers: [{name: mps, image: example.com/nvidia/k8s-device-plugin:v0.20.2, command: [mps-control-daemon]}]
+    want: ["MigrationBlocker nvidia-mps: DaemonSet kube-system/dp-nvidia-device-plugin-mps-control-daemon"]
+  - name: NVIDIA's MPS daemon leaves from under a pod
+    objects:
+      - *mpsNode
+      - *plugin
+      - *pod
+      - {<<: *mpsDaemon, spec: {selector: *selector, template: {metadata: *template, spec: {<<: *mpsPod, affinity: *leaves}}}}
+    want: ["Warning nvidia-mps: Pod default/train"]
   - name: Volcano
     objects: [*node, *plugin, &volcano {<<: *pod, spec: {<<: *podSpec, schedulerName: volcano}}]
     want: ["MigrationBlocker volcano: Pod default/train"]

@@ -1,0 +1,51 @@
+package preflight
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// 23 checks passed over nothing, so the wrong cluster looked perfect.
+func TestAClusterWithoutGPUsDoesNotLookPerfect(t *testing.T) {
+	s, o := state{}.snapshot(t)
+	s.Nodes = []corev1.Node{{}}
+	r := Check(s, o)
+	if want := []Name{KubernetesVersion, ExtendedResource, FeatureGates, Platform, SecondClass}; !slices.Equal(r.Passed, want) {
+		t.Errorf("%v passed, want %v", r.Passed, want)
+	}
+	r.Found.Context = "staging"
+	text, err := r.Text()
+	if err != nil || !regexp.MustCompile(`(?s)^Context +staging\nGPU nodes +0 of 1\nDevice plugin +none\nApportion +not installed\n.*no GPU node either`).MatchString(text) {
+		t.Errorf("%v:\n%s", err, text)
+	}
+}
+
+func TestAnInstallationIsFound(t *testing.T) {
+	s, o := named(t, "clean and installed")
+	for i := range s.Classes {
+		s.Classes[i].Labels = map[string]string{"helm.sh/chart": "apportion-0.1.0"}
+		s.Classes[i].Annotations = map[string]string{"meta.helm.sh/release-namespace": "kube-gpu"}
+	}
+	if f := Check(s, o).Found; f.Apportion != "apportion-0.1.0 in namespace kube-gpu" || !slices.Equal(f.DevicePlugins, []string{"DaemonSet kube-system/nvdp"}) {
+		t.Errorf("it found %+v", f)
+	}
+}
+
+func TestANodeSelectorIsProposed(t *testing.T) {
+	for label, want := range map[string]string{
+		"feature.node.kubernetes.io/pci-10de.present": `nodeSelector: {feature.node.kubernetes.io/pci-10de.present: "true"}`,
+		// Without the GPU Operator, a new node might get this one only from the plugin.
+		"nvidia.com/gpu.present": "Give the pools of GPU nodes a label",
+	} {
+		s, o := state{}.snapshot(t)
+		s.Nodes = make([]corev1.Node, 2)
+		s.Nodes[0].Name, s.Nodes[0].Labels = "gpu", map[string]string{label: "true"}
+		if !slices.ContainsFunc(Check(s, o).Findings, func(f Finding) bool { return f.Check == NodeSelector && strings.Contains(f.Remedy, want) }) {
+			t.Errorf("with %s nothing says %q", label, want)
+		}
+	}
+}
