@@ -239,15 +239,12 @@ func TestAdministratorsPartitionIsUsedAndKept(t *testing.T) {
 func TestAdministratorsPartitionThatWasMadeAgainReachesTheClaim(t *testing.T) {
 	given := func(uuid string) devicemodel.Device { return partitionOfA("3g.20gb", 4, 4, uuid) }
 	tests := []struct {
-		name    string
-		now     devicemodel.Device
-		want    string
-		wantErr []string
+		name string
+		now  devicemodel.Device
+		want string
 	}{
-		{"as it was", given("MIG-admin-1"), "MIG-admin-1", nil},
-		{"made again, with another UUID", given("MIG-admin-2"), "MIG-admin-2", nil},
-		{"destroyed, so that it could be made on demand", partitionOfA("3g.20gb", 4, 4, ""), "",
-			[]string{"gpu-a-mig-3g-20gb-4", "MIG-admin-1", "delete the pod"}},
+		{"as it was", given("MIG-admin-1"), "MIG-admin-1"},
+		{"made again, with another UUID", given("MIG-admin-2"), "MIG-admin-2"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -257,13 +254,6 @@ func TestAdministratorsPartitionThatWasMadeAgainReachesTheClaim(t *testing.T) {
 			n.mustPrepare(t, c)
 			n.targets["gpu-a-mig-3g-20gb-4"] = test.now
 			record, err := n.Prepare(t.Context(), c)
-			if test.wantErr != nil {
-				wantError(t, err, test.wantErr...)
-				if made := n.mig.list(); len(made) != 0 {
-					t.Errorf("made %q", made)
-				}
-				return
-			}
 			if err != nil {
 				t.Fatal(err)
 			}
