@@ -182,6 +182,9 @@ func (n *Node) RestartKubelet(ctx context.Context) error {
 	return n.StartKubelet(ctx)
 }
 
+// PowerOff is the first half of [Node.Reboot], for a node of the local cluster.
+func (n *Node) PowerOff(ctx context.Context) error { return n.machine.holder.stop(ctx, 0) }
+
 // Reboot ends everything on the node at once, as a power cut does, and starts it again
 // with a new boot id and empty volatile folders (/run/cdi, /run/containerd); its other
 // files stay. It returns when the kubelet is healthy.
@@ -190,7 +193,7 @@ func (n *Node) Reboot(ctx context.Context) error {
 		_, err := n.cluster.docker(ctx, "restart", n.container)
 		return err
 	}
-	if err := n.machine.holder.stop(ctx, 0); err != nil {
+	if err := n.PowerOff(ctx); err != nil {
 		return err
 	}
 	for _, folder := range volatileFolders {

@@ -14,9 +14,10 @@ import (
 const (
 	KubernetesVersion = "v1.37.2"
 	// OldestRecommended is the oldest release that the manual recommends.
-	OldestRecommended = "v" + kubebugs.Recommended
-	containerdVersion = "v2.4.2"
-	pluginsVersion    = "v1.10.0"
+	OldestRecommended   = "v" + kubebugs.Recommended
+	containerdVersion   = "v2.4.2"
+	pluginsVersion      = "v1.10.0"
+	devicePluginVersion = "v0.20.2"
 )
 
 // Programs that are built from this repository.
@@ -119,9 +120,30 @@ func BuildKarpenter(ctx context.Context, o Options) (path string, err error) {
 	return b.path(ctx, karpenterTool())
 }
 
+// nvidiaTools are the programs of NVIDIA's device plugin, which the tests compare the driver with.
+func nvidiaTools() (list []tool) {
+	for _, name := range []string{"nvidia-device-plugin", "gpu-feature-discovery", "mps-control-daemon"} {
+		list = append(list, tool{name: name, what: "NVIDIA's " + name + " " + devicePluginVersion, pkg: "github.com/NVIDIA/k8s-device-plugin/cmd/" + name + "@" + devicePluginVersion})
+	}
+	return list
+}
+
+// NVIDIAPrograms builds NVIDIA's device plugin, GPU Feature Discovery and MPS manager from their Go
+// module, and returns their paths.
+func (c *Cluster) NVIDIAPrograms(ctx context.Context) (paths []string, err error) {
+	for _, t := range nvidiaTools() {
+		path, err := c.builder().path(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, path)
+	}
+	return paths, nil
+}
+
 // Prepare builds what the tests share, so that none of them waits for a compiler: Kubernetes and
 // the other programs of a cluster, the driver, Helm, Karpenter and Prometheus. With long, it also
-// builds Kueue, [OldestRecommended] and the image of kind's nodes. It uses the options SourceDir,
+// builds Kueue, NVIDIA's device plugin, [OldestRecommended] and the image of kind's nodes. It uses the options SourceDir,
 // BinDir and Log.
 func Prepare(ctx context.Context, o Options, long bool) error {
 	b, err := newBuilder(o)
@@ -140,7 +162,7 @@ func Prepare(ctx context.Context, o Options, long bool) error {
 		if err != nil {
 			return err
 		}
-		more = append(more, kueueTool(), oldest)
+		more = append(append(more, kueueTool(), oldest), nvidiaTools()...)
 	}
 	for _, t := range more {
 		if err := b.tool(ctx, t); err != nil {

@@ -50,15 +50,6 @@ func Whole(resource corev1.ResourceName, gpus ...fakegpu.GPUSummary) []Offer {
 	return offers
 }
 
-// Partitions offers MIG devices of a GPU, given by their UUIDs.
-func Partitions(resource corev1.ResourceName, gpu fakegpu.GPUSummary, uuids ...string) []Offer {
-	var offers []Offer
-	for _, uuid := range uuids {
-		offers = append(offers, Offer{resource, uuid, gpu})
-	}
-	return offers
-}
-
 // Replicas offers each device n times, under the IDs that NVIDIA's device plugin gives replicas.
 func Replicas(n int, devices ...Offer) []Offer {
 	var offers []Offer
@@ -100,19 +91,25 @@ func DaemonSet(ctx context.Context, n *cluster.Node, offers ...Offer) (*appsv1.D
 	if err != nil {
 		return nil, err
 	}
+	return AsDaemonSet("nvidia-device-plugin-"+n.Name, pod), nil
+}
+
+// AsDaemonSet runs a pod on its nodes until they are labelled [fleet.LabelDevicePlugin]=false.
+func AsDaemonSet(name string, pod *corev1.Pod) *appsv1.DaemonSet {
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	pod.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
 		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{
 			{Key: fleet.LabelDevicePlugin, Operator: corev1.NodeSelectorOpNotIn, Values: []string{"false"}},
 		}}},
 	}}}
-	labels := map[string]string{"node": n.Name}
+	labels := map[string]string{"name": name}
 	return &appsv1.DaemonSet{
-		ObjectMeta: metav1.ObjectMeta{Name: "nvidia-device-plugin-" + n.Name},
+		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: appsv1.DaemonSetSpec{
 			Selector: &metav1.LabelSelector{MatchLabels: labels},
 			Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: pod.Spec},
 		},
-	}, nil
+	}
 }
 
 // WithHostPaths mounts files of the node into a pod's first container.

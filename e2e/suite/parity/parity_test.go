@@ -1,5 +1,5 @@
-// Package parity moves a cluster whose device plugins share and partition GPUs to Apportion, the
-// way the manual says, and counts the unchanged pods that run before and after. It has tests only.
+// Package parity moves a cluster on which NVIDIA's device plugin shares and partitions GPUs to Apportion,
+// the way the manual says, and counts the unchanged pods that run before and after. It has tests only.
 package parity
 
 import (
@@ -19,6 +19,7 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/internal/atomicfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
 )
 
@@ -34,22 +35,16 @@ type pool struct {
 	// config is the device plugin's, and resource what pods ask for.
 	config   string
 	resource corev1.ResourceName
-	// labels are those that GPU Feature Discovery writes for the config, after "nvidia.com/".
-	labels map[string]string
 }
 
 const replicas = "resources: [{name: nvidia.com/gpu, replicas: 4}]"
 
 var (
-	slicing = pool{"slicing", "t4:2", "{version: v1, sharing: {timeSlicing: {" + replicas + "}}}", deviceplugin.GPU,
-		map[string]string{"gpu.product": "Tesla-T4-SHARED", "gpu.count": "2", "gpu.replicas": "4", "gpu.sharing-strategy": "time-slicing", "mps.capable": "false"}}
-	mps = pool{"mps", "t4:2", "{version: v1, sharing: {mps: {" + replicas + "}}}", deviceplugin.GPU,
-		map[string]string{"gpu.product": "Tesla-T4-SHARED", "gpu.count": "2", "gpu.replicas": "4", "gpu.sharing-strategy": "mps", "mps.capable": "true"}}
-	renamed = pool{"renamed", "t4:2", "{version: v1, sharing: {timeSlicing: {renameByDefault: true, " + replicas + "}}}", deviceplugin.SharedGPU,
-		map[string]string{"gpu.product": "Tesla-T4", "gpu.count": "2", "gpu.replicas": "4", "gpu.sharing-strategy": "time-slicing"}}
-	single = pool{"single", "a100-sxm4-40gb:2", "{version: v1, flags: {migStrategy: single}}", deviceplugin.GPU,
-		map[string]string{"gpu.product": "NVIDIA-A100-SXM4-40GB-MIG-1g.10gb", "gpu.count": "8", "mig.strategy": "single"}}
-	pools = []pool{slicing, mps, renamed, single}
+	slicing = pool{"slicing", "t4:2", "{version: v1, sharing: {timeSlicing: {" + replicas + "}}}", deviceplugin.GPU}
+	mps     = pool{"mps", "t4:2", "{version: v1, sharing: {mps: {" + replicas + "}}}", deviceplugin.GPU}
+	renamed = pool{"renamed", "t4:2", "{version: v1, sharing: {timeSlicing: {renameByDefault: true, " + replicas + "}}}", deviceplugin.SharedGPU}
+	single  = pool{"single", "a100-sxm4-40gb:2", "{version: v1, flags: {migStrategy: single}}", deviceplugin.GPU}
+	pools   = []pool{slicing, mps, renamed, single}
 )
 
 func TestAsManyUnchangedPodsRunAfterTheMigration(t *testing.T) {
@@ -62,7 +57,8 @@ func TestAsManyUnchangedPodsRunAfterTheMigration(t *testing.T) {
 	r.step(t, "the migration", r.migrate)
 	r.step(t, "pods get what they had", r.podsGetWhatTheyHad)
 	r.step(t, "nodes have the labels that they had", r.nodesHaveTheirLabels)
-	r.step(t, "partitions that a reboot took are created again", r.partitionsReturn)
+	r.step(t, "pods get their partitions again after a reboot", r.partitionsReturn)
+	r.step(t, "replicas wait for the mps container", r.replicasWaitForMPS)
 	r.step(t, "apportion check passes on replicas", r.checkPasses)
 }
 
@@ -71,19 +67,18 @@ func (r *rig) underTheDevicePlugin(t *testing.T) {
 		r.createMachine(t, p)
 		machine, summary, err := workload.Machine(r.cluster.Node(p.node))
 		must(t, err)
-		offers := deviceplugin.Replicas(perGPU, deviceplugin.Whole(p.resource, summary.GPUs...)...)
 		if p.node == single.node {
-			offers = nil
 			r.kubectl(t, "label node "+p.node+" nvidia.com/mig.config=all-1g.10gb")
 			for _, gpu := range summary.GPUs {
 				for i := range perGPU {
-					uuid, err := machine.CreateMIG(gpu.UUID, "1g.10gb", 2*i)
+					_, err := machine.CreateMIG(gpu.UUID, "1g.10gb", 2*i)
 					must(t, err)
-					offers = append(offers, deviceplugin.Partitions(p.resource, gpu, uuid)...)
 				}
 			}
 		}
-		r.runDevicePlugin(t, p, offers)
+		r.installPrograms(t, p)
+		r.discovered[p.node] = r.discover(t, p)
+		r.runDevicePlugin(t, p)
 		r.deploy(t, p)
 	}
 	for _, p := range pools {
@@ -111,12 +106,17 @@ func (r *rig) install(t *testing.T) {
 
 func (r *rig) migrate(t *testing.T) {
 	r.kubectl(t, "patch gpufleet/default --type=merge --patch", "spec: {migration: {mode: Replace, maxParallel: 4}}")
-	r.awaitMigration(t, "Draining")
+	r.kubectl(t, "wait --timeout=3m --for=jsonpath={.status.migration}=Draining gpunodes "+slicing.node+" "+renamed.node+" "+single.node)
 	for _, p := range pools {
 		r.full(t, p, false)
 	}
+	if state := r.kubectl(t, `get gpunode/mps gpufleet/default --output=jsonpath={..migration}{..conditions[?(@.type=="Degraded")].reason}`); !regexp.MustCompile("^Fenced.*MPSClientsRemain$").MatchString(state) {
+		t.Errorf("the node with pods under NVIDIA's MPS does not wait: %s", state)
+	}
+	r.empty(t, mps)
 	r.kubectl(t, "delete pods --all --timeout=3m --namespace="+users)
 	r.awaitMigration(t, "Migrated")
+	r.fill(t, mps)
 	for _, p := range pools {
 		r.full(t, p, true)
 	}
@@ -156,30 +156,59 @@ func (r *rig) nodesHaveTheirLabels(t *testing.T) {
 	for _, p := range pools {
 		node, err := r.client.CoreV1().Nodes().Get(t.Context(), p.node, metav1.GetOptions{})
 		must(t, err)
-		for key, want := range p.labels {
-			if got := node.Labels["nvidia.com/"+key]; got != want {
+		if len(r.discovered[p.node]) < 15 {
+			t.Errorf("GPU Feature Discovery gave node %s only %v", p.node, r.discovered[p.node])
+		}
+		for key, want := range r.discovered[p.node] {
+			if got := node.Labels[key]; got != want {
 				t.Errorf("node %s has the label %s=%q, want %q", p.node, key, got, want)
 			}
 		}
 	}
 }
 
-// partitionsReturn takes the partitions away as a reboot does. The MIG Manager is off by now.
+// partitionsReturn reboots the node, which takes its partitions away. The MIG Manager is off by now.
 func (r *rig) partitionsReturn(t *testing.T) {
-	r.empty(t, single)
-	machine, summary, err := workload.Machine(r.cluster.Node(single.node))
+	before, node := r.full(t, single, true), r.cluster.Node(single.node)
+	machine, summary, err := workload.Machine(node)
 	must(t, err)
+	must(t, node.PowerOff(t.Context()))
 	for _, gpu := range summary.GPUs {
 		must(t, machine.DestroyMIG(gpu.UUID, "all"))
 	}
-	must(t, cluster.Eventually(t.Context(), "the old partitions are withdrawn", func(ctx context.Context) (bool, error) {
-		slices, err := r.cluster.RunKubectl(ctx, nil, "get", "resourceslices", "--field-selector=spec.nodeName="+single.node, "--output=jsonpath={..uuid.string}")
-		return err == nil && !strings.Contains(string(slices), "MIG-"), err
+	must(t, node.Reboot(t.Context()))
+	for _, old := range before {
+		r.awaitRunning(t, old.Name, cluster.Restarts(&old)+1)
+		if sees := r.kubectl(t, "exec --namespace="+users+" "+old.Name+" -- nvidia-smi -L"); strings.Count(sees, "MIG 1g.10gb") != 1 {
+			t.Errorf("pod %s sees %s", old.Name, sees)
+		}
+	}
+	r.empty(t, single)
+	r.fill(t, single)
+	r.full(t, single, true)
+}
+
+// Replica pods started without MPS, and without limits for their whole life.
+func (r *rig) replicasWaitForMPS(t *testing.T) {
+	r.empty(t, mps)
+	// The next supervisor waits for the lock, as it does for a predecessor in an update.
+	node := r.cluster.Node(mps.node)
+	must(t, node.Signal(t.Context(), "TERM", "apportion-mps"))
+	lock, err := atomicfile.Lock(t.Context(), node.BackingPath("/var/lib/kubelet/plugins/gpu.apportion.dev/mps/lock"), func() error { return nil })
+	must(t, err)
+	r.fill(t, mps)
+	must(t, cluster.Eventually(t.Context(), "all replicas are refused", func(context.Context) (bool, error) {
+		refused := r.kubectl(t, "get events --field-selector=reason=FailedPrepareDynamicResources --namespace="+users)
+		return strings.Count(refused, "apportion-mps is away") >= fit, fmt.Errorf("the Events are %s", refused)
 	}))
-	r.kubectl(t, fmt.Sprint("scale --replicas=", fit+1, " --namespace=", users, " deployment/", single.node))
-	pod := r.full(t, single, true)[0].Name
-	if sees := r.kubectl(t, "exec --namespace="+users+" "+pod+" -- nvidia-smi -L"); !strings.Contains(sees, "1g.10gb") {
-		t.Errorf("pod %s sees %s", pod, sees)
+	if running := r.kubectl(t, "get pods --field-selector=status.phase=Running --output=name --selector=pool=mps --namespace="+users); running != "" {
+		t.Errorf("without MPS these run: %s", running)
+	}
+	must(t, lock.Close())
+	for _, pod := range r.full(t, mps, true) {
+		if got := r.kubectl(t, "exec --namespace="+users+" "+pod.Name+" -- sh -c", "echo $CUDA_MPS_ACTIVE_THREAD_PERCENTAGE; ls $CUDA_MPS_PIPE_DIRECTORY/control"); got != "25\n/tmp/nvidia-mps/control\n" {
+			t.Errorf("pod %s has %q", pod.Name, got)
+		}
 	}
 }
 

@@ -3,11 +3,13 @@ package parity
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -31,6 +33,8 @@ type rig struct {
 	cluster   *cluster.Cluster
 	client    kubernetes.Interface
 	cli, helm string
+	// discovered are the labels of GPU Feature Discovery, by node.
+	discovered map[string]map[string]string
 }
 
 func must(t *testing.T, err error) {
@@ -48,7 +52,7 @@ func newRig(t *testing.T, pools []pool) *rig {
 	c, err := cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-parity", Nodes: nodes, Log: os.Stderr})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
-	r := &rig{cluster: c}
+	r := &rig{cluster: c, discovered: map[string]map[string]string{}}
 	r.client, err = c.Client()
 	must(t, err)
 	r.helm, err = c.HelmProgram(t.Context())
@@ -88,6 +92,7 @@ func (r *rig) step(t *testing.T, name string, f func(*testing.T)) {
 	}
 	for _, command := range []string{
 		"get pods --all-namespaces --output=wide", "get events --all-namespaces --field-selector=type=Warning,reason!=FailedScheduling", "get gpunodes", "get gpufleets --output=yaml",
+		"logs --namespace=" + nvidia + " --prefix --tail=10 --selector=!none",
 		"logs --namespace=" + cluster.DriverNamespace + " --prefix --tail=10 --selector=app.kubernetes.io/instance=" + cluster.DriverRelease,
 	} {
 		output, err := r.cluster.RunKubectl(t.Context(), nil, strings.Fields(command)...)
@@ -104,30 +109,17 @@ func (r *rig) createMachine(t *testing.T, p pool) {
 	container := &pod.Spec.Containers[0]
 	container.Image = image.DriverName
 	container.Command = []string{"/usr/bin/apportion", "fake", "create", "--machine=" + cluster.MachineDir, "--node=" + p.node, "--gpus=" + p.gpus, "--driver-version=580.95.05"}
+	r.runToEnd(t, pod)
+}
+
+func (r *rig) runToEnd(t *testing.T, pod *corev1.Pod) {
+	t.Helper()
 	must(t, cluster.Eventually(t.Context(), "the namespace admits pods", func(ctx context.Context) (bool, error) {
 		_, err := r.client.CoreV1().Pods(nvidia).Create(ctx, pod, metav1.CreateOptions{})
 		return err == nil, err
 	}))
 	r.kubectl(t, "wait --for=jsonpath={.status.phase}=Succeeded --timeout=3m --namespace="+nvidia+" pod/"+pod.Name)
 	r.kubectl(t, "delete --namespace="+nvidia+" pod/"+pod.Name)
-}
-
-// runDevicePlugin deploys it as NVIDIA's chart does, with a ConfigMap. The test's device plugin
-// does not read that: it is told its devices.
-func (r *rig) runDevicePlugin(t *testing.T, p pool, offers []deviceplugin.Offer) {
-	t.Helper()
-	set, err := deviceplugin.DaemonSet(t.Context(), r.cluster.Node(p.node), offers...)
-	must(t, err)
-	r.kubectl(t, "create configmap --namespace="+nvidia+" "+p.node, "--from-literal="+p.node+"="+p.config)
-	pod := &set.Spec.Template.Spec
-	container := &pod.Containers[0]
-	container.Name, container.Env = "nvidia-device-plugin-ctr", []corev1.EnvVar{{Name: "CONFIG_FILE", Value: "/configs/" + p.node}}
-	container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: "configs", MountPath: "/configs"})
-	pod.Volumes = append(pod.Volumes, corev1.Volume{Name: "configs", VolumeSource: corev1.VolumeSource{
-		ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: p.node}},
-	}})
-	_, err = r.client.AppsV1().DaemonSets(nvidia).Create(t.Context(), set, metav1.CreateOptions{})
-	must(t, err)
 }
 
 // deploy makes a Deployment with one pod more than fit on the node.
@@ -186,4 +178,30 @@ func (r *rig) empty(t *testing.T, p pool) {
 	t.Helper()
 	r.kubectl(t, "scale --replicas=0 --namespace="+users+" deployment/"+p.node)
 	r.kubectl(t, "wait --for=delete --timeout=3m --namespace="+users+" pods --selector=pool="+p.node)
+}
+
+// fill undoes empty.
+func (r *rig) fill(t *testing.T, p pool) {
+	t.Helper()
+	r.kubectl(t, fmt.Sprint("scale --replicas=", fit+1, " --namespace=", users, " deployment/", p.node))
+}
+
+// awaitRunning waits until a pod runs after so many restarts.
+func (r *rig) awaitRunning(t *testing.T, name string, restarts int32) {
+	t.Helper()
+	var nudged time.Time
+	must(t, cluster.Eventually(t.Context(), "pod "+name+" runs again", func(ctx context.Context) (bool, error) {
+		pod, err := r.client.CoreV1().Pods(users).Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return false, err
+		}
+		if cluster.PodReady(pod) && cluster.Restarts(pod) >= restarts {
+			return true, nil
+		}
+		// The kubelet may have asked before the plugin was back, and would wait a minute.
+		if time.Since(nudged) > 5*time.Second {
+			nudged, err = time.Now(), cluster.Nudge(ctx, r.client, users, name)
+		}
+		return false, errors.Join(fmt.Errorf("it is %+v", pod.Status), err)
+	}))
 }

@@ -105,7 +105,7 @@ ask() {
 	trap 'echo "$turn" >&6' EXIT
 	trap 'exit 1' TERM INT
 	count=0
-	while read -r command; do
+	while read -r command || [ -n "$command" ]; do
 		count=$((count + 1))
 		echo "$$-$count $command" >&7
 		while read -r name answer <&8; do
@@ -146,9 +146,15 @@ case "${1-}" in
 		exit 1
 	fi
 	;;
+-d)
+	# The real daemon detaches when it listens.
+	mkdir -p "$pipe" && rm -f "$pipe/control" || exit 1
+	"$0" -f </dev/null >"${CUDA_MPS_LOG_DIRECTORY:-/var/log/nvidia-mps}/control.log" 2>&1 &
+	until [ -p "$pipe/control" ]; do kill -0 $! || exit 1; done
+	;;
 "") ask ;;
 *)
-	echo "nvidia-cuda-mps-control of a fake GPU knows only -f and no argument, not: $*" >&2
+	echo "nvidia-cuda-mps-control of a fake GPU knows only -f, -d and no argument, not: $*" >&2
 	exit 2
 	;;
 esac
