@@ -459,7 +459,7 @@ func TestRefusedValues(t *testing.T) {
 		{"amount of memory", "sharing: {minMemory: 2GB}", "/sharing/minMemory"},
 		{"product without a name", "sharing: {products: [{maxShares: 2}]}", "/sharing/products/0"},
 		{"unknown setting of a product", "sharing: {products: [{product: a, shares: 2}]}", "'shares' not allowed"},
-		{"no shared memory", "mps: {sharedMemory: ''}", "/mps/sharedMemory"},
+		{"shared memory that is no size", "mps: {sharedMemory: half}", "/mps/sharedMemory"},
 		{"class config without a kind", "deviceClasses: {gpu: {config: {memory: {}}}}", "/deviceClasses/gpu/config"},
 		{"unknown health", "healthEffects: {sick: None}", "'sick'"},
 		{"unknown effect of health", "healthEffects: {lost: Evict}", "/healthEffects/lost"},

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
 
@@ -148,6 +149,12 @@ func TestSharesOfComputeInOneContainerAddUp(t *testing.T) {
 		t.Errorf("the container has the percentage %q, want 50", got)
 	}
 	s.deletePods("both")
+
+	// No variable can be the sum of two claims.
+	s.template("quarter", asks(request("gpu", quarter)))
+	s.start(withClaim(usesTemplate("two-claims", "quarter"), corev1.PodResourceClaim{Name: "other", ResourceClaimTemplateName: new("quarter")}))
+	s.wantEvent("two-claims", "Failed", "apportion-mps-hook", "has 2 GPU requests")
+	s.deletePods("two-claims")
 }
 
 // wantMPSDaemons waits until so many MPS control daemons run on a node.

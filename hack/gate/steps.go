@@ -66,7 +66,7 @@ var longest = []string{"suite", "suite/lifecycle", "suite/preemption", "suite/dr
 // make one more part, so none is left out.
 var parts = map[string][]string{
 	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
-	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$"},
+	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$", "^TestGitOps$"},
 }
 
 // shortParts are those of a run with -short.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/workload"
 )
 
 // Values of the chart.
@@ -47,6 +50,7 @@ func TestLifecycle(t *testing.T) {
 		{name: "crashes-unguarded", run: r.updateCrashesEverywhere},
 		{name: "operator", run: r.operatorOnAndOff},
 		{name: "crashes-with-operator", run: r.updateCrashesWithOperator},
+		{name: "crashes-and-waits", run: r.helmWaitsForTheSpec},
 		{name: "reinstall", run: r.reinstall},
 		{name: "uninstall", run: func(t *testing.T) { r.uninstall(t) }, quick: true},
 		{name: "previous-with-operator", run: r.upgradeFromPreviousOperator},
@@ -203,6 +207,13 @@ func (r *release) updateFailsBeforeTakeover(t *testing.T) {
 	_, err := r.upgrade(t, current, failsEarly)
 	must(t, err)
 	r.awaitCrashLoop(t)
+	cli, err := cluster.Program(t.Context(), "apportion")
+	must(t, err)
+	doctor := exec.CommandContext(t.Context(), cli, "doctor", "--kubeconfig", r.cluster.Kubeconfig())
+	doctor.Env = append(os.Environ(), "NO_PROXY=*", "no_proxy=*")
+	if report, err := doctor.CombinedOutput(); doctor.ProcessState.ExitCode() != 3 || !strings.Contains(string(report), "UpdateHalted") {
+		t.Errorf("doctor ends with %v:\n%s", err, report)
+	}
 	r.serves(t, nodeA, nodeB)
 	r.survivors(t, before, nodeA, nodeB)
 	r.rollback(t, good, current)
@@ -253,6 +264,32 @@ func (r *release) updateCrashes(t *testing.T, value string, awaitHalt func()) {
 	r.survivors(t, before, other)
 	r.rollback(t, good, current)
 	r.serves(t, crashed)
+}
+
+// Helm 4 waits by kstatus. It failed for one bad GPU, and succeeded with a plugin that could not start.
+func (r *release) helmWaitsForTheSpec(t *testing.T) {
+	r.deploy(t, current, withOperator)
+	r.hold(t)
+	machine, summary, err := workload.Machine(r.cluster.Node(nodeB))
+	must(t, err)
+	spare := summary.GPUs[len(summary.GPUs)-1].UUID
+	must(t, machine.LoseGPU(spare))
+	defer func() { must(t, machine.ResetGPU(spare)) }()
+	r.awaitOutput(t, "False", "get", "gpufleet", "default", "--output", `jsonpath={.status.conditions[?(@.type=="Healthy")].status}`)
+	change := func(flags ...string) (string, error) {
+		return r.helm(t, "upgrade", append([]string{r.charts[current], "--reset-then-reuse-values"}, flags...)...)
+	}
+	_, err = change("--wait", "--set=podLabels.x=y")
+	must(t, err)
+	before := r.awaitPlugins(t, current)
+	r.awaitOutput(t, "y y", "get", "pods", "--namespace", namespace, "--selector=app.kubernetes.io/component=kubelet-plugin", "--output=jsonpath={.items[*].metadata.labels.x}")
+
+	output, err := change("--rollback-on-failure", "--timeout=90s", "--set="+failsEarly)
+	if t.Log(output); err == nil || !strings.Contains(output, "has been rolled back") || !strings.Contains(output, "GPUFleet") {
+		t.Error("Helm did not roll back because of the GPUFleet")
+	}
+	r.unchanged(t, before)
+	r.serves(t, nodeA, nodeB)
 }
 
 // awaitFleet waits until the operator has applied the GPUFleet.
@@ -329,6 +366,11 @@ func (r *release) uninstall(t *testing.T, values ...string) {
 	r.holders = nil
 	_, err = r.helm(t, "uninstall")
 	must(t, err)
+	r.awaitNothingLeft(t)
+}
+
+func (r *release) awaitNothingLeft(t *testing.T) {
+	t.Helper()
 	r.awaitOutput(t, "", "get", "gpufleets,gpunodes,resourceslices,deviceclasses,validatingwebhookconfigurations,validatingadmissionpolicies", "--output=name")
 	r.awaitOutput(t, "", "get", "clusterroles,clusterrolebindings", "--selector=app.kubernetes.io/instance", "--output=name")
 	r.awaitOutput(t, "configmap/kube-root-ca.crt\nserviceaccount/default",

@@ -273,17 +273,22 @@ func (r *release) hold(t *testing.T) {
 	}
 }
 
+func (r *release) holdersKeptRunning(t *testing.T) {
+	t.Helper()
+	for name, uid := range r.holders {
+		pod, err := r.client.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
+		must(t, err)
+		if pod.UID != uid || !cluster.PodReady(pod) || cluster.Restarts(pod) > 0 {
+			t.Errorf("pod %s did not keep running: %+v", name, pod.Status)
+		}
+	}
+}
+
 // step runs a subtest, after which the holders must be the same pods, never restarted.
 func (r *release) step(t *testing.T, name string, f func(*testing.T)) {
 	passed := t.Run(name, func(t *testing.T) {
 		f(t)
-		for name, uid := range r.holders {
-			pod, err := r.client.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
-			must(t, err)
-			if pod.UID != uid || !cluster.PodReady(pod) || cluster.Restarts(pod) > 0 {
-				t.Errorf("pod %s did not keep running: %+v", name, pod.Status)
-			}
-		}
+		r.holdersKeptRunning(t)
 	})
 	if !passed {
 		t.Log(r.kubectl(t, "get", "pods,daemonsets,jobs,gpufleets,gpunodes", "--all-namespaces", "--output=wide"))
