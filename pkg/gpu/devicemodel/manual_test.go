@@ -77,6 +77,7 @@ var taintMeanings = [][2]string{
 	{"health=" + otherValues, "the device is unhealthy or on probation; see [GPU health](../guides/health.md#states)"},
 	{"driver-changing=", "the NVIDIA driver is released, or its module and libraries differ; see [driver upgrades](../guides/driver-upgrades.md)"},
 	{"not-ready=CDISpecFailed", "a kernel module, device node or file that containers need is missing; see [the probe](driver.md#the-nodes-probe)"},
+	{"not-ready=ComputeProhibited", "the GPU has the compute mode `PROHIBITED`"},
 	{"not-ready=DiskNotWritable", "the plugin cannot record claims"},
 	{"not-ready=NotProbed", "the plugin's first probe hangs"},
 	{"cordoned=", "the GPU is healthy, and is being emptied; see [Cordoning GPUs](driver.md#cordoning-gpus)"},
@@ -104,7 +105,7 @@ func manualDevices(t *testing.T) []Device {
 	cordoned.Cordoned = []string{devices[0].Name.Whole().String()}
 	devices = append(devices, Build(n, cordoned).Devices...)
 	notReady := policy
-	for _, reason := range []string{"CDISpecFailed", "DiskNotWritable", "NotProbed"} {
+	for _, reason := range []string{"CDISpecFailed", "ComputeProhibited", "DiskNotWritable", "NotProbed"} {
 		notReady.NotReady = map[string]string{n.GPUs[0].UUID: reason}
 		devices = append(devices, Build(n, notReady).Devices...)
 	}

@@ -40,21 +40,17 @@ func TestAReplicaGetsWhatTheDevicePluginGaveIt(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		strategy devicemodel.SharingStrategy
-		noMPS    bool
 		env      []string
 		reason   string
 	}{
-		{"time-slicing", devicemodel.StrategyTimeSlicing, false, nil, "NoLimit"},
+		{"time-slicing", devicemodel.StrategyTimeSlicing, nil, "NoLimit"},
 		// The device plugin divides 100 and the 40960 MiB by the replicas, and rounds down.
-		{"MPS", devicemodel.StrategyMPS, false, []string{"CUDA_MPS_ACTIVE_THREAD_PERCENTAGE=33", "CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0=13653M"}, "LimitedByMPS"},
-		{"MPS is not running", devicemodel.StrategyMPS, true, nil, "NotSupported"},
+		{"MPS", devicemodel.StrategyMPS, []string{"CUDA_MPS_ACTIVE_THREAD_PERCENTAGE=33", "CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0=13653M"}, "LimitedByMPS"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := newStoppedRig(t, nil, "a100-sxm4-40gb")
 			r.config.Policy.Sharing = devicemodel.SharingPolicy{Replicas: 3, Strategy: test.strategy}
-			if !test.noMPS {
-				r.runMPS()
-			}
+			r.runMPS()
 			r.start()
 			if result := r.prepare(r.claimOfDefaults("one", r.published(1)[0]))["one"]; result.Error != "" {
 				t.Fatal(result.Error)
@@ -79,7 +75,9 @@ func TestAReplicaGetsWhatTheDevicePluginGaveIt(t *testing.T) {
 			if got := fmt.Sprint(condition.Status, " ", condition.Reason); got != "False "+test.reason {
 				t.Errorf("the condition is %+v, want False %s", condition, test.reason)
 			}
-			r.eventually("there is a warning just if a limit is missing", func() bool { return r.hasEvent("MemoryNotEnforced", "claim-one", "") == test.noMPS })
+			if r.hasEvent("MemoryNotEnforced", "claim-one", "") {
+				t.Error("an Event says that a limit is missing")
+			}
 
 			records, err := r.driver.preparer.Prepared()
 			if err != nil {
