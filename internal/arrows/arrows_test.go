@@ -30,6 +30,28 @@ var mayImport = map[string][]string{
 	"internal":      {},
 }
 
+// plannerParts lists the parts of simulate, each with the parts that it may import. The other packages
+// beside them import none.
+var plannerParts = map[string][]string{
+	"model":    {},
+	"eviction": {},
+	"snapshot": {"model", "eviction"},
+	"trial":    {"model", "snapshot"},
+	"newnodes": {"model", "snapshot"},
+	"pack":     {"model", "eviction", "snapshot", "newnodes"},
+	"diagnose": {"model", "snapshot", "newnodes", "pack"},
+}
+
+// wrongInPlanner is wrongArrow for the parts of simulate.
+func wrongInPlanner(fromPath, toPath string) string {
+	const parts = "pkg/plan/simulate/internal/"
+	to, inside := strings.CutPrefix(toPath, parts)
+	if _, isPart := plannerParts[to]; !inside || !isPart || fromPath == "pkg/plan/simulate" || slices.Contains(plannerParts[strings.TrimPrefix(fromPath, parts)], to) {
+		return ""
+	}
+	return "only simulate and the parts above " + to + " may import it"
+}
+
 // forwarding are the deprecated import paths of an earlier release. Nothing else imports them.
 var forwarding = []string{"pkg/allocator", "pkg/catalog", "pkg/devicemodel", "pkg/inventory"}
 
@@ -83,7 +105,7 @@ func wrongArrow(from, to string) string {
 		if ours && strings.HasPrefix(fromPath, "pkg/plan/allocator") && !strings.HasPrefix(toPath, "pkg/plan/allocator") {
 			return "the allocator knows no GPU, catalog or simulation"
 		}
-		return ""
+		return wrongInPlanner(fromPath, toPath)
 	}
 	if slices.Contains(forwarding, fromRoom) && strings.HasPrefix(toRoom, "pkg/") && toRoom != "pkg/fake" {
 		return ""
@@ -173,6 +195,10 @@ func TestAnArrowThatIsTurnedIsSeen(t *testing.T) {
 		{"pkg/plan/allocator", "pkg/plan/catalog", true},
 		{"pkg/plan/allocator/internal/solver", "pkg/gpu/inventory", true},
 		{"pkg/plan/allocator", "pkg/plan/allocator/internal/solver", false},
+		{"pkg/plan/simulate/internal/pack", "pkg/plan/simulate/internal/snapshot", false},
+		{"pkg/plan/simulate/internal/trial", "pkg/plan/simulate/internal/pack", true},
+		{"pkg/plan/simulate/internal/topology", "pkg/plan/simulate/internal/model", true},
+		{"pkg/plan/simulate/report", "pkg/plan/simulate/internal/pack", true},
 		{"pkg/gpu/inventory", "pkg/fake/fakegpu", true},
 		{"pkg/admission", "api/resource", false},
 		{"pkg/admission", "pkg/node/driver", true},

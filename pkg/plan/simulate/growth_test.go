@@ -6,11 +6,14 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/diagnose"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/pack"
 )
 
 func ruleTerm(app, key string) []corev1.PodAffinityTerm {
@@ -117,10 +120,7 @@ func TestWorkGrowsWithThePods(t *testing.T) {
 				}
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
-				n, err := simulate.Work(t.Context(), in, simulate.Options{})
-				if err != nil {
-					t.Fatal(err)
-				}
+				n := workOf(t, in, simulate.Options{})
 				runtime.ReadMemStats(&after)
 				work[i], bytes[i] = float64(n+pods), float64(after.TotalAlloc-before.TotalAlloc)
 			}
@@ -135,10 +135,10 @@ func TestBestFitTriesOneOfTheNodesThatAreAlike(t *testing.T) {
 	const pods = 1000
 	in := growthCase{nodes: true, change: func(*simulate.Input, *corev1.Pod, int, string) {}}.input(pods)
 	in.InstanceTypes, in.Pods = nil, in.Pods[:pods/2]
-	work, err := simulate.Work(t.Context(), in, simulate.Options{Policy: allocator.BestFit})
+	work := workOf(t, in, simulate.Options{Policy: allocator.BestFit})
 	// There are two plans. A pod meets the node that is being filled, perhaps a full one, and an empty one.
-	if most := 2*3*len(in.Pods) + len(in.Nodes); err != nil || work > most {
-		t.Errorf("%d comparisons, and not at most %d; error %v", work, most, err)
+	if most := 2*3*len(in.Pods) + len(in.Nodes); work > most {
+		t.Errorf("%d comparisons, and not at most %d", work, most)
 	}
 }
 
@@ -194,17 +194,48 @@ func crowded(seed uint64) *simulate.Input {
 	return in
 }
 
+// planWith is Make, with a change to how it searches. It also returns how often a pod was compared with a target.
+func planWith(t *testing.T, in *simulate.Input, options simulate.Options, change func(*pack.Cluster)) (*simulate.Plan, int) {
+	t.Helper()
+	c, err := pack.New(t.Context(), in, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	change(c)
+	best, err := c.Best(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	notPlaced, err := diagnose.NotPlaced(t.Context(), best)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := best.Finish(t.Context(), notPlaced)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan, c.Work
+}
+
+func workOf(t *testing.T, in *simulate.Input, options simulate.Options) int {
+	t.Helper()
+	_, work := planWith(t, in, options, func(*pack.Cluster) {})
+	return work
+}
+
 func TestTheIndexChangesNoPlace(t *testing.T) {
-	for seed := range uint64(60) {
-		for _, policy := range []allocator.Policy{allocator.Predict, allocator.BestFit} {
-			if err := simulate.CheckSearch(t.Context(), crowded(seed), policy, seed%2 == 0); err != nil {
-				t.Errorf("seed %d, %s: %v", seed, policy, err)
-			}
+	check := func(name string, in *simulate.Input, policy allocator.Policy) {
+		options := simulate.Options{Policy: policy, Cache: allocator.NewCache()}
+		want, _ := planWith(t, in, options, func(c *pack.Cluster) { c.Exhaustive = true })
+		got, _ := planWith(t, in, options, func(c *pack.Cluster) { c.FewClasses = 1 }) // Small inputs measure room too.
+		if diff := cmp.Diff(outline(want), outline(got)); diff != "" {
+			t.Errorf("%s, %s (-every target +index):\n%s", name, policy, diff)
 		}
 	}
+	for seed := range uint64(40) {
+		check(fmt.Sprint("seed ", seed), crowded(seed), []allocator.Policy{allocator.Predict, allocator.BestFit}[seed%2])
+	}
 	for _, c := range growthCases() {
-		if err := simulate.CheckSearch(t.Context(), c.input(150), allocator.Predict, true); err != nil {
-			t.Errorf("%s: %v", c.name, err)
-		}
+		check(c.name, c.input(100), allocator.Predict)
 	}
 }

@@ -1,6 +1,7 @@
 package deviceset
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -102,4 +103,38 @@ func capacitiesLeft(driver string, device *resourceapi.Device, consumed map[reso
 // HasRoom says whether the counters of a unit suffice for one of its devices beside those that are held.
 func (u *Unit) HasRoom(h Holdings, device *resourceapi.Device) bool {
 	return hasCounters(u.countersLeft(h), device)
+}
+
+// WithRoom returns the other devices of a counter set that still fit beside the held ones.
+func WithRoom(counters map[string]resourceapi.Counter, devices, held []*resourceapi.Device) []*resourceapi.Device {
+	left := map[string]resourceapi.Counter{}
+	maps.Copy(left, counters)
+	for _, device := range held {
+		subtract(left, device)
+	}
+	return slices.DeleteFunc(slices.Clone(devices), func(d *resourceapi.Device) bool { return slices.Contains(held, d) || !fits(left, d) })
+}
+
+func subtract(left map[string]resourceapi.Counter, device *resourceapi.Device) {
+	for _, consumption := range device.ConsumesCounters[:min(1, len(device.ConsumesCounters))] {
+		for name, counter := range consumption.Counters {
+			value := left[name].Value.DeepCopy()
+			value.Sub(counter.Value)
+			left[name] = resourceapi.Counter{Value: value}
+		}
+	}
+}
+
+// fits says whether a device fits in the counters that are left. A device without counters is
+// either taken or not.
+func fits(left map[string]resourceapi.Counter, device *resourceapi.Device) bool {
+	for _, consumption := range device.ConsumesCounters[:min(1, len(device.ConsumesCounters))] {
+		for name, counter := range consumption.Counters {
+			value := left[name].Value
+			if value.Cmp(counter.Value) < 0 {
+				return false
+			}
+		}
+	}
+	return true
 }

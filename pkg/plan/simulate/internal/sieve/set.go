@@ -1,5 +1,5 @@
 // Package sieve passes over the places that are known not to suit, 64 at a time. Places are
-// numbered from 0; it does not know what they are.
+// numbered from 0; it knows nothing of them but their labels and their room.
 package sieve
 
 import (

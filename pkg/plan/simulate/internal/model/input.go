@@ -1,0 +1,221 @@
+// Package model has the input and the answers of package simulate, which has an alias for each type. A
+// method or field that is exported here is public.
+package model
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+)
+
+// Input is what a plan depends on. It is never modified.
+type Input struct {
+	// KubernetesVersion is the control plane's, such as "1.38", for the rules by which kube-scheduler
+	// allocates devices. If it is empty, the newest kubelet's counts, and without any, 1.37.
+	KubernetesVersion string
+	// Nodes are those that exist.
+	Nodes []*corev1.Node
+	// Slices are as published, DeviceTaintRules as written.
+	Slices     []*resourceapi.ResourceSlice
+	TaintRules []*resourceapi.DeviceTaintRule
+	Classes    []*resourceapi.DeviceClass
+	// Claims are all ResourceClaims; their status says what is allocated.
+	Claims         []*resourceapi.ResourceClaim
+	ClaimTemplates []*resourceapi.ResourceClaimTemplate
+	// Pods are all pods. Those that have no node and are not finished are planned for;
+	// those on nodes take what they request.
+	Pods []*corev1.Pod
+	// Namespaces are for the selectors of affinity between pods.
+	Namespaces []*corev1.Namespace
+	// DaemonSets take their part of new nodes.
+	DaemonSets     []*appsv1.DaemonSet
+	VolumeClaims   []*corev1.PersistentVolumeClaim
+	Volumes        []*corev1.PersistentVolume
+	StorageClasses []*storagev1.StorageClass
+	CSINodes       []*storagev1.CSINode
+	// DisruptionBudgets keep pods from being evicted, and so nodes from being consolidated.
+	DisruptionBudgets []*policyv1.PodDisruptionBudget
+	// InstanceTypes are what new nodes may become. Their names are unique within a pool.
+	InstanceTypes []*InstanceType
+	// Nominations are placed first, in their order.
+	Nominations []Nomination
+}
+
+// Nomination says that a node was made for a pending pod, which goes there or nowhere.
+type Nomination struct {
+	Pod  types.UID
+	Node string
+}
+
+// InstanceType is what a new node may become.
+type InstanceType struct {
+	allocator.InstanceType
+	// Allocatable is what pods can use on its nodes. If cpu, memory, ephemeral-storage or pods is not
+	// listed, it is unlimited; any other resource that is not listed is zero.
+	Allocatable corev1.ResourceList
+	// Taints are the taints of its nodes.
+	Taints []corev1.Taint
+	// VolumeLimits is how many volumes each CSI driver can attach to a node.
+	VolumeLimits map[string]int
+	// Offerings are the ways to get a node. Without any, all combinations of Labels are available.
+	Offerings []Offering
+	// Pool is nil if there is none. Nodes of a pool have only the labels named here, so pods cannot
+	// make labels up. Such nodes are made only for pods that need their devices.
+	Pool *NodePool
+	// Capacity is what one node counts against the pool's limits.
+	Capacity corev1.ResourceList
+	// Cloud is the cloud that offers it, as in the catalog. A type without one goes with any cloud.
+	Cloud string
+	// LastResort marks a type that few would want unasked: one with a virtual GPU or Arm processors
+	// that the user did not name.
+	LastResort bool
+	// OtherMIGMode is nil unless its GPUs need a reset to change their MIG mode. It only serves reasons.
+	OtherMIGMode *MIGMode
+}
+
+// MIGMode is what the nodes of an instance type would publish with their GPUs in or out of MIG mode.
+type MIGMode struct {
+	Enabled   bool
+	Templates []allocator.Template
+}
+
+// Resources that an instance type's capacity has in addition to its allocatable.
+const (
+	ResourceNodes = "nodes"
+	ResourceGPUs  = "gpus"
+)
+
+// CapacityTypeLabel is Karpenter's label for how a node is paid for.
+const CapacityTypeLabel = "karpenter.sh/capacity-type"
+
+// Offering is a way to get nodes of an instance type.
+type Offering struct {
+	Zone string `json:"zone,omitempty"`
+	// CapacityType is on-demand, spot or reserved.
+	CapacityType string `json:"capacityType,omitempty"`
+	// Reservation names capacity that is set aside, and Count is how many of its nodes are left.
+	Reservation string `json:"reservation,omitempty"`
+	Count       *int   `json:"count,omitempty"`
+	// Price defaults to the instance type's price if nil. 0 is for capacity that is already paid for.
+	Price       *float64 `json:"price,omitempty"`
+	Unavailable bool     `json:"unavailable,omitempty"`
+}
+
+// Labels returns the labels that the offering gives to a node.
+func (o Offering) Labels() map[string]string {
+	labels := map[string]string{corev1.LabelTopologyZone: o.Zone, CapacityTypeLabel: o.CapacityType}
+	maps.DeleteFunc(labels, func(_, value string) bool { return value == "" })
+	return labels
+}
+
+// NodePool is a set of instance types that are preferred and limited together.
+type NodePool struct {
+	Name string
+	// Weight comes before price: a pod gets a new node from the heaviest pool that has one for it.
+	Weight int32
+	// Limits is how much the capacities of new nodes may add up to.
+	Limits corev1.ResourceList
+	// KeepDearTypes keeps instance types in the [Leeway] of its node claims whatever they cost.
+	KeepDearTypes bool
+}
+
+// Options control how a plan is made.
+type Options struct {
+	// Policy is allocator.Predict if empty.
+	Policy allocator.Policy
+	// Budget limits a search, in search nodes; allocator.DefaultBudget if 0.
+	Budget int
+	// KeepTerminating counts the resources of pods that are being deleted as held. Otherwise they
+	// count as free, as they soon will be.
+	KeepTerminating bool
+	// Now tells which nodes are younger than [StartupTime]. All are if it is zero.
+	Now time.Time
+	// Starting says which of those may yet publish the devices of their instance type; nil for all.
+	Starting func(*corev1.Node) bool
+	// Drain names nodes that go. Their pods are planned for like pending ones.
+	Drain []string
+	// Consolidate says which nodes may go if their pods fit on others; nil for none.
+	Consolidate func(*corev1.Node) bool
+	// Cache makes later plans quicker; it may be nil.
+	Cache *allocator.Cache
+	// Progress is called before each pod of each stage, on the caller's goroutine; it may be nil.
+	Progress func(Progress)
+	// PodTimeLimit is how long the pods of one class, which ask for the same, may delay a plan beyond
+	// what ordinary pods take; 0 for no limit. All classes of a namespace together get three times as
+	// much to be examined, and again to be placed. Pods that exceed either are [NotPlaced] with
+	// TimedOut, and the others are planned. With a limit, a plan depends on the clock.
+	PodTimeLimit time.Duration
+	// MaxCandidates is how many candidates a pod that is [NotPlaced] keeps, different reasons first.
+	// With 0 it keeps all, until a plan has [CandidatesOfPlan]; later pods then keep a few.
+	MaxCandidates int
+
+	// Diagnose fills in the Diagnosis of an [Explanation], and of the first [Diagnoses] pods that are
+	// [NotPlaced] and like no earlier one. DiagnoseInstanceTypes does the same without the nodes.
+	Diagnose, DiagnoseInstanceTypes bool
+}
+
+// Validate reports mistakes that the caller could have avoided, as [Make] and [Explain] do.
+func (in *Input) Validate() error {
+	if _, err := RulesOf(in); err != nil {
+		return err
+	}
+	type key struct {
+		pool *NodePool
+		name string
+	}
+	names := map[key]bool{}
+	extended := podclaims.ExtendedResources(in.Classes)
+	for _, t := range in.InstanceTypes {
+		if t.Name == "" || names[key{t.Pool, t.Name}] {
+			return fmt.Errorf("instance type %q appears twice or has no name: give each its own", t.Name)
+		}
+		names[key{t.Pool, t.Name}] = true
+		for name := range t.Allocatable {
+			if class := extended.GetDeviceClass(name); class != nil {
+				return fmt.Errorf("instance type %s: its allocatable names %s, which comes from devices of DeviceClass %s: leave it out", t.Name, name, class.Name)
+			}
+		}
+	}
+	nodes := map[string]bool{}
+	for _, n := range in.Nodes {
+		if nodes[n.Name] {
+			return fmt.Errorf("node %s appears twice: give each its own name", n.Name)
+		}
+		nodes[n.Name] = true
+	}
+	return nil
+}
+
+// RulesOf returns the rules of the cluster's kube-scheduler. Without a version the nodes tell, as no
+// kubelet is newer than its control plane.
+func RulesOf(in *Input) (allocator.Rules, error) {
+	if in.KubernetesVersion != "" {
+		return allocator.RulesOf(in.KubernetesVersion)
+	}
+	newest := allocator.Rules137
+	for _, node := range in.Nodes {
+		if rules, err := allocator.RulesOf(node.Status.NodeInfo.KubeletVersion); err == nil { // Nodes in files often have none.
+			newest = max(newest, rules)
+		}
+	}
+	return newest, nil
+}
+
+// WantsDevices returns a test for pods that have claims, or request a resource that a class serves.
+func (in *Input) WantsDevices() func(*corev1.Pod) bool {
+	classes := podclaims.ExtendedResources(in.Classes)
+	return func(pod *corev1.Pod) bool {
+		return len(pod.Spec.ResourceClaims) > 0 || len(podclaims.Served(noderesources.RequestsOf(pod), classes)) > 0
+	}
+}
