@@ -130,7 +130,7 @@ func wrongArrow(from, to string) string {
 		}
 		return "only cmd/apportion, tests and the fake library know that a GPU may be fake"
 	}
-	if fromRoom == "cmd" || fromRoom == "hack" {
+	if fromRoom == "cmd" || fromRoom == "hack" || fromPath == "internal/deviceset" && toPath == "pkg/gpu/devicemodel" {
 		return ""
 	}
 	allowed, known := mayImport[fromRoom]

@@ -6,6 +6,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
@@ -90,7 +91,7 @@ func (p pools) way(kind why.HelpKind, r *room.Room, in *simulate.Input, sees Vie
 	for _, claim := range r.Claims {
 		for _, d := range claim.Devices {
 			if d.Driver == p.driver {
-				w.Gets = append(w.Gets, gpuOf(d.Device))
+				w.Gets = append(w.Gets, deviceset.GPUOf(d.Device))
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -53,16 +54,9 @@ func NodeOf(driver, name string, in *simulate.Input, status fleet.GPUNodeStatus)
 }
 
 func (n *Node) describe(node *corev1.Node) {
-	n.Zone, n.InstanceType, n.Closed = node.Labels[corev1.LabelTopologyZone], node.Labels[corev1.LabelInstanceTypeStable], ""
+	n.Zone, n.InstanceType, n.Closed = node.Labels[corev1.LabelTopologyZone], node.Labels[corev1.LabelInstanceTypeStable], deviceset.Closed(node)
 	for _, label := range poolLabels {
 		n.Pool = cmp.Or(n.Pool, node.Labels[label])
-	}
-	if slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue
-	}) {
-		n.Closed = "not ready"
-	} else if node.Spec.Unschedulable {
-		n.Closed = "cordoned"
 	}
 	if reservation.Tainted(node) {
 		record, _ := reservation.Held(node) // The taint keeps pods off with or without a record.
@@ -87,7 +81,7 @@ func boardsOf(driver string, in *simulate.Input) []*board {
 	current := ownership.CurrentSlices(simulate.WithTaintRules(in.Slices, in.TaintRules), driver)
 	published, boards := ownership.NewPublished(driver, current), map[string]*board{}
 	of := func(pool, name string) *board {
-		name = gpuOf(name)
+		name = deviceset.GPUOf(name)
 		if boards[name] == nil {
 			boards[name] = &board{name: name, published: published, pool: pool}
 		}
@@ -114,14 +108,6 @@ func boardsOf(driver string, in *simulate.Input) []*board {
 	return slices.SortedFunc(maps.Values(boards), func(a, b *board) int {
 		return cmp.Or(cmp.Compare(a.attribute(address), b.attribute(address)), cmp.Compare(a.name, b.name))
 	})
-}
-
-// gpuOf is the name of the GPU that a device is, or is a partition of.
-func gpuOf(device string) string {
-	if parsed, err := devicemodel.Parse(device); err == nil {
-		return parsed.Whole().String()
-	}
-	return device
 }
 
 // attribute returns an attribute that all devices of a GPU have in common.
@@ -215,7 +201,7 @@ func (b *board) fragments() []Span {
 	}
 	all := devicemodel.MemorySlices(b.counters)
 	size := 1 / float64(len(all))
-	for _, d := range append(held, simulate.WithRoom(b.counters, b.devices, held)...) {
+	for _, d := range append(held, deviceset.WithRoom(b.counters, b.devices, held)...) {
 		for _, consumption := range d.ConsumesCounters {
 			covered := devicemodel.MemorySlices(consumption.Counters)
 			all = slices.DeleteFunc(all, func(slice int) bool { return slices.Contains(covered, slice) })
@@ -232,7 +218,7 @@ func (b *board) fragments() []Span {
 func (b *board) judge(g *GPU, driver string, closed bool) {
 	open, worst := false, health.None
 	for _, d := range b.devices {
-		open = open || !slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Effect != resourceapi.DeviceTaintEffectNone })
+		open = open || !deviceset.Tainted(d)
 		for _, t := range d.Taints {
 			g.Taints = append(g.Taints, (&corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)}).ToString())
 			g.Emptying = g.Emptying || t.Key == cordon.TaintKey(driver)

@@ -47,7 +47,7 @@ type Node struct {
 	Stage     string `json:"stage,omitempty"`
 	Problem   string `json:"problem,omitempty"`
 	Migration string `json:"migration,omitempty"`
-	// Closed says why it takes no pods: "cordoned", "not ready" or "gone".
+	// Closed says why it takes no pods: "cordoned", "not ready", "being removed" or "gone".
 	Closed string `json:"closed,omitempty"`
 	// Reserved is set while preemption keeps other pods off the node.
 	Reserved *Reservation `json:"reserved,omitempty"`

@@ -5,6 +5,8 @@ import (
 	"context"
 	"iter"
 	"slices"
+
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // A search tries no more than maxDestinations for a pod, and gives up after maxRefusals GPUs that
@@ -94,12 +96,12 @@ func (s *search) mayUse(p *pod, g *gpu, extra int) bool {
 		switch h := &p.at.holds[i]; {
 		case h.gpu == g:
 			// On its own GPU only a partition can go elsewhere, but a pod may come back for one of several.
-			if h.kind != asPartitions && len(p.at.holds) == 1 {
+			if h.kind != deviceset.Partitioned && len(p.at.holds) == 1 {
 				continue
 			}
-		case !v.mayTake(h), v.free && extra == 0 && h.kind != asWhole && !s.trades:
+		case !v.mayTake(h), v.free && extra == 0 && h.kind != deviceset.Whole && !s.trades:
 			continue
-		case s.want.large > 0 && h.kind == asPartitions && g.use.besideLarge < h.memory:
+		case s.want.large > 0 && h.kind == deviceset.Partitioned && g.use.besideLarge < h.memory:
 			continue
 		}
 		return extra > 0 || !s.emptied[g]

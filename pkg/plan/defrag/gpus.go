@@ -3,12 +3,12 @@ package defrag
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -44,23 +44,6 @@ type gpu struct {
 	partitionRooms map[uint64]partitionRoom
 }
 
-// leavingTaints are what Karpenter and Cluster Autoscaler put on a node that they are about to remove.
-var leavingTaints = []string{"karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"}
-
-func takesPods(n *corev1.Node) bool {
-	return !n.Spec.Unschedulable && n.DeletionTimestamp == nil &&
-		!slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return slices.Contains(leavingTaints, t.Key) }) &&
-		!slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
-			return c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue
-		})
-}
-
-func tainted(d *resourceapi.Device) bool {
-	return slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool {
-		return t.Effect == resourceapi.DeviceTaintEffectNoSchedule || t.Effect == resourceapi.DeviceTaintEffectNoExecute
-	})
-}
-
 // readGPUs groups the devices of the driver's slices of a node.
 func (n *node) readGPUs(pool []*resourceapi.ResourceSlice) {
 	slices.SortFunc(pool, func(a, b *resourceapi.ResourceSlice) int { return cmp.Compare(a.Name, b.Name) })
@@ -75,7 +58,7 @@ func (n *node) readGPUs(pool []*resourceapi.ResourceSlice) {
 	for _, slice := range pool {
 		for i := range slice.Spec.Devices {
 			d := &slice.Spec.Devices[i]
-			name := gpuOf(d.Name)
+			name := deviceset.GPUOf(d.Name)
 			g := n.gpu(name)
 			if g == nil {
 				g = &gpu{GPU: GPU{Node: n.Name, Name: name}, node: n, counters: counters[name]}
@@ -85,7 +68,7 @@ func (n *node) readGPUs(pool []*resourceapi.ResourceSlice) {
 		}
 	}
 	for _, g := range n.gpus {
-		g.describe(takesPods(n.Node) && !n.unsettled)
+		g.describe(deviceset.Closed(n.Node) == "" && !n.unsettled)
 	}
 }
 
@@ -95,13 +78,6 @@ func Settled(pool []*resourceapi.ResourceSlice) bool {
 	return !slices.ContainsFunc(pool, func(s *resourceapi.ResourceSlice) bool {
 		return s.Spec.Pool != pool[0].Spec.Pool || s.Spec.Pool.ResourceSliceCount != int64(len(pool))
 	})
-}
-
-// gpuOf names the GPU of one of the driver's devices. [devicemodel.Parse] would take a second for a
-// large cluster.
-func gpuOf(device string) string {
-	name, _, _ := strings.Cut(device, "-mig-")
-	return name
 }
 
 func (n *node) gpu(name string) *gpu {
@@ -119,13 +95,13 @@ func (g *gpu) describe(nodeTakesPods bool) {
 	var sum int64
 	for _, d := range slices.Backward(g.devices) {
 		if d.Name == g.Name || g.part(d) == 1 {
-			g.memory, g.whole = memoryOf(d), nodeTakesPods && !tainted(d)
+			g.memory, g.whole = memoryOf(d), nodeTakesPods && !deviceset.Tainted(d)
 			break
 		}
 		sum += memoryOf(d)
 	}
 	g.memory = cmp.Or(g.memory, sum)
-	g.open = nodeTakesPods && slices.ContainsFunc(g.devices, func(d *resourceapi.Device) bool { return !tainted(d) })
+	g.open = nodeTakesPods && slices.ContainsFunc(g.devices, func(d *resourceapi.Device) bool { return !deviceset.Tainted(d) })
 }
 
 func memoryOf(d *resourceapi.Device) int64 {
@@ -143,7 +119,7 @@ func (g *gpu) part(d *resourceapi.Device) float64 {
 
 // isLarge says whether a device is a partition of at least half the GPU that a new pod may get.
 func (g *gpu) isLarge(d *resourceapi.Device) bool {
-	return d.Name != g.Name && !tainted(d) && g.part(d) >= 0.5
+	return d.Name != g.Name && !deviceset.Tainted(d) && g.part(d) >= 0.5
 }
 
 // region is a set of a GPU's memory slices.

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -46,7 +47,7 @@ type hold struct {
 	device *resourceapi.Device
 	// index is the device's among those of its GPU.
 	index int
-	kind  kind
+	kind  deviceset.Use
 	// share says that others may have the rest of the device. memory is in bytes.
 	share  bool
 	memory int64

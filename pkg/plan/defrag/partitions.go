@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // freePartitions makes room for large partitions, where the fewest pods are in the way first.
@@ -40,7 +42,7 @@ func (p *pod) onlyLarge() bool {
 
 // largeAreas are the places of large partitions on a GPU that is partitioned, other than all of it.
 func (g *gpu) largeAreas() (areas []area) {
-	if !g.open || g.use.kind != asPartitions {
+	if !g.open || g.use.kind != deviceset.Partitioned {
 		return nil
 	}
 	for _, d := range g.devices {

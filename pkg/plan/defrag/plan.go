@@ -5,6 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -100,7 +101,7 @@ type Place struct {
 // GPUs returns the GPUs of its devices, each once.
 func (p Place) GPUs() (gpus []GPU) {
 	for _, d := range p.Devices {
-		if gpu := (GPU{p.Node, gpuOf(d.Device)}); !slices.Contains(gpus, gpu) {
+		if gpu := (GPU{p.Node, deviceset.GPUOf(d.Device)}); !slices.Contains(gpus, gpu) {
 			gpus = append(gpus, gpu)
 		}
 	}

@@ -8,11 +8,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/natural"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -131,31 +131,23 @@ func (l *layout) readClaim(p *pod, claim *resourceapi.ResourceClaim) {
 
 // hold looks up an allocated device, and completes its description.
 func (n *node) hold(p *pod, d simulate.Device) (h hold, known bool) {
-	if h.gpu = n.gpu(gpuOf(d.Device)); h.gpu == nil {
+	if h.gpu = n.gpu(deviceset.GPUOf(d.Device)); h.gpu == nil {
 		return h, false
 	}
 	if h.index = slices.IndexFunc(h.gpu.devices, func(other *resourceapi.Device) bool { return other.Name == d.Device }); h.index < 0 {
 		return h, false
 	}
 	h.pod, h.device = p, h.gpu.devices[h.index]
-	h.share = d.Consumed != nil && !usesUp(h.device, d.Consumed, devicemodel.CapacityMemory) && !usesUp(h.device, d.Consumed, devicemodel.CapacityShares)
-	h.kind, h.memory = asWhole, memoryOf(h.device)
+	h.share = deviceset.Share(d.Driver, h.device, d.Consumed) < 1
+	h.kind = deviceset.UseOf(d.Driver, h.device, d.Consumed)
+	h.memory = memoryOf(h.device)
 	if h.share {
-		memory := d.Consumed[devicemodel.CapacityMemory]
-		h.kind, h.memory = asShares, memory.Value()
-	}
-	if d.Device != h.gpu.Name {
-		h.kind = asPartitions
+		h.memory = new(d.Consumed[devicemodel.CapacityMemory]).Value()
 	}
 	d.Kind, d.Share = cmp.Or(profileOf(h.device), h.gpu.product), h.share
-	d.Replicas = int(ptr.Deref(h.device.Attributes[devicemodel.AttributeReplicas].IntValue, 0))
+	d.Replicas = deviceset.ReplicasOf(h.device)
 	h.public = d
 	return h, true
-}
-
-func usesUp(d *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity, name resourceapi.QualifiedName) bool {
-	capacity, has := d.Capacity[name]
-	return has && capacity.Value.Cmp(consumed[name]) <= 0
 }
 
 // obstacle says what keeps a pod where it is. Moves are made one at a time, so each may use all of a budget.
@@ -183,11 +175,8 @@ func (l *layout) obstacle(p *pod, claims []*resourceapi.ResourceClaim, budgets *
 
 func tolerates(claim *resourceapi.ResourceClaim, taint resourceapi.DeviceTaint) bool {
 	var all []resourceapi.DeviceToleration
-	for _, request := range claim.Spec.Devices.Requests {
-		if request.Exactly != nil {
-			all = append(all, request.Exactly.Tolerations...)
-		}
-		for _, alternative := range request.FirstAvailable {
+	for i := range claim.Spec.Devices.Requests {
+		for _, alternative := range deviceset.Alternatives(&claim.Spec.Devices.Requests[i]) {
 			all = append(all, alternative.Tolerations...)
 		}
 	}

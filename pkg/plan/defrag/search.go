@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // Limits of a search. Effort is counted in units of about a microsecond.
@@ -121,7 +123,7 @@ func (s *search) enoughMemory(leaving []*pod, extra int) bool {
 	if extra == 0 && len(leaving) > 0 && !slices.ContainsFunc(leaving, func(p *pod) bool { return len(p.at.holds) > 1 }) {
 		smallest = slices.MinFunc(leaving, func(a, b *pod) int { return cmp.Compare(a.memory(), b.memory()) }).memory()
 	}
-	var lacking [asPartitions + 1]int64
+	var lacking [deviceset.Partitioned + 1]int64
 	var largestFree int64
 	s.effort += len(s.gpus) / 50
 	for _, a := range s.areas {
@@ -136,12 +138,12 @@ func (s *search) enoughMemory(leaving []*pod, extra int) bool {
 			lacking[g.use.kind] -= g.use.left
 		}
 	}
-	return max(0, lacking[asShares])+max(0, lacking[asPartitions])-max(0, -lacking[unused]) <= int64(s.spare())*largestFree
+	return max(0, lacking[deviceset.Shared])+max(0, lacking[deviceset.Partitioned])-max(0, -lacking[deviceset.Unused]) <= int64(s.spare())*largestFree
 }
 
 // findHelpers chooses the GPUs that are nearest to having room for what must leave.
 func (s *search) findHelpers() {
-	var kinds [asPartitions + 1]bool
+	var kinds [deviceset.Partitioned + 1]bool
 	for _, a := range s.areas {
 		kinds[a.gpu.use.kind] = true
 	}
@@ -190,7 +192,7 @@ func (s *search) extend(ctx context.Context, moves int) (bool, error) {
 			s.pop()
 		}
 		// With no move to spare, room only shrinks, and order matters only for partitions' placements.
-		if extra == 0 && s.spare() >= 0 && (!tried || p.at.holds[0].kind != asPartitions) {
+		if extra == 0 && s.spare() >= 0 && (!tried || p.at.holds[0].kind != deviceset.Partitioned) {
 			break
 		}
 	}

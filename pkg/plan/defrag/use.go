@@ -5,23 +5,13 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/plan/simulate"
-)
-
-// kind is the way in which a GPU is held. The ways exclude each other.
-type kind int
-
-const (
-	unused kind = iota
-	asWhole
-	asShares
-	asPartitions
 )
 
 // use sums up the holds of a GPU.
 type use struct {
-	kind kind
+	kind deviceset.Use
 	// left is the memory that nobody holds, and largest the most that one more claim can get, in bytes.
 	left, largest int64
 	// besideLarge is the most that it can get without taking the room of a large partition.
@@ -43,7 +33,7 @@ func (g *gpu) free() bool { return g.whole && len(g.holds) == 0 }
 
 // partlyUsed says whether it has shares or partitions, and new pods could get the rest.
 func (g *gpu) partlyUsed() bool {
-	return g.open && (g.use.kind == asShares || g.use.kind == asPartitions)
+	return g.open && (g.use.kind == deviceset.Shared || g.use.kind == deviceset.Partitioned)
 }
 
 // measure brings its use up to date with its holds.
@@ -53,11 +43,11 @@ func (g *gpu) measure() {
 		u.kind, u.left = h.kind, u.left-h.memory
 	}
 	switch {
-	case u.kind == asWhole:
+	case u.kind == deviceset.Whole:
 		u.left = 0
-	case u.kind == asShares && hasNoMoreShares(g.holds):
+	case u.kind == deviceset.Shared && hasNoMoreShares(g.holds):
 		u.largest = -1
-	case u.kind == asShares || g.free():
+	case u.kind == deviceset.Shared || g.free():
 		u.largest = u.left
 	case g.open:
 		room := g.partitionRoom()
@@ -103,7 +93,7 @@ func (g *gpu) partitionRoom() partitionRoom {
 		return room
 	}
 	var taken region
-	fitting := slices.DeleteFunc(simulate.WithRoom(g.counters, g.devices, held), func(d *resourceapi.Device) bool { return d.Name == g.Name || tainted(d) })
+	fitting := slices.DeleteFunc(deviceset.WithRoom(g.counters, g.devices, held), func(d *resourceapi.Device) bool { return d.Name == g.Name || deviceset.Tainted(d) })
 	for _, d := range fitting { // smallest first
 		room.largest = max(room.largest, memoryOf(d))
 		if !g.isLarge(d) {
@@ -130,12 +120,12 @@ func (g *gpu) partitionRoom() partitionRoom {
 type vacancy struct {
 	// largest is in bytes, and negative if the GPU takes no claim.
 	largest int64
-	kind    kind
+	kind    deviceset.Use
 	free    bool
 }
 
 func (g *gpu) vacancy() vacancy {
-	if !g.open || g.use.kind == asWhole {
+	if !g.open || g.use.kind == deviceset.Whole {
 		return vacancy{largest: -1}
 	}
 	return vacancy{g.use.largest, g.use.kind, g.free()}
@@ -143,5 +133,5 @@ func (g *gpu) vacancy() vacancy {
 
 // mayTake is false only if no replacement gets the like of a hold here.
 func (v vacancy) mayTake(h *hold) bool {
-	return v.largest >= h.memory && (v.kind == unused || v.kind == h.kind)
+	return v.largest >= h.memory && (v.kind == deviceset.Unused || v.kind == h.kind)
 }

@@ -12,6 +12,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -130,7 +131,7 @@ func (p *Provisioner) lacks(at look, claim *karpenterv1.NodeClaim, node *corev1.
 		if slice.Spec.NodeName != nil && *slice.Spec.NodeName == node.Name {
 			slice = new(*slice)
 			slice.Spec.Devices = slices.DeleteFunc(slices.Clone(slice.Spec.Devices), func(d resourceapi.Device) bool {
-				i := slices.IndexFunc(d.Taints, keepsClaimsOff)
+				i := slices.IndexFunc(d.Taints, deviceset.Blocks)
 				if i >= 0 {
 					taints = append(taints, strings.TrimSuffix(d.Taints[i].Key+"="+d.Taints[i].Value, "="))
 				}
@@ -148,10 +149,6 @@ func (p *Provisioner) lacks(at look, claim *karpenterv1.NodeClaim, node *corev1.
 		lacks += ", so a device plugin runs there: turn it off in the image or keep it off these nodes"
 	}
 	return lacks
-}
-
-func keepsClaimsOff(t resourceapi.DeviceTaint) bool {
-	return t.Effect == resourceapi.DeviceTaintEffectNoSchedule || t.Effect == resourceapi.DeviceTaintEffectNoExecute
 }
 
 // open lifts a node's startup taint, and in the same write gives the reservation its NodeClaim's name.

@@ -6,12 +6,12 @@
 package withdrawn
 
 import (
-	"cmp"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -37,13 +37,14 @@ func New(claims []*resourceapi.ResourceClaim) *Restorer { return &Restorer{claim
 // which partitions it does. Nobody may be evicted for such a device.
 func (r *Restorer) Restore(published []*resourceapi.ResourceSlice) (full []*resourceapi.ResourceSlice, assumed bool) {
 	full = slices.Clone(published)
-	for id, members := range completePools(published) {
-		restored, guessed := r.devices.Restore(contentsOf(published, members), id.driver, r.heldIn(id))
+	for _, members := range completePools(published) {
+		id := poolID{members[0].Spec.Driver, members[0].Spec.Pool.Name}
+		restored, guessed := r.devices.Restore(contentsOf(members), id.driver, r.heldIn(id))
 		assumed = assumed || guessed
 		for i, content := range restored {
-			slice := *published[members[i]]
+			slice := *members[i]
 			slice.Spec.Devices = content.Devices
-			full[members[i]] = &slice
+			full[slices.Index(published, members[i])] = &slice
 		}
 	}
 	return full, assumed
@@ -56,41 +57,25 @@ func (r *Restorer) Restore(published []*resourceapi.ResourceSlice) (full []*reso
 func (r *Restorer) Likeness(published []*resourceapi.ResourceSlice) (uint64, bool) {
 	for _, members := range completePools(published) {
 		if len(members) == len(published) {
-			return r.devices.Likeness(contentsOf(published, members))
+			return r.devices.Likeness(contentsOf(members))
 		}
 	}
 	return 0, false
 }
 
-func contentsOf(published []*resourceapi.ResourceSlice, members []int) []devicemodel.Slice {
+func contentsOf(members []*resourceapi.ResourceSlice) []devicemodel.Slice {
 	contents := make([]devicemodel.Slice, len(members))
-	for i, member := range members {
-		slice := published[member]
+	for i, slice := range members {
 		contents[i] = devicemodel.Slice{SharedCounters: slice.Spec.SharedCounters, Devices: slice.Spec.Devices, Annotations: slice.Annotations}
 	}
 	return contents
 }
 
-// completePools returns the indices of the slices of each pool's latest generation, in the order in
-// which kube-scheduler tries them.
-func completePools(published []*resourceapi.ResourceSlice) map[poolID][]int {
-	pools := map[poolID][]int{}
-	for i, slice := range published {
-		id := poolID{slice.Spec.Driver, slice.Spec.Pool.Name}
-		switch known := pools[id]; {
-		case len(known) == 0 || slice.Spec.Pool.Generation > published[known[0]].Spec.Pool.Generation:
-			pools[id] = []int{i}
-		case slice.Spec.Pool.Generation == published[known[0]].Spec.Pool.Generation:
-			pools[id] = append(known, i)
-		}
-	}
-	for id, members := range pools {
-		if int64(len(members)) != published[members[0]].Spec.Pool.ResourceSliceCount {
-			delete(pools, id)
-		}
-		slices.SortStableFunc(members, func(a, b int) int { return cmp.Compare(published[a].Name, published[b].Name) })
-	}
-	return pools
+// completePools returns the pools that have all slices of their latest generation.
+func completePools(published []*resourceapi.ResourceSlice) [][]*resourceapi.ResourceSlice {
+	return slices.DeleteFunc(deviceset.Pools(published), func(pool []*resourceapi.ResourceSlice) bool {
+		return int64(len(pool)) != pool[0].Spec.Pool.ResourceSliceCount
+	})
 }
 
 func (r *Restorer) heldIn(pool poolID) map[string]bool {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -52,10 +53,8 @@ func (b *Book) kindOf(driver string, d *resourceapi.Device, set *counterSet) *ki
 	}
 	k := &kind{driver: driver, sample: d, shared: ptr.Deref(d.AllowMultipleAllocations, false), totals: []float64{1}, volume: 1}
 	if k.shared {
-		k.capacities, k.measure = slices.Sorted(maps.Keys(d.Capacity)), devicemodel.CapacityMemory
-	}
-	if ptr.Deref(d.Attributes[devicemodel.AttributeReplicas].IntValue, 0) > 0 { // Replicas may take no memory.
-		k.measure = devicemodel.CapacityShares
+		k.capacities = slices.Sorted(maps.Keys(d.Capacity))
+		k.measure, _ = deviceset.Divider(driver, d)
 	}
 	for _, name := range k.capacities {
 		k.totals = append(k.totals, number(d.Capacity[name].Value))

@@ -7,6 +7,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -60,29 +61,6 @@ func (p *pool) find(name string) *device {
 	return nil
 }
 
-// byPool groups slices by pool, and keeps the newest generation of each, in the order of their names.
-func byPool(all []*resourceapi.ResourceSlice) (pools [][]*resourceapi.ResourceSlice) {
-	for _, slice := range all {
-		i := slices.IndexFunc(pools, func(pool []*resourceapi.ResourceSlice) bool { return samePool(pool[0], slice) })
-		switch {
-		case i < 0:
-			pools = append(pools, []*resourceapi.ResourceSlice{slice})
-		case slice.Spec.Pool.Generation > pools[i][0].Spec.Pool.Generation:
-			pools[i] = []*resourceapi.ResourceSlice{slice}
-		case slice.Spec.Pool.Generation == pools[i][0].Spec.Pool.Generation:
-			pools[i] = append(pools[i], slice)
-		}
-	}
-	for _, pool := range pools {
-		slices.SortStableFunc(pool, func(a, b *resourceapi.ResourceSlice) int { return strings.Compare(a.Name, b.Name) })
-	}
-	return pools
-}
-
-func samePool(a, b *resourceapi.ResourceSlice) bool {
-	return a.Spec.Driver == b.Spec.Driver && a.Spec.Pool.Name == b.Spec.Pool.Name
-}
-
 // pool reads one pool of a node. It restores the withdrawn devices only if no pool like it was read.
 func (b *Book) pool(node string, published []*resourceapi.ResourceSlice, claims []*resourceapi.ResourceClaim) *pool {
 	p := &pool{name: published[0].Spec.Pool.Name}
@@ -109,7 +87,7 @@ func (b *Book) pool(node string, published []*resourceapi.ResourceSlice, claims 
 
 func (b *Book) restored(node, driver, name string) []*resourceapi.ResourceSlice {
 	all, _ := b.trial.Slices(node)
-	for _, pool := range byPool(all) {
+	for _, pool := range deviceset.Pools(all) {
 		if pool[0].Spec.Driver == driver && pool[0].Spec.Pool.Name == name {
 			return pool
 		}

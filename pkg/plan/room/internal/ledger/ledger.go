@@ -19,6 +19,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/natural"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/withdrawn"
@@ -126,7 +127,7 @@ func (b *Book) Node(name string) *Node {
 	n := &Node{Name: name, book: b, requests: map[*request]*Request{}}
 	n.readPods()
 	claims := b.trial.Claims(name)
-	for _, published := range byPool(b.trial.Published(name)) {
+	for _, published := range deviceset.Pools(b.trial.Published(name)) {
 		p := b.pool(name, published, claims)
 		p.firstDevice, p.firstStock, p.free, p.volumes = int32(len(n.held)), int32(len(n.Left)), p.units, make([]float64, len(n.Pods))
 		n.pools, n.Left, n.held = append(n.pools, p), append(n.Left, p.totals...), append(n.held, make([]bool, len(p.devices))...)

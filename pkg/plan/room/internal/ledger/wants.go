@@ -7,6 +7,8 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // maxRequests is how many of a pod's requests count. A pod may have thousands.
@@ -82,14 +84,9 @@ func (b *Book) Wants(ctx context.Context, claims []*resourceapi.ResourceClaim) (
 // request returns nil for one that is left out.
 func (b *Book) request(ctx context.Context, claim *resourceapi.DeviceClaim, index int, constraints []*Constraint) (*request, error) {
 	api := &claim.Requests[index]
-	choices := api.FirstAvailable
-	if e := api.Exactly; len(choices) == 0 {
-		if e == nil || ptr.Deref(e.AdminAccess, false) {
-			return nil, nil
-		}
-		choices = []resourceapi.DeviceSubRequest{{
-			DeviceClassName: e.DeviceClassName, Selectors: e.Selectors, AllocationMode: e.AllocationMode, Count: e.Count, Tolerations: e.Tolerations, Capacity: e.Capacity,
-		}}
+	choices := deviceset.Alternatives(api)
+	if len(choices) == 0 || api.Exactly != nil && ptr.Deref(api.Exactly.AdminAccess, false) {
+		return nil, nil
 	}
 	r := &request{}
 	for _, choice := range choices {

@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // Demand is the minimum fraction of a node that something takes, by dimension: 1 is all that one
@@ -42,7 +42,7 @@ func OfResources(requests, allocatable corev1.ResourceList) Demand {
 	d := Demand{}
 	for name, request := range requests {
 		if total := allocatable[name]; !total.IsZero() && !request.IsZero() {
-			d[string(name)] = noderesources.Ratio(request, total)
+			d[string(name)] = deviceset.Ratio(request, total)
 		}
 	}
 	return d

@@ -7,25 +7,21 @@ import (
 	"sync"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/dynamic-resource-allocation/cel"
+	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )
 
 // Estimator computes demands. It ignores which devices are already taken.
 type Estimator struct {
-	claims  *podclaims.Index
-	classes map[string]*resourceapi.DeviceClass
+	claims *podclaims.Index
+	alloc  *allocator.Allocator
 	// offers are the devices of instance types, and network are the cluster's devices that are not
 	// bound to one node.
-	offers    map[*deviceset.Set][]offer
-	network   []offer
-	selectors *cel.Cache
-	matched   map[matchKey]bool
+	offers  map[*deviceset.Set][]offer
+	network []offer
 }
 
 // offer is a device with the fractions of its node's totals that it takes.
@@ -35,21 +31,9 @@ type offer struct {
 	parts  func() Demand
 }
 
-type matchKey struct {
-	expression string
-	device     *resourceapi.Device
-}
-
 // NewEstimator returns an estimator for a cluster, whose network devices belong to no single node.
-func NewEstimator(claims *podclaims.Index, classes []*resourceapi.DeviceClass, network *deviceset.Set) *Estimator {
-	e := &Estimator{
-		claims: claims, classes: map[string]*resourceapi.DeviceClass{}, offers: map[*deviceset.Set][]offer{}, network: offersOf(network),
-		selectors: cel.NewCache(100, cel.Features{EnableConsumableCapacity: true}), matched: map[matchKey]bool{},
-	}
-	for _, class := range classes {
-		e.classes[class.Name] = class
-	}
-	return e
+func NewEstimator(claims *podclaims.Index, alloc *allocator.Allocator, network *deviceset.Set) *Estimator {
+	return &Estimator{claims: claims, alloc: alloc, offers: map[*deviceset.Set][]offer{}, network: offersOf(network)}
 }
 
 // offersOf reads all devices of one node.
@@ -92,47 +76,15 @@ func ofCounters(driver string, counters map[string]resourceapi.Counter) Demand {
 	return sums
 }
 
-// shareOf is the minimum fraction of a device that an allocation takes. For a device that can be
-// shared, it is the fraction of its memory that is requested, or else the policy's default. Replicas
-// may take no memory, so there it is the fraction of the shares.
-func shareOf(o offer, asked *resourceapi.CapacityRequirements) float64 {
-	if o.device.AllowMultipleAllocations == nil || !*o.device.AllowMultipleAllocations {
-		return 1
-	}
-	name, capacity := deviceset.MemoryOf(o.driver, o.device)
-	if deviceset.ReplicasOf(o.device) > 0 {
-		name, capacity = devicemodel.CapacityShares, o.device.Capacity[devicemodel.CapacityShares]
-	}
-	amount := capacity.Value
-	if policy := capacity.RequestPolicy; policy != nil {
-		amount = resource.Quantity{}
-		if policy.Default != nil {
-			amount = *policy.Default
-		}
-	}
-	if asked != nil {
-		if wanted, does := asked.Requests[name]; does {
-			amount = wanted
-		}
-	}
-	return min(1, noderesources.Ratio(amount, capacity.Value))
-}
-
 // ofClaim is a claim's minimum demand on a node of an instance type, nil if the claim cannot be
 // satisfied there.
 func (e *Estimator) ofClaim(ctx context.Context, claim *resourceapi.ResourceClaim, node *deviceset.Set) Demand {
 	sum := Demand{}
 	for _, request := range claim.Spec.Devices.Requests {
-		alternatives := request.FirstAvailable
-		if exactly := request.Exactly; exactly != nil {
-			if exactly.AdminAccess != nil && *exactly.AdminAccess {
-				continue
-			}
-			alternatives = []resourceapi.DeviceSubRequest{{
-				DeviceClassName: exactly.DeviceClassName, Selectors: exactly.Selectors,
-				AllocationMode: exactly.AllocationMode, Count: exactly.Count, Capacity: exactly.Capacity,
-			}}
+		if request.Exactly != nil && ptr.Deref(request.Exactly.AdminAccess, false) {
+			continue
 		}
+		alternatives := deviceset.Alternatives(&request)
 		var d Demand
 		for i := range alternatives {
 			if of := e.ofRequest(ctx, &alternatives[i], node); of != nil {
@@ -148,14 +100,17 @@ func (e *Estimator) ofClaim(ctx context.Context, claim *resourceapi.ResourceClai
 }
 
 func (e *Estimator) ofRequest(ctx context.Context, r *resourceapi.DeviceSubRequest, node *deviceset.Set) Demand {
-	if slices.ContainsFunc(e.network, func(o offer) bool { return e.matches(ctx, r, o) }) {
+	if slices.ContainsFunc(e.network, func(o offer) bool {
+		_, suits := e.shareOf(ctx, r, o)
+		return suits
+	}) {
 		return Demand{} // It may take nothing from the node.
 	}
 	all, found := Demand{}, Demand(nil)
 	for _, o := range e.offers[node] {
-		if e.matches(ctx, r, o) {
+		if share, suits := e.shareOf(ctx, r, o); suits {
 			d := Demand{}
-			d.Add(o.parts(), shareOf(o, r.Capacity))
+			d.Add(o.parts(), share)
 			all.Add(d, 1)
 			found = Min(found, d)
 		}
@@ -171,38 +126,21 @@ func (e *Estimator) ofRequest(ctx context.Context, r *resourceapi.DeviceSubReque
 	return result
 }
 
-// matches says whether the selectors of a class and of a request select a device. If that cannot be
-// determined, the device counts as selected, which can only lower a demand.
-func (e *Estimator) matches(ctx context.Context, r *resourceapi.DeviceSubRequest, o offer) bool {
-	selectors := r.Selectors
-	if class := e.classes[r.DeviceClassName]; class != nil {
-		selectors = slices.Concat(class.Spec.Selectors, selectors)
-	}
-	return !slices.ContainsFunc(selectors, func(s resourceapi.DeviceSelector) bool {
-		return s.CEL != nil && !e.selects(ctx, s.CEL.Expression, o)
-	})
-}
-
-func (e *Estimator) selects(ctx context.Context, expression string, o offer) bool {
-	key := matchKey{expression, o.device}
-	if known, is := e.matched[key]; is {
-		return known
-	}
+// shareOf is the fraction of a device that a request takes, if it may get it. If that cannot be
+// determined, the device suits and nothing is taken, which can only lower a demand.
+func (e *Estimator) shareOf(ctx context.Context, r *resourceapi.DeviceSubRequest, o offer) (share float64, suits bool) {
 	if ctx.Err() != nil {
-		return true
+		return 0, true
 	}
-	result := true
-	if program := e.selectors.GetOrCompile(expression); program.Error == nil {
-		matches, _, err := program.DeviceMatches(ctx, cel.Device{
-			Driver: o.driver, AllowMultipleAllocations: o.device.AllowMultipleAllocations, Attributes: o.device.Attributes, Capacity: o.device.Capacity,
-		})
-		result = err != nil || matches
+	got, err := e.alloc.Offer(ctx, r, o.driver, o.device)
+	switch {
+	case err != nil || got.Fails:
+		return 0, true
+	case !ptr.Deref(o.device.AllowMultipleAllocations, false):
+		return 1, got.Suits
 	}
-	if ctx.Err() != nil {
-		return true // The evaluation was cut short.
-	}
-	e.matched[key] = result
-	return result
+	name, capacity := deviceset.Divider(o.driver, o.device)
+	return min(1, deviceset.Ratio(got.Consumed[name], capacity.Value)), got.Suits
 }
 
 // OfClaims is the minimum demand of a pod's claims on a node. Pods that share a claim split it evenly.

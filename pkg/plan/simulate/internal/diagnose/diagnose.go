@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -99,7 +100,7 @@ func (d *diagnoser) readRequest(claim *resourceapi.ResourceClaim, api *resourcea
 	if e == nil || len(api.FirstAvailable) > 0 {
 		return r
 	}
-	a := alternativeOf(resourceapi.DeviceSubRequest{DeviceClassName: e.DeviceClassName, Selectors: e.Selectors, AllocationMode: e.AllocationMode, Count: e.Count, Capacity: e.Capacity})
+	a := alternativeOf(deviceset.Alternatives(api)[0])
 	a.AdminAccess = e.AdminAccess != nil && *e.AdminAccess
 	add(api.Name, a)
 	for _, name := range d.pod.Extended {
@@ -139,7 +140,7 @@ func (d *diagnoser) onNode(ctx context.Context, t *pack.Target) (*diagnosis.Obst
 	}
 	s := site{
 		on:    allocator.Target{ID: t.Name, Node: t.Node, InstanceTypes: t.Starting, NoReasons: true},
-		Place: survey.Place{Devices: t.Devices, Held: t.Devices.Hold(held)}, node: t, claims: claims,
+		Place: survey.NewPlace(t.Devices, held), node: t, claims: claims,
 	}
 	devices, err := d.deviceObstacle(ctx, s)
 	if err != nil {

@@ -61,7 +61,7 @@ func (d *diagnoser) optionDevices(ctx context.Context, o *newnodes.Option, name 
 	claims, _ := d.pod.ClaimsOn(nil, d.Cluster.Claims)
 	s := site{
 		on:    allocator.Target{ID: name, Node: o.Node, InstanceTypes: []*allocator.InstanceType{&o.InstanceType}, NoReasons: true},
-		Place: survey.Place{Devices: o.Hardware.Devices, Held: o.Hardware.Devices.Hold(o.Daemons.Held)}, claims: claims,
+		Place: survey.NewPlace(o.Hardware.Devices, o.Daemons.Held), claims: claims,
 	}
 	obstacle, err := d.deviceObstacle(ctx, s)
 	if obstacle == nil || obstacle.Devices == nil {

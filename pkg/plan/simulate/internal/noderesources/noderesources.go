@@ -218,14 +218,6 @@ func addTo[K ~string](sum, more map[K]resource.Quantity) {
 	}
 }
 
-// Ratio is a part as a fraction of the whole, 0 if the whole is zero.
-func Ratio(part, whole resource.Quantity) float64 {
-	if whole.IsZero() {
-		return 0
-	}
-	return part.AsApproximateFloat64() / whole.AsApproximateFloat64()
-}
-
 // AtMostLeft is what is left of a resource by the rules of [Needs.Lacking], or slightly more.
 func AtMostLeft(name corev1.ResourceName, allocatable, used corev1.ResourceList, unlimited []corev1.ResourceName) float64 {
 	total, named := allocatable[name]

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 )
@@ -41,7 +42,7 @@ func (p *Planner) slack(a *Attempt) slack {
 	used := noderesources.Plus(t.Load.Requests, a.requests)
 	for name, total := range allocatable {
 		if !total.IsZero() {
-			left.resources = min(left.resources, 1-noderesources.Ratio(used[name], total))
+			left.resources = min(left.resources, 1-deviceset.Ratio(used[name], total))
 		}
 	}
 	return left

@@ -6,9 +6,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
 // demandOn is the minimum demand of one pod of the class on what DaemonSets leave of an option.
@@ -106,7 +106,7 @@ func (k *podClass) measureDevices() {
 func (k *podClass) measureResource(name corev1.ResourceName) {
 	request, least, cheapest := k.requests[name], newnodes.UnknownPrice, newnodes.UnknownPrice
 	for _, o := range k.options {
-		part := noderesources.Ratio(request, o.Room[name])
+		part := deviceset.Ratio(request, o.Room[name])
 		k.fractions[o.Index] = max(k.fractions[o.Index], part)
 		if o.Offering.Unavailable {
 			continue

@@ -45,7 +45,7 @@ func New(ctx context.Context, in *model.Input, settings model.Options) (*Cluster
 	s.ReadDevices(alloc)
 	c := &Cluster{
 		Snapshot: s, FewClasses: 16, classes: map[*snapshot.Class]*podClass{}, families: map[*snapshot.Family]*podFamily{},
-		estimator: demand.NewEstimator(s.Claims, s.Input.Classes, s.NetworkDevices),
+		estimator: demand.NewEstimator(s.Claims, alloc, s.NetworkDevices),
 	}
 	for _, pod := range s.Pending {
 		c.ToPlace = append(c.ToPlace, c.pendingPod(pod))

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"

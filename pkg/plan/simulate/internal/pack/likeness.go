@@ -10,8 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/internal/deviceset"
 )
 
 // likeness is equal for targets that have the same and hold the same. A pod that fits on two of them
@@ -82,7 +81,7 @@ func (x *targetIndex) setLikeness(t *Target, to likeness) {
 func leftOnNode(t *Target) slack {
 	left := slack{units: t.Devices.Left(t.Devices.Hold(t.Held)), resources: 1}
 	for name, total := range t.Node.Status.Allocatable {
-		left.resources = min(left.resources, 1-noderesources.Ratio(t.Load.Requests[name], total))
+		left.resources = min(left.resources, 1-deviceset.Ratio(t.Load.Requests[name], total))
 	}
 	return left
 }

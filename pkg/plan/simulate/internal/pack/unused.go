@@ -4,10 +4,8 @@ import (
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 )
 
@@ -17,7 +15,7 @@ func unusedOf(s *deviceset.Set, h deviceset.Holdings) model.Unused {
 	for _, u := range s.Units {
 		kind := deviceset.KindOf(u.Driver, u.Whole())
 		if len(h[u]) > 0 {
-			result.Parts = append(result.Parts, unusedParts(u, h[u])...)
+			result.Parts = append(result.Parts, unusedParts(u, h)...)
 			continue
 		}
 		i := slices.IndexFunc(result.Devices, func(d model.UnusedDevices) bool { return d.Kind == kind })
@@ -32,49 +30,31 @@ func unusedOf(s *deviceset.Set, h deviceset.Holdings) model.Unused {
 
 // unusedParts returns what is left of a partly used unit: what further shares may take from each shared
 // device, and the largest device that still fits beside the taken ones.
-func unusedParts(u *deviceset.Unit, h map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity) []model.UnusedPart {
-	var parts []model.UnusedPart
-	var held []*resourceapi.Device
-	name := u.Whole().Name
+func unusedParts(u *deviceset.Unit, h deviceset.Holdings) (parts []model.UnusedPart) {
 	for i, device := range u.Devices {
-		consumed, is := h[u.IDs[i]]
-		if !is {
-			continue
-		}
-		held = append(held, device)
-		if capacity := leftOf(device, consumed); capacity != nil {
-			parts = append(parts, model.UnusedPart{Kind: deviceset.KindOf(u.Driver, device), Device: device.Name, Capacity: capacity})
+		if consumed := h[u][u.IDs[i]]; deviceset.TakesShare(device, consumed) {
+			parts = append(parts, model.UnusedPart{Kind: deviceset.KindOf(u.Driver, device), Device: device.Name, Capacity: leftOf(device, consumed)})
 		}
 	}
 	var largest *resourceapi.Device
-	for _, device := range deviceset.WithRoom(u.Counters, u.Devices, held) {
+	for _, device := range deviceset.WithRoom(u.Counters, u.Devices, u.Held(h)) {
 		if largest == nil || u.Size(device) > u.Size(largest) {
 			largest = device
 		}
 	}
 	if largest != nil {
-		parts = append(parts, model.UnusedPart{Kind: deviceset.KindOf(u.Driver, u.Whole()), Device: name, Largest: deviceset.KindOf(u.Driver, largest)})
+		parts = append(parts, model.UnusedPart{Kind: deviceset.KindOf(u.Driver, u.Whole()), Device: u.Whole().Name, Largest: deviceset.KindOf(u.Driver, largest)})
 	}
 	return parts
 }
 
-// leftOf is what further shares may take from a device; nil if nothing, which includes the case
-// that one of its capacities is used up.
-func leftOf(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity) map[resourceapi.QualifiedName]resource.Quantity {
-	if consumed == nil {
-		return nil
-	}
-	result := map[resourceapi.QualifiedName]resource.Quantity{}
+// leftOf is what remains of the capacities that shares have taken from.
+func leftOf(device *resourceapi.Device, consumed deviceset.Amounts) deviceset.Amounts {
+	result := deviceset.Amounts{}
 	for name, capacity := range device.Capacity {
-		if capacity.Value.IsZero() {
-			continue
-		}
-		left := capacity.Value.DeepCopy()
-		left.Sub(consumed[name])
-		if left.Sign() <= 0 {
-			return nil
-		}
 		if used := consumed[name]; !used.IsZero() {
+			left := capacity.Value.DeepCopy()
+			left.Sub(used)
 			result[name] = left
 		}
 	}

@@ -1,8 +1,8 @@
 package snapshot
 
 import (
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 )
 
@@ -22,7 +22,7 @@ func DescribeClaims(claims []allocator.ClaimAllocation, own, cluster *deviceset.
 			}
 			if published != nil {
 				device.Kind = deviceset.KindOf(device.Driver, published)
-				device.Share = d.Consumed != nil && deviceset.Share(published, d.Consumed) < 1
+				device.Share = deviceset.Share(device.Driver, published, d.Consumed) < 1
 				device.Replicas = deviceset.ReplicasOf(published)
 			}
 			claim.Devices = append(claim.Devices, device)

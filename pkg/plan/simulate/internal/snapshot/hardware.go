@@ -1,8 +1,8 @@
 package snapshot
 
 import (
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 )
 
 // Hardware is the devices of all instance types that share one list of templates.
@@ -25,7 +25,7 @@ func (s *Snapshot) HardwareWith(templates []allocator.Template) *Hardware {
 	}
 	if s.hardware[key] == nil {
 		h := &Hardware{Templates: taintTemplates(templates, s.Input.TaintRules)}
-		h.Devices = deviceset.New(deviceset.OfTemplates(h.Templates))
+		h.Devices = deviceset.New(slicesOf(h.Templates))
 		h.Memory = h.Devices.Memory()
 		s.hardware[key] = h
 	}
@@ -35,4 +35,15 @@ func (s *Snapshot) HardwareWith(templates []allocator.Template) *Hardware {
 type hardwareKey struct {
 	first  *allocator.Template
 	length int
+}
+
+// slicesOf returns the slices that templates promise.
+func slicesOf(templates []allocator.Template) []deviceset.Slice {
+	var all []deviceset.Slice
+	for _, template := range templates {
+		for _, slice := range template.Slices {
+			all = append(all, deviceset.Slice{Driver: template.Driver, Pool: template.Pool, Devices: slice.Devices, Counters: slice.SharedCounters})
+		}
+	}
+	return all
 }

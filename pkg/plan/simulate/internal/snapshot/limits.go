@@ -10,6 +10,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
@@ -126,11 +127,8 @@ func oversizedSelector(expression string) string {
 
 // AlternativesOf returns all requests and subrequests of a claim, in one form.
 func AlternativesOf(claim *resourceapi.ResourceClaim) (all []resourceapi.DeviceSubRequest) {
-	for _, request := range claim.Spec.Devices.Requests {
-		all = append(all, request.FirstAvailable...)
-		if e := request.Exactly; e != nil && len(request.FirstAvailable) == 0 {
-			all = append(all, resourceapi.DeviceSubRequest{DeviceClassName: e.DeviceClassName, Selectors: e.Selectors, Capacity: e.Capacity})
-		}
+	for i := range claim.Spec.Devices.Requests {
+		all = append(all, deviceset.Alternatives(&claim.Spec.Devices.Requests[i])...)
 	}
 	return all
 }

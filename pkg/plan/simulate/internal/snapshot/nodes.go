@@ -9,10 +9,10 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/natural"
 	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
@@ -121,7 +121,7 @@ func (s *Snapshot) ReadDevices(alloc *allocator.Allocator) {
 		all := deviceset.Newest(t.published)
 		if t.Starting != nil {
 			// Its devices have other names than the templates', so the allocator says which is which.
-			all = append(all, deviceset.OfTemplates(t.Starting[0].Templates)...)
+			all = append(all, slicesOf(t.Starting[0].Templates)...)
 			t.Held = append(t.Held, HeldOf(alloc.HeldByClaims(allocator.Target{Node: t.Node, InstanceTypes: t.Starting}))...)
 		}
 		t.Devices = deviceset.New(all)

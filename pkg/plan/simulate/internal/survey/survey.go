@@ -11,16 +11,23 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 )
 
 // Place is the devices of a node or an instance type, with what is held of them.
 type Place struct {
 	Devices *deviceset.Set
 	Held    deviceset.Holdings
+	// allocations are what Held sums up.
+	allocations []deviceset.Held
+}
+
+// NewPlace is for devices of which claims hold some.
+func NewPlace(devices *deviceset.Set, held []deviceset.Held) Place {
+	return Place{devices, devices.Hold(held), held}
 }
 
 // physical is a GPU with its partitions, or another device, as some requests find it.

@@ -1,46 +1,43 @@
 package survey
 
 import (
-	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
+	"slices"
 
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 )
-
-type amounts = map[resourceapi.QualifiedName]resource.Quantity
 
 // use is the state of a GPU that suits a request and has no taint.
 func (p Place) use(g *physical) diagnosis.State {
 	if len(g.units) == 0 {
 		return g.availability()
 	}
-	for _, d := range g.devices {
-		consumed, held := p.Held[d.unit][d.ID]
-		shares := consumed[devicemodel.CapacityShares]
-		switch {
-		case !held:
-		case d.Type == diagnosis.Partition:
+	for _, u := range g.units {
+		switch u.Use(p.allocations) {
+		case deviceset.Partitioned:
 			return diagnosis.Partitioned
-		case consumed == nil, !d.Replicas && shares.Value() <= 1 && memoryLeft(d, consumed) == 0:
+		case deviceset.Whole:
 			return diagnosis.HeldWhole
-		case sharesUsedUp(d, consumed):
-			return diagnosis.NoShareLeft
-		default:
+		case deviceset.Shared:
+			if slices.ContainsFunc(g.devices, func(d device) bool { return sharesUsedUp(d, p.Held[u][d.ID]) }) {
+				return diagnosis.NoShareLeft
+			}
 			return diagnosis.Shared
 		}
 	}
 	return diagnosis.Free
 }
 
-func memoryLeft(d device, consumed amounts) int64 {
+func memoryLeft(d device, consumed deviceset.Amounts) int64 {
 	name, _ := deviceset.MemoryOf(d.ID.Driver.String(), d.Spec)
 	return max(0, d.Memory-new(consumed[name]).Value())
 }
 
-func sharesUsedUp(d device, consumed amounts) bool {
+func sharesUsedUp(d device, consumed deviceset.Amounts) bool {
 	limit, has := d.Spec.Capacity[devicemodel.CapacityShares]
 	return has && limit.Value.Cmp(consumed[devicemodel.CapacityShares]) <= 0
 }
@@ -52,7 +49,7 @@ func (p Place) shareLeft(g *physical) (most int64) {
 			continue
 		}
 		consumed, held := p.Held[d.unit][d.ID]
-		if held && consumed != nil && !sharesUsedUp(d, consumed) || !held && d.Memory > most && d.unit.HasRoom(p.Held, d.Spec) {
+		if deviceset.TakesShare(d.Spec, consumed) || !held && d.Memory > most && d.unit.HasRoom(p.Held, d.Spec) {
 			most = max(most, memoryLeft(d, consumed))
 		}
 	}

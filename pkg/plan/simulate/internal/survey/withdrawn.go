@@ -6,9 +6,9 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/deviceset"
 )
 
 // Withdrawn returns templates with one partition of each profile that a GPU has in its full slices, but

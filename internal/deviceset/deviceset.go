@@ -1,5 +1,6 @@
-// Package deviceset groups the devices of a node into physical units, and measures how much of
-// them is held.
+// Package deviceset is the one model of how GPUs are used: it groups the published devices of a node
+// into physical units, and says how claims hold them and what is left. Plans, explanations, the
+// searches for room and for moves, and the map all read it. It knows no pod and no allocator.
 package deviceset
 
 import (
@@ -7,13 +8,10 @@ import (
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/plan/allocator"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )
 
 // Set is a node's devices, in units that do not overlap: a unit is all devices that consume one
@@ -38,14 +36,14 @@ type Unit struct {
 type Held struct {
 	ID schedulerapi.DeviceID
 	// Consumed is nil for an exclusive device.
-	Consumed map[resourceapi.QualifiedName]resource.Quantity
+	Consumed Amounts
 }
 
 // Slice is a slice, either published or from a template.
 type Slice struct {
-	driver, pool string
-	devices      []resourceapi.Device
-	counters     []resourceapi.CounterSet
+	Driver, Pool string
+	Devices      []resourceapi.Device
+	Counters     []resourceapi.CounterSet
 }
 
 // New groups the devices of slices into units.
@@ -54,57 +52,29 @@ func New(slices []Slice) *Set {
 	type setName struct{ driver, pool, set string }
 	sets := map[setName]*Unit{}
 	for _, slice := range slices {
-		for _, set := range slice.counters {
-			sets[setName{slice.driver, slice.pool, set.Name}] = &Unit{Driver: slice.driver, Counters: devicemodel.Consumable(set)}
+		for _, set := range slice.Counters {
+			sets[setName{slice.Driver, slice.Pool, set.Name}] = &Unit{Driver: slice.Driver, Counters: devicemodel.Consumable(set)}
 		}
 	}
 	for _, slice := range slices {
-		for i := range slice.devices {
-			device := &slice.devices[i]
+		for i := range slice.Devices {
+			device := &slice.Devices[i]
 			var u *Unit
 			if len(device.ConsumesCounters) > 0 {
-				u = sets[setName{slice.driver, slice.pool, device.ConsumesCounters[0].CounterSet}]
+				u = sets[setName{slice.Driver, slice.Pool, device.ConsumesCounters[0].CounterSet}]
 			}
 			if u == nil {
-				u = &Unit{Driver: slice.driver}
+				u = &Unit{Driver: slice.Driver}
 			}
 			if len(u.Devices) == 0 {
 				s.Units = append(s.Units, u)
 			}
-			id := schedulerapi.MakeDeviceID(slice.driver, slice.pool, device.Name)
+			id := schedulerapi.MakeDeviceID(slice.Driver, slice.Pool, device.Name)
 			u.Devices, u.IDs = append(u.Devices, device), append(u.IDs, id)
 			s.ByDevice[id] = u
 		}
 	}
 	return s
-}
-
-// OfTemplates returns the slices that templates promise.
-func OfTemplates(templates []allocator.Template) []Slice {
-	var all []Slice
-	for _, template := range templates {
-		for _, slice := range template.Slices {
-			all = append(all, Slice{template.Driver, template.Pool, slice.Devices, slice.SharedCounters})
-		}
-	}
-	return all
-}
-
-// Newest is what slices publish, in the newest generation of each pool.
-func Newest(published []*resourceapi.ResourceSlice) []Slice {
-	type poolName struct{ driver, pool string }
-	newest := map[poolName]int64{}
-	for _, slice := range published {
-		name := poolName{slice.Spec.Driver, slice.Spec.Pool.Name}
-		newest[name] = max(newest[name], slice.Spec.Pool.Generation)
-	}
-	var all []Slice
-	for _, slice := range published {
-		if slice.Spec.Pool.Generation == newest[poolName{slice.Spec.Driver, slice.Spec.Pool.Name}] {
-			all = append(all, Slice{slice.Spec.Driver, slice.Spec.Pool.Name, slice.Spec.Devices, slice.Spec.SharedCounters})
-		}
-	}
-	return all
 }
 
 // Whole returns the device that covers an entire unit: the one with the most memory and, among
@@ -147,14 +117,14 @@ func (u *Unit) Size(device *resourceapi.Device) float64 {
 	const scale = 1 << 40
 	var sum int64
 	for name, counter := range device.ConsumesCounters[0].Counters {
-		sum += int64(scale * min(1, noderesources.Ratio(counter.Value, u.Counters[name].Value)))
+		sum += int64(scale * min(1, Ratio(counter.Value, u.Counters[name].Value)))
 	}
 	return float64(sum) / scale / float64(len(u.Counters))
 }
 
 // Holdings are what is taken of each unit, by device: the sum of shares, nil for an
 // exclusive device.
-type Holdings map[*Unit]map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity
+type Holdings map[*Unit]map[schedulerapi.DeviceID]Amounts
 
 // Hold sorts held devices by unit, and ignores those that are not in the set.
 func (s *Set) Hold(all []Held) Holdings {
@@ -165,13 +135,18 @@ func (s *Set) Hold(all []Held) Holdings {
 			continue
 		}
 		if h[u] == nil {
-			h[u] = map[schedulerapi.DeviceID]map[resourceapi.QualifiedName]resource.Quantity{}
+			h[u] = map[schedulerapi.DeviceID]Amounts{}
 		}
-		consumed := h[u][t.ID]
-		if t.Consumed != nil {
-			consumed = noderesources.Plus(consumed, t.Consumed)
+		sum := h[u][t.ID]
+		if sum == nil && t.Consumed != nil {
+			sum = Amounts{}
 		}
-		h[u][t.ID] = consumed
+		for name, amount := range t.Consumed {
+			total := sum[name]
+			total.Add(amount)
+			sum[name] = total
+		}
+		h[u][t.ID] = sum
 	}
 	return h
 }
@@ -196,24 +171,11 @@ func (s *Set) Left(h Holdings) float64 {
 			if !is {
 				continue
 			}
-			part := 1.0
-			if consumed != nil {
-				part = Share(device, consumed)
-			}
-			used += part * u.Size(device)
+			used += Share(u.Driver, device, consumed) * u.Size(device)
 		}
 		sum += max(0, 1-used)
 	}
 	return sum
-}
-
-// Share is the fraction of a device that is consumed, measured on its scarcest capacity.
-func Share(device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity) float64 {
-	most := 0.0
-	for name, amount := range consumed {
-		most = max(most, noderesources.Ratio(amount, device.Capacity[name].Value))
-	}
-	return min(1, most)
 }
 
 // ReplicasOf is how many claims that name no amounts share a device, 0 if each gets all of it.

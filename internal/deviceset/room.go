@@ -1,12 +1,10 @@
 package deviceset
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 )
 
@@ -42,27 +40,43 @@ func (u *Unit) countersLeft(h Holdings) map[string]float64 {
 	if len(u.Counters) == 0 || len(h[u]) == 0 {
 		return nil
 	}
-	left := make(map[string]float64, len(u.Counters))
-	for name, counter := range u.Counters {
+	return countersBeside(u.Counters, u.Held(h))
+}
+
+// Held returns the devices of a unit that are held, wholly or in part.
+func (u *Unit) Held(h Holdings) (held []*resourceapi.Device) {
+	for i, device := range u.Devices {
+		if _, is := h[u][u.IDs[i]]; is {
+			held = append(held, device)
+		}
+	}
+	return held
+}
+
+func countersBeside(counters map[string]resourceapi.Counter, held []*resourceapi.Device) map[string]float64 {
+	left := make(map[string]float64, len(counters))
+	for name, counter := range counters {
 		left[name] = counter.Value.AsApproximateFloat64() * slop
 	}
-	for i, device := range u.Devices {
-		if _, held := h[u][u.IDs[i]]; !held {
-			continue
-		}
-		for name, counter := range device.ConsumesCounters[0].Counters {
+	for _, device := range held {
+		for name, counter := range countersOf(device) {
 			left[name] -= counter.Value.AsApproximateFloat64()
 		}
 	}
 	return left
 }
 
-func hasCounters(left map[string]float64, device *resourceapi.Device) bool {
-	if left == nil {
-		return true
+// countersOf is what a device consumes of the counter set of its unit.
+func countersOf(device *resourceapi.Device) map[string]resourceapi.Counter {
+	if len(device.ConsumesCounters) == 0 {
+		return nil
 	}
-	for name, counter := range device.ConsumesCounters[0].Counters {
-		if amount := counter.Value.AsApproximateFloat64(); amount > 0 && left[name] < amount {
+	return device.ConsumesCounters[0].Counters
+}
+
+func hasCounters(left map[string]float64, device *resourceapi.Device) bool {
+	for name, counter := range countersOf(device) {
+		if amount := counter.Value.AsApproximateFloat64(); left != nil && amount > 0 && left[name] < amount {
 			return false
 		}
 	}
@@ -71,7 +85,7 @@ func hasCounters(left map[string]float64, device *resourceapi.Device) bool {
 
 // capacitiesLeft writes what is left of the named capacities into left. It returns false if the device
 // lacks one, or if less is left of another than a request takes by default.
-func capacitiesLeft(driver string, device *resourceapi.Device, consumed map[resourceapi.QualifiedName]resource.Quantity, names []resourceapi.QualifiedName, left []float64) bool {
+func capacitiesLeft(driver string, device *resourceapi.Device, consumed Amounts, names []resourceapi.QualifiedName, left []float64) bool {
 	short := func(name resourceapi.QualifiedName) string {
 		if domain, id, _ := strings.Cut(string(name), "/"); domain == driver {
 			return id
@@ -107,34 +121,6 @@ func (u *Unit) HasRoom(h Holdings, device *resourceapi.Device) bool {
 
 // WithRoom returns the other devices of a counter set that still fit beside the held ones.
 func WithRoom(counters map[string]resourceapi.Counter, devices, held []*resourceapi.Device) []*resourceapi.Device {
-	left := map[string]resourceapi.Counter{}
-	maps.Copy(left, counters)
-	for _, device := range held {
-		subtract(left, device)
-	}
-	return slices.DeleteFunc(slices.Clone(devices), func(d *resourceapi.Device) bool { return slices.Contains(held, d) || !fits(left, d) })
-}
-
-func subtract(left map[string]resourceapi.Counter, device *resourceapi.Device) {
-	for _, consumption := range device.ConsumesCounters[:min(1, len(device.ConsumesCounters))] {
-		for name, counter := range consumption.Counters {
-			value := left[name].Value.DeepCopy()
-			value.Sub(counter.Value)
-			left[name] = resourceapi.Counter{Value: value}
-		}
-	}
-}
-
-// fits says whether a device fits in the counters that are left. A device without counters is
-// either taken or not.
-func fits(left map[string]resourceapi.Counter, device *resourceapi.Device) bool {
-	for _, consumption := range device.ConsumesCounters[:min(1, len(device.ConsumesCounters))] {
-		for name, counter := range consumption.Counters {
-			value := left[name].Value
-			if value.Cmp(counter.Value) < 0 {
-				return false
-			}
-		}
-	}
-	return true
+	left := countersBeside(counters, held)
+	return slices.DeleteFunc(slices.Clone(devices), func(d *resourceapi.Device) bool { return slices.Contains(held, d) || !hasCounters(left, d) })
 }
