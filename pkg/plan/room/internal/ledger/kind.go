@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"hash/maphash"
 	"maps"
-	"regexp"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/dynamic-resource-allocation/deviceattribute"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/deviceset"
@@ -32,13 +30,6 @@ type kind struct {
 	volume  float64
 	measure resourceapi.QualifiedName
 }
-
-// identity are the attributes that tell one GPU from all others.
-var identity = []resourceapi.QualifiedName{devicemodel.AttributeUUID, devicemodel.AttributeParentUUID, deviceattribute.StandardDeviceAttributePCIBusID}
-
-// readsIdentity matches a selector that names one of them, or that may reach one without its name: by
-// a computed index or in a loop.
-var readsIdentity = regexp.MustCompile(`(?i)uuid|pciBusID|\[\s*\??\s*[^"'\s?]|["']\s*[+.]|\\|\.\s*(all|exists\w*|map|filter|transform\w+)\s*\(`)
 
 // tinyShare is what a share takes of the device itself: any number fit, but none beside a claim that
 // has the whole device.

@@ -123,7 +123,7 @@ func (b *Book) ask(ctx context.Context, api resourceapi.DeviceSubRequest) (*ask,
 	a := &ask{api: api, shapes: map[*kind]*shape{}}
 	a.alone = &request{alternatives: []alternative{{ask: a}}}
 	a.personal = slices.ContainsFunc(slices.Concat(b.trial.ClassSelectors(api.DeviceClassName), api.Selectors), func(s resourceapi.DeviceSelector) bool {
-		return s.CEL != nil && readsIdentity.MatchString(s.CEL.Expression)
+		return s.CEL != nil && readsIdentity(s.CEL.Expression)
 	})
 	if b.shared == nil {
 		b.shared = b.newLayout(b.trial.SharedSlices(), nil)
