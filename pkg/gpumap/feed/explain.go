@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/natural"
 	"apportion.dev/apportion/pkg/gpumap"
@@ -32,12 +33,29 @@ func waiting(in *simulate.Input) []*corev1.Pod {
 	return pods
 }
 
-// replicaKey is the same for all replicas of a workload, so that they share one explanation.
-func replicaKey(pod *corev1.Pod) string {
-	if owner := metav1.GetControllerOfNoCopy(pod); owner != nil && (owner.Kind == "ReplicaSet" || owner.Kind == "Job") && len(pod.Spec.SchedulingGates) == 0 {
-		return pod.Namespace + "/" + string(owner.UID)
+// firstOfEachClass returns the pods that need an explanation of their own, and for every pod the one
+// whose explanation it shares: the first of its workload that the planner finds interchangeable.
+func firstOfEachClass(ctx context.Context, in *simulate.Input) (firsts []*corev1.Pod, like map[types.UID]types.UID, _ error) {
+	trial, err := simulate.NewTrial(ctx, in, simulate.TrialOptions{})
+	if err != nil {
+		return nil, nil, err
 	}
-	return string(pod.UID)
+	type class struct {
+		workload types.UID
+		likeness string
+	}
+	seen, like := map[class]types.UID{}, map[types.UID]types.UID{}
+	for _, pod := range waiting(in) {
+		key := class{pod.UID, trial.Likeness(pod)}
+		if owner := metav1.GetControllerOfNoCopy(pod); owner != nil {
+			key.workload = owner.UID
+		}
+		if _, known := seen[key]; !known {
+			seen[key], firsts = pod.UID, append(firsts, pod)
+		}
+		like[pod.UID] = seen[key]
+	}
+	return firsts, like, nil
 }
 
 func (f *Feed) keepExplaining(ctx context.Context) {
@@ -56,18 +74,18 @@ func (f *Feed) explainAll(ctx context.Context) error {
 	ctx, stop := withinMemory(ctx)
 	defer stop()
 	f.change(func() { f.unread = time.Time{} })
-	unplaced, err := f.cache.Objects(live.Unplaced, live.Common)
+	unplaced, err := f.cache.Objects(live.Unplaced, live.Rules, live.Common)
 	if err != nil {
 		return err
 	}
 	namespaces := gpumap.NamespacesOf(&unplaced.Input)
-	seen, why := map[string]bool{}, map[string]*gpumap.Why{}
-	pods := slices.DeleteFunc(waiting(&unplaced.Input), func(pod *corev1.Pod) bool {
-		defer func() { seen[replicaKey(pod)] = true }()
-		return seen[replicaKey(pod)]
-	})
-	for key := range seen {
-		why[key] = f.why[key] // Only this goroutine writes it.
+	pods, like, err := firstOfEachClass(ctx, &unplaced.Input)
+	if err != nil {
+		return err
+	}
+	why := map[types.UID]*gpumap.Why{}
+	for _, pod := range pods {
+		why[pod.UID] = f.why[f.like[pod.UID]] // Only this goroutine writes them.
 	}
 	for some := range slices.Chunk(pods, podsAtOnce) {
 		all, err := f.explain(ctx, some, namespaces)
@@ -75,9 +93,9 @@ func (f *Feed) explainAll(ctx context.Context) error {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		for i, e := range all {
-			why[replicaKey(some[i])] = namespaces.Why(e)
+			why[some[i].UID] = namespaces.Why(e)
 		}
-		f.change(func() { f.why = maps.Clone(why) })
+		f.change(func() { f.why, f.like = maps.Clone(why), like })
 	}
 	f.change(func() { f.unexplained = f.unread })
 	return nil

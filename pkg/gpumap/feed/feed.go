@@ -16,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
@@ -65,10 +66,12 @@ type Feed struct {
 	// unplaced has the taint rules, and the pods without a node that want devices. It belongs to update.
 	unplaced *live.Objects
 
-	mutex     sync.Mutex
-	dirty     map[string]bool
-	nodes     map[string]*mapped
-	why       map[string]*gpumap.Why
+	mutex sync.Mutex
+	dirty map[string]bool
+	nodes map[string]*mapped
+	// why has the explanation of each pod under the pod that like names for it.
+	why       map[types.UID]*gpumap.Why
+	like      map[types.UID]types.UID
 	usage     map[string]gpumap.Usage
 	warnings  map[string]string
 	current   *gpumap.Map
@@ -287,7 +290,7 @@ func (f *Feed) publish(nodes map[string]*mapped) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
 	for _, pod := range f.unplaced.Pods {
-		m.Pending = append(m.Pending, gpumap.Pending{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Since: pod.CreationTimestamp.UTC(), Why: f.why[replicaKey(pod)]})
+		m.Pending = append(m.Pending, gpumap.Pending{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Since: pod.CreationTimestamp.UTC(), Why: f.why[f.like[pod.UID]]})
 	}
 	if !f.changed.Equal(f.current.Changed) {
 		f.unexplained, f.unread = cmp.Or(f.unexplained, f.changed), cmp.Or(f.unread, f.changed)
