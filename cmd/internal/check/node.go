@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -83,9 +84,7 @@ func daemon(pods []corev1.Pod, name string) (found *corev1.Pod) {
 }
 
 func ready(pod *corev1.Pod) bool {
-	return pod != nil && pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
+	return pod != nil && pod.DeletionTimestamp == nil && podstatus.Ready(pod)
 }
 
 // container is nil if there is none of that name.

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -61,7 +62,7 @@ func (r *run) look(s *succession) error {
 	}
 	s.claims = objects.Claims
 	s.ended = len(devicesOf(s.old, s.claims)) == 0 && !slices.ContainsFunc(objects.Pods, func(pod *corev1.Pod) bool {
-		return pod.UID == s.old.UID && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
+		return pod.UID == s.old.UID && !podstatus.Ended(pod)
 	})
 	candidates := slices.DeleteFunc(objects.Pods, func(pod *corev1.Pod) bool { return !s.replaces(pod) })
 	if len(candidates) == 0 {
@@ -90,9 +91,7 @@ func (s *succession) scheduled() bool {
 }
 
 func (s *succession) ready() bool {
-	return s.scheduled() && (s.replacement.Status.Phase == corev1.PodSucceeded || slices.ContainsFunc(s.replacement.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	}))
+	return s.scheduled() && (s.replacement.Status.Phase == corev1.PodSucceeded || podstatus.Ready(s.replacement))
 }
 
 // follow waits until an evicted pod has ended and its replacement is ready, and opens GPUs as soon as it can.

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/fleet/preflight"
 )
 
@@ -61,7 +62,5 @@ func karpenterWaits(labels map[string]string) bool {
 }
 
 func podReady(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
+	return podstatus.Ready(pod)
 }

@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/internal/stranded"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
@@ -71,7 +72,7 @@ func listClaimants(ctx context.Context, api client.Reader, driver string, nodes 
 		case apierrors.IsNotFound(err):
 		case err != nil:
 			return nil, fmt.Errorf("read pod %s: %w", r.pod, err)
-		case pod.UID == r.uid && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed:
+		case pod.UID == r.uid && !podstatus.Ended(pod):
 			onNode[r.node] = append(onNode[r.node], pod)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/podstatus"
 )
 
 // evictStuck evicts a pod that its node cannot start, if no work ends with it and a controller
@@ -21,7 +22,7 @@ func (e *overrunEvictor) evictStuck(ctx context.Context, node string, stuck flee
 	runs := slices.ContainsFunc(slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses), func(c corev1.ContainerStatus) bool {
 		return c.State.Running != nil
 	})
-	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	ended := podstatus.Ended(&pod)
 	if pod.UID != stuck.UID || pod.Spec.NodeName != node || pod.DeletionTimestamp != nil || runs || ended || metav1.GetControllerOf(&pod) == nil {
 		return nil
 	}

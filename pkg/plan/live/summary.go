@@ -8,6 +8,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -38,7 +39,7 @@ func summaryOf(o object) summary {
 		}
 	case *corev1.Pod:
 		priority := strconv.Itoa(int(corehelpers.PodPriority(o)))
-		ended := o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed
+		ended := podstatus.Ended(o)
 		switch {
 		case simulate.Pending(o):
 			return summary{waiter, priority}

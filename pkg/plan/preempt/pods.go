@@ -13,6 +13,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -44,7 +45,7 @@ func stuck(pod *corev1.Pod) bool {
 
 // standing says whether a pod has not begun to end.
 func standing(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
+	return pod.DeletionTimestamp == nil && !podstatus.Ended(pod)
 }
 
 func byUID(pods []*corev1.Pod) map[types.UID]*corev1.Pod {

@@ -13,6 +13,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
@@ -266,8 +267,7 @@ func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
 
 // usesDevices says whether a pod is a reason to keep a node with GPUs.
 func usesDevices(pod *corev1.Pod) bool {
-	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-	return !ended && !simulate.EndsWithNode(pod) && (len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil)
+	return !podstatus.Ended(pod) && !simulate.EndsWithNode(pod) && (len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil)
 }
 
 func hasTaint(node *corev1.Node, key string) bool {

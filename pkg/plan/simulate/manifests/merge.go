@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -74,7 +75,7 @@ func keepAllocation(claim, cluster *resourceapi.ResourceClaim) {
 // keepPlace leaves a pod from the files on the node where it runs.
 func keepPlace(pod, cluster *corev1.Pod) {
 	runs := cluster.Spec.NodeName != "" && cluster.DeletionTimestamp == nil &&
-		cluster.Status.Phase != corev1.PodSucceeded && cluster.Status.Phase != corev1.PodFailed
+		!podstatus.Ended(cluster)
 	if runs && pod.Spec.NodeName == "" {
 		pod.UID, pod.Spec.NodeName, pod.Status = cluster.UID, cluster.Spec.NodeName, cluster.Status
 	}
