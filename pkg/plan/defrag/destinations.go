@@ -18,7 +18,7 @@ const (
 
 // destinations yields the moves that a pod can make, the most promising first. extra is how many
 // moves the search has to spare.
-func (s *search) destinations(ctx context.Context, p *pod, extra int) iter.Seq2[move, error] {
+func (s *moveSearch) destinations(ctx context.Context, p *pod, extra int) iter.Seq2[move, error] {
 	return func(yield func(move, error) bool) {
 		var found []move
 		refusals := 0
@@ -26,7 +26,8 @@ func (s *search) destinations(ctx context.Context, p *pod, extra int) iter.Seq2[
 			if len(found) == maxDestinations || refusals == maxRefusals || s.effort >= s.limit {
 				return
 			}
-			if slices.ContainsFunc(found, func(m move) bool { return m.opens && len(open) == 1 && alike(m.to.holds[0].gpu, open[0]) }) {
+			// Free GPUs of one node and product are interchangeable, so one of them is enough.
+			if slices.ContainsFunc(found, func(m move) bool { return m.opens && len(open) == 1 && alike(m.to.allocations[0].gpu, open[0]) }) {
 				continue
 			}
 			s.effort++
@@ -67,7 +68,7 @@ const (
 )
 
 // openings yields the sets of GPUs, each of one node, to which a pod might go.
-func (s *search) openings(p *pod, extra int) iter.Seq[[]*gpu] {
+func (s *moveSearch) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 	gpus := s.candidates(p, extra)
 	return func(yield func([]*gpu) bool) {
 		seen := map[*node]bool{}
@@ -75,7 +76,7 @@ func (s *search) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 			if !yield(gpus[i : i+1]) {
 				return
 			}
-			if len(p.at.holds) == 1 || seen[g.node] {
+			if len(p.at.allocations) == 1 || seen[g.node] {
 				continue
 			}
 			// Several devices may need several GPUs. Free ones come in only if the others do not do.
@@ -90,15 +91,17 @@ func (s *search) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 }
 
 // mayUse says whether a GPU might take one of a pod's devices without defeating the goal.
-func (s *search) mayUse(p *pod, g *gpu, extra int) bool {
+func (s *moveSearch) mayUse(p *pod, g *gpu, extra int) bool {
 	v := s.vacancies[g.id]
-	for i := range p.at.holds {
-		switch h := &p.at.holds[i]; {
+	for i := range p.at.allocations {
+		switch h := &p.at.allocations[i]; {
 		case h.gpu == g:
 			// On its own GPU only a partition can go elsewhere, but a pod may come back for one of several.
-			if h.kind != deviceset.Partitioned && len(p.at.holds) == 1 {
+			if h.kind != deviceset.Partitioned && len(p.at.allocations) == 1 {
 				continue
 			}
+		// A share or a partition on a free GPU would lose what the goal gains, unless a later move undoes
+		// that.
 		case !v.mayTake(h), v.free && extra == 0 && h.kind != deviceset.Whole && !s.trades:
 			continue
 		case s.want.large > 0 && h.kind == deviceset.Partitioned && g.use.besideLarge < h.memory:
@@ -109,9 +112,9 @@ func (s *search) mayUse(p *pod, g *gpu, extra int) bool {
 	return false
 }
 
-// candidates are the GPUs that a pod may use, those of the product that it has first, then by rank,
-// then the best fit.
-func (s *search) candidates(p *pod, extra int) []*gpu {
+// candidates are the GPUs that a pod may use: those of the product that it has first, then by rank, then
+// the least room, then the most pods.
+func (s *moveSearch) candidates(p *pod, extra int) []*gpu {
 	type candidate struct {
 		order uint64
 		gpu   *gpu
@@ -121,8 +124,10 @@ func (s *search) candidates(p *pod, extra int) []*gpu {
 		if !s.mayUse(p, g, extra) {
 			continue
 		}
-		order := uint64(s.rankOf(g))<<61 | uint64(g.use.largest>>20)<<36 | uint64(255-min(len(g.holds), 255))<<24 | uint64(g.id)
-		if g.product != p.at.holds[0].gpu.product {
+		// The order is packed into one number, so that a large cluster is sorted quickly. From the top: 1
+		// bit for the product, 2 for the rank, 25 for MiB of room, 12 for the pods, 24 for the GPU.
+		order := uint64(s.rankOf(g))<<61 | uint64(g.use.largest>>20)<<36 | uint64(255-min(len(g.allocations), 255))<<24 | uint64(g.id)
+		if g.product != p.at.allocations[0].gpu.product {
 			order |= 1 << 63
 		}
 		all = append(all, candidate{order, g})
@@ -136,7 +141,7 @@ func (s *search) candidates(p *pod, extra int) []*gpu {
 	return gpus
 }
 
-func (s *search) rankOf(g *gpu) rank {
+func (s *moveSearch) rankOf(g *gpu) rank {
 	switch {
 	case s.emptied[g]:
 		return rankEmptied

@@ -21,8 +21,9 @@ type fitter struct {
 	trial *simulate.Trial
 	// made are the first moves of the layout's path, which the trial has too.
 	made []madeMove
-	// answers have no holds where the pod does not fit.
-	answers map[question]spot
+	// answers have no allocations where the pod does not fit. One stays valid through all moves, since its
+	// key has the state of the node, and that of all nodes if rules between pods couple them.
+	answers map[question]placement
 	// coupled says that where a pod fits may depend on the pods of other nodes.
 	coupled bool
 }
@@ -39,7 +40,7 @@ type question struct {
 }
 
 func newFitter(trial *simulate.Trial, pods []*corev1.Pod) fitter {
-	return fitter{trial: trial, answers: map[question]spot{}, coupled: slices.ContainsFunc(pods, simulate.DependsOnOtherPods)}
+	return fitter{trial: trial, answers: map[question]placement{}, coupled: slices.ContainsFunc(pods, simulate.DependsOnOtherPods)}
 }
 
 // forgetAfter takes all but the first n moves out of the trial.
@@ -115,10 +116,10 @@ func (g *gpu) deviceIDs(driver string) []schedulerapi.DeviceID {
 	return g.ids
 }
 
-// spotOn says what a pod's replacement would get if only some GPUs of one node were open. It has no
+// placementOn says what a pod's replacement would get if only some GPUs of one node were open. It has no
 // holds if that is nothing.
-func (l *layout) spotOn(ctx context.Context, p *pod, open []*gpu) (spot, error) {
-	to := spot{node: open[0].node}
+func (l *layout) placementOn(ctx context.Context, p *pod, open []*gpu) (placement, error) {
+	to := placement{node: open[0].node}
 	q := question{pod: p, node: to.node.hash}
 	for _, g := range open {
 		q.open ^= mix(g.id)
@@ -138,7 +139,7 @@ func (l *layout) spotOn(ctx context.Context, p *pod, open []*gpu) (spot, error) 
 		return to, err
 	}
 	if fit.Verdict == simulate.Fits {
-		to.holds = l.holdsOf(p, to.node, fit.Claims)
+		to.allocations = l.allocationsOf(p, to.node, fit.Claims)
 	}
 	if len(l.answers) == maxAnswers {
 		clear(l.answers)
@@ -147,35 +148,35 @@ func (l *layout) spotOn(ctx context.Context, p *pod, open []*gpu) (spot, error) 
 	return to, nil
 }
 
-func (l *layout) holdsOf(p *pod, n *node, claims []simulate.Claim) (holds []hold) {
+func (l *layout) allocationsOf(p *pod, n *node, claims []simulate.Claim) (allocations []allocation) {
 	for _, claim := range claims {
 		for _, d := range claim.Devices {
-			if h, known := n.hold(p, d); known && d.Driver == l.options.DriverName && !d.AdminAccess {
-				holds = append(holds, h)
+			if h, known := n.allocation(p, d); known && d.Driver == l.options.DriverName && !d.AdminAccess {
+				allocations = append(allocations, h)
 			}
 		}
 	}
-	return holds
+	return allocations
 }
 
 // try says whether a pod can be moved to some GPUs of one node, and lose nothing.
 func (l *layout) try(ctx context.Context, p *pod, open []*gpu) (_ move, fits bool, _ error) {
-	to, err := l.spotOn(ctx, p, open)
+	to, err := l.placementOn(ctx, p, open)
 	if err != nil || !to.asGoodAs(p.at) || to.hash() == p.at.hash() {
 		return move{}, false, err
 	}
 	return move{pod: p, from: p.at, to: to, open: open, opens: slices.ContainsFunc(to.gpus(), (*gpu).free)}, true, nil
 }
 
-// asGoodAs says whether each device of an old spot has its like here.
-func (s spot) asGoodAs(old spot) bool {
-	if len(s.holds) != len(old.holds) {
+// asGoodAs says whether each device of an old placement has its like here.
+func (s placement) asGoodAs(old placement) bool {
+	if len(s.allocations) != len(old.allocations) {
 		return false
 	}
-	left := slices.Clone(s.holds)
-	slices.SortStableFunc(left, func(a, b hold) int { return cmp.Compare(a.memory, b.memory) })
-	for _, was := range old.holds {
-		i := slices.IndexFunc(left, func(h hold) bool {
+	left := slices.Clone(s.allocations)
+	slices.SortStableFunc(left, func(a, b allocation) int { return cmp.Compare(a.memory, b.memory) })
+	for _, was := range old.allocations {
+		i := slices.IndexFunc(left, func(h allocation) bool {
 			return h.kind == was.kind && h.alternative() == was.alternative() && h.memory >= was.memory && (was.share || !h.share)
 		})
 		if i < 0 {

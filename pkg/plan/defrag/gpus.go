@@ -38,8 +38,8 @@ type gpu struct {
 	// open says that new pods can get some device of it, and whole that one such device is all of it.
 	open, whole bool
 
-	holds []hold
-	use   use
+	allocations []allocation
+	use         use
 	// partitionRooms remembers the room beside each set of partitions.
 	partitionRooms map[uint64]partitionRoom
 }

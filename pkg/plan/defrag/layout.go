@@ -16,7 +16,7 @@ type pod struct {
 	// Pod is nil where it stands for a claim that no pod uses.
 	*corev1.Pod
 	id int
-	at spot
+	at placement
 	// stays has no kind if it may be moved.
 	stays simulate.Obstacle
 	// replaced is how often it has been moved in the trial.
@@ -28,20 +28,20 @@ func (p *pod) movable() bool { return p.stays.Kind == "" }
 func (p *pod) String() string { return p.Namespace + "/" + p.Name }
 
 func (p *pod) memory() (sum int64) {
-	for _, h := range p.at.holds {
+	for _, h := range p.at.allocations {
 		sum += h.memory
 	}
 	return sum
 }
 
-// spot is where a pod is.
-type spot struct {
-	node  *node
-	holds []hold
+// placement is where a pod is.
+type placement struct {
+	node        *node
+	allocations []allocation
 }
 
-// hold is a device, or a share of one, that a pod has.
-type hold struct {
+// allocation is a device, or a share of one, that a pod has.
+type allocation struct {
 	pod    *pod
 	gpu    *gpu
 	device *resourceapi.Device
@@ -55,21 +55,21 @@ type hold struct {
 }
 
 // alternative is the name of the subrequest that it serves, if any.
-func (h hold) alternative() string {
+func (h allocation) alternative() string {
 	_, name, _ := strings.Cut(h.public.Request, "/")
 	return name
 }
 
-func (s spot) public() Place {
+func (s placement) public() Place {
 	place := Place{Node: s.node.Name}
-	for _, h := range s.holds {
+	for _, h := range s.allocations {
 		place.Devices = append(place.Devices, h.public)
 	}
 	return place
 }
 
-func (s spot) gpus() (gpus []*gpu) {
-	for _, h := range s.holds {
+func (s placement) gpus() (gpus []*gpu) {
+	for _, h := range s.allocations {
 		if !slices.Contains(gpus, h.gpu) {
 			gpus = append(gpus, h.gpu)
 		}
@@ -77,17 +77,17 @@ func (s spot) gpus() (gpus []*gpu) {
 	return gpus
 }
 
-func (s spot) hash() (sum uint64) {
-	for _, h := range s.holds {
+func (s placement) hash() (sum uint64) {
+	for _, h := range s.allocations {
 		sum += mix(h.pod.id, h.gpu.id, h.index)
 	}
 	return sum
 }
 
-// move takes a pod from one spot to another.
+// move takes a pod from one placement to another.
 type move struct {
 	pod      *pod
-	from, to spot
+	from, to placement
 	// open are the GPUs that were open to it.
 	open []*gpu
 	// opens says that it takes a GPU that is free.
@@ -169,23 +169,25 @@ func (l *layout) backTo(n int) {
 	l.forgetAfter(n)
 }
 
-func (l *layout) put(p *pod, to spot) {
-	for _, h := range p.at.holds {
-		l.setHolds(h.gpu, slices.DeleteFunc(slices.Clone(h.gpu.holds), func(other hold) bool { return other.pod == p }))
+func (l *layout) put(p *pod, to placement) {
+	for _, h := range p.at.allocations {
+		l.setAllocations(h.gpu, slices.DeleteFunc(slices.Clone(h.gpu.allocations), func(other allocation) bool { return other.pod == p }))
 	}
-	for _, h := range to.holds {
-		l.setHolds(h.gpu, append(h.gpu.holds, h))
+	for _, h := range to.allocations {
+		l.setAllocations(h.gpu, append(h.gpu.allocations, h))
 	}
-	for _, s := range []spot{p.at, to} {
+	for _, s := range []placement{p.at, to} {
+		// XOR takes the old place out of a hash and puts the new one in, so a hash depends on the state and
+		// not on the path.
 		hash := s.hash()
 		l.hash, s.node.hash, l.nodesHash = l.hash^hash, s.node.hash^hash, l.nodesHash^mix(p.id, s.node.id)
 	}
 	p.at = to
 }
 
-func (l *layout) setHolds(g *gpu, holds []hold) {
+func (l *layout) setAllocations(g *gpu, allocations []allocation) {
 	l.totals.add(g, -1)
-	g.holds = holds
+	g.allocations = allocations
 	g.measure()
 	l.vacancies[g.id] = g.vacancy()
 	l.totals.add(g, +1)

@@ -37,7 +37,7 @@ func (l *layout) freePartitions(ctx context.Context) error {
 }
 
 func (p *pod) onlyLarge() bool {
-	return !slices.ContainsFunc(p.at.holds, func(h hold) bool { return h.share || !h.gpu.isLarge(h.device) })
+	return !slices.ContainsFunc(p.at.allocations, func(h allocation) bool { return h.share || !h.gpu.isLarge(h.device) })
 }
 
 // largeAreas are the places of large partitions on a GPU that is partitioned, other than all of it.

@@ -95,7 +95,7 @@ func (l *layout) readPods(n *node, budgets *simulate.Budgets) {
 				l.readClaim(p, claim)
 			}
 		}
-		if len(p.at.holds) > 0 {
+		if len(p.at.allocations) > 0 {
 			p.stays, l.pods = cmp.Or(l.obstacle(p, claims, budgets), p.stays), append(l.pods, p)
 		}
 	}
@@ -116,9 +116,9 @@ func (l *layout) readClaim(p *pod, claim *resourceapi.ResourceClaim) {
 		if r.Driver != l.options.DriverName || ptr.Deref(r.AdminAccess, false) {
 			continue
 		}
-		h, known := p.at.node.hold(p, simulate.Device{Request: r.Request, Driver: r.Driver, Pool: r.Pool, Device: r.Device, Consumed: r.ConsumedCapacity})
+		h, known := p.at.node.allocation(p, simulate.Device{Request: r.Request, Driver: r.Driver, Pool: r.Pool, Device: r.Device, Consumed: r.ConsumedCapacity})
 		if known {
-			p.at.holds, h.gpu.holds = append(p.at.holds, h), append(h.gpu.holds, h)
+			p.at.allocations, h.gpu.allocations = append(p.at.allocations, h), append(h.gpu.allocations, h)
 			continue
 		}
 		// What the device takes of its GPU is not known.
@@ -129,8 +129,8 @@ func (l *layout) readClaim(p *pod, claim *resourceapi.ResourceClaim) {
 	}
 }
 
-// hold looks up an allocated device, and completes its description.
-func (n *node) hold(p *pod, d simulate.Device) (h hold, known bool) {
+// allocation looks up an allocated device, and completes its description.
+func (n *node) allocation(p *pod, d simulate.Device) (h allocation, known bool) {
 	if h.gpu = n.gpu(deviceset.GPUOf(d.Device)); h.gpu == nil {
 		return h, false
 	}

@@ -50,7 +50,7 @@ func (g goal) leaving() (pods []*pod) {
 	seen := map[*pod]bool{}
 	for _, a := range g.areas {
 		start := len(pods)
-		for _, h := range a.gpu.holds {
+		for _, h := range a.gpu.allocations {
 			if a.has(h) && !seen[h.pod] {
 				pods, seen[h.pod] = append(pods, h.pod), true
 			}
@@ -60,10 +60,12 @@ func (g goal) leaving() (pods []*pod) {
 	return pods
 }
 
-func (a area) has(h hold) bool { return a.region == everywhere || regionOf(h.device)&a.region != 0 }
+func (a area) has(h allocation) bool {
+	return a.region == everywhere || regionOf(h.device)&a.region != 0
+}
 
-// search looks for the moves that reach a goal.
-type search struct {
+// moveSearch looks for the moves that reach a goal.
+type moveSearch struct {
 	*layout
 	goal
 	// emptied are the GPUs that are to be cleared entirely.
@@ -72,7 +74,8 @@ type search struct {
 	trades bool
 	// helpers are the GPUs whose pods may move to make room.
 	helpers []*gpu
-	// failed has, for each state that was searched, how many moves were too few.
+	// failed has, for each state that was searched, how many moves were too few. The same state with no
+	// more moves fails again, by whichever path it is reached. It holds for one goal.
 	failed map[uint64]int
 	// start is how many moves there were before, and limit the effort at which it gives up.
 	start, limit int
@@ -86,7 +89,7 @@ func (l *layout) reach(ctx context.Context, g goal, extra int) (bool, error) {
 	if l.options.MaxMoves > 0 && start+moves > l.options.MaxMoves || l.exhausted() {
 		return false, nil
 	}
-	s := &search{layout: l, goal: g, start: start, emptied: map[*gpu]bool{}, failed: map[uint64]int{}}
+	s := &moveSearch{layout: l, goal: g, start: start, emptied: map[*gpu]bool{}, failed: map[uint64]int{}}
 	s.limit = min(l.limit, l.effort+goalEffort+podEffort*len(leaving))
 	for _, a := range g.areas {
 		s.emptied[a.gpu] = a.region == everywhere
@@ -106,10 +109,10 @@ func (l *layout) reach(ctx context.Context, g goal, extra int) (bool, error) {
 }
 
 // spare is how many free GPUs may be used up if all areas are cleared. It is negative if too many were.
-func (s *search) spare() int {
+func (s *moveSearch) spare() int {
 	spare := s.totals.free - s.want.free
 	for _, a := range s.areas {
-		if s.emptied[a.gpu] && len(a.gpu.holds) > 0 {
+		if s.emptied[a.gpu] && len(a.gpu.allocations) > 0 {
 			spare++
 		}
 	}
@@ -117,10 +120,14 @@ func (s *search) spare() int {
 }
 
 // enoughMemory is false if the other GPUs cannot take the pods however they are arranged.
-func (s *search) enoughMemory(leaving []*pod, extra int) bool {
+//
+// Shares fit only beside shares, and partitions beside partitions or on an unused GPU in MIG mode. So for
+// each of the two it takes the memory that must leave, less what is left on GPUs of the same use. What is
+// then still lacking must go to free GPUs, of which only the spare ones may be used up.
+func (s *moveSearch) enoughMemory(leaving []*pod, extra int) bool {
 	// Room that is too small for any of them counts only if other pods may move.
 	var smallest int64
-	if extra == 0 && len(leaving) > 0 && !slices.ContainsFunc(leaving, func(p *pod) bool { return len(p.at.holds) > 1 }) {
+	if extra == 0 && len(leaving) > 0 && !slices.ContainsFunc(leaving, func(p *pod) bool { return len(p.at.allocations) > 1 }) {
 		smallest = slices.MinFunc(leaving, func(a, b *pod) int { return cmp.Compare(a.memory(), b.memory()) }).memory()
 	}
 	var lacking [deviceset.Partitioned + 1]int64
@@ -138,18 +145,20 @@ func (s *search) enoughMemory(leaving []*pod, extra int) bool {
 			lacking[g.use.kind] -= g.use.left
 		}
 	}
-	return max(0, lacking[deviceset.Shared])+max(0, lacking[deviceset.Partitioned])-max(0, -lacking[deviceset.Unused]) <= int64(s.spare())*largestFree
+	onUnused := max(0, -lacking[deviceset.Unused])
+	forFreeGPUs := max(0, lacking[deviceset.Shared]) + max(0, lacking[deviceset.Partitioned]) - onUnused
+	return forFreeGPUs <= int64(s.spare())*largestFree
 }
 
 // findHelpers chooses the GPUs that are nearest to having room for what must leave.
-func (s *search) findHelpers() {
+func (s *moveSearch) findHelpers() {
 	var kinds [deviceset.Partitioned + 1]bool
 	for _, a := range s.areas {
 		kinds[a.gpu.use.kind] = true
 	}
 	s.effort += len(s.gpus) / 5
 	for _, g := range s.gpus {
-		if g.partlyUsed() && !s.emptied[g] && slices.ContainsFunc(g.holds, func(h hold) bool { return h.pod.movable() }) {
+		if g.partlyUsed() && !s.emptied[g] && slices.ContainsFunc(g.allocations, func(h allocation) bool { return h.pod.movable() }) {
 			s.helpers = append(s.helpers, g)
 		}
 	}
@@ -164,12 +173,14 @@ func (s *search) findHelpers() {
 }
 
 // extend makes up to so many more moves, depth first.
-func (s *search) extend(ctx context.Context, moves int) (bool, error) {
+func (s *moveSearch) extend(ctx context.Context, moves int) (bool, error) {
 	if s.totals.reach(s.want) {
 		return true, nil
 	}
 	pods := s.leaving()
 	s.effort += 1 + len(pods)/10
+	// Each pod in the areas takes a move, and so does each free GPU that was used up beyond the spare ones:
+	// its pod must leave again. Only what is left over can make room.
 	extra := moves - len(pods) - max(0, -s.spare())
 	if extra < 0 || moves <= s.failed[s.hash] || s.effort >= s.limit {
 		return false, context.Cause(ctx)
@@ -192,7 +203,7 @@ func (s *search) extend(ctx context.Context, moves int) (bool, error) {
 			s.pop()
 		}
 		// With no move to spare, room only shrinks, and order matters only for partitions' placements.
-		if extra == 0 && s.spare() >= 0 && (!tried || p.at.holds[0].kind != deviceset.Partitioned) {
+		if extra == 0 && s.spare() >= 0 && (!tried || p.at.allocations[0].kind != deviceset.Partitioned) {
 			break
 		}
 	}
@@ -200,14 +211,14 @@ func (s *search) extend(ctx context.Context, moves int) (bool, error) {
 }
 
 // withHelpers adds the pods that may move to make room, and those that wait on a free GPU.
-func (s *search) withHelpers(pods []*pod) []*pod {
+func (s *moveSearch) withHelpers(pods []*pod) []*pod {
 	add := func(p *pod) {
 		if p.movable() && !slices.Contains(pods, p) {
 			pods = append(pods, p)
 		}
 	}
 	for _, g := range s.helpers {
-		for _, h := range g.holds {
+		for _, h := range g.allocations {
 			add(h.pod)
 		}
 	}

@@ -90,7 +90,7 @@ func (s *steerer) readLater(steps []Step, done int) {
 		later = append(later, step.Moves...)
 	}
 	s.needed.Insert(s.from.node.Name, s.to.node.Name)
-	s.exact = steps[0].For != nil || len(s.from.holds) > 1 || len(later) > 0 && simulate.DependsOnOtherPods(s.pod.Pod)
+	s.exact = steps[0].For != nil || len(s.from.allocations) > 1 || len(later) > 0 && simulate.DependsOnOtherPods(s.pod.Pod)
 	for _, m := range later {
 		s.needed.Insert(m.From.Node, m.To.Node)
 		if p := byUID[m.UID]; p != nil && (p == s.pod || simulate.DependsOnOtherPods(p.Pod)) {
@@ -106,8 +106,8 @@ func (s *steerer) toClose(ctx context.Context, n *node) (gpus []*gpu, _ error) {
 	if n.unsettled || n == s.to.node || s.waits && s.couldPreemptOn(n) {
 		return n.gpus, nil
 	}
-	to, err := s.spotOn(ctx, s.pod, n.gpus)
-	if err != nil || len(to.holds) == 0 {
+	to, err := s.placementOn(ctx, s.pod, n.gpus)
+	if err != nil || len(to.allocations) == 0 {
 		return nil, err
 	}
 	if s.exact || s.needed.Has(n.Name) {
@@ -128,7 +128,7 @@ func (s *steerer) toClose(ctx context.Context, n *node) (gpus []*gpu, _ error) {
 // couldPreemptOn says whether kube-scheduler might evict pods of a node for their CPU or memory while
 // the replacement waits. It does not where the replacement can get no device.
 func (s *steerer) couldPreemptOn(n *node) bool {
-	return slices.ContainsFunc(n.gpus, func(g *gpu) bool { return g.vacancy().mayTake(&s.from.holds[0]) }) &&
+	return slices.ContainsFunc(n.gpus, func(g *gpu) bool { return g.vacancy().mayTake(&s.from.allocations[0]) }) &&
 		slices.ContainsFunc(s.trial.Pods(n.Name), func(other *corev1.Pod) bool {
 			return corehelpers.PodPriority(other) < corehelpers.PodPriority(s.pod.Pod)
 		})
@@ -139,8 +139,8 @@ func (s *steerer) harmful(ctx context.Context, g *gpu) (bool, error) {
 	if g.free() {
 		return true, nil
 	}
-	to, err := s.spotOn(ctx, s.pod, []*gpu{g})
-	if err != nil || len(to.holds) == 0 {
+	to, err := s.placementOn(ctx, s.pod, []*gpu{g})
+	if err != nil || len(to.allocations) == 0 {
 		return false, err
 	}
 	large := g.use.large

@@ -9,7 +9,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
-// use sums up the holds of a GPU.
+// use sums up the allocations of a GPU.
 type use struct {
 	kind deviceset.Use
 	// left is the memory that nobody holds, and largest the most that one more claim can get, in bytes.
@@ -29,23 +29,23 @@ type partitionRoom struct {
 }
 
 // free says whether a new pod could get all of it.
-func (g *gpu) free() bool { return g.whole && len(g.holds) == 0 }
+func (g *gpu) free() bool { return g.whole && len(g.allocations) == 0 }
 
 // partlyUsed says whether it has shares or partitions, and new pods could get the rest.
 func (g *gpu) partlyUsed() bool {
 	return g.open && (g.use.kind == deviceset.Shared || g.use.kind == deviceset.Partitioned)
 }
 
-// measure brings its use up to date with its holds.
+// measure brings its use up to date with its allocations.
 func (g *gpu) measure() {
 	u := use{left: g.memory}
-	for _, h := range g.holds {
+	for _, h := range g.allocations {
 		u.kind, u.left = h.kind, u.left-h.memory
 	}
 	switch {
 	case u.kind == deviceset.Whole:
 		u.left = 0
-	case u.kind == deviceset.Shared && hasNoMoreShares(g.holds):
+	case u.kind == deviceset.Shared && hasNoMoreShares(g.allocations):
 		u.largest = -1
 	case u.kind == deviceset.Shared || g.free():
 		u.largest = u.left
@@ -57,20 +57,20 @@ func (g *gpu) measure() {
 	g.use = u
 }
 
-// hasNoMoreShares is for the holds of one device.
-func hasNoMoreShares(holds []hold) bool {
-	shares, limited := holds[0].device.Capacity[devicemodel.CapacityShares]
-	return limited && shares.Value.CmpInt64(int64(len(holds))) <= 0
+// hasNoMoreShares is for the allocations of one device.
+func hasNoMoreShares(allocations []allocation) bool {
+	shares, limited := allocations[0].device.Capacity[devicemodel.CapacityShares]
+	return limited && shares.Value.CmpInt64(int64(len(allocations))) <= 0
 }
 
 // leftInPartitions is the most memory that one more share can get of a partition that exists.
 func (g *gpu) leftInPartitions() (most int64) {
-	for _, h := range g.holds {
+	for _, h := range g.allocations {
 		if !h.share {
 			continue
 		}
 		left := memoryOf(h.device)
-		for _, other := range g.holds {
+		for _, other := range g.allocations {
 			if other.device == h.device {
 				left -= other.memory
 			}
@@ -82,8 +82,10 @@ func (g *gpu) leftInPartitions() (most int64) {
 
 func (g *gpu) partitionRoom() partitionRoom {
 	var held []*resourceapi.Device
+	// The key is the set of held devices, on which alone the answer depends: a GPU's devices and taints do
+	// not change during a plan.
 	var key uint64
-	for _, h := range g.holds {
+	for _, h := range g.allocations {
 		if !slices.Contains(held, h.device) {
 			held, key = append(held, h.device), key^mix(h.index)
 		}
@@ -131,7 +133,8 @@ func (g *gpu) vacancy() vacancy {
 	return vacancy{g.use.largest, g.use.kind, g.free()}
 }
 
-// mayTake is false only if no replacement gets the like of a hold here.
-func (v vacancy) mayTake(h *hold) bool {
+// mayTake is false only if no replacement gets the like of an allocation here: it needs as much memory,
+// and the ways to use a GPU exclude each other.
+func (v vacancy) mayTake(h *allocation) bool {
 	return v.largest >= h.memory && (v.kind == deviceset.Unused || v.kind == h.kind)
 }

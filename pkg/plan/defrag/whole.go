@@ -15,7 +15,7 @@ const (
 
 // mayBeFreed says whether the GPU would be free if some pods moved that may.
 func (g *gpu) mayBeFreed() bool {
-	return g.whole && g.partlyUsed() && !slices.ContainsFunc(g.holds, func(h hold) bool { return !h.pod.movable() })
+	return g.whole && g.partlyUsed() && !slices.ContainsFunc(g.allocations, func(h allocation) bool { return !h.pod.movable() })
 }
 
 // cheapestFirst are the GPUs that may be freed, by their pods, then by what these hold.
@@ -23,7 +23,7 @@ func (l *layout) cheapestFirst() []*gpu {
 	gpus := slices.DeleteFunc(slices.Clone(l.gpus), func(g *gpu) bool { return !g.mayBeFreed() })
 	l.effort += len(l.gpus) / 2
 	slices.SortStableFunc(gpus, func(a, b *gpu) int {
-		return cmp.Or(cmp.Compare(len(a.holds), len(b.holds)), cmp.Compare(b.use.left, a.use.left))
+		return cmp.Or(cmp.Compare(len(a.allocations), len(b.allocations)), cmp.Compare(b.use.left, a.use.left))
 	})
 	return gpus
 }
@@ -55,15 +55,15 @@ func (l *layout) emptyEach(ctx context.Context, extra int) (gained bool, _ error
 	queue, start := l.cheapestFirst(), l.totals.free
 	pods := map[*gpu]int{}
 	for _, g := range queue {
-		pods[g] = len(g.holds)
+		pods[g] = len(g.allocations)
 	}
 	for i := 0; i < len(queue) && !l.exhausted(); i++ {
 		g := queue[i]
 		if !g.mayBeFreed() {
 			continue
 		}
-		if len(g.holds) > pods[g] {
-			queue, pods[g] = append(queue, g), len(g.holds)
+		if len(g.allocations) > pods[g] {
+			queue, pods[g] = append(queue, g), len(g.allocations)
 			continue
 		}
 		if _, err := l.reach(ctx, l.wholeGoal([]*gpu{g}, 1), extra); err != nil {

@@ -33,7 +33,8 @@ func (d *destinations) at(i int) (destination, bool) {
 	return d.found[i], true
 }
 
-// suffice says whether some pods may fit on other nodes than their own.
+// suffice says whether some pods may fit on other nodes than their own. Slots never count too few, so
+// false is certain.
 func (d *destinations) suffice(home string, pods int) bool {
 	for i := 0; pods > 0; i++ {
 		to, some := d.at(i)
@@ -71,11 +72,11 @@ func (a *attempt) destinationsOf(f *family) *destinations {
 // slots is any number where it would take too long to tell.
 func (a *attempt) slots(f *family, node *corev1.Node) int {
 	a.work.Spend(stepsToCountSlots)
-	wants, err := a.wantsOn(a.ctx, f, node)
-	if a.work.Fail(err) || a.work.Over() || wants.Key == "" || wants.Personal() {
+	podRequests, err := a.podRequestsOn(a.ctx, f, node)
+	if a.work.Fail(err) || a.work.Over() || podRequests.Key == "" || podRequests.PerDevice() {
 		return ledger.Many
 	}
-	slots, err := a.ledgerOf(node).Slots(a.ctx, wants)
+	slots, err := a.ledgerOf(node).Slots(a.ctx, podRequests)
 	a.work.Fail(err)
 	return slots
 }
@@ -100,9 +101,9 @@ func (j *judge) replacement(pod int32) *replacement {
 	a, running := j.attempt, j.problem.Node.Pods[pod].Pod
 	r := &replacement{of: pod, pod: a.trial.Replacement(running), family: j.familyOfPod(pod), dependent: simulate.DependsOnOtherPods(running)}
 	r.ofFamily = a.destinationsOf(r.family)
-	likeness, i := a.trial.Likeness(r.pod), 0
-	if a.ofLikeness[likeness] == nil {
-		a.ofLikeness[likeness] = &destinations{next: func() (destination, bool) {
+	class, i := a.trial.Likeness(r.pod), 0
+	if a.ofClass[class] == nil {
+		a.ofClass[class] = &destinations{next: func() (destination, bool) {
 			for {
 				to, some := r.ofFamily.at(i)
 				if i++; !some || a.trial.Admits(r.pod, to.node.Name) && a.trial.Lacks(r.pod, to.node) == nil {
@@ -112,7 +113,7 @@ func (j *judge) replacement(pod int32) *replacement {
 			}
 		}}
 	}
-	if r.own = a.ofLikeness[likeness]; j.replacements == nil {
+	if r.own = a.ofClass[class]; j.replacements == nil {
 		j.replacements = map[int32]*replacement{}
 	}
 	j.replacements[pod] = r
@@ -124,7 +125,7 @@ func (j *judge) familyOfPod(pod int32) *family {
 	running := j.problem.Node.Pods[pod].Pod
 	f, err := j.familyOf(j.ctx, running)
 	if j.work.Fail(err) {
-		return &family{pod: running, wants: map[string]*ledger.Wants{"": {}}}
+		return &family{pod: running, podRequests: map[string]*ledger.PodRequests{"": {}}}
 	}
 	return f
 }
@@ -133,31 +134,31 @@ func (j *judge) familyOfPod(pod int32) *family {
 // node comes back, and so gives back none of its CPU, and of devices only what it can do without.
 func (j *judge) placeReplacements() {
 	j.moves = map[string][]move{}
-	j.problem.Needs = append(j.problem.Needs, j.volumeNeeds(func(pod int32) bool {
+	j.problem.Deficits = append(j.problem.Deficits, j.fractionDeficits(func(pod int32) bool {
 		return j.destinationsOf(j.familyOfPod(pod)).suffice(j.node.Name, 1)
 	})...)
-	j.problem.Refine = func() []cheapest.Need {
+	j.problem.Refine = func() []cheapest.Deficit {
 		leaves := func(pod int32) bool { return j.replacement(pod).own.suffice(j.node.Name, 1) }
-		return append(j.resourceNeeds(leaves), j.volumeNeeds(leaves)...)
+		return append(j.resourceDeficits(leaves), j.fractionDeficits(leaves)...)
 	}
 }
 
-// volumeNeeds returns what the node's devices lack for the pending pod in total, however they are arranged.
-func (j *judge) volumeNeeds(leaves func(pod int32) bool) []cheapest.Need {
+// fractionDeficits returns what the node's devices lack for the pending pod in total, however they are arranged.
+func (j *judge) fractionDeficits(leaves func(pod int32) bool) []cheapest.Deficit {
 	const rounding = 1e-6
-	volume := j.problem.Node.Volume(j.problem.Requests)
-	if volume == nil {
+	fraction := j.problem.Node.Fraction(j.problem.Requests)
+	if fraction == nil {
 		return nil
 	}
-	lacking := volume.Of(j.problem.Requests) - volume.Free - rounding
+	lacking := fraction.Of(j.problem.Requests) - fraction.Free - rounding
 	if lacking <= 0 {
 		return nil
 	}
-	return []cheapest.Need{j.need(lacking, func(pod int32) float64 {
-		if volume.Held[pod] == 0 || leaves(pod) {
-			return volume.Held[pod]
+	return []cheapest.Deficit{j.deficit(lacking, func(pod int32) float64 {
+		if fraction.Held[pod] == 0 || leaves(pod) {
+			return fraction.Held[pod]
 		}
-		return volume.Held[pod] - volume.Of(j.requests(j.familyOfPod(pod)))
+		return fraction.Held[pod] - fraction.Of(j.requests(j.familyOfPod(pod)))
 	})}
 }
 
@@ -172,6 +173,8 @@ func (j *judge) Returning(gone []int32) (requests []*ledger.Request, possible bo
 		return nil, true
 	}
 	j.work.Spend(len(gone))
+	// The other nodes have slots for only so many pods of a class, and of a family. A pod beyond those must
+	// come back to this node.
 	var r *replacement
 	var ownSlot, leaves bool
 	leaving := map[*destinations]int{}

@@ -45,5 +45,5 @@
 // Work is counted in steps, so an answer does not depend on the clock. At the limit the search returns
 // the best that it has, or else what kube-scheduler's way finds, without any needless pod.
 //
-// If there is no room, it lets ever more kinds of pods go until there is, and names one (standing.go).
+// If there is no room, it lets ever more kinds of pods go until there is, and names one (eligibility.go).
 package room

@@ -19,9 +19,9 @@ type family struct {
 	// key is equal for families that want the same, even if they have other templates.
 	key string
 	// resources are its extended resources. A node's device plugin may serve them in place of a claim, so
-	// wants are by those that it does.
-	resources []corev1.ResourceName
-	wants     map[string]*ledger.Wants
+	// podRequests are by those that it does.
+	resources   []corev1.ResourceName
+	podRequests map[string]*ledger.PodRequests
 }
 
 // familyKey is all of a running pod that its replacement's claims come from.
@@ -47,13 +47,13 @@ func extendedOf(pod *corev1.Pod) (names []corev1.ResourceName, text string) {
 
 // newFamily returns that of a pending pod. The error is the context's.
 func (s *Search) newFamily(ctx context.Context, pod *corev1.Pod) (*family, error) {
-	f := &family{pod: pod, wants: map[string]*ledger.Wants{}}
+	f := &family{pod: pod, podRequests: map[string]*ledger.PodRequests{}}
 	f.resources, f.key = extendedOf(pod)
-	wants, err := s.wantsOn(ctx, f, &corev1.Node{})
+	podRequests, err := s.podRequestsOn(ctx, f, &corev1.Node{})
 	if err != nil {
 		return nil, err
 	}
-	f.key += wants.Key
+	f.key += podRequests.Key
 	return f, nil
 }
 
@@ -77,32 +77,32 @@ func (s *Search) familyOf(ctx context.Context, pod *corev1.Pod) (_ *family, err 
 	return f, err
 }
 
-// wantsOn returns what a family wants of a node's devices. The error is the context's.
-func (s *Search) wantsOn(ctx context.Context, f *family, node *corev1.Node) (*ledger.Wants, error) {
+// podRequestsOn returns what a family wants of a node's devices. The error is the context's.
+func (s *Search) podRequestsOn(ctx context.Context, f *family, node *corev1.Node) (*ledger.PodRequests, error) {
 	var served string
 	for _, name := range f.resources {
 		if amount := node.Status.Allocatable[name]; !amount.IsZero() {
 			served += string(name) + " "
 		}
 	}
-	if known := f.wants[served]; known != nil {
+	if known := f.podRequests[served]; known != nil {
 		return known, nil
 	}
-	wants, err := s.book.Wants(ctx, s.trial.Wants(f.pod, node))
+	podRequests, err := s.reader.PodRequests(ctx, s.trial.Wants(f.pod, node))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
-		f.problem, wants = err.Error(), &ledger.Wants{}
+		f.problem, podRequests = err.Error(), &ledger.PodRequests{}
 	}
-	f.wants[served] = wants
-	return wants, nil
+	f.podRequests[served] = podRequests
+	return podRequests, nil
 }
 
 // fails says whether a selector has failed on a device.
 func (f *family) fails() bool {
-	for _, wants := range f.wants {
-		if wants.Fails() {
+	for _, podRequests := range f.podRequests {
+		if podRequests.Fails() {
 			return true
 		}
 	}

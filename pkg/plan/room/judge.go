@@ -29,7 +29,8 @@ type judge struct {
 	*attempt
 	node    *corev1.Node
 	problem *cheapest.Problem
-	// concerning caches [simulate.Trial.Concerns].
+	// concerning caches [simulate.Trial.Concerns] for the question's base state, to which every try
+	// returns.
 	concerning map[int32]bool
 	// moves are those of each set that works. It is nil unless replacements must fit.
 	moves        map[string][]move
@@ -39,60 +40,60 @@ type judge struct {
 func setKey(pods []int32) string { return fmt.Sprint(pods) }
 
 // newJudge states the problem on a node on which some pods may go; none for nil.
-func (a *attempt) newJudge(node *corev1.Node, may func(standing) bool) *judge {
+func (a *attempt) newJudge(node *corev1.Node, may func(eligibility) bool) *judge {
 	j := &judge{attempt: a, node: node, problem: &cheapest.Problem{Node: a.ledgerOf(node)}}
 	j.problem.Judge, j.problem.Requests = j, j.requests(a.family)
 	for pod := range j.problem.Node.Pods {
-		if may != nil && may(a.standingsOn(node)[pod]) {
+		if may != nil && may(a.eligibilitiesOn(node)[pod]) {
 			j.problem.Candidates = append(j.problem.Candidates, cheapest.Candidate{Pod: int32(pod), Budget: cheapest.NoBudget})
 		}
 	}
-	j.problem.Needs = j.resourceNeeds(func(int32) bool { return true })
+	j.problem.Deficits = j.resourceDeficits(func(int32) bool { return true })
 	return j
 }
 
 // requests returns those of a family on the judge's node.
 func (j *judge) requests(f *family) []*ledger.Request {
-	wants, err := j.wantsOn(j.ctx, f, j.node)
+	podRequests, err := j.podRequestsOn(j.ctx, f, j.node)
 	if j.work.Fail(err) {
 		return nil
 	}
-	requests, err := j.problem.Node.Requests(j.ctx, wants)
+	requests, err := j.problem.Node.Requests(j.ctx, podRequests)
 	j.work.Fail(err)
 	return requests
 }
 
-// resourceNeeds returns what the pending pod lacks of CPU, memory and the like, and what the candidates
+// resourceDeficits returns what the pending pod lacks of CPU, memory and the like, and what the candidates
 // give back that leave the node for good.
-func (j *judge) resourceNeeds(leaves func(pod int32) bool) (needs []cheapest.Need) {
+func (j *judge) resourceDeficits(leaves func(pod int32) bool) (deficits []cheapest.Deficit) {
 	lacking := j.trial.Lacks(j.pod, j.node)
 	for _, name := range slices.Sorted(maps.Keys(lacking)) {
-		needs = append(needs, j.need(new(lacking[name]).AsApproximateFloat64(), func(pod int32) float64 {
+		deficits = append(deficits, j.deficit(new(lacking[name]).AsApproximateFloat64(), func(pod int32) float64 {
 			if request := j.trial.Requests(j.problem.Node.Pods[pod].Pod)[name]; !request.IsZero() && leaves(pod) {
 				return request.AsApproximateFloat64()
 			}
 			return 0
 		}))
 	}
-	return needs
+	return deficits
 }
 
-func (j *judge) need(amount float64, gives func(pod int32) float64) cheapest.Need {
-	need := cheapest.Need{Amount: amount}
+func (j *judge) deficit(amount float64, gives func(pod int32) float64) cheapest.Deficit {
+	deficit := cheapest.Deficit{Amount: amount}
 	for _, c := range j.problem.Candidates {
 		if given := gives(c.Pod); given > 0 {
-			need.Holds = append(need.Holds, ledger.Hold{Amount: given, Pods: []int32{c.Pod}, Device: ledger.NoDevice})
+			deficit.Allocations = append(deficit.Allocations, ledger.Allocation{Amount: given, Pods: []int32{c.Pod}, Device: ledger.NoDevice})
 		}
 	}
-	return need
+	return deficit
 }
 
 // countBudgets keeps solutions within the disruption budgets.
 func (j *judge) countBudgets() {
 	var budgets []*policyv1.PodDisruptionBudget
-	standings := j.standingsOn(j.node)
+	eligibilities := j.eligibilitiesOn(j.node)
 	for i, c := range j.problem.Candidates {
-		budget := standings[c.Pod].budget
+		budget := eligibilities[c.Pod].budget
 		if budget == nil {
 			continue
 		}
@@ -174,6 +175,8 @@ func (j *judge) Try(gone []int32) cheapest.Outcome {
 
 // Alike implements [cheapest.Judge].
 func (j *judge) Alike(pod, other int32) bool {
+	// A pod that moves must find a place, so one that frees more is no substitute: the two must hold the
+	// same, and have the same places to go.
 	if pods := j.problem.Node.Pods; j.moves != nil {
 		return pods[other].Covers(&pods[pod]) && j.replacement(pod).own == j.replacement(other).own
 	}

@@ -21,7 +21,8 @@ type move struct {
 type placing struct {
 	*judge
 	made []move
-	// failed are the states from which the rest did not fit.
+	// failed are the states from which the rest did not fit. They hold for one set of pods, for which each
+	// try makes a new placing.
 	failed map[string]bool
 }
 
@@ -84,6 +85,7 @@ func (p *placing) place(rest []*replacement) bool {
 		if p.step(rest, 0, fit) {
 			return true
 		}
+		// Room only shrinks as replacements are placed, so one that fits nowhere now never will.
 		if nodes = append(nodes, fit.Node); len(nodes) == 1 && slices.ContainsFunc(rest[1:], p.fitsNowhere) {
 			return false
 		}

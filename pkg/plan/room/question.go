@@ -26,9 +26,10 @@ const (
 // question is the search for one pod. Between its steps, the trial is in the state base.
 type question struct {
 	*Search
-	pod     *corev1.Pod
-	family  *family
-	base    simulate.Mark
+	pod    *corev1.Pod
+	family *family
+	base   simulate.Mark
+	// ledgers are those of the state base.
 	ledgers map[*corev1.Node]*ledger.Node
 	// admitting are the nodes that would take the pod if they had room. awaited are those on which
 	// another pod's room is still to be made.
@@ -108,7 +109,7 @@ func (s *Search) newQuestion(ctx context.Context, pod *corev1.Pod) (_ *question,
 
 func (q *question) ledgerOf(node *corev1.Node) *ledger.Node {
 	if q.ledgers[node] == nil {
-		q.ledgers[node] = q.book.Node(node.Name)
+		q.ledgers[node] = q.reader.Node(node.Name)
 	}
 	return q.ledgers[node]
 }
@@ -188,16 +189,16 @@ type attempt struct {
 	work *cheapest.Work
 	// read are the nodes whose devices the planner was asked about.
 	read map[string]bool
-	// standings are by node, and by the numbers of the pods in its ledger.
-	standings map[string][]standing
-	// ofFamily and ofLikeness are where replacements may fit.
-	ofFamily, ofLikeness map[string]*destinations
+	// eligibilities are by node, and by the numbers of the pods in its ledger.
+	eligibilities map[string][]eligibility
+	// ofFamily and ofClass are where replacements may fit.
+	ofFamily, ofClass map[string]*destinations
 }
 
 func (q *question) newAttempt(ctx context.Context, w way) *attempt {
 	return &attempt{
 		question: q, ctx: ctx, way: w, work: cheapest.NewWork(ctx, q.options.Limit), read: map[string]bool{},
-		standings: map[string][]standing{}, ofFamily: map[string]*destinations{}, ofLikeness: map[string]*destinations{},
+		eligibilities: map[string][]eligibility{}, ofFamily: map[string]*destinations{}, ofClass: map[string]*destinations{},
 	}
 }
 
@@ -213,10 +214,10 @@ func (a *attempt) cheapestRoom() *Room {
 		if a.work.Over() {
 			return nil
 		}
-		if a.awaited[node.Name] || !a.allows(node) || !slices.ContainsFunc(a.standingsOn(node), standing.free) {
+		if a.awaited[node.Name] || !a.allows(node) || !slices.ContainsFunc(a.eligibilitiesOn(node), eligibility.free) {
 			continue
 		}
-		j := a.newJudge(node, standing.free)
+		j := a.newJudge(node, eligibility.free)
 		if j.countBudgets(); a.way == moving {
 			j.placeReplacements()
 		}

@@ -49,7 +49,7 @@ const DefaultLimit = 2_000_000
 type Search struct {
 	options Options
 	trial   *simulate.Trial
-	book    *ledger.Book
+	reader  *ledger.Reader
 	budgets *simulate.Budgets
 	nodes   []*corev1.Node
 	// promises are those of the options and of Take, and nominated are the pods with a nominated node.
@@ -79,7 +79,7 @@ func New(ctx context.Context, in *simulate.Input, options Options) (*Search, err
 		return nil, err
 	}
 	s := &Search{
-		options: options, trial: trial, book: ledger.NewBook(trial), budgets: simulate.NewBudgets(in.DisruptionBudgets),
+		options: options, trial: trial, reader: ledger.NewReader(trial), budgets: simulate.NewBudgets(in.DisruptionBudgets),
 		nodes: trial.Nodes(), families: map[familyKey]*family{},
 	}
 	pending := map[types.UID]*corev1.Pod{}

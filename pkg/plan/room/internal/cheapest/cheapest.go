@@ -2,6 +2,12 @@
 //
 // It searches on ledgers by branch and bound, and asks a [Judge] only about sets that suffice in the
 // ledger. It knows nothing else of Kubernetes. Package room describes the algorithm.
+//
+// A branch has two kinds of decisions (search.go): whether a candidate pod is a victim or is spared,
+// and which device is assigned to a request (assignments.go). An assignment may overdraw a resource.
+// What is overdrawn is a deficit, which victims must give back (deficits.go). From the deficits follows
+// a lower bound on the cost of the branch (bound.go), and a branch whose bound is no better than the
+// best solution is left. bound_test.go checks each bound against brute force.
 package cheapest
 
 import (
@@ -20,13 +26,13 @@ type Problem struct {
 	Candidates []Candidate
 	// Budgets say how many more pods each allows to end.
 	Budgets []int
-	// Requests are those of the pending pod, and Needs is what else it lacks.
+	// Requests are those of the pending pod, and Deficits is what else it lacks.
 	Requests []*ledger.Request
-	Needs    []Need
+	Deficits []Deficit
 	Judge    Judge
-	// Refine, unless nil, is called before the node is searched. It returns needs that are harder to
+	// Refine, unless nil, is called before the node is searched. It returns deficits that are harder to
 	// meet, and were too costly to work out for every node.
-	Refine func() []Need
+	Refine func() []Deficit
 }
 
 // Candidate is a pod that may end.
@@ -39,22 +45,22 @@ type Candidate struct {
 // NoBudget is the position of no budget.
 const NoBudget = -1
 
-// Need is an amount that must come back from some holds. In a [Problem], each hold is that of one pod,
+// Deficit is an amount that must come back from some allocations. In a [Problem], each allocation is that of one pod,
 // and they are in ascending order.
-type Need struct {
-	Amount float64
-	Holds  []ledger.Hold
+type Deficit struct {
+	Amount      float64
+	Allocations []ledger.Allocation
 }
 
 // Judge knows what a ledger does not.
 type Judge interface {
 	// Try says what happens if some pods end.
-	Try(gone []int32) Outcome
+	Try(victims []int32) Outcome
 	// Fits says whether Try would give anything but Lacking. If it does, it does for any more pods too.
-	Fits(gone []int32) bool
+	Fits(victims []int32) bool
 	// Returning returns the requests with which the last of some pods must come back to the node. It
 	// returns false if that pod cannot go.
-	Returning(gone []int32) (requests []*ledger.Request, possible bool)
+	Returning(victims []int32) (requests []*ledger.Request, possible bool)
 	// Regains says whether a pod that came back to the node could have the devices that it has now.
 	Regains(pod int32) bool
 	// Alike says whether a pod may go in place of another, if it frees as much in the ledger.
@@ -86,20 +92,25 @@ type Solution struct {
 // Best returns the cheapest solution, and of equal ones that of the first problem; nil if there is none.
 // If the work is limited there may be a cheaper one, but no pod of the solution is needless.
 func Best(order Order, problems []*Problem, work *Work) *Solution {
-	var all []*search
+	var all []*nodeSearch
 	for i, p := range problems {
-		s := newSearch(p, i, order, work)
+		s := newNodeSearch(p, i, order, work)
 		possible := false
 		if work.extra(func() { possible = s.start() }); possible {
 			all = append(all, s)
 		}
 	}
 	var best *Solution
-	var unfinished []*search
+	var unfinished []*nodeSearch
 	for len(all) > 0 && best == nil && !work.Over() {
-		slices.SortFunc(all, func(a, b *search) int { return cmp.Or(order.compare(a.least, b.least), a.position-b.position) })
+		// A stage is one value of the part of the cost that counts first. Any solution of a stage beats all
+		// of later ones, so only the nodes whose bounds are in the lowest stage are searched. A node without
+		// a solution there gets a higher bound, and comes back.
+		slices.SortFunc(all, func(a, b *nodeSearch) int { return cmp.Or(order.compare(a.least, b.least), a.position-b.position) })
 		stage := order.stage(all[0].least)
-		all = slices.DeleteFunc(all, func(s *search) (finished bool) {
+		all = slices.DeleteFunc(all, func(s *nodeSearch) (finished bool) {
+			// A node whose bound is worse than the best solution cannot beat it. Ties go to the first
+			// problem.
 			if order.stage(s.least) > stage || best != nil && cmp.Or(order.compare(s.least, best.Cost), s.position-best.Problem) > 0 || work.Over() {
 				return false
 			}
@@ -124,9 +135,9 @@ func Best(order Order, problems []*Problem, work *Work) *Solution {
 const fallbacks = 8
 
 // settle makes the most of a search that reached its limit.
-func settle(best *Solution, unfinished []*search, problems []*Problem, order Order, work *Work) *Solution {
+func settle(best *Solution, unfinished []*nodeSearch, problems []*Problem, order Order, work *Work) *Solution {
 	if best != nil {
-		work.extra(func() { best = newSearch(problems[best.Problem], best.Problem, order, work).trim(best.Pods) })
+		work.extra(func() { best = newNodeSearch(problems[best.Problem], best.Problem, order, work).trim(best.Pods) })
 	}
 	for _, s := range unfinished[:min(len(unfinished), fallbacks)] {
 		if best != nil && order.compare(s.least, best.Cost) >= 0 {
@@ -143,7 +154,7 @@ func settle(best *Solution, unfinished []*search, problems []*Problem, order Ord
 
 // Any returns a solution without a needless pod, whatever it costs; nil if there is none.
 func Any(p *Problem, work *Work) (found *Solution) {
-	s := newSearch(p, 0, ByPriority, work)
+	s := newNodeSearch(p, 0, ByPriority, work)
 	possible := false
 	if work.extra(func() { _, possible = s.boundUpTo(math.MaxInt64) }); !possible {
 		return nil
@@ -157,7 +168,7 @@ func Any(p *Problem, work *Work) (found *Solution) {
 }
 
 // start finds the least that a solution can cost, and says whether there may be one.
-func (s *search) start() (possible bool) {
+func (s *nodeSearch) start() (possible bool) {
 	if s.least, possible = s.boundUpTo(math.MaxInt64); !possible || s.order == ByNumber {
 		return possible
 	}
@@ -165,7 +176,7 @@ func (s *search) start() (possible bool) {
 }
 
 // raise finds the lowest priority from a floor on whose pods, with those of lower priority, may suffice.
-func (s *search) raise(floor int64) bool {
+func (s *nodeSearch) raise(floor int64) bool {
 	var levels []int64
 	for _, c := range s.Candidates {
 		if priority := int64(s.pods[c.Pod].Priority); priority >= floor {
@@ -174,6 +185,8 @@ func (s *search) raise(floor int64) bool {
 	}
 	levels = slices.Compact(levels)
 	found := false
+	// More candidates never make a node impossible, so the levels can be bisected. Each level that is tried
+	// is taken as the floor: a solution without a pod of that level would have been found at a lower one.
 	sort.Search(len(levels), func(i int) bool {
 		s.floor = levels[i]
 		least, possible := s.boundUpTo(levels[i])
@@ -187,27 +200,29 @@ func (s *search) raise(floor int64) bool {
 }
 
 // advance goes on to the next stage, after this one had no solution.
-func (s *search) advance() bool {
+func (s *nodeSearch) advance() bool {
 	if s.order == ByPriority {
 		return s.raise(s.least.Top + 1)
 	}
+	// Every branch that was left needed at least s.cut pods. If none was left for its cost, there is no
+	// solution.
 	s.least = Cost{Pods: s.cut, Top: math.MinInt64, Start: math.MaxInt64}
 	return s.cut < math.MaxInt && s.mayPack()
 }
 
 // boundUpTo is the least that a solution without a pod above a priority can cost.
-func (s *search) boundUpTo(top int64) (Cost, bool) {
+func (s *nodeSearch) boundUpTo(top int64) (Cost, bool) {
 	defer s.undo(len(s.trail))
-	s.keepIf(func(pod *ledger.Pod) bool { return int64(pod.Priority) > top })
+	s.spareIf(func(pod *ledger.Pod) bool { return int64(pod.Priority) > top })
 	e := s.estimate()
 	return e.cost, !e.impossible
 }
 
 // improve returns the node's best solution in its present stage, or the rival unless that is worse.
-func (s *search) improve(rival *Solution) *Solution {
+func (s *nodeSearch) improve(rival *Solution) *Solution {
 	if s.Refine != nil {
-		s.needs, s.Refine = s.Refine(), nil
-		s.given = len(s.needs)
+		s.required, s.Refine = s.Refine(), nil
+		s.given = len(s.required)
 	}
 	best, ceiling := rival, Cost{Top: s.least.Top + 1}
 	if s.order == ByNumber {
@@ -237,7 +252,7 @@ func (s *search) improve(rival *Solution) *Solution {
 }
 
 // reprieve does as kube-scheduler: it ends all pods that it may, and then spares as many as it can.
-func (s *search) reprieve() *Solution {
+func (s *nodeSearch) reprieve() *Solution {
 	var all []int32
 	left := slices.Clone(s.Budgets)
 	for _, c := range s.Candidates {
@@ -255,7 +270,7 @@ func (s *search) reprieve() *Solution {
 }
 
 // trim takes the needless pods out of a set that works, the most important first.
-func (s *search) trim(pods []int32) *Solution {
+func (s *nodeSearch) trim(pods []int32) *Solution {
 	for before := math.MaxInt; len(pods) < before; {
 		before = len(pods)
 		for i := len(pods) - 1; i >= 0; i-- {
@@ -267,7 +282,7 @@ func (s *search) trim(pods []int32) *Solution {
 	return s.solution(pods)
 }
 
-func (s *search) solution(pods []int32) *Solution {
+func (s *nodeSearch) solution(pods []int32) *Solution {
 	found := &Solution{Problem: s.position, Pods: slices.Sorted(slices.Values(pods)), Cost: nothing}
 	for _, pod := range pods {
 		found.Cost = found.Cost.with(&s.pods[pod])

@@ -17,11 +17,11 @@ type layout struct {
 	driver  string
 	devices []device
 	byName  map[relativeName]int32
-	// totals are the amounts of its stocks, and units is the number of its physical devices.
+	// totals are the amounts of its resources, and units is the number of its physical devices.
 	totals []float64
 	units  float64
 	// offers are made when they are first needed.
-	offers map[*ask][]Offer
+	offers map[*subrequest][]Offer
 }
 
 type layoutKey struct {
@@ -30,10 +30,10 @@ type layoutKey struct {
 }
 
 type device struct {
-	kind   *kind
-	name   relativeName
-	number int32
-	// counters is the first stock of its counter set. own is the stock of the device itself, which
+	deviceType *deviceType
+	name       relativeName
+	number     int32
+	// counters is the first resource of its counter set. own is the resource of the device itself, which
 	// those of its capacities follow.
 	counters, own int32
 }
@@ -62,13 +62,15 @@ func (p *pool) find(name string) *device {
 }
 
 // pool reads one pool of a node. It restores the withdrawn devices only if no pool like it was read.
-func (b *Book) pool(node string, published []*resourceapi.ResourceSlice, claims []*resourceapi.ResourceClaim) *pool {
+func (b *Reader) pool(node string, published []*resourceapi.ResourceSlice, claims []*resourceapi.ResourceClaim) *pool {
 	p := &pool{name: published[0].Spec.Pool.Name}
 	for _, slice := range published {
 		for _, set := range slice.Spec.SharedCounters {
 			p.sets = append(p.sets, set.Name)
 		}
 	}
+	// A layout is shared by the hash of what a pool publishes. That hash ignores taints and needs counter
+	// sets to tell GPUs apart, so a pool with a taint or without sets gets a layout of its own.
 	key, ordinary := layoutKey{driver: published[0].Spec.Driver}, len(p.sets) > 0 && !tainted(published)
 	if ordinary {
 		key.likeness, ordinary = b.restorer.Likeness(published)
@@ -85,7 +87,7 @@ func (b *Book) pool(node string, published []*resourceapi.ResourceSlice, claims 
 	return p
 }
 
-func (b *Book) restored(node, driver, name string) []*resourceapi.ResourceSlice {
+func (b *Reader) restored(node, driver, name string) []*resourceapi.ResourceSlice {
 	all, _ := b.trial.Slices(node)
 	for _, pool := range deviceset.Pools(all) {
 		if pool[0].Spec.Driver == driver && pool[0].Spec.Pool.Name == name {
@@ -132,7 +134,7 @@ func devicesByName(pool []*resourceapi.ResourceSlice) map[string]*resourceapi.De
 // published returns a device with its own names and attributes, nil if the node lacks it.
 func (n *Node) published(p *pool, d *device) *resourceapi.Device {
 	if p.byName == nil {
-		p.byName = devicesByName(n.book.restored(n.Name, p.driver, p.name))
+		p.byName = devicesByName(n.reader.restored(n.Name, p.driver, p.name))
 	}
 	if d.name.set < 0 {
 		return p.byName[d.name.rest]
@@ -143,14 +145,14 @@ func (n *Node) published(p *pool, d *device) *resourceapi.Device {
 // counterSet is a counter set while its pool is read.
 type counterSet struct {
 	counters map[string]resourceapi.Counter
-	// names are in the order of their stocks, which start at first.
+	// names are in the order of their resources, which start at first.
 	names []string
 	first int32
 	hash  uint64
 }
 
-func (b *Book) newLayout(pool []*resourceapi.ResourceSlice, setNames []string) *layout {
-	l := &layout{byName: map[relativeName]int32{}, offers: map[*ask][]Offer{}}
+func (b *Reader) newLayout(pool []*resourceapi.ResourceSlice, setNames []string) *layout {
+	l := &layout{byName: map[relativeName]int32{}, offers: map[*subrequest][]Offer{}}
 	sets := map[string]*counterSet{}
 	for _, slice := range pool {
 		l.driver = slice.Spec.Driver
@@ -175,10 +177,10 @@ func (b *Book) newLayout(pool []*resourceapi.ResourceSlice, setNames []string) *
 				set, l.units = &counterSet{}, l.units+1
 			}
 			d := device{
-				kind: b.kindOf(slice.Spec.Driver, api, set), name: relative(api.Name, setNames),
+				deviceType: b.deviceTypeOf(slice.Spec.Driver, api, set), name: relative(api.Name, setNames),
 				number: int32(len(l.devices)), counters: set.first, own: int32(len(l.totals)),
 			}
-			l.devices, l.totals, l.byName[d.name] = append(l.devices, d), append(l.totals, d.kind.totals...), d.number
+			l.devices, l.totals, l.byName[d.name] = append(l.devices, d), append(l.totals, d.deviceType.totals...), d.number
 		}
 	}
 	return l

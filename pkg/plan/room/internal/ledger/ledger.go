@@ -5,6 +5,11 @@
 // the ledger does not fit on the node, and only the planner can say that one does. In return it is
 // cheap: nodes with equal hardware share their devices, and a selector is evaluated once for all
 // devices that are alike.
+//
+// Everything that can run out is a resource with a number: each counter of a counter set, each capacity
+// of a device, and the device itself. A GPU with two shares of 30Gi, for example, has used all of its
+// counters once, and 60Gi of its capacity "memory". Each share gives back its 30Gi when its pod ends,
+// and the counters come back when both have.
 package ledger
 
 import (
@@ -25,44 +30,45 @@ import (
 	"apportion.dev/apportion/pkg/plan/withdrawn"
 )
 
-// Book makes the ledgers of a trial's nodes.
-type Book struct {
+// Reader makes the ledgers of a trial's nodes.
+type Reader struct {
 	trial    *simulate.Trial
 	restorer *withdrawn.Restorer
 	seed     maphash.Seed
-	kinds    map[uint64]*kind
-	layouts  map[layoutKey]*layout
-	// nodes are the ledgers of nodes as they are in the input.
+	// deviceTypes and layouts are by content and have nothing that claims hold, so they are always valid.
+	deviceTypes map[uint64]*deviceType
+	layouts     map[layoutKey]*layout
+	// nodes are the ledgers of nodes as they are in the input. One is valid whenever the trial has no
+	// change to its node, also after an undo.
 	nodes map[string]*Node
-	// asks are by their protobuf form, and shared is nil until an ask needs it.
-	asks   map[string]*ask
-	shared *layout
-	// entries are the holds of the node that is being read.
-	entries []stockHold
+	// subrequests are by their protobuf form, and shared is nil until a subrequest needs it.
+	subrequests map[string]*subrequest
+	shared      *layout
+	// entries are the allocations of the node that is being read.
+	entries []resourceAllocation
 }
 
-// NewBook does no work yet.
-func NewBook(trial *simulate.Trial) *Book {
-	return &Book{
+// NewReader does no work yet.
+func NewReader(trial *simulate.Trial) *Reader {
+	return &Reader{
 		trial: trial, restorer: withdrawn.New(nil), seed: maphash.MakeSeed(),
-		kinds: map[uint64]*kind{}, layouts: map[layoutKey]*layout{}, nodes: map[string]*Node{}, asks: map[string]*ask{},
+		deviceTypes: map[uint64]*deviceType{}, layouts: map[layoutKey]*layout{}, nodes: map[string]*Node{}, subrequests: map[string]*subrequest{},
 	}
 }
 
-// Node is the ledger of one node. It must not be changed. A stock is one counter of a counter set, one
-// capacity of a device, or a device itself.
+// Node is the ledger of one node. It must not be changed.
 type Node struct {
 	Name string
 	// Pods are in the order in which they are best to end: lowest priority first, then latest start.
 	Pods []Pod
-	// Left is by the numbers of the stocks.
+	// Left is by the numbers of the resources.
 	Left []float64
 
-	book  *Book
-	pools []*pool
-	// holds are in the order of their stocks, and firstHold has the position of each stock's first.
-	holds     []Hold
-	firstHold []int32
+	reader *Reader
+	pools  []*pool
+	// allocations are in the order of their resources, and firstAllocation has the position of each resource's first.
+	allocations     []Allocation
+	firstAllocation []int32
 	// held says of each device whether claims hold anything of it.
 	held []bool
 	// requests are made when they are first needed.
@@ -75,20 +81,20 @@ type Pod struct {
 	Priority int32
 	// Start is in nanoseconds. A pod that has not started is the latest, as in kube-scheduler.
 	Start int64
-	// Frees is what its claims hold of the stocks of devices, in their order. Plain says that this is
+	// Frees is what its claims hold of the resources of devices, in their order. Plain says that this is
 	// all that they hold, and that no other pod uses them.
-	Frees []Take
+	Frees []Usage
 	Plain bool
 }
 
-// Take is an amount of a stock.
-type Take struct {
-	Stock  int32
-	Amount float64
+// Usage is an amount of a resource.
+type Usage struct {
+	Resource int32
+	Amount   float64
 }
 
-// Hold is an amount that comes back once some pods have all ended.
-type Hold struct {
+// Allocation is an amount of a resource that is freed once some pods have all ended.
+type Allocation struct {
 	Amount float64
 	Pods   []int32
 	// Device is, for the counters of a shared device, that device: one more share keeps them taken.
@@ -96,45 +102,45 @@ type Hold struct {
 	Device int32
 }
 
-type stockHold struct {
-	stock int32
-	Hold
+type resourceAllocation struct {
+	resource int32
+	Allocation
 }
 
 // NoDevice is the number of no device.
 const NoDevice = -1
 
-// pool is a pool of a node. Its devices and stocks are numbered from firstDevice and firstStock.
+// pool is a pool of a node. Its devices and resources are numbered from firstDevice and firstResource.
 type pool struct {
 	*layout
 	name string
 	// sets are the names of its counter sets.
-	sets                    []string
-	firstDevice, firstStock int32
-	// free is the volume that no claim holds, and volumes is what each pod holds.
-	free    float64
-	volumes []float64
+	sets                       []string
+	firstDevice, firstResource int32
+	// free is the fraction that no claim holds, and fractions is what each pod holds.
+	free      float64
+	fractions []float64
 	// byName is nil until a device's own attributes are needed.
 	byName map[string]*resourceapi.Device
 }
 
 // Node returns the ledger of a node as it is now.
-func (b *Book) Node(name string) *Node {
+func (b *Reader) Node(name string) *Node {
 	changed := b.trial.Changed(name)
 	if known := b.nodes[name]; known != nil && !changed {
 		return known
 	}
-	n := &Node{Name: name, book: b, requests: map[*request]*Request{}}
+	n := &Node{Name: name, reader: b, requests: map[*request]*Request{}}
 	n.readPods()
 	claims := b.trial.Claims(name)
 	for _, published := range deviceset.Pools(b.trial.Published(name)) {
 		p := b.pool(name, published, claims)
-		p.firstDevice, p.firstStock, p.free, p.volumes = int32(len(n.held)), int32(len(n.Left)), p.units, make([]float64, len(n.Pods))
+		p.firstDevice, p.firstResource, p.free, p.fractions = int32(len(n.held)), int32(len(n.Left)), p.units, make([]float64, len(n.Pods))
 		n.pools, n.Left, n.held = append(n.pools, p), append(n.Left, p.totals...), append(n.held, make([]bool, len(p.devices))...)
 	}
 	b.entries = b.entries[:0]
 	n.readClaims(claims)
-	n.sortHolds(b.entries)
+	n.sortAllocations(b.entries)
 	if !changed {
 		b.nodes[name] = n
 	}
@@ -142,7 +148,7 @@ func (b *Book) Node(name string) *Node {
 }
 
 func (n *Node) readPods() {
-	pods := n.book.trial.Pods(n.Name)
+	pods := n.reader.trial.Pods(n.Name)
 	n.Pods = make([]Pod, len(pods))
 	for i, pod := range pods {
 		n.Pods[i] = Pod{Pod: pod, Priority: corehelpers.PodPriority(pod), Start: math.MaxInt64, Plain: true}
@@ -181,7 +187,7 @@ func (n *Node) readClaims(claims []*resourceapi.ResourceClaim) {
 				continue
 			}
 			p, d := n.find(result)
-			if plain = plain && d != nil && d.kind.simple; d == nil {
+			if plain = plain && d != nil && d.deviceType.simple; d == nil {
 				continue
 			}
 			number := p.firstDevice + d.number
@@ -189,14 +195,14 @@ func (n *Node) readClaims(claims []*resourceapi.ResourceClaim) {
 				order, n.held[number] = append(order, number), true
 			}
 			ofDevice[number] = holders{append(ofDevice[number].pods, by.pods...), ofDevice[number].others || by.others}
-			n.holdDevice(p, d, result, by)
+			n.chargeDevice(p, d, result, by)
 		}
 		for _, pod := range by.pods {
 			n.Pods[pod].Plain = n.Pods[pod].Plain && plain
 		}
 	}
 	for _, number := range order {
-		n.holdCounters(number, ofDevice[number])
+		n.chargeCounters(number, ofDevice[number])
 	}
 	for i := range n.Pods {
 		n.Pods[i].Frees = summed(n.Pods[i].Frees)
@@ -231,71 +237,76 @@ func (n *Node) device(number int32) (*pool, *device) {
 	return p, &p.devices[number-p.firstDevice]
 }
 
-// holdDevice enters what one allocation takes of a device and its capacities.
-func (n *Node) holdDevice(p *pool, d *device, result *resourceapi.DeviceRequestAllocationResult, by holders) {
-	takes, volume := []Take{{Amount: 1}}, d.kind.volume
+// chargeDevice enters what one allocation takes of a device and its capacities.
+func (n *Node) chargeDevice(p *pool, d *device, result *resourceapi.DeviceRequestAllocationResult, by holders) {
+	usages, fraction := []Usage{{Amount: 1}}, d.deviceType.fraction
 	if result.ShareID != nil {
-		takes, volume = d.kind.share(result.ConsumedCapacity)
-		takes[0].Amount = 0
+		usages, fraction = d.deviceType.share(result.ConsumedCapacity)
+		// A share leaves the device itself to others. It keeps a claim for all of it away by its capacities.
+		usages[0].Amount = 0
 	}
-	for i := range takes {
-		takes[i].Stock += p.firstStock + d.own
-		n.hold(takes[i], by, NoDevice)
+	for i := range usages {
+		usages[i].Resource += p.firstResource + d.own
+		n.charge(usages[i], by, NoDevice)
 	}
-	p.free -= volume
+	p.free -= fraction
 	for _, pod := range by.pods {
-		p.volumes[pod] += volume
-		n.Pods[pod].Frees = append(n.Pods[pod].Frees, takes...)
+		p.fractions[pod] += fraction
+		n.Pods[pod].Frees = append(n.Pods[pod].Frees, usages...)
 	}
 }
 
-// holdCounters enters what a device consumes, once for all its claims.
-func (n *Node) holdCounters(number int32, by holders) {
+// chargeCounters enters what a device consumes, once for all its claims.
+func (n *Node) chargeCounters(number int32, by holders) {
 	p, d := n.device(number)
 	slices.Sort(by.pods)
 	by.pods = slices.Compact(by.pods)
-	if !d.kind.shared {
+	if !d.deviceType.shared {
 		number = NoDevice
 	}
-	for _, take := range d.kind.counters {
-		take.Stock += p.firstStock + d.counters
-		n.hold(take, by, number)
+	for _, usage := range d.deviceType.counters {
+		usage.Resource += p.firstResource + d.counters
+		n.charge(usage, by, number)
 	}
 }
 
-func (n *Node) hold(take Take, by holders, device int32) {
-	n.Left[take.Stock] -= take.Amount
-	if take.Amount > 0 && !by.others {
-		n.book.entries = append(n.book.entries, stockHold{take.Stock, Hold{take.Amount, by.pods, device}})
+// charge takes an amount off what is left. It can be freed only if all its consumers are pods of this node.
+func (n *Node) charge(usage Usage, by holders, device int32) {
+	n.Left[usage.Resource] -= usage.Amount
+	if usage.Amount > 0 && !by.others {
+		n.reader.entries = append(n.reader.entries, resourceAllocation{usage.Resource, Allocation{usage.Amount, by.pods, device}})
 	}
 }
 
-func (n *Node) sortHolds(entries []stockHold) {
-	n.holds, n.firstHold = make([]Hold, len(entries)), make([]int32, len(n.Left)+1)
+// sortAllocations is a counting sort by resource that keeps the order within each.
+func (n *Node) sortAllocations(entries []resourceAllocation) {
+	n.allocations, n.firstAllocation = make([]Allocation, len(entries)), make([]int32, len(n.Left)+1)
 	for _, e := range entries {
-		n.firstHold[e.stock]++
+		n.firstAllocation[e.resource]++
 	}
 	for i := range n.Left {
-		n.firstHold[i+1] += n.firstHold[i]
+		n.firstAllocation[i+1] += n.firstAllocation[i]
 	}
 	for _, e := range slices.Backward(entries) {
-		n.firstHold[e.stock]--
-		n.holds[n.firstHold[e.stock]] = e.Hold
+		n.firstAllocation[e.resource]--
+		n.allocations[n.firstAllocation[e.resource]] = e.Allocation
 	}
 }
 
-// Holds returns those of a stock that the node's pods can end.
-func (n *Node) Holds(stock int32) []Hold { return n.holds[n.firstHold[stock]:n.firstHold[stock+1]] }
+// Allocations returns those of a resource that the node's pods can end.
+func (n *Node) Allocations(resource int32) []Allocation {
+	return n.allocations[n.firstAllocation[resource]:n.firstAllocation[resource+1]]
+}
 
-// summed sorts takes by stock, and adds up those of the same.
-func summed(takes []Take) []Take {
-	slices.SortFunc(takes, func(a, b Take) int { return cmp.Compare(a.Stock, b.Stock) })
-	sums := takes[:0]
-	for _, take := range takes {
-		if last := len(sums) - 1; last >= 0 && sums[last].Stock == take.Stock {
-			sums[last].Amount += take.Amount
+// summed sorts usages by resource, and adds up those of the same.
+func summed(usages []Usage) []Usage {
+	slices.SortFunc(usages, func(a, b Usage) int { return cmp.Compare(a.Resource, b.Resource) })
+	sums := usages[:0]
+	for _, usage := range usages {
+		if last := len(sums) - 1; last >= 0 && sums[last].Resource == usage.Resource {
+			sums[last].Amount += usage.Amount
 		} else {
-			sums = append(sums, take)
+			sums = append(sums, usage)
 		}
 	}
 	return sums
@@ -304,11 +315,11 @@ func summed(takes []Take) []Take {
 // Covers says whether a pod frees all that another does.
 func (p *Pod) Covers(other *Pod) bool {
 	own := p.Frees
-	for _, take := range other.Frees {
-		for len(own) > 0 && own[0].Stock < take.Stock {
+	for _, usage := range other.Frees {
+		for len(own) > 0 && own[0].Resource < usage.Resource {
 			own = own[1:]
 		}
-		if len(own) == 0 || own[0].Stock != take.Stock || own[0].Amount < take.Amount {
+		if len(own) == 0 || own[0].Resource != usage.Resource || own[0].Amount < usage.Amount {
 			return false
 		}
 	}

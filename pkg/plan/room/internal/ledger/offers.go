@@ -26,16 +26,16 @@ type Alternative struct {
 type Offer struct {
 	// Unit is equal for the devices of one physical device.
 	Device, Unit int32
-	// Counters and Own are what it takes of its counter set and of itself. Their stocks are numbered
+	// Counters and Own are what it takes of its counter set and of itself. Their resources are numbered
 	// from FirstCounter and FirstOwn.
-	Counters, Own          []Take
+	Counters, Own          []Usage
 	FirstCounter, FirstOwn int32
 	// Shared says that several shares pay for the counters once, and Paid that claims have done so.
 	Shared, Paid bool
 	// Most is how many such requests the device can serve at once.
 	Most int
-	// Volume is the fraction of a physical device that it takes.
-	Volume float64
+	// Fraction is the fraction of a physical device that it takes.
+	Fraction float64
 }
 
 // Many stands for any number of pods or shares.
@@ -45,14 +45,14 @@ const Many = 1 << 20
 const tolerance = 1e-9
 
 // Requests returns a pod's requests on the node. The error is the context's.
-func (n *Node) Requests(ctx context.Context, w *Wants) ([]*Request, error) {
+func (n *Node) Requests(ctx context.Context, w *PodRequests) ([]*Request, error) {
 	all := make([]*Request, len(w.requests))
 	for i, r := range w.requests {
 		if n.requests[r] == nil {
 			made := &Request{}
 			for _, a := range r.alternatives {
 				var offers []Offer
-				if err := n.eachOffer(ctx, a.ask, func(o Offer) { offers = append(offers, o) }); err != nil {
+				if err := n.eachOffer(ctx, a.subrequest, func(o Offer) { offers = append(offers, o) }); err != nil {
 					return nil, err
 				}
 				if count := a.count(len(offers)); count <= len(offers) {
@@ -66,21 +66,21 @@ func (n *Node) Requests(ctx context.Context, w *Wants) ([]*Request, error) {
 	return all, nil
 }
 
-func (a *ask) count(offers int) int {
+func (a *subrequest) count(offers int) int {
 	if a.api.AllocationMode == resourceapi.DeviceAllocationModeAll {
 		return max(1, offers)
 	}
 	return int(min(max(a.api.Count, 0), Many))
 }
 
-func (n *Node) eachOffer(ctx context.Context, a *ask, visit func(Offer)) error {
+func (n *Node) eachOffer(ctx context.Context, a *subrequest, visit func(Offer)) error {
 	for _, p := range n.pools {
 		offers, err := n.offersOf(ctx, p, a)
 		if err != nil {
 			return err
 		}
 		for _, o := range offers {
-			o.Device, o.FirstCounter, o.FirstOwn = o.Device+p.firstDevice, o.FirstCounter+p.firstStock, o.FirstOwn+p.firstStock
+			o.Device, o.FirstCounter, o.FirstOwn = o.Device+p.firstDevice, o.FirstCounter+p.firstResource, o.FirstOwn+p.firstResource
 			o.Unit = o.FirstCounter
 			if len(o.Counters) == 0 {
 				o.Unit = o.FirstOwn
@@ -93,54 +93,56 @@ func (n *Node) eachOffer(ctx context.Context, a *ask, visit func(Offer)) error {
 }
 
 // offersOf returns those of a pool, with the numbers of its layout.
-func (n *Node) offersOf(ctx context.Context, p *pool, a *ask) (offers []Offer, err error) {
+func (n *Node) offersOf(ctx context.Context, p *pool, a *subrequest) (offers []Offer, err error) {
 	if known, is := p.offers[a]; is {
 		return known, nil
 	}
 	for i := range p.devices {
-		var s *shape
+		var s *consumption
 		d := &p.devices[i]
-		if a.personal {
-			s, err = n.book.judge(ctx, a, d.kind, n.published(p, d))
+		if a.perDevice {
+			s, err = n.reader.judge(ctx, a, d.deviceType, n.published(p, d))
 		} else {
-			s, err = n.book.shapeOf(ctx, a, d.kind)
+			s, err = n.reader.consumptionOf(ctx, a, d.deviceType)
 		}
 		if err != nil {
 			return nil, err
 		}
 		if s != nil {
 			offers = append(offers, Offer{
-				Device: d.number, Counters: d.kind.counters, Own: s.own, FirstCounter: d.counters, FirstOwn: d.own,
-				Shared: d.kind.shared, Most: times(s.own, d.kind.totals), Volume: s.volume,
+				Device: d.number, Counters: d.deviceType.counters, Own: s.own, FirstCounter: d.counters, FirstOwn: d.own,
+				Shared: d.deviceType.shared, Most: times(s.own, d.deviceType.totals), Fraction: s.fraction,
 			})
 		}
 	}
-	if !a.personal {
+	// Other nodes share the layout, so offers are kept only if the selectors cannot tell their devices apart.
+	if !a.perDevice {
 		p.offers[a] = offers
 	}
 	return offers, nil
 }
 
-// times is how often stocks suffice for some takes.
-func times(takes []Take, stocks []float64) int {
+// times is how often resources suffice for some usages.
+func times(usages []Usage, stocks []float64) int {
 	most := float64(Many)
-	for _, take := range takes {
-		if most = min(most, stocks[take.Stock]/take.Amount+tolerance); most < 1 {
+	for _, usage := range usages {
+		if most = min(most, stocks[usage.Resource]/usage.Amount+tolerance); most < 1 {
 			return 0
 		}
 	}
 	return int(most)
 }
 
-// Slots is at least the number of pods with these wants that the node has devices for now. The error is
-// the context's.
-func (n *Node) Slots(ctx context.Context, w *Wants) (int, error) {
+// Slots is at least the number of pods with these requests that the node has devices for now. It counts
+// each request and each device as if no other took from the same counters, so it never counts too few. The
+// error is the context's.
+func (n *Node) Slots(ctx context.Context, w *PodRequests) (int, error) {
 	least := Many
 	for _, r := range w.requests {
 		slots := 0
 		for _, a := range r.alternatives {
 			offers, copies := 0, 0
-			err := n.eachOffer(ctx, a.ask, func(o Offer) {
+			err := n.eachOffer(ctx, a.subrequest, func(o Offer) {
 				if offers++; o.Paid || times(o.Counters, n.Left[o.FirstCounter:]) > 0 {
 					copies += times(o.Own, n.Left[o.FirstOwn:])
 				}
@@ -169,14 +171,14 @@ func (p *Pod) Serves(requests []*Request) bool {
 		missing := r.Alternatives[0].Count
 		for _, o := range r.Alternatives[0].Offers {
 			wanted := Pod{Plain: true}
-			for _, take := range o.Own {
-				if take.Amount == tinyShare {
-					take.Amount = 0
+			for _, usage := range o.Own {
+				if usage.Amount == tinyShare {
+					usage.Amount = 0
 				}
-				wanted.Frees = append(wanted.Frees, Take{o.FirstOwn + take.Stock, take.Amount})
+				wanted.Frees = append(wanted.Frees, Usage{o.FirstOwn + usage.Resource, usage.Amount})
 			}
 			if missing > 0 && rest.Covers(&wanted) {
-				rest.Frees = slices.DeleteFunc(slices.Clone(rest.Frees), func(take Take) bool { return take.Stock == o.FirstOwn })
+				rest.Frees = slices.DeleteFunc(slices.Clone(rest.Frees), func(usage Usage) bool { return usage.Resource == o.FirstOwn })
 				missing--
 			}
 		}
@@ -187,8 +189,8 @@ func (p *Pod) Serves(requests []*Request) bool {
 	return p.Plain
 }
 
-// Volume measures the devices of one driver on a node in physical devices, such as GPUs.
-type Volume struct {
+// Fraction measures the devices of one driver on a node in physical devices, such as GPUs.
+type Fraction struct {
 	// Free is what no claim holds, and Held is what each pod holds.
 	Free float64
 	Held []float64
@@ -197,18 +199,18 @@ type Volume struct {
 	driver string
 }
 
-// Volume returns that of the driver that can serve the first of some requests, nil if there is none.
-func (n *Node) Volume(requests []*Request) *Volume {
+// Fraction returns that of the driver that can serve the first of some requests, nil if there is none.
+func (n *Node) Fraction(requests []*Request) *Fraction {
 	if len(requests) == 0 || len(requests[0].Alternatives) == 0 || len(requests[0].Alternatives[0].Offers) == 0 {
 		return nil
 	}
 	first, _ := n.device(requests[0].Alternatives[0].Offers[0].Device)
-	v := &Volume{Held: make([]float64, len(n.Pods)), node: n, driver: first.driver}
+	v := &Fraction{Held: make([]float64, len(n.Pods)), node: n, driver: first.driver}
 	for _, p := range n.pools {
 		if p.driver == v.driver {
 			v.Free += p.free
-			for pod, volume := range p.volumes {
-				v.Held[pod] += volume
+			for pod, fraction := range p.fractions {
+				v.Held[pod] += fraction
 			}
 		}
 	}
@@ -216,7 +218,7 @@ func (n *Node) Volume(requests []*Request) *Volume {
 }
 
 // Of is the least that some requests take. It is infinite if the node cannot serve them.
-func (v *Volume) Of(requests []*Request) (sum float64) {
+func (v *Fraction) Of(requests []*Request) (sum float64) {
 	for _, r := range requests {
 		least := math.Inf(1)
 		for _, a := range r.Alternatives {
@@ -225,7 +227,7 @@ func (v *Volume) Of(requests []*Request) (sum float64) {
 				if p, _ := v.node.device(a.Offers[i].Device); p.driver != v.driver {
 					each = 0
 				}
-				each = min(each, a.Offers[i].Volume)
+				each = min(each, a.Offers[i].Fraction)
 			}
 			least = min(least, each*float64(a.Count))
 		}

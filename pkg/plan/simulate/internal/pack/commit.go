@@ -26,7 +26,7 @@ func (p *Planner) commit(a *Attempt) error {
 		return err
 	}
 	t.left, p.comparisons = left, p.comparisons+comparisonsPerPod
-	index.setLikeness(t, likenessAfter(t, a))
+	index.setSignature(t, signatureAfter(t, a))
 	return nil
 }
 

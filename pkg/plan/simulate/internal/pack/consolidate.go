@@ -111,7 +111,7 @@ func (p *Planner) restore(t *Target, old Target) {
 		p.Topology.Remove(moved.pod.Topology, t.Host)
 	}
 	if p.policy == allocator.BestFit {
-		p.nodeIndex().setLikeness(t, old.likeness)
+		p.nodeIndex().setSignature(t, old.signature)
 	}
 	*t = old
 	p.nodeIndex().forget(t)

@@ -21,5 +21,5 @@
 //
 // A search passes over the targets that are known to refuse a pod (index.go): by its class, by its
 // family of classes, by the room that was left (room.go), by labels, and by rules between pods. With
-// best fit it tries one of the targets that are alike (likeness.go).
+// best fit it tries one of the targets that are alike (signature.go).
 package pack

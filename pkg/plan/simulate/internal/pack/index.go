@@ -25,7 +25,8 @@ type targetIndex struct {
 	targets []*Target
 	planned bool
 	all     sieve.Set
-	// byClass and byFamily are the targets on which such pods did not fit.
+	// byClass and byFamily are the targets on which such pods did not fit. They and rooms are valid until
+	// forget is called for a target.
 	byClass  map[classKey]*sieve.Set
 	byFamily map[*podFamily]*sieve.Set
 	// rooms are what targets had left when they last refused a pod.
@@ -35,8 +36,8 @@ type targetIndex struct {
 	byRule  map[topology.Rule]*ruleRefusals
 	domains map[string]map[string]*sieve.Set
 	labels  *sieve.Labels
-	// alike are the targets by likeness, with best fit.
-	alike map[likeness]*sieve.Set
+	// alike are the targets by signature, with best fit.
+	alike map[signature]*sieve.Set
 }
 
 // classKey tells apart those pods of a class that may follow others to any instance type.
@@ -54,7 +55,7 @@ func newTargetIndex(labels *sieve.Labels) *targetIndex {
 	return &targetIndex{
 		byClass: map[classKey]*sieve.Set{}, byFamily: map[*podFamily]*sieve.Set{}, rooms: map[needKind]*sieve.Rooms{},
 		byRule: map[topology.Rule]*ruleRefusals{}, domains: map[string]map[string]*sieve.Set{}, labels: labels,
-		alike: map[likeness]*sieve.Set{},
+		alike: map[signature]*sieve.Set{},
 	}
 }
 
@@ -84,7 +85,7 @@ func (p *Planner) nodeIndex() *targetIndex {
 			p.indexOfNodes.add(t)
 			if p.policy == allocator.BestFit {
 				t.left = leftOnNode(t)
-				p.indexOfNodes.setLikeness(t, likenessOfNode(t))
+				p.indexOfNodes.setSignature(t, signatureOfNode(t))
 			}
 		}
 	}
@@ -153,6 +154,8 @@ func (p *Planner) skipByRules(scan *sieve.Scan, q *CurrentPod, x *targetIndex) {
 	}
 }
 
+// refusedBy returns the targets that a rule is known to refuse. A rule's version changes whenever it may
+// allow more than before, and what was known is then dropped.
 func (x *targetIndex) refusedBy(check *topology.Check) *sieve.Set {
 	known := entry(x.byRule, check.Rule)
 	if version := check.Version(x.planned); known.version != version {

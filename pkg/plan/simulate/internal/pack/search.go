@@ -76,7 +76,8 @@ func (p *Planner) find(ctx context.Context, q *CurrentPod, x *targetIndex, excep
 		if found == nil {
 			continue
 		}
-		if alike := x.alike[t.likeness]; alike.Len() > 1 {
+		// Targets with the same signature would be left with the same, and the first wins a tie.
+		if alike := x.alike[t.signature]; alike.Len() > 1 {
 			s.scan.Skip(alike)
 		}
 		if best == nil {
@@ -136,17 +137,23 @@ func (s *search) visit(ctx context.Context, t *Target) (*Attempt, error) {
 	if found != nil || err != nil {
 		return found, err
 	}
+	// The refusal holds for the pod's class unless rules between pods had a part in it: these differ
+	// within a class, and may allow the target later.
 	if all {
 		s.refused.Add(t.position)
 	}
 	if all && len(p.Cluster.classes) <= p.Cluster.FewClasses {
 		return nil, nil
 	}
+	// What the target has left now is the most that it will ever have, so it bounds pods of any class. Only
+	// consolidation gives room back, and calls forget.
 	room := p.roomOf(t, s.need)
 	s.scan.Rooms.Set(t.position, room)
 	if q.class.family.Classes == 1 || !room.Covers(s.need.amounts) {
 		return nil, nil
 	}
+	// There is room for the amounts, so something else is in the way. If that also keeps off a pod that
+	// asks only for what its family has in common, it keeps off the whole family.
 	fits, err := p.familyFits(ctx, q.PendingPod, t)
 	if err == nil && !fits {
 		s.refusedFamily.Add(t.position)

@@ -15,10 +15,10 @@ type Target struct {
 	snapshot.NodeInfo
 	Host *topology.Host
 	pods []placedPod
-	// position is its place in its index. left and likeness are kept with best fit.
-	position int
-	left     slack
-	likeness likeness
+	// position is its place in its index. left and signature are kept with best fit.
+	position  int
+	left      slack
+	signature signature
 
 	// Options are what a node claim may still become, preferred first. The preferred option must not
 	// cost more than budget.

@@ -14,21 +14,21 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
-// kind is what devices have in common that differ only in names and [identity].
-type kind struct {
+// deviceType is what devices have in common that differ only in names and [identity].
+type deviceType struct {
 	driver string
 	sample *resourceapi.Device
 	shared bool
-	// totals are the amounts of a device's own stocks: 1 for the device, then those of capacities.
+	// totals are the amounts of a device's own resources: 1 for the device, then those of capacities.
 	totals     []float64
 	capacities []resourceapi.QualifiedName
 	// counters are numbered from the first of its counter set. simple says that it consumes no others.
-	counters []Take
+	counters []Usage
 	simple   bool
-	// volume is its fraction of a physical device, and measure the capacity by which shares divide that.
-	// The volumes of all that is held of a physical device are at most 1.
-	volume  float64
-	measure resourceapi.QualifiedName
+	// fraction is its fraction of a physical device, and measure the capacity by which shares divide that.
+	// The fractions of all that is held of a physical device are at most 1.
+	fraction float64
+	measure  resourceapi.QualifiedName
 }
 
 // tinyShare is what a share takes of the device itself: any number fit, but none beside a claim that
@@ -37,12 +37,12 @@ const tinyShare = 1e-6
 
 func number(q resource.Quantity) float64 { return q.AsApproximateFloat64() }
 
-func (b *Book) kindOf(driver string, d *resourceapi.Device, set *counterSet) *kind {
+func (b *Reader) deviceTypeOf(driver string, d *resourceapi.Device, set *counterSet) *deviceType {
 	key := b.hashDevice(driver, d, set)
-	if known := b.kinds[key]; known != nil {
+	if known := b.deviceTypes[key]; known != nil {
 		return known
 	}
-	k := &kind{driver: driver, sample: d, shared: ptr.Deref(d.AllowMultipleAllocations, false), totals: []float64{1}, volume: 1}
+	k := &deviceType{driver: driver, sample: d, shared: ptr.Deref(d.AllowMultipleAllocations, false), totals: []float64{1}, fraction: 1}
 	if k.shared {
 		k.capacities = slices.Sorted(maps.Keys(d.Capacity))
 		k.measure, _ = deviceset.Divider(driver, d)
@@ -53,29 +53,29 @@ func (b *Book) kindOf(driver string, d *resourceapi.Device, set *counterSet) *ki
 	k.simple = len(d.ConsumesCounters) == 0
 	if set.counters != nil {
 		consumed := d.ConsumesCounters[0].Counters
-		k.simple, k.volume = len(d.ConsumesCounters) == 1, devicemodel.PartOfGPU(consumed, set.counters)
+		k.simple, k.fraction = len(d.ConsumesCounters) == 1, devicemodel.PartOfGPU(consumed, set.counters)
 		for i, name := range set.names {
 			if amount := number(consumed[name].Value); amount > 0 {
-				k.counters = append(k.counters, Take{int32(i), amount})
+				k.counters = append(k.counters, Usage{int32(i), amount})
 			}
 		}
 	}
-	b.kinds[key] = k
+	b.deviceTypes[key] = k
 	return k
 }
 
-// share returns what a share takes of a device's own stocks, and its volume.
-func (k *kind) share(consumed map[resourceapi.QualifiedName]resource.Quantity) (takes []Take, volume float64) {
-	takes = append(make([]Take, 0, len(k.totals)), Take{Amount: tinyShare})
+// share returns what a share takes of a device's own resources, and its fraction.
+func (k *deviceType) share(consumed map[resourceapi.QualifiedName]resource.Quantity) (usages []Usage, fraction float64) {
+	usages = append(make([]Usage, 0, len(k.totals)), Usage{Amount: tinyShare})
 	for i, name := range k.capacities {
 		if amount := number(consumed[name]); amount > 0 {
-			takes = append(takes, Take{int32(i + 1), amount})
+			usages = append(usages, Usage{int32(i + 1), amount})
 			if name == k.measure {
-				volume = k.volume * min(1, amount/k.totals[i+1])
+				fraction = k.fraction * min(1, amount/k.totals[i+1])
 			}
 		}
 	}
-	return takes, volume
+	return usages, fraction
 }
 
 // entry is one part of a device. The hash of a device is the sum of those of its parts, which does not
@@ -86,7 +86,7 @@ type entry struct {
 	numbers    [5]float64
 }
 
-func (b *Book) hashDevice(driver string, d *resourceapi.Device, set *counterSet) uint64 {
+func (b *Reader) hashDevice(driver string, d *resourceapi.Device, set *counterSet) uint64 {
 	var consumed uint64
 	for _, counters := range d.ConsumesCounters {
 		consumed = 3*consumed + 1 + b.hashCounters(counters.Counters)
@@ -110,7 +110,7 @@ func (b *Book) hashDevice(driver string, d *resourceapi.Device, set *counterSet)
 	return sum
 }
 
-func (b *Book) hashCounters(counters map[string]resourceapi.Counter) (sum uint64) {
+func (b *Reader) hashCounters(counters map[string]resourceapi.Counter) (sum uint64) {
 	for name, counter := range counters {
 		sum += maphash.Comparable(b.seed, entry{what: 'n', name: name, numbers: [5]float64{number(counter.Value)}})
 	}

@@ -14,11 +14,12 @@ import (
 // maxRequests is how many of a pod's requests count. A pod may have thousands.
 const maxRequests = 64
 
-// Wants are the requests of a pod's claims, on any node. Requests for admin access, and those that a
-// device outside the node may serve, are left out.
-type Wants struct {
+// PodRequests are the requests of a pod's claims, on any node. Requests for admin access, those that a device
+// outside the node may serve, and those beyond maxRequests are left out. That is safe, as a pod with fewer
+// requests fits wherever the real one does.
+type PodRequests struct {
 	requests []*request
-	// Key is equal for equal wants.
+	// Key is equal for equal requests.
 	Key string
 }
 
@@ -27,7 +28,7 @@ type request struct {
 }
 
 type alternative struct {
-	*ask
+	*subrequest
 	constraints []*Constraint
 }
 
@@ -37,29 +38,30 @@ type Constraint struct {
 	Distinct  bool
 }
 
-// ask is what a request or a subrequest asks for. Equal ones are one.
-type ask struct {
+// subrequest is a request or a subrequest, with what is known of the devices that suit it. Equal ones are one
+// value, so a selector is evaluated once for all pods that have it.
+type subrequest struct {
 	api resourceapi.DeviceSubRequest
 	// alone is the request that has only this alternative, and no constraint.
 	alone *request
-	// personal says that its selectors may tell devices of one kind apart, and outside that a device
+	// perDevice says that its selectors may tell devices of one type apart, and outside that a device
 	// of a pool that belongs to no node suits it.
-	personal, outside bool
+	perDevice, outside bool
 	// fails says that a selector has failed on a device.
 	fails bool
-	// shapes has nil for a kind that does not suit.
-	shapes map[*kind]*shape
+	// consumptions has nil for a type that does not suit.
+	consumptions map[*deviceType]*consumption
 }
 
-// shape is what a request takes of a device's own stocks.
-type shape struct {
-	own    []Take
-	volume float64
+// consumption is what a request takes of a device's own resources.
+type consumption struct {
+	own      []Usage
+	fraction float64
 }
 
-// Wants reads claims. The error is the context's, or says why no node can serve them.
-func (b *Book) Wants(ctx context.Context, claims []*resourceapi.ResourceClaim) (*Wants, error) {
-	w := &Wants{}
+// PodRequests reads claims. The error is the context's, or says why no node can serve them.
+func (b *Reader) PodRequests(ctx context.Context, claims []*resourceapi.ResourceClaim) (*PodRequests, error) {
+	w := &PodRequests{}
 	for _, claim := range claims {
 		constraints := make([]*Constraint, len(claim.Spec.Devices.Constraints))
 		for i, c := range claim.Spec.Devices.Constraints {
@@ -82,7 +84,7 @@ func (b *Book) Wants(ctx context.Context, claims []*resourceapi.ResourceClaim) (
 }
 
 // request returns nil for one that is left out.
-func (b *Book) request(ctx context.Context, claim *resourceapi.DeviceClaim, index int, constraints []*Constraint) (*request, error) {
+func (b *Reader) request(ctx context.Context, claim *resourceapi.DeviceClaim, index int, constraints []*Constraint) (*request, error) {
 	api := &claim.Requests[index]
 	choices := deviceset.Alternatives(api)
 	if len(choices) == 0 || api.Exactly != nil && ptr.Deref(api.Exactly.AdminAccess, false) {
@@ -90,11 +92,11 @@ func (b *Book) request(ctx context.Context, claim *resourceapi.DeviceClaim, inde
 	}
 	r := &request{}
 	for _, choice := range choices {
-		a, err := b.ask(ctx, choice)
+		a, err := b.subrequest(ctx, choice)
 		if err != nil || a.outside {
 			return nil, err
 		}
-		one := alternative{ask: a}
+		one := alternative{subrequest: a}
 		for i, c := range claim.Constraints {
 			if len(c.Requests) == 0 || slices.Contains(c.Requests, api.Name) || slices.Contains(c.Requests, api.Name+"/"+choice.Name) {
 				one.constraints = append(one.constraints, constraints[i])
@@ -108,50 +110,50 @@ func (b *Book) request(ctx context.Context, claim *resourceapi.DeviceClaim, inde
 	return r, nil
 }
 
-func (b *Book) ask(ctx context.Context, api resourceapi.DeviceSubRequest) (*ask, error) {
+func (b *Reader) subrequest(ctx context.Context, api resourceapi.DeviceSubRequest) (*subrequest, error) {
 	api.Name = ""
 	key, err := api.Marshal()
 	if err != nil {
 		return nil, err
 	}
-	if known := b.asks[string(key)]; known != nil {
+	if known := b.subrequests[string(key)]; known != nil {
 		return known, nil
 	}
 	if _, err := b.trial.Offer(ctx, &api, "", &resourceapi.Device{}); err != nil {
 		return nil, err
 	}
-	a := &ask{api: api, shapes: map[*kind]*shape{}}
-	a.alone = &request{alternatives: []alternative{{ask: a}}}
-	a.personal = slices.ContainsFunc(slices.Concat(b.trial.ClassSelectors(api.DeviceClassName), api.Selectors), func(s resourceapi.DeviceSelector) bool {
+	a := &subrequest{api: api, consumptions: map[*deviceType]*consumption{}}
+	a.alone = &request{alternatives: []alternative{{subrequest: a}}}
+	a.perDevice = slices.ContainsFunc(slices.Concat(b.trial.ClassSelectors(api.DeviceClassName), api.Selectors), func(s resourceapi.DeviceSelector) bool {
 		return s.CEL != nil && readsIdentity(s.CEL.Expression)
 	})
 	if b.shared == nil {
 		b.shared = b.newLayout(b.trial.SharedSlices(), nil)
 	}
 	for i := 0; i < len(b.shared.devices) && !a.outside; i++ {
-		s, err := b.shapeOf(ctx, a, b.shared.devices[i].kind)
+		s, err := b.consumptionOf(ctx, a, b.shared.devices[i].deviceType)
 		if err != nil {
 			return nil, err
 		}
-		a.outside = s != nil || a.personal
+		a.outside = s != nil || a.perDevice
 	}
-	b.asks[string(key)] = a
+	b.subrequests[string(key)] = a
 	return a, nil
 }
 
-// shapeOf returns nil for a kind that does not suit.
-func (b *Book) shapeOf(ctx context.Context, a *ask, k *kind) (s *shape, err error) {
-	s, known := a.shapes[k]
+// consumptionOf returns nil for a type that does not suit.
+func (b *Reader) consumptionOf(ctx context.Context, a *subrequest, k *deviceType) (s *consumption, err error) {
+	s, known := a.consumptions[k]
 	if !known {
 		if s, err = b.judge(ctx, a, k, k.sample); err != nil {
 			return nil, err
 		}
-		a.shapes[k] = s
+		a.consumptions[k] = s
 	}
 	return s, nil
 }
 
-func (b *Book) judge(ctx context.Context, a *ask, k *kind, d *resourceapi.Device) (*shape, error) {
+func (b *Reader) judge(ctx context.Context, a *subrequest, k *deviceType, d *resourceapi.Device) (*consumption, error) {
 	if d == nil {
 		return nil, nil
 	}
@@ -159,25 +161,25 @@ func (b *Book) judge(ctx context.Context, a *ask, k *kind, d *resourceapi.Device
 	if a.fails = a.fails || offer.Fails; err != nil || !offer.Suits {
 		return nil, err
 	}
-	s := &shape{own: []Take{{Amount: 1}}, volume: k.volume}
+	s := &consumption{own: []Usage{{Amount: 1}}, fraction: k.fraction}
 	if k.shared {
-		s.own, s.volume = k.share(offer.Consumed)
+		s.own, s.fraction = k.share(offer.Consumed)
 	}
 	return s, nil
 }
 
 // Fails says whether a selector has failed on a device of a node that was asked for its requests.
-func (w *Wants) Fails() bool {
-	return w.has(func(a *ask) bool { return a.fails })
+func (w *PodRequests) Fails() bool {
+	return w.has(func(a *subrequest) bool { return a.fails })
 }
 
-// Personal says whether selectors must be evaluated on each device of each node, which is slow.
-func (w *Wants) Personal() bool {
-	return w.has(func(a *ask) bool { return a.personal })
+// PerDevice says whether selectors must be evaluated on each device of each node, which is slow.
+func (w *PodRequests) PerDevice() bool {
+	return w.has(func(a *subrequest) bool { return a.perDevice })
 }
 
-func (w *Wants) has(test func(*ask) bool) bool {
+func (w *PodRequests) has(test func(*subrequest) bool) bool {
 	return slices.ContainsFunc(w.requests, func(r *request) bool {
-		return slices.ContainsFunc(r.alternatives, func(a alternative) bool { return test(a.ask) })
+		return slices.ContainsFunc(r.alternatives, func(a alternative) bool { return test(a.subrequest) })
 	})
 }

@@ -13,19 +13,19 @@ import (
 	"apportion.dev/apportion/internal/deviceset"
 )
 
-// likeness is equal for targets that have the same and hold the same. A pod that fits on two of them
+// signature is equal for targets that have the same and hold the same. A pod that fits on two of them
 // leaves the same on both, so best fit tries only one.
-type likeness [16]byte
+type signature [16]byte
 
-func likenessOf(description []byte) (l likeness) {
+func signatureOf(description []byte) (l signature) {
 	hash := fnv.New128a()
 	hash.Write(description)
 	hash.Sum(l[:0])
 	return l
 }
 
-// likenessOfNode is for a node on which the plan has placed nothing.
-func likenessOfNode(t *Target) likeness {
+// signatureOfNode is for a node on which the plan has placed nothing.
+func signatureOfNode(t *Target) signature {
 	text := appendAmounts(appendAmounts(nil, t.Node.Status.Allocatable), t.Load.Requests)
 	holdings := t.Devices.Hold(t.Held)
 	for _, u := range t.Devices.Units {
@@ -36,7 +36,7 @@ func likenessOfNode(t *Target) likeness {
 			}
 		}
 	}
-	return likenessOf(text)
+	return signatureOf(text)
 }
 
 func capacitiesOf(u *deviceset.Unit) map[string]resource.Quantity {
@@ -54,26 +54,26 @@ func appendAmounts[K ~string](text []byte, amounts map[K]resource.Quantity) []by
 	return append(text, ';')
 }
 
-// likenessAfter is for a target that has just got a pod.
-func likenessAfter(t *Target, a *Attempt) likeness {
-	text := appendAmounts(slices.Clone(t.likeness[:]), a.requests)
+// signatureAfter is for a target that has just got a pod.
+func signatureAfter(t *Target, a *Attempt) signature {
+	text := appendAmounts(slices.Clone(t.signature[:]), a.requests)
 	text = binary.AppendUvarint(text, uint64(a.class.family.Number))
 	text = binary.AppendUvarint(text, uint64(len(t.pods[len(t.pods)-1].claims)))
 	text = binary.AppendUvarint(text, math.Float64bits(t.budget))
 	for _, o := range t.Options {
 		text = binary.AppendUvarint(text, uint64(o.Index))
 	}
-	return likenessOf(text)
+	return signatureOf(text)
 }
 
-func (x *targetIndex) setLikeness(t *Target, to likeness) {
-	if old := x.alike[t.likeness]; old != nil {
+func (x *targetIndex) setSignature(t *Target, to signature) {
+	if old := x.alike[t.signature]; old != nil {
 		old.Remove(t.position)
 		if old.Len() == 0 {
-			delete(x.alike, t.likeness)
+			delete(x.alike, t.signature)
 		}
 	}
-	t.likeness = to
+	t.signature = to
 	entry(x.alike, to).Add(t.position)
 }
 

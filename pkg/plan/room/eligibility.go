@@ -11,69 +11,69 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// standing is whether a pod may go.
-type standing struct {
-	// stays is the last of [hurdles] that applies; empty if the pod may go.
+// eligibility is whether a pod may go.
+type eligibility struct {
+	// stays is the last of [reasonsToStay] that applies; empty if the pod may go.
 	stays    ReasonKind
 	obstacle simulate.Obstacle
 	// budget is the one that its eviction counts against, nil if none.
 	budget *policyv1.PodDisruptionBudget
 }
 
-func (s standing) free() bool { return s.stays == "" }
+func (s eligibility) free() bool { return s.stays == "" }
 
-// hurdles are the reasons for which a pod stays, by the way to make room. The one that is the easiest to
+// reasonsToStay are the reasons for which a pod stays, by the way to make room. The one that is the easiest to
 // do something about comes first.
-var hurdles = map[way][]ReasonKind{
+var reasonsToStay = map[way][]ReasonKind{
 	evicting: {Budget, Kept, Priority, Unmovable, Promised},
 	moving:   {Budget, Kept, Unmovable, Promised},
 }
 
-func (a *attempt) standingsOn(node *corev1.Node) []standing {
-	if known, is := a.standings[node.Name]; is {
+func (a *attempt) eligibilitiesOn(node *corev1.Node) []eligibility {
+	if known, is := a.eligibilities[node.Name]; is {
 		return known
 	}
 	pods := a.ledgerOf(node).Pods
-	all := make([]standing, len(pods))
+	all := make([]eligibility, len(pods))
 	for i := range pods {
-		all[i] = a.standingOf(pods[i].Pod, node)
+		all[i] = a.eligibilityOf(pods[i].Pod, node)
 	}
-	a.standings[node.Name] = all
+	a.eligibilities[node.Name] = all
 	return all
 }
 
-func (a *attempt) standingOf(pod *corev1.Pod, node *corev1.Node) standing {
+func (a *attempt) eligibilityOf(pod *corev1.Pod, node *corev1.Node) eligibility {
 	switch lasting := simulate.EvictionObstacle(pod); {
 	case pod.Spec.NodeName == "":
-		return standing{stays: Promised}
+		return eligibility{stays: Promised}
 	case lasting.Kind != "":
-		return standing{stays: Unmovable, obstacle: lasting}
+		return eligibility{stays: Unmovable, obstacle: lasting}
 	case a.way == evicting && corehelpers.PodPriority(pod) >= corehelpers.PodPriority(a.pod):
-		return standing{stays: Priority}
+		return eligibility{stays: Priority}
 	case a.way == moving:
 		if obstacle := (simulate.MoveRules{Jobs: a.options.Jobs}).Obstacle(pod, node); obstacle.Kind != "" {
-			return standing{stays: Unmovable, obstacle: obstacle}
+			return eligibility{stays: Unmovable, obstacle: obstacle}
 		}
 	}
 	if a.options.Keep != nil && a.options.Keep(pod) {
-		return standing{stays: Kept}
+		return eligibility{stays: Kept}
 	}
 	budget, obstacle := a.budgets.Of(pod)
 	if obstacle.Kind != "" {
-		return standing{stays: Budget, obstacle: obstacle}
+		return eligibility{stays: Budget, obstacle: obstacle}
 	}
-	return standing{budget: budget}
+	return eligibility{budget: budget}
 }
 
 // whyNot says why there is no room. It lets ever more pods go, until the pending pod fits on some node,
 // and names one that it then could not do without.
 func (a *attempt) whyNot() *Reason {
-	ladder := hurdles[a.way]
+	reasons := reasonsToStay[a.way]
 	if a.way == moving {
-		ladder = slices.Concat([]ReasonKind{NoPlace}, ladder)
+		reasons = slices.Concat([]ReasonKind{NoPlace}, reasons)
 	}
-	for i, kind := range ladder {
-		may := func(s standing) bool { return s.free() || slices.Contains(ladder[:i+1], s.stays) }
+	for i, kind := range reasons {
+		may := func(s eligibility) bool { return s.free() || slices.Contains(reasons[:i+1], s.stays) }
 		for _, node := range a.admitting {
 			if a.work.Over() {
 				return &Reason{Kind: LimitReached}
@@ -101,7 +101,7 @@ func (a *attempt) matters(kind ReasonKind, node *corev1.Node) bool {
 	if a.awaited[node.Name] {
 		return kind == Promised
 	}
-	return slices.ContainsFunc(a.standingsOn(node), func(s standing) bool {
+	return slices.ContainsFunc(a.eligibilitiesOn(node), func(s eligibility) bool {
 		return s.stays == kind || kind == NoPlace && s.free() || kind == Budget && s.budget != nil
 	})
 }
@@ -112,9 +112,9 @@ func (j *judge) blame(kind ReasonKind, gone []int32) *Reason {
 	if kind == Promised {
 		return reason
 	}
-	standings, budgets := j.standingsOn(j.node), j.budgets.Clone()
+	eligibilities, budgets := j.eligibilitiesOn(j.node), j.budgets.Clone()
 	for _, pod := range gone {
-		obstacle, guilty := standings[pod].obstacle, standings[pod].stays == kind
+		obstacle, guilty := eligibilities[pod].obstacle, eligibilities[pod].stays == kind
 		switch kind {
 		case Budget:
 			obstacle = budgets.Take(j.problem.Node.Pods[pod].Pod)

@@ -1,0 +1,90 @@
+package defrag
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/plantest"
+)
+
+// scattered returns a node of four GPUs with shares and partitions here and there.
+func scattered(t *testing.T, seed uint64) *layout {
+	t.Helper()
+	r, c := rand.New(rand.NewPCG(seed, 0)), plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", GPUs: 4})
+	for i := range 7 {
+		wants, on := plantest.Share(fmt.Sprint(15+10*r.IntN(4), "Gi")), r.IntN(4)
+		if r.IntN(2) == 0 {
+			wants = plantest.Partition([]string{"1g.10gb", "2g.20gb", "3g.40gb"}[r.IntN(3)])
+		}
+		pod := c.AddPod(plantest.Pod{Name: fmt.Sprint("pod-", i), Wants: wants})
+		if !c.Bind(pod.Name, "a", func(gpu int, _ devicemodel.Device) bool { return gpu == on }) {
+			c.Remove(pod.Name)
+		}
+	}
+	l, err := newLayout(t.Context(), c.Input(), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// byBruteForce tries every order and every other GPU for the pods that must leave, with no bound.
+func byBruteForce(t *testing.T, l *layout, g goal) bool {
+	t.Helper()
+	for _, p := range g.leaving() {
+		for _, to := range l.gpus {
+			if to == g.areas[0].gpu {
+				continue
+			}
+			m, fits, err := l.try(t.Context(), p, []*gpu{to})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !fits {
+				continue
+			}
+			if !to.vacancy().mayTake(&p.at.allocations[0]) {
+				t.Errorf("mayTake rules out %s for pod %s, which fits there", to.Name, p)
+			}
+			l.push(m)
+			found := byBruteForce(t, l, g)
+			l.pop()
+			if found {
+				return true
+			}
+		}
+	}
+	return l.totals.reach(g.want)
+}
+
+func TestTheBoundsRuleOutNoWayToEmptyAGPU(t *testing.T) {
+	var possible, ruledOut int
+	for seed := range uint64(40) {
+		l := scattered(t, seed)
+		for _, g := range l.cheapestFirst() {
+			aim := l.wholeGoal([]*gpu{g}, 1)
+			want := byBruteForce(t, l, aim)
+			s := &moveSearch{layout: l, goal: aim, emptied: map[*gpu]bool{g: true}}
+			if !s.enoughMemory(aim.leaving(), 0) {
+				ruledOut++
+				if want {
+					t.Errorf("seed %d: enoughMemory rules out %s, which can be emptied", seed, g.Name)
+				}
+			}
+			got, err := l.reach(t.Context(), aim, 0)
+			if err != nil || got != want {
+				t.Errorf("seed %d: the search empties %s: %t, want %t; error %v", seed, g.Name, got, want, err)
+			}
+			if got {
+				possible++
+			}
+			l.backTo(0)
+		}
+	}
+	if possible < 10 || ruledOut < 10 {
+		t.Errorf("only %d GPUs can be emptied, and %d are ruled out", possible, ruledOut)
+	}
+}
