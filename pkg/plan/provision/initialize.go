@@ -63,7 +63,7 @@ func NewInitializer(options Options) *Initializer {
 }
 
 // Check looks at Karpenter's own NodeClaims. From the cluster it needs only those, their nodes with
-// their slices, the DeviceClasses and the pending pods.
+// their slices, the NodePools, the DeviceClasses and the pending pods.
 func (i *Initializer) Check(c *Cluster) (all []Initialization) {
 	told := map[types.UID]bool{}
 	for _, claim := range c.NodeClaims {
@@ -88,6 +88,9 @@ func (i *Initializer) Check(c *Cluster) (all []Initialization) {
 		switch {
 		case !i.publishes(c, node):
 			problem = "neither a device plugin nor the DRA driver offers GPUs there, so Karpenter keeps it until it expires: see `apportion doctor " + node.Name + "`"
+		case c.limitsGPUs(claim):
+			problem = "its NodePool has a limit on " + nvidiaGPU + ", against which Karpenter would no longer count an initialized node. " +
+				"So it stays until it expires: limit nodes or cpu instead"
 		case age < holdTime && c.podAwaits(claim, node, awaited):
 			problem = fmt.Sprintf("a pod that it may have been launched for is not bound. It is marked as initialized once the pod is, or at the age of %s", holdTime)
 		default:
@@ -101,6 +104,16 @@ func (i *Initializer) Check(c *Cluster) (all []Initialization) {
 	}
 	i.told = told
 	return all
+}
+
+// limitsGPUs says whether a NodeClaim's pool may have some GPUs, but not any number. Karpenter counts the
+// capacity of a NodeClaim until its node is initialized, and then the node's, which has no nvidia.com/gpu
+// (Capacity in pkg/controllers/state/statenode.go). A limit of 0 holds either way, as no launch fits it.
+func (c *Cluster) limitsGPUs(claim *karpenterv1.NodeClaim) bool {
+	return slices.ContainsFunc(c.NodePools, func(pool *karpenterv1.NodePool) bool {
+		limit := pool.Spec.Limits[nvidiaGPU]
+		return pool.Name == claim.Labels[karpenterv1.NodePoolLabel] && limit.Sign() > 0
+	})
 }
 
 // awaitedResources are those that a NodeClaim requests and its node lacks, in order.

@@ -430,6 +430,12 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 	pending := func(created, spec string, gpus int) func(*cloud) {
 		return func(c *cloud) { c.Pods = append(c.Pods, decode[corev1.Pod](c.T, waiting, created, spec, gpus)) }
 	}
+	limited := func(limits string) func(*cloud) {
+		return func(c *cloud) {
+			c.NodeClaims[0].Labels = map[string]string{karpenterv1.NodePoolLabel: c.NodePools[0].Name}
+			c.NodePools[0].Spec.Limits = *decode[corev1.ResourceList](c.T, "%s", limits)
+		}
+	}
 	const before, after = "2026-07-01T11:59:58Z", "2026-07-01T12:00:30Z"
 	for name, test := range map[string]struct {
 		change func(*cloud)
@@ -451,6 +457,9 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 		"it waits for EFA too": {change: func(c *cloud) {
 			c.NodeClaims[0].Spec.Resources.Requests = *decode[corev1.ResourceList](c.T, "{nvidia.com/gpu: 1, vpc.amazonaws.com/efa: 1}")
 		}},
+		"its pool limits GPUs":   {change: limited("{nvidia.com/gpu: 8}"), age: time.Hour, want: "Misconfigured"},
+		"its pool is closed":     {change: limited("{nvidia.com/gpu: 0}"), want: "NodeInitialized"},
+		"its pool limits CPUs":   {change: limited("{cpu: 8}"), want: "NodeInitialized"},
 		"it has a startup taint": {change: func(c *cloud) { c.NodeClaims[0].Status.Conditions[0].Reason = "StartupTaintsExist" }},
 	} {
 		t.Run(name, func(t *testing.T) {

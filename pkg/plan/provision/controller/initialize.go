@@ -60,6 +60,10 @@ func (c *controller) toInitialize(ctx context.Context, always bool) ([]provision
 	if err != nil {
 		return nil, fmt.Errorf("list NodeClaims: %w", err)
 	}
+	pools, err := list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), "")
+	if err != nil {
+		return nil, fmt.Errorf("list NodePools: %w", err)
+	}
 	parts := []string{live.Unplaced}
 	for _, node := range found.Items {
 		parts = append(parts, node.Name)
@@ -73,7 +77,7 @@ func (c *controller) toInitialize(ctx context.Context, always bool) ([]provision
 	if err != nil {
 		return nil, err
 	}
-	return c.initializer.Check(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims}), nil
+	return c.initializer.Check(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims, NodePools: pools}), nil
 }
 
 func (c *controller) initialize(ctx context.Context, step provision.Initialization) error {
