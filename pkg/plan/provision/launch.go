@@ -3,6 +3,7 @@ package provision
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -187,6 +188,23 @@ func (p *Provisioner) noteBindings(at look, l *launch) {
 	}
 }
 
+// noCapacity matches the codes with which Azure refuses a machine, as opposed to one that it has made and
+// that then fails.
+var noCapacity = regexp.MustCompile(`(?i)AllocationFail|Overconstrained|SkuNotAvailable|quota`)
+
+// Abandoned returns the reserved NodeClaims that were launched, and that somebody else has deleted before
+// they had a node, by name. The next [Cluster] needs their CloudErrors. claims are those that exist.
+func (p *Provisioner) Abandoned(claims []*karpenterv1.NodeClaim) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(p.reserved)) {
+		l := p.reserved[name]
+		lives := slices.ContainsFunc(claims, func(c *karpenterv1.NodeClaim) bool { return c.Name == name && c.DeletionTimestamp == nil })
+		if !lives && !l.Failed && l.claim != nil && l.Launched && !l.claim.Is(karpenterv1.Registered) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // lost judges a NodeClaim that somebody else deleted. Karpenter does so at once if the cloud has no
 // capacity, after five minutes of other errors, and after 15 minutes without a node.
 func (p *Provisioner) lost(at look, l *launch) []Step {
@@ -198,6 +216,10 @@ func (p *Provisioner) lost(at look, l *launch) []Step {
 		return nil
 	case l.Ready:
 		return []Step{{Event: p.notUsed(at, l, missedNode, "was deleted before its pods were bound")}}
+	case l.claim != nil && noCapacity.MatchString(at.CloudErrors[l.Name]):
+		return []Step{{Event: p.unavailable(at, l, "got no machine: "+at.CloudErrors[l.Name])}}
+	case at.CloudErrors[l.Name] != "":
+		return []Step{{Event: p.notReady(at, l, "got no node: "+at.CloudErrors[l.Name])}}
 	case l.Launched || unseen:
 		return []Step{{Event: p.notReady(at, l, "was deleted before its node was ready, as Karpenter does with a machine that has not registered in 15 minutes")}}
 	case l.claim == nil:
@@ -218,7 +240,7 @@ func (p *Provisioner) notLaunched(at look, l *launch, what string) Event {
 
 // unavailable ends a launch that the cloud could not serve, so that its pods get the next best.
 func (p *Provisioner) unavailable(at look, l *launch, what string) Event {
-	p.refusals.add(at.Now, l.claim, l.Pods)
+	p.refusals.add(at.Now, l.Name, triedOf(l.claim, what), l.Pods)
 	return p.notLaunched(at, l, fmt.Sprintf("%s; that offering is left out for %s", what, shortestPause))
 }
 

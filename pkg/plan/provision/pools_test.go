@@ -314,7 +314,7 @@ func TestALabelOfTheTemplateNeedsNoInstanceTypeToHaveIt(t *testing.T) {
 }
 
 func TestFailedLaunchesLeadToDearerTypesButNotToArm(t *testing.T) {
-	c := newCloud(t, ec2Class, typeKey+" In g5g.xlarge g4dn.xlarge g6e.xlarge")
+	c := newCloud(t, ec2Class, typeKey+" In g5g.xlarge g4dn.xlarge g6e.xlarge", "karpenter.sh/capacity-type In on-demand")
 	c.addPod("")
 	provisioner := provision.New(c.options)
 	var got []string

@@ -69,6 +69,9 @@ type Cluster struct {
 	NodePools []*karpenterv1.NodePool
 	// EC2NodeClasses tell the zones of pools on AWS; they may be missing.
 	EC2NodeClasses []*karpenterv1.EC2NodeClass
+	// CloudErrors has, for those of [Provisioner.Abandoned] that have one, the message of the provider's
+	// Event. Azure's provider calls a NodeClaim launched before it knows whether it gets a machine.
+	CloudErrors map[string]string
 }
 
 // Step is a set of writes that belong together: at most one write, or Untaint and then Release.

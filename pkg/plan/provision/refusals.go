@@ -1,10 +1,13 @@
 package provision
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -22,12 +25,41 @@ type refusal struct {
 
 type refusals []refusal
 
-func (r *refusals) add(now time.Time, claim *karpenterv1.NodeClaim, pods []identity) {
+func (r *refusals) add(now time.Time, name string, offerings []offeringKey, pods []identity) {
 	namespaces := map[string]bool{}
 	for _, id := range pods {
 		namespaces[id.Namespace] = true
 	}
-	*r = append(*r, refusal{claim.Name, offeringsOf(claim), namespaces, now.Add(shortestPause)})
+	*r = append(*r, refusal{name, offerings, namespaces, now.Add(shortestPause)})
+}
+
+// triedOf returns those of a NodeClaim's offerings that the cloud has refused. For one NodeClaim,
+// Karpenter's providers try spot if it allows that, and on-demand only on the next. An answer that names
+// instance types, as Azure's about a quota does, concerns only those.
+func triedOf(claim *karpenterv1.NodeClaim, answer string) []offeringKey {
+	if claim.Is(karpenterv1.Launched) {
+		key := pinnedOffering(claim)
+		key.capacityType = offeringOf(claim).capacityType
+		return []offeringKey{key}
+	}
+	rs := requirements{}
+	for _, r := range claim.Spec.Requirements {
+		rs[r.Key] = append(rs[r.Key], r)
+	}
+	all, allowed := offeringsOf(claim), capacityTypesOf(rs)
+	words := strings.FieldsFunc(answer, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' })
+	unnamed := func(k offeringKey) bool { return !slices.Contains(words, k.instanceType) }
+	if named := slices.DeleteFunc(slices.Clone(all), unnamed); len(named) > 0 {
+		all = named
+	}
+	if !slices.Contains(allowed, "on-demand") || !slices.Contains(allowed, "spot") {
+		return all
+	}
+	all = slices.DeleteFunc(all, func(k offeringKey) bool { return k.capacityType == "on-demand" })
+	for i := range all {
+		all[i].capacityType = cmp.Or(all[i].capacityType, "spot")
+	}
+	return all
 }
 
 // of returns the refusals that hold for a namespace.
@@ -66,7 +98,7 @@ func (p *Provisioner) Refused(step Step, err error) (Event, bool) {
 		for _, pod := range step.pods {
 			pods = append(pods, identityOf(pod))
 		}
-		p.refusals.add(p.now, step.Create, pods)
+		p.refusals.add(p.now, step.Create.Name, offeringsOf(step.Create), pods)
 		p.batch.again = true
 		return Event{LaunchFailed, fmt.Sprintf("%s is left out for %s: %v", offeringOf(step.Create), shortestPause, err), step.Event.About}, true
 	case step.Tolerate != nil:

@@ -251,7 +251,7 @@ func (c *controller) follow(ctx context.Context) error {
 		return err
 	}
 	c.followed = true
-	return c.doAll(ctx, c.provisioner.Follow(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims}))
+	return c.doAll(ctx, c.provisioner.Follow(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims, CloudErrors: c.cloudErrors(ctx, claims)}))
 }
 
 // beginPlan reads the cluster, and starts the goroutine that plans.
@@ -263,6 +263,7 @@ func (c *controller) beginPlan(ctx context.Context) (err error) {
 	if cluster.NodePools, err = list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), ""); err != nil {
 		return fmt.Errorf("list NodePools: %w", err)
 	}
+	cluster.CloudErrors = c.cloudErrors(ctx, cluster.NodeClaims)
 	cluster.EC2NodeClasses = c.ec2NodeClasses(ctx, cluster.NodePools)
 	objects, err := c.cache.Objects()
 	if err != nil {

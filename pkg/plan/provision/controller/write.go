@@ -71,22 +71,40 @@ func (c *controller) withKarpentersWords(ctx context.Context, step provision.Ste
 	if step.Lost == nil {
 		return step.Event
 	}
+	if last := c.lastWarning(ctx, step.Lost.Name); last != nil {
+		step.Event.Message += ". Karpenter: " + last.Message
+	}
+	return step.Event
+}
+
+// cloudErrors returns [provision.Cluster.CloudErrors]. Without one, a launch is judged more strictly.
+func (c *controller) cloudErrors(ctx context.Context, claims []*karpenterv1.NodeClaim) map[string]string {
+	all := map[string]string{}
+	for _, name := range c.provisioner.Abandoned(claims) {
+		if last := c.lastWarning(ctx, name); last != nil && last.Reason == "AsyncProvisioningError" {
+			all[name] = last.Message
+		}
+	}
+	return all
+}
+
+// lastWarning returns Karpenter's about a NodeClaim, nil if none can be read.
+func (c *controller) lastWarning(ctx context.Context, claim string) *corev1.Event {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	// Events of objects without a namespace are kept in "default".
 	events, err := c.typed.CoreV1().Events(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{
-		FieldSelector: "type=Warning,involvedObject.kind=NodeClaim,involvedObject.name=" + step.Lost.Name,
+		FieldSelector: "type=Warning,involvedObject.kind=NodeClaim,involvedObject.name=" + claim,
 	})
 	if err != nil {
-		klog.FromContext(ctx).Error(err, "Karpenter's Events cannot be read", "nodeClaim", klog.KObj(step.Lost))
-		return step.Event
+		klog.FromContext(ctx).Error(err, "Karpenter's Events cannot be read", "nodeClaim", klog.KRef("", claim))
+		return nil
 	}
 	events.Items = slices.DeleteFunc(events.Items, func(e corev1.Event) bool { return e.Source.Component != "karpenter" })
-	if len(events.Items) > 0 {
-		last := slices.MaxFunc(events.Items, func(a, b corev1.Event) int { return a.LastTimestamp.Compare(b.LastTimestamp.Time) })
-		step.Event.Message += ". Karpenter: " + last.Message
+	if len(events.Items) == 0 {
+		return nil
 	}
-	return step.Event
+	return new(slices.MaxFunc(events.Items, func(a, b corev1.Event) int { return a.LastTimestamp.Compare(b.LastTimestamp.Time) }))
 }
 
 func (c *controller) do(ctx context.Context, step provision.Step) error {
