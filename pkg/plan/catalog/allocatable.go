@@ -88,5 +88,8 @@ func Allocatable(t InstanceType) corev1.ResourceList {
 	if t.MemoryMiB > 0 {
 		allocatable[corev1.ResourceMemory] = mebibytes(t.usableMiB() - reserved.memoryMiB.of(t.MemoryMiB) - reserved.fixedMiB - pods*reserved.perPodMiB)
 	}
+	if t.EFA > 0 {
+		allocatable["vpc.amazonaws.com/efa"] = *resource.NewQuantity(int64(t.EFA), resource.DecimalSI)
+	}
 	return allocatable
 }

@@ -53,6 +53,8 @@ type InstanceType struct {
 	MemoryMiB int64
 	// MaxPods is how many pods its nodes take by default; 0 for the kubelet's 110.
 	MaxPods int
+	// EFA is how many Elastic Fabric Adapters of AWS it can have; 0 if none are known.
+	EFA int
 }
 
 // MaxGPUs is how many GPUs an instance type may have.

@@ -47,6 +47,7 @@ type fileType struct {
 	CPUs      int     `json:"cpus,omitempty"`
 	MemoryMiB int64   `json:"memoryMiB,omitempty"`
 	MaxPods   int     `json:"maxPods,omitempty"`
+	EFA       int     `json:"efa,omitempty"`
 }
 
 //go:embed data/*.yaml
@@ -136,7 +137,7 @@ func parse(data []byte) ([]InstanceType, error) {
 		types = append(types, InstanceType{
 			Name: ft.Name, Cloud: f.Cloud, Arch: cmp.Or(ft.Arch, "amd64"),
 			Product: product, GPUs: ft.GPUs, PCIeRoots: ft.PCIeRoots,
-			CPUs: ft.CPUs, MemoryMiB: ft.MemoryMiB, MaxPods: ft.MaxPods,
+			CPUs: ft.CPUs, MemoryMiB: ft.MemoryMiB, MaxPods: ft.MaxPods, EFA: ft.EFA,
 		})
 	}
 	return types, nil
@@ -189,7 +190,7 @@ func (t fileType) check() error {
 	for _, size := range []struct {
 		field       string
 		value, most int64
-	}{{"cpus", int64(t.CPUs), 1 << 16}, {"memoryMiB", t.MemoryMiB, 1 << 30}, {"maxPods", int64(t.MaxPods), 1 << 16}} {
+	}{{"cpus", int64(t.CPUs), 1 << 16}, {"memoryMiB", t.MemoryMiB, 1 << 30}, {"maxPods", int64(t.MaxPods), 1 << 16}, {"efa", int64(t.EFA), 1 << 8}} {
 		if size.value < 0 || size.value > size.most {
 			return fmt.Errorf("%s is %d: specify 1 to %d, or omit it", size.field, size.value, size.most)
 		}

@@ -23,6 +23,21 @@ type Label struct {
 	Undecided string
 }
 
+// poolChoices are labels of a cloud that repeat what a user chose for a node pool of any instance type.
+// The name of a pool is not among them: it stands for one instance type, and does not say which.
+var poolChoices = []string{
+	"cloud.google.com/gke-gpu-driver-version",
+	"cloud.google.com/compute-class",
+	"cloud.google.com/gke-os-distribution",
+	"cloud.google.com/gke-container-runtime",
+	"cloud.google.com/gke-flex-start",
+	"cloud.google.com/gke-queued",
+	"cloud.google.com/reservation-name",
+	"cloud.google.com/reservation-affinity",
+	"cloud.google.com/reservation-project",
+	"kubernetes.azure.com/mode",
+}
+
 // Owners of labels that are not a cloud of the catalog.
 const (
 	ownerAnywhere   = "software that runs in any cloud"
@@ -78,7 +93,7 @@ func LabelOf(cloud string, listed map[string][]string, key string) Label {
 	switch owner := ownerOf(key); {
 	case slices.Contains(neverOnNewNodes, key), knowsGPUs && nodelabels.FollowsGPUs(key):
 		return Label{Absent: true}
-	case owner == "":
+	case owner == "", owner == cloud && slices.Contains(poolChoices, key):
 		return Label{}
 	case owner == ownerAnywhere, owner == cloud, cloud == "", owner == ownerOtherCloud && !public:
 		return Label{Undecided: undecided(key)}

@@ -86,6 +86,9 @@ func nodeClaim(name string, pool *poolView, planned *simulate.NodeClaim, pods []
 	return claim
 }
 
+// efa is attached to a machine only if its NodeClaim requests it.
+const efa = "vpc.amazonaws.com/efa"
+
 // requestsOf never has nvidia.com/gpu: Karpenter would wait for it to appear among the node's allocatable.
 func (p *poolView) requestsOf(planned *simulate.NodeClaim) corev1.ResourceList {
 	requests := corev1.ResourceList{"cpu": *planned.Requests.Cpu(), "memory": *planned.Requests.Memory(), "pods": *planned.Requests.Pods()}
@@ -118,6 +121,9 @@ func (r *round) reservedNode(claim *karpenterv1.NodeClaim, node *corev1.Node) *c
 		// The plan took storage as unlimited unless the instance type names it.
 		room := corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Ei")}
 		maps.Copy(room, it.Allocatable)
+		if _, requested := claim.Spec.Resources.Requests[efa]; !requested {
+			delete(room, efa)
+		}
 		node = &corev1.Node{Spec: corev1.NodeSpec{Taints: slices.Concat(claim.Spec.Taints, it.Taints)}, Status: corev1.NodeStatus{Allocatable: room}}
 		node.Name, node.Labels = name, map[string]string{corev1.LabelOSStable: string(corev1.Linux)}
 		for _, known := range []map[string][]string{it.Labels, it.LabelsOf(simulate.Offering{Zone: offering.zone, CapacityType: offering.capacityType})} {

@@ -272,6 +272,8 @@ func (p *poolView) labelsOf(known *simulate.InstanceType) (labels map[string][]s
 			values = listed
 		case len(label.Values) > 0:
 			continue // It follows from the offering.
+		case !label.Absent && ofEveryGPU.MatchString(key) && rs.allowAnyValue(key):
+			continue
 		case setByProvider(key) && !label.Absent:
 			undecided = cmp.Or(undecided, label.Undecided, "its label "+key+" is not known: list it under the type's labels")
 			continue

@@ -491,3 +491,20 @@ Slices: [{spec: {driver: gpu.apportion.dev, nodeName: node, devices: [{name: g0}
 		})
 	}
 }
+
+func TestAPodWithEFAGetsATypeThatHasEnough(t *testing.T) {
+	c := newCloud(t, ec2Class, "karpenter.k8s.aws/instance-family In p5")
+	c.addPod("containers: [{resources: {requests: {vpc.amazonaws.com/efa: 32}}}]")
+	claim := c.planOne()
+	if efa := claim.Spec.Resources.Requests["vpc.amazonaws.com/efa"]; required(claim, typeKey) != "In p5.48xlarge" || efa.Value() != 32 {
+		t.Errorf("%s with %v", required(claim, typeKey), claim.Spec.Resources.Requests)
+	}
+}
+
+func TestALabelWhoseValueIsUnknownStillExists(t *testing.T) {
+	c := newCloud(t, "{group: karpenter.k8s.gcp, kind: GCENodeClass, name: gpu}", "karpenter.k8s.gcp/instance-gpu-count Exists")
+	c.addPod("containers: [{resources: {requests: {cpu: 2, memory: 8Gi, nvidia.com/gpu: 2}}}]").Spec.ResourceClaims = nil
+	if got := required(c.planOne(), typeKey); !strings.Contains(got, "g2-standard-24") || c.told("Misconfigured", "") {
+		t.Errorf("types %s, Events %q", got, c.events)
+	}
+}

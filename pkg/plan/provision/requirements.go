@@ -2,6 +2,7 @@ package provision
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,6 +67,15 @@ func (rs requirements) allowAbsence(key string) bool {
 		return r.Operator != corev1.NodeSelectorOpNotIn && r.Operator != corev1.NodeSelectorOpDoesNotExist
 	})
 }
+
+// allowAnyValue says whether it is enough that a label exists.
+func (rs requirements) allowAnyValue(key string) bool {
+	return !slices.ContainsFunc(rs[key], func(r corev1.NodeSelectorRequirement) bool { return r.Operator != corev1.NodeSelectorOpExists })
+}
+
+// ofEveryGPU matches the labels that a provider gives to all its types with GPUs, whether or not the
+// catalog knows their values.
+var ofEveryGPU = regexp.MustCompile(`^karpenter\.[^/]+/(instance|sku)-gpu-(count|name)$`)
 
 // listed returns the values that a label may have, if the operator In lists them.
 func (rs requirements) listed(key string) (values []string, are bool) {

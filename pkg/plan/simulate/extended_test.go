@@ -99,7 +99,7 @@ func TestOtherExtendedResources(t *testing.T) {
 		t.Error(diff)
 	}
 	for _, c := range plan.NotPlaced[0].Candidates {
-		if c.Reason != "it has no allocatable example.com/nic" {
+		if c.Reason != "it is not known to have example.com/nic: if its nodes do, list that under allocatable in a file of instance types" {
 			t.Errorf("%+v", c)
 		}
 	}

@@ -21,6 +21,7 @@ func completed(t catalog.InstanceType) catalog.InstanceType {
 		return t // It is not that machine.
 	}
 	t.Cloud, t.CPUs, t.MemoryMiB, t.MaxPods = known.Cloud, cmp.Or(t.CPUs, known.CPUs), cmp.Or(t.MemoryMiB, known.MemoryMiB), cmp.Or(t.MaxPods, known.MaxPods)
+	t.EFA = cmp.Or(t.EFA, known.EFA)
 	return t
 }
 

@@ -99,5 +99,7 @@ func PoolLabels(it *InstanceType) map[string][]string {
 // LeavesUnknown says whether nodes may get a label of which the instance type says nothing, although
 // no pod asks for it.
 func LeavesUnknown(it *InstanceType, key string) bool {
-	return key == corev1.LabelTopologyZone || key == corev1.LabelTopologyRegion || it.Label(key).Undecided != ""
+	label := it.Label(key)
+	chosenForPool := catalog.Managed(key) && !catalog.FollowsZone(key) && !label.Absent && len(label.Values) == 0
+	return key == corev1.LabelTopologyZone || key == corev1.LabelTopologyRegion || label.Undecided != "" || chosenForPool
 }

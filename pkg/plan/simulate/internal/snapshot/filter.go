@@ -215,23 +215,21 @@ func (f *Filter) offered(n *Site) Refusal {
 	for i := range f.needs {
 		name := f.needs[i].Name()
 		total, listed := n.Allocatable[name]
-		if !total.IsZero() || !noderesources.IsExtended(name) {
-			continue
+		switch extended := noderesources.IsExtended(name); {
+		case n.isNew() && !listed && (extended || strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)):
+			return Refusal{Reason: unlisted(name)}
+		case extended && total.IsZero():
+			return f.shortage(n, f.needs[i:i+1])
 		}
-		if reason := unserved(name); reason != "" && n.isNew() && !listed {
-			return Refusal{Reason: reason}
-		}
-		return f.shortage(n, f.needs[i:i+1])
 	}
 	return Refusal{}
 }
 
-// unserved explains a request for one of the device plugin's resources that no DeviceClass serves; empty
-// for another resource.
-func unserved(name corev1.ResourceName) string {
+// unlisted explains a request for a resource that neither an instance type nor a DeviceClass names.
+func unlisted(name corev1.ResourceName) string {
 	short, ofPlugin := strings.CutPrefix(string(name), "nvidia.com/")
 	if !ofPlugin {
-		return ""
+		return fmt.Sprintf("it is not known to have %s: if its nodes do, list that under allocatable in a file of instance types", name)
 	}
 	wayOut := "add one with this extendedResourceName"
 	if profile, isPartition := strings.CutPrefix(short, "mig-"); isPartition {

@@ -106,6 +106,8 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	}
 	if len(gates) > 0 {
 		p.Problem = "it waits for its scheduling gates " + strings.Join(gates, ", ")
+	} else if word := s.foreignShare(pod, p.Load.Requests); word != "" {
+		p.Problem = "it asks for part of a GPU with " + word + ", which a DRA driver does not read: ask for a share with a claim, by `capacity.requests.memory`"
 	} else if err := p.keepValidTerms(); err != nil {
 		p.Problem = fmt.Sprintf("its node selector or affinity is not valid: %v: correct it", err)
 	} else if p.Topology, err = s.parseTopology(pod); err != nil {
@@ -121,6 +123,23 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	}
 	p.Problem = Brief(p.Problem)
 	return p
+}
+
+// foreignShare names the way in which a pod asks another scheduler for part of a GPU, empty if it does
+// not, or if a node's device plugin may serve it.
+func (s *Snapshot) foreignShare(pod *corev1.Pod, requests corev1.ResourceList) string {
+	for _, key := range []string{"gpu-fraction", "gpu-memory"} {
+		if pod.Annotations[key] != "" && len(pod.Spec.ResourceClaims) == 0 {
+			return "KAI Scheduler's annotation " + key
+		}
+	}
+	for _, name := range []corev1.ResourceName{"nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"} {
+		offers := func(t *NodeInfo) bool { return !new(t.Node.Status.Allocatable[name]).IsZero() }
+		if _, asked := requests[name]; asked && !slices.ContainsFunc(s.Nodes, offers) {
+			return "HAMi's resource " + string(name)
+		}
+	}
+	return ""
 }
 
 // SelectorsOf are what a pod asks of the labels of its node.
