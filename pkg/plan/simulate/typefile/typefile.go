@@ -26,6 +26,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/plan/internal/cost"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -309,7 +310,7 @@ func instanceType(b builders, t catalog.InstanceType, e entry, options Options) 
 	if err != nil {
 		return nil, err
 	}
-	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings}
+	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings, EstimatedCost: cost.Of(t)}
 	if t.Cloud != noCloud {
 		result.Cloud = t.Cloud
 	}

@@ -75,6 +75,8 @@ type InstanceType struct {
 	Pool *NodePool
 	// Capacity is what one node counts against the pool's limits.
 	Capacity corev1.ResourceList
+	// EstimatedCost stands in for its price if no instance type has one; 0 if there is no estimate.
+	EstimatedCost float64
 	// Cloud is the cloud that offers it, as in the catalog. A type without one goes with any cloud.
 	Cloud string
 	// LastResort marks a type that few would want unasked: one with a virtual GPU or Arm processors

@@ -33,8 +33,8 @@ type Plan struct {
 type NodeClaim struct {
 	// Name is unique among the names of nodes and node claims.
 	Name string `json:"name"`
-	// InstanceType is the cheapest of the survivors: the one with the lowest known price, then the one
-	// with the fewest devices and the least CPU and memory.
+	// InstanceType is the cheapest of the survivors: the one with the lowest known price or estimate,
+	// then the one with the fewest devices and the least CPU and memory.
 	InstanceType string   `json:"instanceType"`
 	Price        *float64 `json:"price,omitempty"`
 	Pool         string   `json:"pool,omitempty"`

@@ -44,6 +44,8 @@ type Option struct {
 	// Room is what is left of a node after DaemonSet pods.
 	Room    corev1.ResourceList
 	Charges []QuotaCharge
+	// estimate is 0 unless it counts.
+	estimate float64
 	// Site is a new node as a filter sees it.
 	Site snapshot.Site
 }
@@ -83,6 +85,12 @@ func List(ctx context.Context, state *snapshot.State, clouds Clouds, estimator *
 					all = append(all, o)
 				}
 			}
+		}
+	}
+	// An estimate cannot be compared with a price, which may be in any unit.
+	if !slices.ContainsFunc(all, func(o *Option) bool { return o.Offering.Price != nil }) {
+		for _, o := range all {
+			o.estimate = o.Type.EstimatedCost
 		}
 	}
 	slices.SortStableFunc(all, compareOptions)
@@ -146,8 +154,8 @@ func compareOptions(a, b *Option) int {
 // UnknownPrice is higher than any known price.
 var UnknownPrice = math.Inf(1)
 
-// Cost is that of its offering.
-func (o *Option) Cost() float64 { return ptr.Deref(o.Offering.Price, UnknownPrice) }
+// Cost is what plans minimize: the price of its offering or, if nothing has a price, its type's estimate.
+func (o *Option) Cost() float64 { return ptr.Deref(o.Offering.Price, cmp.Or(o.estimate, UnknownPrice)) }
 
 // QuotaCharge is how much of a limited quantity one node takes.
 type QuotaCharge struct {
@@ -155,3 +163,6 @@ type QuotaCharge struct {
 	Quota        string
 	Takes, Limit float64
 }
+
+// IsEstimate says that its cost is no price.
+func (o *Option) IsEstimate() bool { return o.estimate > 0 }

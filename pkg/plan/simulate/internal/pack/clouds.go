@@ -184,6 +184,9 @@ func (p *Planner) typeWarnings() (warnings []string) {
 			pods[what] = append(pods[what], placed.pod.Name.String())
 		}
 	}
+	if len(p.NodeClaims) > 0 && p.NodeClaims[0].Options[0].IsEstimate() && p.Cluster.pricesDiffer() {
+		warnings = append(warnings, "No prices were given, so instance types are ranked by an estimate from their size")
+	}
 	for _, what := range lastResorts {
 		warnings = append(warnings, fmt.Sprintf("Instance type %s. It is planned for pods that ask for it or fit no other: %s", what, display.Some(pods[what], 3)))
 	}

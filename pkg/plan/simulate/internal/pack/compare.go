@@ -73,7 +73,7 @@ func (s *comparison) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if first.unpriced == 0 && len(first.NodeClaims) > 0 {
+	if first.unpriced == 0 && len(first.NodeClaims) > 0 && !first.NodeClaims[0].Options[0].IsEstimate() {
 		s.firstFitPrice = new(first.price)
 	}
 	byPrice := len(first.NodeClaims) > 0 && c.pricesDiffer()
