@@ -280,7 +280,7 @@ func (o *simulateOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	options := simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Drain: o.drain, Progress: o.showPlanning}
+	options := simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Drain: o.drain, OnlyForDevices: true, Progress: o.showPlanning}
 	options.Diagnose, options.Cache = !o.details || o.output.value != "text", allocator.NewCache()
 	if o.consolidate {
 		options.Consolidate = func(*corev1.Node) bool { return true }

@@ -40,6 +40,9 @@ func writePlan(out io.Writer, plan *simulate.Plan, notPlaced []string) error {
 	if hasUnlike(plan) {
 		sections[len(sections)-1] += "* kube-scheduler would choose other devices of this node.\n"
 	}
+	if pods := plan.WithoutDevices; len(pods) > 0 {
+		sections = append(sections, display.Line("Asking for no GPU, and needing a node without one: "+display.Some(pods, 10))+"\n")
+	}
 	sections = append(sections, notPlaced...)
 	if len(plan.Unplanned) > 0 {
 		var text strings.Builder
@@ -316,6 +319,9 @@ func PlanSummary(plan *simulate.Plan) string {
 	text := fmt.Sprintf("%s: %d on nodes that exist, %d on %s", counted(t.Pods, "pod"), t.OnNodes, t.OnNodeClaims, counted(t.NodeClaims, "new node"))
 	if t.NodeClaims > 0 {
 		text += fmt.Sprintf(" (at least %d needed)", plan.LowerBound.Nodes)
+	}
+	if len(plan.WithoutDevices) > 0 {
+		text += fmt.Sprintf(", %d for nodes without GPUs", len(plan.WithoutDevices))
 	}
 	text += fmt.Sprintf(", %d not placed", t.NotPlaced)
 	if len(plan.Unplanned) > 0 {

@@ -149,6 +149,10 @@ type Options struct {
 	Drain []string
 	// Consolidate says which nodes may go if their pods fit on others; nil for none.
 	Consolidate func(*corev1.Node) bool
+	// OnlyForDevices keeps pods that ask for no devices off new nodes, unless they select nodes by their
+	// GPUs or instance type, or have an affinity with a pod that does get one. Those that fit on no node
+	// that exists are in [Plan.WithoutDevices].
+	OnlyForDevices bool
 	// Cache makes later plans quicker; it may be nil.
 	Cache *allocator.Cache
 	// Progress is called before each pod of each stage, on the caller's goroutine; it may be nil.

@@ -18,6 +18,8 @@ type Plan struct {
 	Nodes []NodePods `json:"nodes"`
 	// NotPlaced are the pods that go nowhere, in the order of planning.
 	NotPlaced []NotPlaced `json:"notPlaced"`
+	// WithoutDevices are the pods that need a node without GPUs, as "namespace/name". The plan has none.
+	WithoutDevices []string `json:"withoutDevices,omitempty"`
 	// Unplanned are objects of the files whose pods the plan lacks. [Make] leaves it to its caller.
 	Unplanned []Unplanned `json:"unplanned,omitempty"`
 	// Removals are the nodes that consolidation looked at. Those without a reason can all go.

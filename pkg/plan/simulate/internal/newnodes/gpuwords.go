@@ -47,3 +47,6 @@ func wordOf(value string, pattern *regexp.Regexp) string {
 	}
 	return ""
 }
+
+// NamesGPUs says whether a label is about GPUs, by its key.
+func NamesGPUs(key string) bool { return gpuKey.MatchString(key) }

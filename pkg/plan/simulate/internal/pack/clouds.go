@@ -56,7 +56,7 @@ type classCount struct {
 func (c *Cluster) countClasses() (all []classCount) {
 	index := map[*podClass]int{}
 	for _, pod := range c.ToPlace {
-		if pod.Problem != "" || pod.class.TimedOut != "" {
+		if pod.Problem != "" || pod.class.TimedOut != "" || pod.noNewNode {
 			continue
 		}
 		if _, known := index[pod.class]; !known {

@@ -12,12 +12,16 @@ func (c *Cluster) Best(ctx context.Context) (*Planner, error) {
 	if err := c.estimateClasses(ctx); err != nil {
 		return nil, err
 	}
+	if c.Settings.OnlyForDevices {
+		c.keepOffNewNodes()
+	}
 	winner, err := c.planInOneCloud(ctx)
 	if err != nil {
 		return nil, err
 	}
 	p := winner.best.Planner
 	p.firstFitPrice = winner.firstFitPrice
+	p.setAside()
 	if c.Settings.Consolidate != nil {
 		return p, p.consolidate(ctx)
 	}

@@ -20,6 +20,7 @@ import (
 // without a place must have been explained before.
 func (p *Planner) Finish(ctx context.Context, notPlaced []model.NotPlaced) (*model.Plan, error) {
 	plan := &model.Plan{Policy: p.Cluster.Settings.Policy, NodeClaims: []model.NodeClaim{}, Nodes: []model.NodePods{}, NotPlaced: notPlaced, Removals: p.removals, LowerBound: p.lowerBound(), Warnings: slices.Concat(p.Cluster.Warnings, p.typeWarnings())}
+	plan.WithoutDevices = p.withoutDevices
 	totals := &plan.Totals
 	totals.FirstFitPrice = p.firstFitPrice
 	for _, t := range snapshot.Sorted(p.Nodes, func(a, b *Target) int { return cmp.Compare(a.Index, b.Index) }) {
@@ -40,7 +41,7 @@ func (p *Planner) Finish(ctx context.Context, notPlaced []model.NotPlaced) (*mod
 		totals.OnNodeClaims += len(claim.Pods)
 	}
 	totals.NotPlaced, totals.NodeClaims = len(plan.NotPlaced), len(plan.NodeClaims)
-	totals.Pods = totals.OnNodes + totals.OnNodeClaims + totals.NotPlaced
+	totals.Pods = totals.OnNodes + totals.OnNodeClaims + totals.NotPlaced + len(plan.WithoutDevices)
 	if price, unknown := priceOf(plan.NodeClaims); unknown == 0 && totals.NodeClaims > 0 {
 		totals.Price = &price
 	} else {

@@ -32,6 +32,8 @@ type Planner struct {
 	waiting   []podRun
 	NotPlaced []*PendingPod
 	removals  []model.Removal
+	// withoutDevices is [model.Plan.WithoutDevices].
+	withoutDevices []string
 	// firstFitPrice is that of the first draft, nil if it is unknown. Only the best draft has it.
 	firstFitPrice *float64
 }

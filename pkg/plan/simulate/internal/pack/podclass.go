@@ -18,6 +18,8 @@ import (
 type PendingPod struct {
 	*snapshot.PodInfo
 	class *podClass
+	// noNewNode keeps it on the nodes that exist.
+	noNewNode bool
 }
 
 // podClass is a class of pods with what is known of the new nodes that suit it.
@@ -62,7 +64,7 @@ func (c *Cluster) pendingPod(pod *snapshot.PodInfo) *PendingPod {
 	if c.classes[class] == nil {
 		c.classes[class] = &podClass{Class: class, family: c.families[family]}
 	}
-	return &PendingPod{pod, c.classes[class]}
+	return &PendingPod{PodInfo: pod, class: c.classes[class]}
 }
 
 // estimateClasses fills in the classes of the pending pods. Those with short selectors come first, so

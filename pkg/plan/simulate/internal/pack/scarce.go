@@ -95,7 +95,9 @@ func (d *draft) ranShort() bool {
 	if len(d.NodeClaims) > 0 && slices.ContainsFunc(d.Cluster.Options, func(o *newnodes.Option) bool { return d.exceeded(&Target{}, o) != "" }) {
 		return true
 	}
-	return len(d.order) > 0 && slices.ContainsFunc(d.left, func(pod *PendingPod) bool { return d.Problem(pod.PodInfo) == "" && len(pod.class.options) > 0 })
+	return len(d.order) > 0 && slices.ContainsFunc(d.left, func(pod *PendingPod) bool {
+		return !pod.noNewNode && d.Problem(pod.PodInfo) == "" && len(pod.class.options) > 0
+	})
 }
 
 // measureNodes finds out which existing nodes pods depend on. contested says that a pod which got

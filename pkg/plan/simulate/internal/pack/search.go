@@ -38,7 +38,7 @@ func (p *Planner) onNode(ctx context.Context, q *CurrentPod) (*Attempt, error) {
 
 // anywhere looks at nodes, then at node claims, and then opens one.
 func (p *Planner) anywhere(ctx context.Context, q *CurrentPod) (*Attempt, error) {
-	if found, err := p.onNode(ctx, q); found != nil || err != nil || len(q.class.fractions) == 0 {
+	if found, err := p.onNode(ctx, q); found != nil || err != nil || len(q.class.fractions) == 0 || q.noNewNode {
 		return found, err
 	}
 	if found, err := p.find(ctx, q, p.indexOfClaims, nil); found != nil || err != nil {
@@ -163,7 +163,7 @@ func (s *search) visit(ctx context.Context, t *Target) (*Attempt, error) {
 
 // familyFits says whether a pod would fit on a target if it asked only for what its family has in common.
 func (p *Planner) familyFits(ctx context.Context, pod *PendingPod, t *Target) (bool, error) {
-	bare := PendingPod{new(*pod.PodInfo), pod.class}
+	bare := PendingPod{PodInfo: new(*pod.PodInfo), class: pod.class}
 	bare.Load = noderesources.Load{Requests: snapshot.ExtendedRequests(pod.PodInfo), Ports: pod.Load.Ports}
 	if t.Node != nil {
 		found, err := p.Try(ctx, &CurrentPod{PendingPod: &bare}, t, nil)

@@ -47,6 +47,9 @@ func (c *Cluster) Role(p *Pod) Role {
 // Counts says whether the rules of an expected pod select a pod.
 func (c *Cluster) Counts(p *Pod) bool { return len(c.selecting(&c.selected, p)) > 0 }
 
+// Attracts says whether the affinity of a pod selects another.
+func (c *Cluster) Attracts(p, other *Pod) bool { return p.Attracted() && c.selects(p.affinity, other) }
+
 // Repels says whether the anti-affinity of a pod selects another.
 func (c *Cluster) Repels(p, other *Pod) bool {
 	for i := range p.anti {
