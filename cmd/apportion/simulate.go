@@ -217,6 +217,10 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 		files.AddClasses(manifests.ClassesFor(o.driverName, files.Slices, in.InstanceTypes))
 	}
 	files.MergeInto(in)
+	if !cluster {
+		warnings = assumeVolumeClaims(in)
+	}
+	warnings = append(warnings, assumeZones(in)...)
 	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
 	if err := in.Validate(); err != nil {
 		return nil, command.Usage(err)
