@@ -57,7 +57,8 @@ NOT PLACED: default/too-large
   In its way:
   - Instance types p5.48xlarge, g6.12xlarge and 2 more have at most 8 GPUs that it can use.
   What would help:
-  - Ask for less, or split the work among several pods: a pod gets its devices from one node.
+  - Ask for no more than eight whole GPUs, or split the work among several pods: a pod gets its
+    devices from one node.
 
 10 pods: 0 on nodes that exist, 9 on 5 new nodes (at least 3 needed), 1 not placed, price 117.2 (at least 116.26)
 `},
@@ -106,7 +107,11 @@ default/b   new-2   b       3 x NVIDIA H100 80GB HBM3
 `},
 	} {
 		code, stdout, stderr := call(t, append([]string{"simulate"}, strings.Fields(test.args)...)...)
-		if code != test.code || stderr != "" {
+		warning := ""
+		if strings.Contains(test.args, "fractions") { // It alone has a choice of types without prices.
+			warning = "No prices were given, so instance types are ranked by an estimate from their size\n"
+		}
+		if code != test.code || stderr != warning {
 			t.Errorf("%s: exit %d, %s", test.args, code, stderr)
 		}
 		check(t, stdout, test.want)

@@ -25,6 +25,17 @@ type Pod struct {
 	// Nodes are by name, and InstanceTypes by preference.
 	Nodes, InstanceTypes []Place
 	Smaller              Smaller
+	// Reduced is nil unless the pod fits no instance type, but would with less.
+	Reduced *Reduced
+}
+
+// Reduced is what a pod that is too large could ask for, and then get a new node.
+type Reduced struct {
+	InstanceType string `json:"instanceType"`
+	// Count is the number of devices of its only request, 0 if that stays.
+	Count int `json:"count,omitempty"`
+	// Resources has the requests that must be lower.
+	Resources corev1.ResourceList `json:"resources,omitempty"`
 }
 
 // Request is a request of a claim.

@@ -3,6 +3,7 @@ package why
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -50,8 +51,11 @@ func (a *Answer) help() []Sentence {
 	if a.waitsForDevices() {
 		all = slices.Insert(all, 0, Sentence{Kind: HelpWait, Text: "Wait until other pods end: `apportion owners` shows who holds the GPUs."})
 	}
-	if text := a.otherRequestText(); len(all) == 0 && text != "" {
-		all = append(all, Sentence{Kind: HelpChange, Text: text})
+	if len(all) == 0 && a.Reduced != nil {
+		all = append(all, Sentence{Kind: HelpChange, Text: a.reducedText()})
+	}
+	if len(all) == 0 && a.noDevicesSuit() {
+		all = append(all, Sentence{Kind: HelpNone, Text: "Only a change of its request, or a node with other devices."})
 	}
 	for _, text := range noRoomTexts(found) {
 		all = append(all, Sentence{Kind: HelpNone, Text: text})
@@ -71,21 +75,25 @@ func (a *Answer) waitsForDevices() bool {
 	})
 }
 
-// otherRequestText is for a pod that asks for more than an empty node of any instance type has.
-func (a *Answer) otherRequestText() string {
-	all := slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
-	tooFew := func(g Group) bool { return g.Cause == diagnosis.InUse && g.Devices.Possible > 0 && g.Detail == "" }
-	switch types := a.InstanceTypes.Groups; {
-	case len(types) > 0 && types[0].Cause == diagnosis.Resources && !types[0].Shortage.Total.IsZero():
-		return "Ask for no more than " + amountText(types[0].Shortage.Resource, types[0].Shortage.Left) + "."
-	case len(all) == 0 || slices.ContainsFunc(all, func(g Group) bool { return g.Devices == nil || g.Detail != "" }):
-		return ""
-	case slices.ContainsFunc(a.InstanceTypes.Groups, tooFew):
-		return "Ask for less, or split the work among several pods: a pod gets its devices from one node."
-	case !slices.ContainsFunc(all, func(g Group) bool { return g.Cause == diagnosis.InUse }):
-		return "Only a change of its request, or a node with other devices."
+// reducedText is for a pod that asks for more than an empty node of any instance type has.
+func (a *Answer) reducedText() string {
+	var amounts []string
+	r, end := a.Reduced, "."
+	if r.Count > 0 {
+		choice := a.Asks[0].OneOf[0]
+		choice.Count = r.Count
+		amounts, end = append(amounts, choice.things()), ", or split the work among several pods: a pod gets its devices from one node."
 	}
-	return ""
+	for _, name := range slices.Sorted(maps.Keys(r.Resources)) {
+		amounts = append(amounts, amountText(name, r.Resources[name]))
+	}
+	return "Ask for no more than " + list(amounts, "and") + end
+}
+
+// noDevicesSuit says whether no node and no instance type has devices that would do.
+func (a *Answer) noDevicesSuit() bool {
+	all := slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
+	return len(all) > 0 && !slices.ContainsFunc(all, func(g Group) bool { return g.Devices == nil || g.Detail != "" || g.Cause == diagnosis.InUse })
 }
 
 func (a *Answer) moveText(r *room.Room) string {

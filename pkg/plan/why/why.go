@@ -33,6 +33,8 @@ type Answer struct {
 	// Gets is what it would get on the first node on which it fits.
 	Gets    []simulate.Claim  `json:"gets,omitempty"`
 	Smaller diagnosis.Smaller `json:"smaller,omitzero"`
+	// Reduced is what it could ask for on a new node, if it is too large for all.
+	Reduced *diagnosis.Reduced `json:"reduced,omitempty"`
 	// Room is nil if no search was made.
 	Room *room.Answer `json:"room,omitempty"`
 	// SearchError says why a search failed.
@@ -84,7 +86,7 @@ func newAnswer(namespace, name, problem string, d *diagnosis.Pod) *Answer {
 	}
 	a.Problem, a.Asks, a.Smaller = d.Problem, asksOf(d.Requests), d.Smaller
 	a.Nodes, a.InstanceTypes = placesOf(a.ofOtherDrivers(d.Nodes), nodeKey, rankOfNode), placesOf(a.ofOtherDrivers(d.InstanceTypes), typeKey, rankOfType)
-	a.Resources = corev1.ResourceList{}
+	a.Reduced, a.Resources = d.Reduced, corev1.ResourceList{}
 	maps.Copy(a.Resources, d.Extended)
 	for _, g := range a.groupsInTheWay() {
 		if s := g.Shortage; s != nil && s.Resource != corev1.ResourcePods {

@@ -36,6 +36,7 @@ func (d *diagnoser) onInstanceTypes(ctx context.Context) error {
 			best[o.Type.Name] = o
 		}
 	}
+	var reductions []reduction
 	for _, o := range t.Options {
 		if best[o.Type.Name] != o {
 			continue
@@ -49,11 +50,17 @@ func (d *diagnoser) onInstanceTypes(ctx context.Context) error {
 		} else if obstacle == nil {
 			obstacle = d.optionObstacle(o, why[o])
 		}
+		if found == nil && rank(o) == 1 {
+			if r, some := d.reduce(o, obstacle); some {
+				reductions = append(reductions, r)
+			}
+		}
 		d.result.InstanceTypes = append(d.result.InstanceTypes, diagnosis.Place{
 			Name: o.Type.Name, Obstacle: obstacle, Price: o.Offering.Price, LastResort: o.Type.LastResort,
 		})
 	}
-	return nil
+	d.result.Reduced, err = d.firstThatFits(ctx, reductions)
+	return err
 }
 
 // optionDevices says which devices a new node would lack, nil if none.

@@ -61,8 +61,11 @@ func (p *Planner) openOptions(q *CurrentPod, t *Target, why Refusals) (open []*n
 		if !fits && why == nil {
 			continue
 		}
-		if reason := q.class.exclusion(o); fits && reason != "" && (t.Host == nil || !p.Cluster.MustFollow(q.PendingPod)) {
-			why.add(o, cmp.Or(o.Foreign, reason))
+		var excluded string
+		if fits && (t.Host == nil || !p.Cluster.MustFollow(q.PendingPod)) {
+			excluded = q.class.exclusion(o)
+		}
+		if excluded != "" && why == nil {
 			continue
 		}
 		var residents []*topology.Pod
@@ -72,7 +75,8 @@ func (p *Planner) openOptions(q *CurrentPod, t *Target, why Refusals) (open []*n
 		if why == nil && len(residents) == 0 && !q.Filter.Allows(o.Node.Labels, t.Name) {
 			continue // without the cost of putting it in words
 		}
-		if reason := cmp.Or(p.unavailable(t, o), q.Filter.RefusalBeside(o.Node.Labels, t.Name, residents)); reason != "" {
+		// The exclusion comes last: it would be no reason for an option that the pod cannot use anyway.
+		if reason := cmp.Or(p.unavailable(t, o), q.Filter.RefusalBeside(o.Node.Labels, t.Name, residents), excluded); reason != "" {
 			why.add(o, reason)
 			continue
 		}
