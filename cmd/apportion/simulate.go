@@ -39,6 +39,7 @@ type planFlags struct {
 	files             []string
 	kustomization     string
 	recursive         bool
+	workloadKinds     []string
 	instanceTypes     []string
 	zones             []string
 	driverName        string
@@ -81,6 +82,7 @@ func (o *planFlags) addInput(cmd *cobra.Command) {
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
 	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
+	flags.StringSliceVar(&o.workloadKinds, "workload-kinds", nil, "Files that say where further kinds of workloads have their pod templates and replicas.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 }
 
@@ -134,7 +136,7 @@ func (o *planFlags) read(cmd *cobra.Command, known []*schedulingv1.PriorityClass
 		paths = append(slices.Clone(paths), o.kustomization)
 	}
 	files, err := manifests.LoadContext(cmd.Context(), paths, manifests.Options{
-		Stdin: cmd.InOrStdin(), Recursive: o.recursive, Namespace: cmp.Or(o.namespace, metav1.NamespaceDefault), PriorityClasses: known,
+		Stdin: cmd.InOrStdin(), Recursive: o.recursive, Namespace: cmp.Or(o.namespace, metav1.NamespaceDefault), PriorityClasses: known, WorkloadKinds: o.workloadKinds,
 		Kustomize: func(ctx context.Context, dir string) ([]byte, error) {
 			o.progress.set("building the kustomization in %s", dir)
 			return kustomize.Build(ctx, dir)

@@ -30,6 +30,8 @@ type Options struct {
 	Namespace string
 	// PriorityClasses are the classes that are known besides those in the files.
 	PriorityClasses []*schedulingv1.PriorityClass
+	// WorkloadKinds are files that say where further kinds of workloads have their pod templates.
+	WorkloadKinds []string
 	// Untrusted lowers the limits on memory and time, and refuses any path but "-".
 	Untrusted bool
 	// MayBeEmpty allows input without objects, which otherwise is [ErrNoObjects].
@@ -56,6 +58,9 @@ func LoadContext(ctx context.Context, paths []string, options Options) (*Objects
 	o := &Objects{seen: map[string]string{}}
 	if options.Untrusted {
 		o.budget = &budget{}
+	}
+	if err := o.readKinds(options.WorkloadKinds); err != nil {
+		return nil, err
 	}
 	l := &loader{into: o, options: options, repeatable: map[[sha256.Size]byte]bool{}}
 	if err := l.readAll(ctx, paths); err != nil {

@@ -280,7 +280,7 @@ func TestAPodGetsThePreemptionPolicyOfItsClass(t *testing.T) {
 
 func TestOtherKindsAreNamedInOneLine(t *testing.T) {
 	text := "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ml, nonsense: 1}\n---\n" +
-		"apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: w}\nspec: {what: ever}\n"
+		"apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: w}\nspec: {what: ever}\n" + object("v1 Pod", "p", "spec: {}")
 	for i := range 4 {
 		text += fmt.Sprintf("---\napiVersion: v1\nkind: Service\nmetadata: {name: s%d}\n", i)
 	}

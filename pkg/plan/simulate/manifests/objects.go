@@ -30,6 +30,8 @@ type Objects struct {
 	Unplanned []Unplanned
 
 	workloads []*workloads.Object
+	// described are the kinds of [Options.WorkloadKinds].
+	described []workloads.Description
 	// harmless and skipped are sorted into Ignored and Unplanned.
 	harmless []Ignored
 	skipped  []skipped

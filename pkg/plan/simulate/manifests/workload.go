@@ -12,6 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests/internal/workloads"
 )
 
@@ -30,10 +32,30 @@ func (o *Objects) addWorkload(object runtime.Object, meta *metav1.ObjectMeta, wh
 	return nil
 }
 
+// readKinds reads files that describe kinds of workloads.
+func (o *Objects) readKinds(files []string) error {
+	for _, name := range files {
+		data, err := userfile.ReadFile(name)
+		if err == nil {
+			data, err = userfile.Single(data)
+		}
+		var more []workloads.Description
+		if err == nil {
+			more, err = workloads.ParseDescriptions(data)
+		}
+		if err != nil {
+			return fmt.Errorf("workload kinds in %s: %w", name, err)
+		}
+		o.described = append(o.described, more...)
+	}
+	return nil
+}
+
 // addOther takes an object of a kind outside the scheme.
 func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where, namespace string) error {
 	gk := meta.GroupVersionKind().GroupKind()
 	isWorkload, namespaced := workloads.Known(gk)
+	isWorkload = isWorkload || slices.ContainsFunc(o.described, func(d workloads.Description) bool { return d.GroupKind() == gk })
 	misspelled := gk.Group == "" && !scheme.Recognizes(meta.GroupVersionKind()) // Such as v1 Deployment.
 	if !isWorkload && !misspelled && workloads.Harmless(gk) {
 		o.harmless = append(o.harmless, Ignored{Kind: meta.Kind, Name: name})
@@ -62,7 +84,7 @@ func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where,
 // makePods makes the pods of all workloads, except those that are in the files.
 func (o *Objects) makePods(ctx context.Context) error {
 	result, err := workloads.Expand(ctx, &workloads.Input{
-		Objects: o.workloads, Pods: o.Pods, Decode: decodeInto,
+		Objects: o.workloads, Pods: o.Pods, Described: o.described, Decode: decodeInto,
 		Check: func(w *workloads.Object, more, total int64) error {
 			return o.checkPods(w.Where+": "+w.String(), more, total)
 		},
@@ -104,6 +126,9 @@ func (o *Objects) findUnplanned(classes []*resourceapi.DeviceClass) {
 		}
 	}
 	o.Ignored, o.Unplanned = slices.Clone(o.harmless), nil
+	// No list of spellings finds every request for GPUs. If nothing else is to be planned, what the user
+	// asks about must be among the objects that are not understood.
+	nothingElse := !slices.ContainsFunc(o.Pods, simulate.Pending)
 	for _, s := range o.skipped {
 		unplanned := Unplanned{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Reason: s.Reason}
 		switch request := s.requests.First(served); {
@@ -111,6 +136,8 @@ func (o *Objects) findUnplanned(classes []*resourceapi.DeviceClass) {
 			o.Unplanned = append(o.Unplanned, unplanned)
 		case request != "":
 			unplanned.Reason = fmt.Sprintf("it asks for %.253s, but %s", request, s.Reason)
+			o.Unplanned = append(o.Unplanned, unplanned)
+		case s.Unknown && nothingElse && s.UID == "":
 			o.Unplanned = append(o.Unplanned, unplanned)
 		case !s.Planned:
 			o.Ignored = append(o.Ignored, Ignored{Kind: s.Kind, Name: s.Name})

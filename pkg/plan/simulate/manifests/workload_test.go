@@ -289,7 +289,7 @@ func TestAMissingReplicaHasTheHashOfTheOthers(t *testing.T) {
 }
 
 func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
-	const unknown = ", but the pods of this kind cannot be predicted: specify them as Pods or as a Job"
+	const unknown = ", but the pods of this kind cannot be predicted: specify them as Pods, or describe the kind with --workload-kinds"
 	class := object("resource.k8s.io/v1 DeviceClass", "c", "spec: {extendedResourceName: example.com/card}")
 	for text, want := range map[string]string{
 		object("Workflow", "w", "spec: {templates: [{container: {resources: ASK1}}]}"):                                                 "it asks for nvidia.com/gpu" + unknown,
@@ -318,7 +318,7 @@ func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
 		object("scheduling.volcano.sh/v1beta1 Queue", "w", "spec: {capability: {nvidia.com/gpu: 8}}"):                                  "",
 		object("autoscaling/v2 HorizontalPodAutoscaler", "w", "spec: {metrics: [{type: Resource, resource: {name: nvidia.com/gpu}}]}"): "",
 	} {
-		o := mustLoad(t, text)
+		o := mustLoad(t, text+object("v1 Pod", "p", "spec: {}")) // Without a pod, every unknown object counts.
 		var got string
 		for _, u := range o.Unplanned {
 			got += u.Reason

@@ -37,6 +37,8 @@ type Input struct {
 	Objects []*Object
 	// Pods exist already. Those that a workload has made count among its pods.
 	Pods []*corev1.Pod
+	// Described are further kinds of workloads.
+	Described []Description
 	// Decode reads JSON, and skips fields that it does not know.
 	Decode func(data []byte, into any) error
 	// Check may refuse so many more pods of an object, with which there are total pods.
@@ -59,6 +61,8 @@ type Skipped struct {
 	Reason string
 	// Certain says that pods are missing, whatever the object itself asks for.
 	Certain bool
+	// Unknown says that nothing is known of its kind.
+	Unknown bool
 	// Planned says that the pods of its templates, none of which asks for devices, are not missing.
 	Planned bool
 }
@@ -215,7 +219,7 @@ func (e *expansion) noteSkipped(o *Object, r *reading) {
 	switch {
 	case !known && (e.active[o] || e.maker(e.owners(o)) != nil):
 	case !known:
-		skipped.Reason = "the pods of this kind cannot be predicted: specify them as Pods or as a Job"
+		skipped.Reason, skipped.Unknown = "the pods of this kind cannot be predicted: specify them as Pods, or describe the kind with --workload-kinds", true
 	case k.pods == nil && e.used[o]:
 		return
 	case k.pods == nil && o.UID == "":

@@ -38,6 +38,9 @@ func newIndex(in *Input) *index {
 			x.kinds[gk] = k
 		}
 	}
+	for _, d := range in.Described {
+		x.kinds[d.GroupKind()] = kind{pods: d.pods}
+	}
 	// Kinds that others delegate to come first, as they are closer to pods.
 	x.order = slices.SortedFunc(maps.Keys(x.kinds), func(a, b schema.GroupKind) int {
 		switch first, second := x.kinds[a].delegates, x.kinds[b].delegates; {

@@ -109,7 +109,7 @@ var (
 
 // Harmless says whether a kind that is not [Known] is known to make no pods that need GPUs.
 func Harmless(gk schema.GroupKind) bool {
-	return gk.Group == "" || slices.Contains(harmlessKinds, gk) || slices.ContainsFunc(harmlessGroups, func(group string) bool {
+	return gk.Group == "" && gk.Kind != "PodTemplate" || slices.Contains(harmlessKinds, gk) || slices.ContainsFunc(harmlessGroups, func(group string) bool {
 		return gk.Group == group || strings.HasSuffix(gk.Group, "."+group)
 	})
 }

@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
 const nvidiaGPU = "nvidia.com/gpu"
@@ -96,6 +98,9 @@ func (r *Requests) search(value any, field string) {
 				inResources := slices.Contains(resourceFields, field)
 				r.add(key, inResources && (key == "gpu" || strings.HasPrefix(key, "nvidia.com/")) || key == "gpus" && (inResources || field == "spec"))
 			}
+			if settings, isObject := value[key].(map[string]any); isObject && key == "gpu" && isAmount(settings["count"]) {
+				r.add("a GPU", true)
+			}
 			r.search(value[key], key)
 		}
 	}
@@ -106,6 +111,10 @@ func (r *Requests) searchText(text, field string) {
 		r.gpus = "a claim"
 	} else if match := requestInText.FindStringSubmatch(text); match != nil {
 		r.gpus = cmp.Or(match[1], "a claim")
+	} else if field == "resourceProfile" && strings.Contains(text, "gpu") {
+		r.gpus = "the profile " + text
+	} else if field == "instanceType" && slices.ContainsFunc(catalog.Types(), func(t catalog.InstanceType) bool { return t.Name == text }) {
+		r.gpus = "the GPUs of " + text
 	} else if field == "name" || strings.HasSuffix(field, "Name") {
 		// Some kinds have a resource's name and its amount in two fields.
 		r.add(text, field == "deviceName" && strings.HasPrefix(text, "nvidia.com/"))
