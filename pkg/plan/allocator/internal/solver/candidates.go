@@ -36,7 +36,8 @@ type plan struct {
 	nextError []int
 	// limited says that some choice of alternatives exceeds what a claim can hold.
 	limited bool
-	// exact says that both an error and an exceeded limit are possible. Then nothing is pruned.
+	// exact says that both an error and an exceeded limit are possible, or that lists are compared.
+	// Then nothing is pruned.
 	exact bool
 	// pinned are the devices of requests for all devices that may end in an error. The error
 	// depends on the order of these devices, so no two of them count as alike.
@@ -68,7 +69,7 @@ func (s *search) prepare() bool {
 	}
 	s.findErrors()
 	s.findLimit()
-	p.exact = p.limited && p.hasErrors()
+	p.exact = p.limited && p.hasErrors() || s.comparesLists()
 	for _, r := range s.claims.requests[:p.nextError[0]] {
 		if !slices.ContainsFunc(r.alternatives, s.enough) {
 			return false
@@ -192,7 +193,7 @@ func (s *search) neverViolated(a *alternative, index int, wanted []candidate) bo
 	seen := make(map[int32]bool, len(wanted))
 	for i := range wanted {
 		v := s.valueOf(wanted[i].ref, constraint.attribute)
-		if v == noValue || v == unknownValue || constraint.distinct && (v < noValue || seen[v]) {
+		if v == noValue || v == unknownValue || s.lists[v] != nil || constraint.distinct && (v < noValue || seen[v]) {
 			return false
 		}
 		seen[v] = true

@@ -118,9 +118,10 @@ func (s *search) constraintAllows(index int, open []*candidate) int {
 	byValue := make(map[int32]int)
 	most := 0
 	for _, c := range open {
-		value := s.valueOf(c.ref, constraint.attribute)
-		byValue[value]++
-		most = max(most, byValue[value])
+		for _, value := range s.members(s.valueOf(c.ref, constraint.attribute)) {
+			byValue[value]++
+			most = max(most, byValue[value])
+		}
 	}
 	if constraint.distinct {
 		return len(byValue)

@@ -251,6 +251,7 @@ type value struct {
 	kind valueKind
 	text string
 	n    int64
+	list *[]value
 }
 
 type valueKind uint8
@@ -258,7 +259,7 @@ type valueKind uint8
 const (
 	// missing is for a device without the attribute.
 	missing valueKind = iota
-	// unknown is for values that kube-scheduler does not compare, like lists.
+	// unknown is for an attribute without a value.
 	unknown
 	textValue
 	intValue
@@ -266,6 +267,8 @@ const (
 	versionValue
 	// boundValue is for devices that are known to share a value later.
 	boundValue
+	// listValue is for a list of several values, which list has.
+	listValue
 )
 
 // values are an attribute's values for the pool's devices.
@@ -298,7 +301,7 @@ func valueOf(a *resourceapi.DeviceAttribute) value {
 	case a.VersionValue != nil:
 		return value{kind: versionValue, text: *a.VersionValue}
 	}
-	return value{kind: unknown}
+	return valueOfList(a)
 }
 
 // shapeID is a number for pools that look alike.

@@ -91,10 +91,10 @@ func TestValuesOfDifferentKindsDoNotMatch(t *testing.T) {
 func TestALoneDeviceMatchesWhateverItsValue(t *testing.T) {
 	r := func(count int) *rig {
 		return newRig(claimOf("c", exactly("a", count), matchAll("gpu.example.com/v"))).
-			pool("p", devices(2, "d-%d", attribute("v", []string{"x"})))
+			pool("p", devices(2, "d-%d", attribute("v", []string{})))
 	}
 	r(1).check(t, []string{"a=p/d-0"})
-	r(2).check(t) // Lists are not compared.
+	r(2).check(t) // There is nothing to compare.
 }
 
 func TestDistinctAttribute(t *testing.T) {

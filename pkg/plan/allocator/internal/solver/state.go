@@ -33,7 +33,9 @@ type state struct {
 	// applies to.
 	constrained [][]int32
 	values      map[value]int32
-	picks       []pick
+	// lists has the members of those values that are lists.
+	lists map[int32][]int32
+	picks []pick
 	// held is how many devices the current claim has.
 	held int
 }
@@ -101,6 +103,7 @@ func (s *state) reset(p *Problem) {
 		s.constrained[i] = s.constrained[i][:0]
 	}
 	clear(s.values)
+	clear(s.lists)
 	s.picks = s.picks[:0]
 	s.held = 0
 }
@@ -182,6 +185,9 @@ func (s *state) valueNumber(pool int32, v value) int32 {
 		n = -n // Only matchAttribute can use it.
 	}
 	s.values[v] = n
+	if v.kind == listValue {
+		s.noteList(pool, n, *v.list)
+	}
 	return n
 }
 
@@ -190,6 +196,9 @@ func (s *state) allows(constraint int, r ref) bool {
 	c := &s.claims.constraints[constraint]
 	v := s.valueOf(r, c.attribute)
 	has := s.constrained[constraint]
+	if len(s.lists) > 0 && v >= firstValue {
+		return s.allowsAmongLists(c.distinct, v, has)
+	}
 	if c.distinct {
 		switch {
 		case v <= noValue:
