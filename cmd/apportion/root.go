@@ -89,7 +89,7 @@ apportion inventory --fake h100-sxm5-80gb:8`,
 	}
 	group("Install Commands", newPreflightCommand(s), newConvertCommand(), newCheckCommand(s), newDoctorCommand(s), newSupportBundleCommand(s))
 	group("Cluster Commands", newOwnersCommand(s), newMapCommand(s), newTopCommand(s), newExplainCommand(s.connect), newDefragCommand(s.connect))
-	group("Planning Commands", newSimulateCommand(s.connect), newTemplatesCommand())
+	group("Planning Commands", newSimulateCommand(s.connect), newTemplatesCommand(s.connect))
 	group("Node Commands", newInventoryCommand(), newHealthCommand(), newDeviceCommand(), newFakeCommand())
 	cmd.AddCommand(newVersionCommand(), newCheckPodCommand())
 	complete(cmd, name)

@@ -18,6 +18,9 @@ import (
 
 // templatesOptions are the flags of "templates".
 type templatesOptions struct {
+	clusterFlags
+	connect   func(kubeconfig, context string) (*clients, error)
+	fromNode  string
 	selection []string
 	// instanceTypes and typeFiles are the released flags: names, and files that select nothing.
 	instanceTypes, typeFiles []string
@@ -27,8 +30,8 @@ type templatesOptions struct {
 	output                   *outputFlag
 }
 
-func newTemplatesCommand() *cobra.Command {
-	o := &templatesOptions{output: newOutputFlag("table", "json", "yaml")}
+func newTemplatesCommand(connect func(kubeconfig, context string) (*clients, error)) *cobra.Command {
+	o := &templatesOptions{connect: connect, output: newOutputFlag("table", "json", "yaml")}
 	cmd := &cobra.Command{
 		Use:   "templates",
 		Short: "Show what nodes of an instance type will publish, before there is one",
@@ -44,7 +47,10 @@ apportion templates
 # What will a p5.48xlarge publish?
 apportion templates --instance-types p5.48xlarge --driver-version 580.95.05 --cuda-driver-version 13.0 -o yaml
 # And my own?
-apportion templates --instance-types my-types.yaml`,
+apportion templates --instance-types my-types.yaml
+
+# Where are the GPUs and the network cards on nodes like this one?
+apportion templates --from-node node-7 > types.yaml`,
 		RunE: stoppable(func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
 	flags := cmd.Flags()
@@ -52,6 +58,9 @@ apportion templates --instance-types my-types.yaml`,
 	flags.StringSliceVar(&o.instanceTypes, "instance-type", nil, "Use --instance-types.")
 	flags.StringSliceVar(&o.typeFiles, "types", nil, "Use --instance-types.")
 	flags.Lookup("instance-type").Hidden, flags.Lookup("types").Hidden = true, true
+	flags.StringVar(&o.fromNode, "from-node", "", "Print a file of instance types with this node's layout: where its GPUs are, and other drivers' devices.")
+	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file, for --from-node (environment: KUBECONFIG).")
+	flags.StringVar(&o.context, "context", "", "Name of the kubeconfig context to use, for --from-node.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
 	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of the NVIDIA driver on the nodes, such as 580.95.05; the attribute is left out if empty.")
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0; the attribute is left out if empty.")
@@ -66,6 +75,9 @@ apportion templates --instance-types my-types.yaml`,
 func (o *templatesOptions) run(cmd *cobra.Command) error {
 	if len(o.selection) > 0 && len(o.instanceTypes)+len(o.typeFiles) > 0 {
 		return command.Usagef("--instance-types takes the place of --instance-type and --types: give it all names and files")
+	}
+	if o.fromNode != "" {
+		return o.printLayout(cmd)
 	}
 	types, err := o.types()
 	if err != nil {
@@ -95,6 +107,35 @@ func (o *templatesOptions) run(cmd *cobra.Command) error {
 		objects = append(objects, more...)
 	}
 	return o.print(cmd, objects)
+}
+
+// printLayout prints what the node of --from-node shows of its instance type.
+func (o *templatesOptions) printLayout(cmd *cobra.Command) error {
+	if len(o.selection)+len(o.instanceTypes)+len(o.typeFiles) > 0 || o.output.value != "yaml" && cmd.Flags().Changed("output") {
+		return command.Usagef("--from-node prints one type as YAML: leave out --instance-types and -o")
+	}
+	c, err := o.connect(o.kubeconfig, o.context)
+	if err != nil {
+		return err
+	}
+	node, err := c.typed.CoreV1().Nodes().Get(cmd.Context(), o.fromNode, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("read node %s: %w", o.fromNode, err)
+	}
+	list, err := c.typed.ResourceV1().ResourceSlices().List(cmd.Context(), metav1.ListOptions{FieldSelector: resourceapi.ResourceSliceSelectorNodeName + "=" + node.Name})
+	if err != nil {
+		return fmt.Errorf("list the ResourceSlices of node %s: %w", node.Name, err)
+	}
+	var published []*resourceapi.ResourceSlice
+	for i := range list.Items {
+		published = append(published, &list.Items[i])
+	}
+	text, err := typefile.FromNode(node, published, o.policy.DriverName)
+	if err != nil {
+		return fmt.Errorf("node %s: %w", node.Name, err)
+	}
+	_, err = cmd.OutOrStdout().Write(text)
+	return err
 }
 
 // types are all that are known, with those of files.

@@ -47,6 +47,8 @@ type InstanceType struct {
 	// PCIeRoots are groups of GPUs that share a PCIe root complex. GPUs are counted from
 	// 0 in the order of PCI addresses. Nothing is known of those that are in no group.
 	PCIeRoots [][]int
+	// Topology says where each GPU is, in the order of PCI addresses. It is nil if that is not known.
+	Topology []Location
 	// CPUs is the number of virtual CPUs, and MemoryMiB the machine's memory, as its cloud states
 	// them; 0 if unknown.
 	CPUs      int
@@ -55,6 +57,13 @@ type InstanceType struct {
 	MaxPods int
 	// EFA is how many Elastic Fabric Adapters of AWS it can have; 0 if none are known.
 	EFA int
+}
+
+// Location is where a GPU is in its machine, as its devices publish it. What a machine does not report
+// is left out.
+type Location struct {
+	PCIeRoot string `json:"pcieRoot,omitempty"`
+	NUMANode *int   `json:"numaNode,omitempty"`
 }
 
 // MaxGPUs is how many GPUs an instance type may have.

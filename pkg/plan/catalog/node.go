@@ -45,6 +45,9 @@ func gpu(t InstanceType, index int) inventory.GPU {
 		MIG:                   inventory.MIG{Capable: &capable},
 		NVLink:                inventory.NVLink{Switch: p.NVLink.Topology == products.TopologySwitch},
 	}
+	if index < len(t.Topology) {
+		g.PCIeRoot, g.NUMANode = t.Topology[index].PCIeRoot, t.Topology[index].NUMANode
+	}
 	for other := range t.GPUs {
 		if p.NVLink.Topology.Linked(index, other) {
 			g.NVLink.Peers = append(g.NVLink.Peers, placeholderAddress(other))

@@ -143,14 +143,14 @@ func version(what, raw string) (inventory.Version, error) {
 const (
 	pciBusID = deviceattribute.StandardDeviceAttributePCIBusID
 	pcieRoot = deviceattribute.StandardDeviceAttributePCIeRoot
-	numaNode = deviceattribute.StandardDeviceAttributeNUMANode
 )
 
-// knownBefore is a device without the attributes that only the running node knows.
+// knownBefore is a device without the attributes that only the running node knows. It has a PCIe
+// root and a NUMA node only if its type has a topology.
 func knownBefore(d resourceapi.Device, product products.Product) resourceapi.Device {
 	d.Attributes = maps.Clone(d.Attributes)
 	for _, name := range []resourceapi.QualifiedName{
-		pciBusID, pcieRoot, numaNode, devicemodel.AttributeUUID, devicemodel.AttributeParentUUID,
+		pciBusID, devicemodel.AttributeUUID, devicemodel.AttributeParentUUID,
 	} {
 		delete(d.Attributes, name)
 	}
@@ -194,6 +194,9 @@ func bindings(t InstanceType, driver string, model *devicemodel.Model) []allocat
 		bind(driver+"/"+devicemodel.AttributeParentUUID, names(i, func(d devicemodel.Device) bool { return d.Partition != nil }))
 	}
 	for _, group := range rootGroups(t) {
+		if t.Topology != nil {
+			break // The values are known.
+		}
 		var devices []string
 		for _, i := range group {
 			devices = append(devices, names(i, anyDevice)...)
@@ -267,7 +270,7 @@ type built struct {
 }
 
 func (b *Builder) predict(t InstanceType) (prediction, error) {
-	like := InstanceType{Product: t.Product, GPUs: t.GPUs, PCIeRoots: t.PCIeRoots}
+	like := InstanceType{Product: t.Product, GPUs: t.GPUs, PCIeRoots: t.PCIeRoots, Topology: t.Topology}
 	for _, known := range b.built {
 		if reflect.DeepEqual(&known.like, &like) {
 			return known.node, nil

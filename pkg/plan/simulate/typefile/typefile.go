@@ -53,12 +53,15 @@ type entry struct {
 	// VolumeLimits and Offerings are as in [simulate.InstanceType].
 	VolumeLimits map[string]int      `json:"volumeLimits,omitempty"`
 	Offerings    []simulate.Offering `json:"offerings,omitempty"`
+	// Topology and Devices are as [FromNode] finds them.
+	Topology []catalog.Location `json:"topology,omitempty"`
+	Devices  []driverDevices    `json:"devices,omitempty"`
 	// Config is that of the GPUFleet's profile which its nodes will have.
 	Config *fleet.NodeConfig `json:"config,omitempty"`
 }
 
 // ownFields are the fields of an entry that the catalog does not know.
-var ownFields = []string{"price", "zones", "labels", "taints", "allocatable", "volumeLimits", "offerings", "config"}
+var ownFields = []string{"price", "zones", "labels", "taints", "allocatable", "volumeLimits", "offerings", "config", "topology", "devices"}
 
 // values holds one value or several.
 type values []string
@@ -293,6 +296,10 @@ func newBuilders(policy catalog.Policy) builders {
 
 func instanceType(b builders, t catalog.InstanceType, e entry, options Options) (*simulate.InstanceType, error) {
 	t = completed(t)
+	if err := e.checkLayout(t, cmp.Or(options.Policy.DriverName, catalog.DefaultDriverName)); err != nil {
+		return nil, err
+	}
+	t.Topology = e.Topology
 	zones := e.Zones
 	if len(zones) == 0 {
 		zones = options.Zones
@@ -311,6 +318,7 @@ func instanceType(b builders, t catalog.InstanceType, e entry, options Options) 
 		return nil, err
 	}
 	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings, EstimatedCost: cost.Of(t)}
+	result.Templates = e.withDevices(result.Templates)
 	if t.Cloud != noCloud {
 		result.Cloud = t.Cloud
 	}
@@ -320,7 +328,7 @@ func instanceType(b builders, t catalog.InstanceType, e entry, options Options) 
 		if err != nil {
 			return nil, err
 		}
-		result.OtherMIGMode = &simulate.MIGMode{Enabled: b.other.Policy.MIGMode, Templates: other.Templates}
+		result.OtherMIGMode = &simulate.MIGMode{Enabled: b.other.Policy.MIGMode, Templates: e.withDevices(other.Templates)}
 	}
 	labels, err := b.chosen.Labels(t)
 	if err != nil {
