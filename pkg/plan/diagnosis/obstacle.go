@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
@@ -115,8 +116,33 @@ type Devices struct {
 	Possible int `json:"possible,omitempty"`
 	// Constraint is set if there would be enough without it.
 	Constraint *Constraint `json:"constraint,omitempty"`
-	Left       Left        `json:"left,omitzero"`
+	// Misalignment is set if only a matchAttribute between several requests is in the way.
+	Misalignment *Misalignment `json:"misalignment,omitempty"`
+	Left         Left          `json:"left,omitzero"`
 }
+
+// Misalignment says why the devices of several requests do not have the same value of an attribute.
+type Misalignment struct {
+	Kind      MisalignmentKind               `json:"kind"`
+	Attribute resourceapi.FullyQualifiedName `json:"attribute"`
+	// Class is that of the request whose devices lack the attribute.
+	Class string `json:"class,omitempty"`
+	// Instead is a standard attribute by which the devices would match, if there is one.
+	Instead resourceapi.FullyQualifiedName `json:"instead,omitempty"`
+}
+
+// MisalignmentKind is the kind of a [Misalignment].
+type MisalignmentKind string
+
+// The kinds of misalignments.
+const (
+	AttributeMissing MisalignmentKind = "attributeMissing"
+	NoCommonValue    MisalignmentKind = "noCommonValue"
+	// MatchesTaken is for devices that would match, of which too few are left.
+	MatchesTaken MisalignmentKind = "matchesTaken"
+	// LayoutUnknown is for an instance type of which it is not known where its GPUs are.
+	LayoutUnknown MisalignmentKind = "layoutUnknown"
+)
 
 // Left is what remains of the GPUs that suit a request and have no taint.
 type Left struct {

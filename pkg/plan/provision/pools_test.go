@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
@@ -506,5 +507,23 @@ func TestALabelWhoseValueIsUnknownStillExists(t *testing.T) {
 	c.addPod("containers: [{resources: {requests: {cpu: 2, memory: 8Gi, nvidia.com/gpu: 2}}}]").Spec.ResourceClaims = nil
 	if got := required(c.planOne(), typeKey); !strings.Contains(got, "g2-standard-24") || c.told("Misconfigured", "") {
 		t.Errorf("types %s, Events %q", got, c.events)
+	}
+}
+
+func TestAPodGetsANodeOnlyIfItsGPUAndItsCardCanMatch(t *testing.T) {
+	for attribute, want := range map[string]int{"pcieRoot": 1, "numaNode": 0} {
+		c := newCloud(t, ec2Class)
+		var err error
+		if c.options.InstanceTypes, err = typefile.Load([]string{"../../../demo/simulate/layout.yaml"}, typefile.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		c.Classes = append(c.Classes, decode[resourceapi.DeviceClass](t, `{metadata: {name: card}, spec: {selectors: [{cel: {expression: 'device.driver == "dra.net"'}}]}}`))
+		c.Classes[0].Spec.Selectors[0].CEL.Expression = `device.driver == "gpu.apportion.dev"`
+		c.ClaimTemplates[0].Spec.Spec.Devices = *decode[resourceapi.DeviceClaim](t, `{constraints: [{matchAttribute: resource.kubernetes.io/%s}], requests: [
+  {name: gpu, exactly: {deviceClassName: gpu, allocationMode: ExactCount, count: 1}}, {name: card, exactly: {deviceClassName: card, allocationMode: ExactCount, count: 1}}]}`, attribute)
+		c.addPod("")
+		if got := len(c.plan()); got != want {
+			t.Errorf("by %s: %d NodeClaims, want %d: %q", attribute, got, want, c.events)
+		}
 	}
 }

@@ -21,6 +21,8 @@ func (a *Answer) devicesText(g Group, who subject) string {
 		return who.has("no device of class " + choices[0].Class + ", only " + productsText(d))
 	case g.Cause == diagnosis.NoMatch:
 		return who.has(mismatchText(d, choices))
+	case d.Misalignment != nil:
+		return misalignedText(d.Misalignment, who)
 	case who.newNodes:
 		return who.has(a.tooFewText(d, who))
 	}
@@ -70,6 +72,28 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 		return what + ", which are too small or which it does not select"
 	}
 	return what + ", which are not of class " + c.Class
+}
+
+// misalignedText is for a place that has all devices for the pod, but not close enough together.
+func misalignedText(m *diagnosis.Misalignment, who subject) string {
+	attribute := unqualified(string(m.Attribute))
+	text := "the devices that it asks for, but too few with the same " + attribute
+	switch m.Kind {
+	case diagnosis.LayoutUnknown:
+		return who.has("GPUs whose "+attribute+" is not known") + " `apportion templates --from-node` learns it from a node of the type."
+	case diagnosis.AttributeMissing:
+		text = "devices of class " + m.Class + " without the attribute " + attribute + ", which its constraint compares"
+	case diagnosis.NoCommonValue:
+		text = "the devices that it asks for, but none with the same " + attribute
+	case diagnosis.MatchesTaken:
+		if !who.newNodes {
+			text += " are free"
+		}
+	}
+	if m.Instead != "" {
+		return who.has(text) + " It would fit with `matchAttribute: " + string(m.Instead) + "`."
+	}
+	return who.has(text)
 }
 
 // tooFewText says why an empty node does not suffice.

@@ -122,7 +122,7 @@ func nodeKey(o diagnosis.Obstacle) string {
 	case o.Cause == diagnosis.NoMatch:
 		key += fmt.Sprint(d.Request, d.Type, slices.Sorted(maps.Keys(d.States)))
 	default:
-		key += fmt.Sprint(d.Request, d.Type, d.States, d.Taint, d.Wanted, d.Possible, d.Constraint)
+		key += fmt.Sprint(d.Request, d.Type, d.States, d.Taint, d.Wanted, d.Possible, d.Constraint, d.Misalignment)
 	}
 	return key
 }
@@ -133,7 +133,7 @@ func typeKey(o diagnosis.Obstacle) string {
 	case diagnosis.Labels:
 		o.Detail = ""
 	case diagnosis.InUse:
-		return fmt.Sprint(o.Cause, o.Detail, o.Devices.Request, o.Devices.Constraint)
+		return fmt.Sprint(o.Cause, o.Detail, o.Devices.Request, o.Devices.Constraint, o.Devices.Misalignment)
 	}
 	return nodeKey(o)
 }

@@ -57,6 +57,9 @@ func (d *diagnoser) deviceObstacle(ctx context.Context, s site) (*diagnosis.Obst
 	}
 	if cause == diagnosis.InUse {
 		devices.Constraint = d.constraintOf(unmet, request)
+		if devices.Misalignment, err = d.misalignment(ctx, s, all); err != nil {
+			return nil, err
+		}
 	}
 	return &diagnosis.Obstacle{Cause: cause, Devices: devices}, nil
 }
