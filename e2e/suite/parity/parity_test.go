@@ -199,7 +199,7 @@ func (r *rig) replicasWaitForMPS(t *testing.T) {
 	r.fill(t, mps)
 	must(t, cluster.Eventually(t.Context(), "all replicas are refused", func(context.Context) (bool, error) {
 		refused := r.kubectl(t, "get events --field-selector=reason=FailedPrepareDynamicResources --namespace="+users)
-		return strings.Count(refused, "apportion-mps is away") >= fit, fmt.Errorf("the Events are %s", refused)
+		return strings.Count(refused, "apportion-mps is not running") >= fit, fmt.Errorf("the Events are %s", refused)
 	}))
 	if running := r.kubectl(t, "get pods --field-selector=status.phase=Running --output=name --selector=pool=mps --namespace="+users); running != "" {
 		t.Errorf("without MPS these run: %s", running)

@@ -96,7 +96,7 @@ func (c *Client) whenBack(ctx context.Context, call func(context.Context) error)
 		select {
 		case <-time.After(dialAgain):
 		case <-ctx.Done():
-			return fmt.Errorf("apportion-mps is away from %s; pods with MPS start when the container mps of the plugin's pod runs again", c.socket)
+			return fmt.Errorf("apportion-mps is not running at %s; pods with MPS start when the container mps of the plugin's pod runs again", c.socket)
 		}
 	}
 }
