@@ -45,6 +45,11 @@ func TestAnswersForUsersOwnFiles(t *testing.T) {
 			manifest: deployment(1, "nodeSelector: {cloud.google.com/gke-accelerator: nvidia-l4, cloud.google.com/gke-gpu-driver-version: latest},", gpu),
 			want:     []string{`new-1 +g2-standard-4 .*gke-gpu-driver-version=latest`},
 		},
+		"a T4 on GKE": {
+			manifest: deployment(1, "nodeSelector: {cloud.google.com/gke-accelerator: nvidia-tesla-t4},", "nvidia.com/gpu: 1, memory: 8Gi"),
+			want:     []string{`new-1 +n1-standard-4`, `attach\s+1`},
+		},
+		"any GPU on GKE": {manifest: deployment(1, "nodeSelector: {cloud.google.com/gke-gpu: 'true'},", gpu), want: []string{`new-1 +g2-standard-4`}},
 		"a share with all of the compute": {
 			manifest: deployment(1, "resourceClaims: [{name: g, resourceClaimTemplateName: g}],", "cpu: 1") + "\n---\n" +
 				"{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: g}, spec: {spec: {devices: {requests: [{name: g, exactly: " +

@@ -44,6 +44,9 @@ type InstanceType struct {
 	Product products.Product
 	// GPUs is the number of GPUs.
 	GPUs int
+	// Attached says that the name stands for a machine without GPUs, to which a node pool attaches them.
+	// GPUs is then the fewest that it can have.
+	Attached bool
 	// PCIeRoots are groups of GPUs that share a PCIe root complex. GPUs are counted from
 	// 0 in the order of PCI addresses. Nothing is known of those that are in no group.
 	PCIeRoots [][]int

@@ -27,7 +27,7 @@ func TestTypesAreReadAndInOrder(t *testing.T) {
 		seen[it.Name] = true
 		clouds[it.Cloud]++
 	}
-	if diff := cmp.Diff(map[string]int{"aws": 70, "azure": 21, "gcp": 31}, clouds); diff != "" {
+	if diff := cmp.Diff(map[string]int{"aws": 70, "azure": 25, "gcp": 43}, clouds); diff != "" {
 		t.Errorf("instance types of each cloud: %s", diff)
 	}
 	if !slices.IsSortedFunc(types, compareTypes) {
@@ -65,6 +65,9 @@ func TestKnownTypes(t *testing.T) {
 		{"a3-megagpu-8g", "amd64", "NVIDIA H100 80GB HBM3", 8, 81559},
 		{"g2-standard-24", "amd64", "NVIDIA L4", 2, 23034},
 		{"g4-standard-384", "amd64", "NVIDIA RTX PRO 6000 Blackwell Server Edition", 8, 97887},
+		{"n1-standard-8", "amd64", "Tesla T4", 1, 15360},
+		{"n1-highmem-96", "amd64", "Tesla T4", 4, 15360},
+		{"Standard_ND40rs_v2", "amd64", "Tesla V100-SXM2-32GB", 8, 32768},
 		{"Standard_NC64as_T4_v3", "amd64", "Tesla T4", 4, 15360},
 		{"Standard_NC96ads_A100_v4", "amd64", "NVIDIA A100 80GB PCIe", 4, 81920},
 		{"Standard_NC80adis_H100_v5", "amd64", "NVIDIA H100 NVL", 2, 95830},

@@ -43,6 +43,7 @@ type fileType struct {
 	// Product is the name of a product.
 	Product   string  `json:"product"`
 	GPUs      int     `json:"gpus"`
+	Attached  bool    `json:"attached,omitempty"`
 	PCIeRoots [][]int `json:"pcieRoots,omitempty"`
 	CPUs      int     `json:"cpus,omitempty"`
 	MemoryMiB int64   `json:"memoryMiB,omitempty"`
@@ -136,7 +137,7 @@ func parse(data []byte) ([]InstanceType, error) {
 		}
 		types = append(types, InstanceType{
 			Name: ft.Name, Cloud: f.Cloud, Arch: cmp.Or(ft.Arch, "amd64"),
-			Product: product, GPUs: ft.GPUs, PCIeRoots: ft.PCIeRoots,
+			Product: product, GPUs: ft.GPUs, Attached: ft.Attached, PCIeRoots: ft.PCIeRoots,
 			CPUs: ft.CPUs, MemoryMiB: ft.MemoryMiB, MaxPods: ft.MaxPods, EFA: ft.EFA,
 		})
 	}

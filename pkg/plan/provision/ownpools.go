@@ -52,8 +52,8 @@ func launchesForPods(pool *karpenterv1.NodePool) bool {
 // listed or else of the catalog. It is empty if there is none.
 func gpuTypeOf(nodePool *karpenterv1.NodePool, listed []*simulate.InstanceType) string {
 	p := &poolView{NodePool: nodePool, requirements: requirementsOf(nodePool)}
-	types := slices.Clone(listed)
-	for _, t := range catalog.Types() {
+	types := slices.DeleteFunc(slices.Clone(listed), func(it *simulate.InstanceType) bool { return it.AttachedGPUs > 0 })
+	for _, t := range slices.DeleteFunc(catalog.Types(), func(t catalog.InstanceType) bool { return t.Attached }) {
 		it := &simulate.InstanceType{Cloud: t.Cloud}
 		it.Name, it.Labels = t.Name, catalog.CloudLabels(t)
 		types = append(types, it)

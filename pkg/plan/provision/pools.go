@@ -95,7 +95,8 @@ func (r *round) typesOf(p *poolView) (types []*simulate.InstanceType, undecided 
 	measured, missed := r.cluster.allocatableIn(p.NodePool), false
 	for _, known := range r.options.InstanceTypes {
 		it, open := *known, len(known.Offerings) == 0
-		if open && !p.inCloud(known) {
+		// A NodeClaim cannot ask for GPUs to be attached. Who names such a type has seen to that.
+		if open && !p.inCloud(known) || known.LastResort && known.AttachedGPUs > 0 {
 			continue
 		}
 		var unknown string

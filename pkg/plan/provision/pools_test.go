@@ -510,6 +510,14 @@ func TestALabelWhoseValueIsUnknownStillExists(t *testing.T) {
 	}
 }
 
+func TestAMachineIsNotLaunchedForGPUsThatWouldHaveToBeAttached(t *testing.T) {
+	c := newCloud(t, "{group: karpenter.k8s.gcp, kind: GCENodeClass, name: gpu}", "karpenter.k8s.gcp/instance-family In n1")
+	c.addPod("")
+	if claims := c.plan(); len(claims) > 0 {
+		t.Errorf("launched %v", claims)
+	}
+}
+
 func TestAPodGetsANodeOnlyIfItsGPUAndItsCardCanMatch(t *testing.T) {
 	for attribute, want := range map[string]int{"pcieRoot": 1, "numaNode": 0} {
 		c := newCloud(t, ec2Class)

@@ -1,9 +1,8 @@
-# Machine types of Google Compute Engine that have whole NVIDIA GPUs, those of the
-# accelerator-optimized families.
+# Machine types of Google Compute Engine that have whole NVIDIA GPUs: the accelerator-optimized
+# families, and N1 with T4 attached. N1 takes 1 or 2 T4 with up to 48 CPUs, and 4 with up to 96.
 #
 # Left out are:
-# - N1 machine types with T4, V100, P100 or P4: their GPUs are attached in a number that
-#   the name does not tell.
+# - N1 with V100, P100 or P4, or with more T4 than it needs: a name stands for one type.
 # - g4-standard-6, -12 and -24, which have fractions of an RTX PRO 6000: their GPUs are
 #   virtual ones made of MIG instances, and no record was found of the memory and the MIG
 #   devices that NVML reports in such a machine.
@@ -16,6 +15,8 @@ sources:
   url: https://cloud.google.com/compute/docs/accelerator-optimized-machines
 - title: Google Cloud, GPU machine types
   url: https://cloud.google.com/compute/docs/gpus
+- title: Google Cloud, general-purpose machine family, N1
+  url: https://cloud.google.com/compute/docs/general-purpose-machines#n1_machines
 instanceTypes:
 - {name: a2-highgpu-1g, product: a100-sxm4-40gb, gpus: 1, cpus: 12, memoryMiB: 87040}
 - {name: a2-highgpu-2g, product: a100-sxm4-40gb, gpus: 2, cpus: 24, memoryMiB: 174080}
@@ -48,3 +49,15 @@ instanceTypes:
 - {name: g4-standard-384, product: rtx-pro-6000-96gb, gpus: 8, cpus: 384, memoryMiB: 1474560}
 - {name: a4x-highgpu-4g, arch: arm64, product: gb200, gpus: 4, cpus: 140, memoryMiB: 905216}
 - {name: a4x-maxgpu-4g-metal, arch: arm64, product: gb300, gpus: 4, cpus: 144, memoryMiB: 983040}
+- {name: n1-standard-4, product: t4, gpus: 1, attached: true, cpus: 4, memoryMiB: 15360}
+- {name: n1-standard-8, product: t4, gpus: 1, attached: true, cpus: 8, memoryMiB: 30720}
+- {name: n1-standard-16, product: t4, gpus: 1, attached: true, cpus: 16, memoryMiB: 61440}
+- {name: n1-standard-32, product: t4, gpus: 1, attached: true, cpus: 32, memoryMiB: 122880}
+- {name: n1-standard-64, product: t4, gpus: 4, attached: true, cpus: 64, memoryMiB: 245760}
+- {name: n1-standard-96, product: t4, gpus: 4, attached: true, cpus: 96, memoryMiB: 368640}
+- {name: n1-highmem-4, product: t4, gpus: 1, attached: true, cpus: 4, memoryMiB: 26624}
+- {name: n1-highmem-8, product: t4, gpus: 1, attached: true, cpus: 8, memoryMiB: 53248}
+- {name: n1-highmem-16, product: t4, gpus: 1, attached: true, cpus: 16, memoryMiB: 106496}
+- {name: n1-highmem-32, product: t4, gpus: 1, attached: true, cpus: 32, memoryMiB: 212992}
+- {name: n1-highmem-64, product: t4, gpus: 4, attached: true, cpus: 64, memoryMiB: 425984}
+- {name: n1-highmem-96, product: t4, gpus: 4, attached: true, cpus: 96, memoryMiB: 638976}

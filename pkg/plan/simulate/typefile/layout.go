@@ -84,7 +84,7 @@ func FromNode(node *corev1.Node, published []*resourceapi.ResourceSlice, driver 
 	if len(e.Topology) == 0 {
 		return nil, fmt.Errorf("driver %s has published no GPUs there: name a node on which it runs", driver)
 	}
-	if known, err := catalog.Lookup(e.Name); err == nil && known.GPUs != len(e.Topology) {
+	if known, err := catalog.Lookup(e.Name); err == nil && !known.Attached && known.GPUs != len(e.Topology) {
 		return nil, fmt.Errorf("it publishes %d GPUs, and type %s has %d: name a node that has all of them", len(e.Topology), e.Name, known.GPUs)
 	}
 	slices.SortFunc(e.Devices, func(a, b driverDevices) int { return cmp.Compare(a.Driver, b.Driver) })

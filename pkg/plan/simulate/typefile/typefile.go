@@ -120,7 +120,10 @@ func Load(arguments []string, options Options) ([]*simulate.InstanceType, error)
 		if err != nil {
 			return nil, fmt.Errorf("instance type %s: %w", t.Name, err)
 		}
-		it.LastResort = !named[t.Name] && (t.Product.Virtual() || t.Arch != "amd64")
+		it.LastResort = !named[t.Name] && (t.Product.Virtual() || t.Arch != "amd64" || t.Attached)
+		if t.Attached {
+			it.AttachedGPUs = t.GPUs
+		}
 		result = append(result, it)
 	}
 	return result, nil

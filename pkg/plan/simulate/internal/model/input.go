@@ -79,9 +79,11 @@ type InstanceType struct {
 	EstimatedCost float64
 	// Cloud is the cloud that offers it, as in the catalog. A type without one goes with any cloud.
 	Cloud string
-	// LastResort marks a type that few would want unasked: one with a virtual GPU or Arm processors
-	// that the user did not name.
+	// LastResort marks a type that few would want unasked, and that the user did not name: one with a
+	// virtual GPU, Arm processors or AttachedGPUs.
 	LastResort bool
+	// AttachedGPUs is how many GPUs its node pool has to attach, 0 if they come with the type.
+	AttachedGPUs int
 	// OtherMIGMode is nil unless its GPUs need a reset to change their MIG mode. It only serves reasons.
 	OtherMIGMode *MIGMode
 }

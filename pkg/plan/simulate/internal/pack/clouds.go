@@ -176,6 +176,8 @@ func (p *Planner) typeWarnings() (warnings []string) {
 		what := o.Type.Name + " has a virtual GPU, which is a part of one and needs NVIDIA's vGPU driver"
 		if o.Node.Labels[corev1.LabelArchStable] == "arm64" {
 			what = o.Type.Name + " has Arm CPUs, which need images for arm64"
+		} else if n := o.Type.AttachedGPUs; n > 0 {
+			what = fmt.Sprintf("%s has GPUs only if its node pool attaches them: attach %d", o.Type.Name, n)
 		}
 		if pods[what] == nil {
 			lastResorts = append(lastResorts, what)

@@ -113,7 +113,7 @@ func (r *Requests) searchText(text, field string) {
 		r.gpus = cmp.Or(match[1], "a claim")
 	} else if field == "resourceProfile" && strings.Contains(text, "gpu") {
 		r.gpus = "the profile " + text
-	} else if field == "instanceType" && slices.ContainsFunc(catalog.Types(), func(t catalog.InstanceType) bool { return t.Name == text }) {
+	} else if field == "instanceType" && slices.ContainsFunc(catalog.Types(), func(t catalog.InstanceType) bool { return t.Name == text && !t.Attached }) {
 		r.gpus = "the GPUs of " + text
 	} else if field == "name" || strings.HasSuffix(field, "Name") {
 		// Some kinds have a resource's name and its amount in two fields.
