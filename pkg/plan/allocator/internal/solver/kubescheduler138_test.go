@@ -94,6 +94,10 @@ func generate138(seed uint64) Case {
 			if version := device.Attributes["version"].VersionValue; version != nil && random.IntN(2) == 0 {
 				*version += "+build"
 			}
+			// Selectors fail on such a list, which has to come out the same too.
+			if numa := device.Attributes["numa"].IntValue; numa != nil && seed%4 == 3 && random.IntN(2) == 0 {
+				device.Attributes["numa"] = resourceapi.DeviceAttribute{IntValues: []int64{*numa, *numa + 1 + random.Int64N(2)}}
+			}
 		}
 	}
 	return c

@@ -2,6 +2,7 @@ package solver_test
 
 import (
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -216,6 +217,7 @@ func (k *ruleCheck) constraint(claim *resourceapi.ResourceClaim, constraint reso
 		name, match = constraint.DistinctAttribute, false
 	}
 	var values []string
+	devices, holders := 0, map[string]int{}
 	for _, p := range picked {
 		d := k.devices[p.Device]
 		if d == nil || !concerned(constraint.Requests, p.Request) {
@@ -228,12 +230,14 @@ func (k *ruleCheck) constraint(claim *resourceapi.ResourceClaim, constraint reso
 		if k.rules >= solver.Rules138 && strings.HasPrefix(value, "version ") {
 			value, _, _ = strings.Cut(value, "+")
 		}
-		values = append(values, value)
+		devices, values = devices+1, append(values, value)
+		for member := range strings.SplitSeq(value, "\n") {
+			holders[member]++
+		}
 	}
-	slices.Sort(values)
-	kinds := len(slices.Compact(slices.Clone(values)))
-	if match && kinds > 1 || !match && kinds < len(values) {
-		k.report("claim %s: values of attribute %s are %v", claim.Name, *name, values)
+	// One value must be common to all, or none to any two.
+	if common := slices.Max(append(slices.Collect(maps.Values(holders)), 0)); match && common < devices || !match && common > 1 {
+		k.report("claim %s: values of attribute %s are %v", claim.Name, *name, slices.Sorted(slices.Values(values)))
 	}
 }
 
@@ -245,8 +249,15 @@ func concerned(requests []string, result string) bool {
 	})
 }
 
+// describe has a line for each value of a list.
 func describe(value resourceapi.DeviceAttribute) string {
 	switch {
+	case value.IntValues != nil:
+		var lines []string
+		for _, n := range value.IntValues {
+			lines = append(lines, fmt.Sprintf("int %d", n))
+		}
+		return strings.Join(lines, "\n")
 	case value.StringValue != nil:
 		return "string " + *value.StringValue
 	case value.IntValue != nil:
