@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
@@ -105,9 +107,11 @@ func (r Release) owns(object metav1.Object) bool {
 }
 
 // dropFleet deletes the GPUFleet without its finalizer. The precondition keeps a running operator
-// from putting the finalizer back in between, and then deleting the DaemonSets.
+// from putting the finalizer back in between, and then deleting the DaemonSets. On a busy node the
+// operator wins that race several times in a row, so the tries go on for about a minute.
 func (r Release) dropFleet(ctx context.Context) error {
-	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+	patient := wait.Backoff{Duration: 10 * time.Millisecond, Factor: 1.3, Jitter: 0.5, Steps: 28}
+	err := retry.RetryOnConflict(patient, func() error {
 		var object fleet.GPUFleet
 		if err := r.API.Get(ctx, client.ObjectKey{Name: fleet.FleetName}, &object); err != nil {
 			return err
