@@ -94,7 +94,9 @@ func TestNewPodsStartOnANodeThatHasBeenDrainingForSixMinutes(t *testing.T) {
 	r.run(deviceplugin.UsesResource("new-gpu", gpu), deviceplugin.UsesResource("new-replica", shared))
 	t.Logf("new pods run after %s in Draining", time.Since(draining).Round(time.Second))
 	r.wantGPUsInPods(4)
-	r.kubectl("exec old-gpu -- kill 1")
+	// Later, so that the command ends before its container does.
+	_, err = r.cluster.RunKubectl(t.Context(), nil, "exec", old.Name, "--", "sh", "-c", "(sleep 1; kill 1) >/dev/null 2>&1 &")
+	r.must(err)
 	r.wait("the old pod's container is started again", func(ctx context.Context) (bool, error) {
 		pod, err := r.client.CoreV1().Pods(namespace).Get(ctx, old.Name, metav1.GetOptions{})
 		return err == nil && cluster.Restarts(pod) == 1 && workload.Runs(pod), err
