@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ type idleFlags struct {
 
 func (f *idleFlags) add(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.enabled, "idle", false, "Only those who do not use what they hold, the longest idle first.")
-	flags.DurationVar(&f.options.AtLeast, "for", 0, "With --idle, only those who have been idle for at least this long, such as 2h.")
+	flags.DurationVar(&f.options.AtLeast, "for", 0, "With --idle, only those who have been idle for at least this long, such as 2h; for a table 1m by default.")
 	flags.StringVar(&f.prometheus, "prometheus", "", "With --idle, URL of a Prometheus with the exporter's metrics; without one, the exporters are scraped.")
 }
 
@@ -45,6 +46,10 @@ func (f *idleFlags) check(cmd *cobra.Command) error {
 		return command.Usagef("--for %s is negative: write it like 2h", f.options.AtLeast)
 	case changed("socket") && f.prometheus == "":
 		return command.Usagef("the node driver does not measure use: specify --prometheus, or omit --socket")
+	}
+	// Every pod is idle while it starts. Programs get all, as they always have.
+	if output := cmd.Flag("output").Value.String(); !changed("for") && output != "json" && output != "yaml" {
+		f.options.AtLeast = time.Minute
 	}
 	return checkPrometheus(f.prometheus)
 }

@@ -65,11 +65,10 @@ func TestIdleOwners(t *testing.T) {
 	s := around(withExporters(t, idlePages()))
 	stdout, stderr := printed(t, s, "--idle")
 	check(t, stdout+stderr, `
-IDLE   AGE   GPUS    NAMESPACE   POD              CLAIM      NODE     GPU            PART
-11d    12d   0.5     team-b      -                notebook   node-a   gpu-4f3a1b2c   share
-150m   3h    1       team-a      train-28-x2x9z   train      node-b   gpu-cccccccc   whole
-45s    90s   0.125   team-b      small            small      node-a   gpu-0badcafe   1g.5gb@0
-GPUs held but idle: 1.625
+IDLE   GPUS   MEMORY   NAMESPACE   POD                STATE     NODE
+11d    0.5    20Gi     team-b      (claim notebook)   -         node-a
+150m   1      80Gi     team-a      train-28-x2x9z     Running   node-b
+GPUs held but idle: 1.5
 `)
 	stdout, _ = printed(t, s, "--idle", "--for=1h", "-n", "team-b", "-o", "json")
 	var list report.IdleList
@@ -86,7 +85,7 @@ func TestIdleOwnersThatAreNotMeasured(t *testing.T) {
 	_, stderr := printed(t, around(withExporters(t, pages)), "--idle")
 	check(t, stderr, `
 1 of 4 holders are not measured: found no running exporter on node-b: set the chart's exporter.enabled, or specify --prometheus
-GPUs held but idle: 0.625
+GPUs held but idle: 0.5
 `)
 	for want, pages := range map[string]map[string]metricsPage{
 		"found no running exporter on node-a": nil,
@@ -113,7 +112,7 @@ func TestIdleOwnersFromPrometheus(t *testing.T) {
 	defer prometheus.Close()
 	stdout, _ := printed(t, around(withExporters(t, nil)), "--idle", "--node=node-b", "--prometheus", prometheus.URL)
 	check(t, stdout, `
-IDLE   AGE   GPUS   NAMESPACE   POD              CLAIM   NODE     GPU            PART
-60s    3h    1      team-a      train-28-x2x9z   train   node-b   gpu-cccccccc   whole
+IDLE   GPUS   MEMORY   NAMESPACE   POD              STATE     NODE
+60s    1      80Gi     team-a      train-28-x2x9z   Running   node-b
 `)
 }

@@ -34,5 +34,5 @@ func idleOwners(r rig) {
 	if list := idle(); list.NotMeasured > 0 {
 		r.Errorf("no pod of the demo has a process on a GPU, but: %s", list.Problem)
 	}
-	r.Logf("\n%s", r.apportion("", "owners", "--idle"))
+	r.Logf("\n%s", r.apportion("", "owners", "--idle", "--for=2s"))
 }

@@ -37,17 +37,14 @@ func (i *idleness) seconds() (float64, bool) {
 	return i.until.Sub(i.since).Seconds(), i.latest != notMeasured
 }
 
-// videoFields measure work that a GPU's utilization leaves out, in percent.
-var videoFields = []string{"DCGM_FI_DEV_ENC_UTIL", "DCGM_FI_DEV_DEC_UTIL"}
-
 // noteIdle tells the account of each hold what a sample says of it.
 func (e *Exporter) noteIdle(sample gpumetrics.Sample, usages []deviceUsage) {
 	activities := map[ownership.Key]activity{}
 	for i := range sample.Devices {
 		d := &sample.Devices[i]
-		a, video := e.holdings.of(d), e.worksOnVideo(d)
+		a := e.holdings.of(d)
 		for _, o := range a.owners {
-			activities[o.Key()] = usages[i].activityOf(o, a, d, video)
+			activities[o.Key()] = usages[i].activityOf(o, a, d)
 		}
 	}
 	for _, g := range e.charger.gpus {
@@ -59,24 +56,19 @@ func (e *Exporter) noteIdle(sample gpumetrics.Sample, usages []deviceUsage) {
 	}
 }
 
-func (e *Exporter) worksOnVideo(d *gpumetrics.Device) bool {
-	for n, f := range e.o.Fields {
-		if valueOf(d, n).Number/100 >= gpufacts.IdleBelow && slices.Contains(videoFields, f.Name) {
-			return true
-		}
-	}
-	return false
-}
-
 // activityOf judges one holder of a device. It is idle if it has no process there, or keeps the
 // device busy for less than [gpufacts.IdleBelow] of the part that it holds.
-func (u deviceUsage) activityOf(o *ownership.Owner, a *attribution, d *gpumetrics.Device, video bool) activity {
+func (u deviceUsage) activityOf(o *ownership.Owner, a *attribution, d *gpumetrics.Device) activity {
 	part := o.Device.PartOfGPU()
 	if o.Device.IsPartition() && o.Device.ShareID == "" {
 		part = 1
 	}
 	alone := !slices.ContainsFunc(a.owners, func(other *ownership.Owner) bool { return other != o && !other.AdminAccess })
 	busy, runs, measured := u.ofHolder(o, a)
+	// Which of its clients an MPS server works for is not known, so each may have caused all of it.
+	if served, _ := u.served(a); !measured && u.estimates(o, a) && served < gpufacts.IdleBelow*part {
+		busy, measured = served, true
+	}
 	if d.SMUtil != nil && (alone || !measured && *d.SMUtil < gpufacts.IdleBelow*part) {
 		busy, measured = *d.SMUtil, true
 	}
@@ -85,7 +77,7 @@ func (u deviceUsage) activityOf(o *ownership.Owner, a *attribution, d *gpumetric
 		return notMeasured
 	case d.Processes != nil && len(d.Processes) == 0 && busy == 0, !runs && !alone:
 		return idle
-	case video: // NVML does not say whose work that is.
+	case d.VideoUtil >= gpufacts.IdleBelow: // NVML does not say whose work that is.
 		return working
 	case !measured:
 		return notMeasured
@@ -105,8 +97,21 @@ func (u deviceUsage) ofHolder(o *ownership.Owner, a *attribution) (busy float64,
 	for i := range a.users {
 		user := &a.users[i]
 		if c, listed := u.containers[user.container.ID]; listed && slices.Contains(user.owners, o) {
-			busy, runs, measured = busy+c.busy, true, measured && (c.measured || c.estimated)
+			busy, runs, measured = busy+c.busy, true, measured && c.measured
 		}
 	}
 	return busy, runs, measured && runs
+}
+
+// estimates says whether all that a holder's containers do is done by an MPS server.
+func (u deviceUsage) estimates(o *ownership.Owner, a *attribution) (some bool) {
+	for i := range a.users {
+		if c, listed := u.containers[a.users[i].container.ID]; listed && slices.Contains(a.users[i].owners, o) {
+			if !c.estimated {
+				return false
+			}
+			some = true
+		}
+	}
+	return some && u.complete
 }

@@ -57,20 +57,20 @@ func TestWhoIsIdle(t *testing.T) {
 		"unmeasured shares of an idle GPU":    {owners: shares, busy: new(0.0), processes: processes{"a": nil, "b": nil}, want: seconds{"a": 30, "b": 30}},
 		"a process of an unknown container":   {owners: shares, busy: new(0.9), processes: processes{"": new(0.9)}, want: seconds{}},
 		"a partition at rest":                 {owners: slice, busy: new(0.04), processes: processes{"a": nil}, want: seconds{"a": 30}},
+		"a partition that decodes video":      {owners: slice, busy: new(0.01), decoder: 60, processes: processes{"a": nil}, want: seconds{"a": 0}},
 		"a partition at work":                 {owners: slice, busy: new(0.5), processes: processes{"a": nil}, want: seconds{"a": 0}},
 		"an unmeasured partition":             {owners: slice, processes: processes{"a": nil}, want: seconds{}},
 		"an unmeasured partition, no process": {owners: slice, want: seconds{"a": 30}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			r.o.Fields = []gpumetrics.Field{{Name: "DCGM_FI_DEV_DEC_UTIL", Type: gpumetrics.Gauge}}
 			r.owners(0, append(owners{}, test.owners...)...)
-			devices := []gpumetrics.Device{gpu(0, number(test.decoder))}
+			devices := []gpumetrics.Device{gpu(0)}
 			if test.owners[0].Device.IsPartition() {
 				devices = append(devices, instance(devices[0], 1, "1g.10gb"))
 			}
 			d := &devices[len(devices)-1]
-			d.SMUtil = test.busy
+			d.SMUtil, d.VideoUtil = test.busy, test.decoder/100
 			for container, busy := range test.processes {
 				r.process(d, len(d.Processes)+1, container, 1, busy)
 			}
@@ -81,6 +81,24 @@ func TestWhoIsIdle(t *testing.T) {
 				t.Errorf("idle for %v, want %v", got, test.want)
 			}
 		})
+	}
+}
+
+func TestNoClientOfABusyMPSServerIsIdle(t *testing.T) {
+	// A quarter is idle below 1.25 % of the GPU's time.
+	for served, want := range map[float64]map[string]float64{0.01: {"a": 30, "b": 30}, 0.02: {}, 0.9: {}} {
+		r, d := newRig(t), gpu(0)
+		r.owners(0, share(0, "a", 0.25, "a"), share(0, "b", 0.25, "b"))
+		r.process(&d, 1, "a", 1, new(0.0))
+		r.process(&d, 2, "b", 1, new(0.0))
+		r.process(&d, 3, "daemon", 1, &served)
+		d.Processes[0].MPS, d.Processes[1].MPS, d.Processes[2].MPS = gpumetrics.MPSClient, gpumetrics.MPSClient, gpumetrics.MPSServer
+		d.SMUtil = new(0.9)
+		r.Update(sample(1, d))
+		r.Update(sample(31, d))
+		if got := r.idleByClaim(); !maps.Equal(got, want) {
+			t.Errorf("with the server at %g: idle for %v, want %v", served, got, want)
+		}
 	}
 }
 

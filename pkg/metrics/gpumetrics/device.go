@@ -110,7 +110,56 @@ func (r *reading) fill(device *Device) {
 			device.EnergyMillijoules = &millijoules
 		}
 	}
-	device.SMUtil = r.busy()
+	device.SMUtil, device.VideoUtil = r.busy(), r.video()
+}
+
+// decoderMetrics are those of a partition's video and JPEG decoders, eight of each. Older drivers do not know
+// the metrics of encoders.
+var decoderMetrics = func() (ids []nvml.GpmMetricId) {
+	for i := range nvml.GpmMetricId(8) {
+		ids = append(ids, nvml.GPM_METRIC_NVDEC_0_UTIL+i, nvml.GPM_METRIC_NVJPG_0_UTIL+i)
+	}
+	return ids
+}()
+
+// video is the fraction of time in which the busiest video engine was at work.
+func (r *reading) video() (busy float64) {
+	if r.instance != nil {
+		if values := r.metrics(); values != nil {
+			for _, id := range decoderMetrics {
+				busy = max(busy, values[r.reader.metricIndex[id]].Number/percent)
+			}
+		}
+		return busy
+	}
+	for _, e := range videoEngines {
+		if !r.reader.symbols.Has(e.symbol) {
+			continue
+		}
+		if used, ret := e.utilization(r); r.ok("utilization of the video engines", ret) {
+			busy = max(busy, float64(used)/percent)
+		}
+	}
+	return busy
+}
+
+// videoEngine is the encoder or the decoder of a GPU.
+type videoEngine struct {
+	symbol string
+	read   func(nvml.Device) (uint32, uint32, nvml.Return)
+}
+
+var videoEngines = [2]videoEngine{
+	{"nvmlDeviceGetEncoderUtilization", nvml.Device.GetEncoderUtilization}, {"nvmlDeviceGetDecoderUtilization", nvml.Device.GetDecoderUtilization},
+}
+
+func (e videoEngine) of(d nvml.Device) (uint32, nvml.Return) {
+	busy, _, ret := e.read(d)
+	return busy, ret
+}
+
+func (e videoEngine) utilization(r *reading) (uint32, nvml.Return) {
+	return once(r, e.symbol, func() (uint32, nvml.Return) { return e.of(r.dev) })
 }
 
 // busy is the fraction of time the device was busy, 0 to 1.

@@ -121,17 +121,14 @@ func violation(name, what string, id uint32) field {
 
 func utilizationFields() []field {
 	utilization := parts(symbolUtilization, nvml.Device.GetUtilizationRates)
-	engine := func(symbol string, read func(nvml.Device) (uint32, uint32, nvml.Return)) source {
-		return call(symbol, func(d nvml.Device) (uint32, nvml.Return) {
-			busy, _, ret := read(d)
-			return busy, ret
-		})
+	engine := func(e videoEngine) source {
+		return parts(e.symbol, e.of)(func(busy uint32) float64 { return float64(busy) })
 	}
 	return []field{
 		gauge("DCGM_FI_DEV_GPU_UTIL", "Part of the time in which the GPU was at work, in percent.", utilization(func(u nvml.Utilization) float64 { return float64(u.Gpu) }).overPeriod()).standardField(),
 		gauge("DCGM_FI_DEV_MEM_COPY_UTIL", "Part of the time in which memory was read or written, in percent.", utilization(func(u nvml.Utilization) float64 { return float64(u.Memory) }).overPeriod()).standardField(),
-		gauge("DCGM_FI_DEV_ENC_UTIL", "Part of the time in which the encoder was at work, in percent.", engine("nvmlDeviceGetEncoderUtilization", nvml.Device.GetEncoderUtilization).overPeriod()).standardField(),
-		gauge("DCGM_FI_DEV_DEC_UTIL", "Part of the time in which the decoder was at work, in percent.", engine("nvmlDeviceGetDecoderUtilization", nvml.Device.GetDecoderUtilization).overPeriod()).standardField(),
+		gauge("DCGM_FI_DEV_ENC_UTIL", "Part of the time in which the encoder was at work, in percent.", engine(videoEngines[0]).overPeriod()).standardField(),
+		gauge("DCGM_FI_DEV_DEC_UTIL", "Part of the time in which the decoder was at work, in percent.", engine(videoEngines[1]).overPeriod()).standardField(),
 	}
 }
 

@@ -74,6 +74,9 @@ func NewReader(lib nvml.Interface, fields []string) (*Reader, error) {
 	}
 	// It says how busy a partition is.
 	r.needMetric(nvml.GPM_METRIC_GRAPHICS_UTIL)
+	for _, id := range decoderMetrics {
+		r.needMetric(id)
+	}
 	r.usable = make([]bool, len(r.fields))
 	return r, nil
 }

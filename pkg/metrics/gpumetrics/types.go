@@ -103,6 +103,9 @@ type Device struct {
 	// SMUtil is the fraction of time the device was busy, 0 to 1: for a GPU NVML's utilization
 	// over its last sampling period, for a partition what GPM measured since the last Read.
 	SMUtil *float64
+	// VideoUtil is the same for its busiest video engine, whose work SMUtil leaves out; 0 if it has none or
+	// that is not known. Of a partition only the decoders count.
+	VideoUtil float64
 	// Processes are those that use the device, by PID; nil if they cannot be listed with
 	// their memory. A GPU in MIG mode has none: they belong to its partitions.
 	Processes []Process

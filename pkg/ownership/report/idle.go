@@ -127,7 +127,7 @@ func idleSeconds(samples model.Vector) map[holdKey]float64 {
 const longest = 100 * 365 * 24 * time.Hour
 
 // idleColumns are the columns of the table of owners that follow IDLE, unless it is wide.
-var idleColumns = []string{"AGE", "GPUS", "NAMESPACE", "POD", "CLAIM", "NODE", "GPU", "PART"}
+var idleColumns = []string{"GPUS", "MEMORY", "NAMESPACE", "POD", "STATE", "NODE"}
 
 func (o *Options) idleRows(v View, owners []IdleOwner) [][]string {
 	header := rows(nil)[0]
@@ -145,6 +145,9 @@ func (o *Options) idleRows(v View, owners []IdleOwner) [][]string {
 			row := []string{duration.HumanDuration(time.Duration(owners[i].IdleSeconds * float64(time.Second)))}
 			for _, column := range columns {
 				row = append(row, cells[slices.Index(header, column)])
+			}
+			if pod := 1 + slices.Index(columns, "POD"); o.Output != Wide && row[pod] == "-" {
+				row[pod] = "(claim " + h.owner.Claim.Name + ")"
 			}
 			table = append(table, row)
 		}
