@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/flowcontrol"
+	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/yaml"
@@ -93,5 +97,29 @@ func TestWhichOverrunsTheOperatorEvicts(t *testing.T) {
 				t.Errorf("the Event is %q, want %q", event, test.event)
 			}
 		})
+	}
+}
+
+func TestTheEvictionsOfOneWorkloadSlowDown(t *testing.T) {
+	owned := strings.NewReplacer("team, uid: p}\nspec", "team, uid: p, ownerReferences: [{kind: ReplicaSet, name: greedy, uid: r, controller: true}]}\nspec")
+	cluster, recorder := oneOfEach{objects: overrunning, edit: owned}, &events.FakeRecorder{Events: make(chan string, 100)}
+	clock := clocktesting.NewFakeClock(time.Unix(0, 0))
+	var at []int64
+	e := overrunEvictor{
+		driver: "gpu.apportion.dev", cache: cluster, api: cluster, events: recorder, pauses: flowcontrol.NewFakeBackOff(firstPause, longestPause, clock),
+		evict: func(context.Context, *corev1.Pod) error { at = append(at, clock.Now().Unix()); return nil },
+	}
+	for ; clock.Now().Unix() < 1000; clock.Step(10 * time.Second) {
+		before := len(at)
+		result, err := e.Reconcile(t.Context(), reconcile.Request{NamespacedName: client.ObjectKey{Name: "node-a"}})
+		if err != nil || len(at) == before && result.RequeueAfter == 0 {
+			t.Fatalf("%+v, %v: the eviction would be forgotten", result, err)
+		}
+	}
+	if want := []int64{0, 10, 30, 70, 150, 310, 610, 910}; !slices.Equal(at, want) {
+		t.Errorf("evicted at the seconds %v, want %v", at, want)
+	}
+	if event := <-recorder.Events; !strings.Contains(event, "Pod pod was evicted, as it used more GPU memory") {
+		t.Errorf("its ReplicaSet has the Event %q", event)
 	}
 }
