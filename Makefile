@@ -93,9 +93,10 @@ test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1
 	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases $(or $(CASES),200000) -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
 
 .PHONY: test-bruteforce
-test-bruteforce: ## Compare the allocator, the search for room and defrag with brute force, on more cases than make test.
+test-bruteforce: ## Compare the allocator, the search for room and defrag with brute force, and run random tenants against preemption, on more cases than make test.
 	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
 	go test -count=1 -timeout 30m -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
+	go test -count=1 -v -run RandomTenants ./pkg/plan/preempt/controller -runs 500
 
 .PHONY: test-nvml-errors
 test-nvml-errors: ## Have each NVML call of the inventory and the exporter fail with each error code.

@@ -39,7 +39,8 @@ func newDefragCommand(connect func(kubeconfig, context string) (*clients, error)
 		Short: "Move pods so that whole GPUs or large partitions become free",
 		Long: `Shows which pods to move so that whole GPUs, or else halves of partitioned GPUs, become
 free. To move a pod is to evict it, so that its controller makes a new one. Bare pods, the pods
-of DaemonSets and Jobs, and those that an annotation or a disruption budget protects stay.
+of DaemonSets and Jobs, and those that an annotation or a disruption budget protects stay. So
+does a pod whose replacement a quota would refuse, or would differ from it.
 
 Nothing is changed without --apply. With it, pods are moved one at a time. For each, the GPUs
 that its replacement must not get are tainted until that has a node. A step that no longer
@@ -62,7 +63,10 @@ apportion defrag -f cluster.yaml`,
 	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "The most pods to evict; 0 for any number.")
 	flags.StringSliceVar(&o.limits.Nodes, "nodes", nil, "Move only pods of these nodes. They may go to any node.")
 	flags.StringSliceVar(&o.limits.Namespaces, "namespaces", nil, "Move only pods of these namespaces.")
-	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost, and a Job may count it as a failure.")
+	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost. Those of a Job without a retry stay.")
+	flags.BoolVar(&o.limits.Critical, "include-critical", false, "Also move pods with a critical priority.")
+	flags.BoolVar(&o.limits.Groups, "include-groups", false, "Also move pods with which a whole group restarts, as in a LeaderWorkerSet.")
+	flags.BoolVar(&o.limits.LocalData, "include-local-data", false, "Also move pods with an emptyDir on disk, a hostPath or an ephemeral volume. The data is lost.")
 	flags.BoolVar(&o.limits.WholeOnly, "whole-only", false, "Move no pods for large partitions.")
 	flags.StringVar(&o.pending, "pod", "", "Make room for this pending pod, and for nothing else: name or namespace/name.")
 	command.Alias(flags, "for", "pod")
@@ -169,7 +173,7 @@ func (o *defragOptions) checkInput(in *planInput) error {
 	}
 	if o.fromFiles() {
 		return command.Usagef("the files have no node with ResourceSlices of driver %s: save them with "+
-			`"kubectl get nodes,pods,resourceslices,resourceclaims,resourceclaimtemplates,deviceclasses,pdb,pvc,pv -A -o yaml"`, o.driverName)
+			`"kubectl get nodes,pods,resourceslices,resourceclaims,resourceclaimtemplates,deviceclasses,pdb,pvc,pv,quota,jobs,sts -A -o yaml"`, o.driverName)
 	}
 	return fmt.Errorf("no node has ResourceSlices of driver %s: install the driver, or specify its name with --driver-name", o.driverName)
 }

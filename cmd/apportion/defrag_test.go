@@ -36,10 +36,12 @@ func saved(t *testing.T, c *plantest.Cluster) string {
 }
 
 func TestDefragPrintsAPlanAndWritesNothing(t *testing.T) {
-	const want = `1 move in 1 step. Free GPUs: 0 -> 1. Room for large partitions: 0 -> 0.
+	const want = `1 move in 1 step. Free GPUs: 0 -> 1.
 
 1. To free a/gpu-00000000 (NVIDIA H100 80GB HBM3):
    move default/web (10Gi share) to b/gpu-00000000
+
+Down until replaced, as each is its workload's only ready pod: default/web
 
 What keeps other GPUs partly used:
    a/gpu-00000001  pod default/batch: it runs to completion, and its work would be lost (--include-jobs)

@@ -14,6 +14,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/report"
 	"apportion.dev/apportion/pkg/plan/why"
@@ -109,7 +110,12 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	if err := warn(cmd.ErrOrStderr(), append(warnings, explanation.Warnings...)); err != nil {
 		return err
 	}
-	if err := o.print(cmd.OutOrStdout(), explanation, answer); err != nil || explanation.Fits() {
+	// Why the types of all clouds would not do says nothing to a cluster that is in none.
+	if len(o.instanceTypes) == 0 && in.ofCluster && len(in.Nodes) > 0 && !slices.ContainsFunc(in.Nodes, func(n *corev1.Node) bool { return catalog.CloudOfNode(n) != "" }) {
+		answer.InstanceTypes.Groups = nil
+	}
+	refused := answer.Doubt != "" && explanation.SchedulerMessage != ""
+	if err := o.print(cmd.OutOrStdout(), explanation, answer); err != nil || explanation.Fits() && !refused {
 		return err
 	}
 	return errNotPlaced

@@ -202,6 +202,9 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 			o.namespace = cmp.Or(c.namespace, metav1.NamespaceDefault)
 		}
 		objects, err := live.Read(cmd.Context(), c.typed)
+		if err == nil {
+			err = objects.ReadOwners(cmd.Context(), c.typed)
+		}
 		if err != nil {
 			return nil, explainList(err)
 		}

@@ -34,7 +34,7 @@ var mayImport = map[string][]string{
 // beside them import none.
 var plannerParts = map[string][]string{
 	"model":    {},
-	"eviction": {},
+	"eviction": {"model"},
 	"snapshot": {"model", "eviction"},
 	"trial":    {"model", "snapshot"},
 	"newnodes": {"model", "snapshot"},

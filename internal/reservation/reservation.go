@@ -1,6 +1,6 @@
-// Package reservation reads and writes what preemption keeps on a Node: the taint that holds the
-// node for urgent pods, the record of those pods and their victims, and the attempts that failed.
-// It does no I/O.
+// Package reservation reads and writes what preemption keeps on a Node: the record of the pods for which
+// GPUs are held, the taint that keeps other pods off while those are handed over, and the attempts that
+// failed. It does no I/O.
 //
 // A kubelet can write the annotations of its Node, so what is read here is a claim, not a fact.
 package reservation
@@ -20,9 +20,12 @@ import (
 )
 
 const (
-	// TaintKey is the key of the NoSchedule taint of a reserved node. Its value is the UID of the
-	// first pod of the reservation.
+	// TaintKey is the key of the NoSchedule taint of a node that is closed. Its value is [Record.Value].
 	TaintKey = "apportion.dev/preempting"
+	// Waiting is the value that no pod is given a toleration for.
+	Waiting = "waiting"
+	// HoldAnnotation asks the node's plugin to cordon the GPUs that are held, in the form of package cordon.
+	HoldAnnotation = "apportion.dev/hold-gpus"
 	// Annotation has the [Record] as JSON.
 	Annotation = "apportion.dev/preemption"
 	// OperatorLabel is on the pod of an operator that may reserve nodes, with the value [Evicts], or
@@ -42,28 +45,54 @@ const (
 // Record is what a node says about preemption. The node is reserved if it has Pods.
 type Record struct {
 	stored.Header
-	// Pods ask for the same and have the same priority, so that each can use the room of any other.
-	// They stay listed when they are bound, until the last one is.
+	// Pods are those for which room is held, each until it is bound.
 	Pods []Pod `json:"pods,omitempty"`
-	// Value is the value of the taint, which Pods tolerate.
+	// Value is the value of the taint: [Waiting], or in a handover the UID of its first pod.
 	Value string `json:"value,omitempty"`
-	// Deadline is when the reservation ends even if its pods are not bound.
+	// Deadline is the latest of the Pods.
 	Deadline time.Time `json:"deadline,omitzero"`
+	// Handover is nil unless some of the Pods are to be bound now.
+	Handover *Handover `json:"handover,omitempty"`
 	// Pinned says that Karpenter's do-not-disrupt was set for the reservation, and goes with it.
 	Pinned bool `json:"pinned,omitempty"`
-	// Failures outlast the reservation, for as long as their pods wait.
+	// Failures outlast the reservation.
 	Failures []Failure `json:"failures,omitempty"`
 }
 
-// Pod is a pod for which room is made.
+// Pod is the hold for one pod. A record of 5202e85 has only its name, Victims and Failures.
 type Pod struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
 	UID       types.UID `json:"uid"`
-	// Victims are the pods of the node that may be evicted for it.
+	// Victims are the pods of the node that may be evicted for it, and Owners their controllers.
 	Victims []types.UID `json:"victims,omitempty"`
-	// Failures is the Count of its last [Failure].
+	Owners  []types.UID `json:"owners,omitempty"`
+	// Awaits are the other pods that must end first: they were ending already, or are another pod's victims.
+	Awaits []types.UID `json:"awaits,omitempty"`
+	// GPUs are those of which it gets all or a part.
+	GPUs []string `json:"gpus,omitempty"`
+	// WholeNode says that a cordon does not keep the room, so that the node has the taint throughout.
+	WholeNode bool `json:"wholeNode,omitempty"`
+	// Workload is as in [Failure], and Asks is equal for pods that ask for the same devices.
+	Workload string `json:"workload,omitempty"`
+	Asks     string `json:"asks,omitempty"`
+	// Since is when the hold began, and Deadline when it should be over.
+	Since    time.Time `json:"since,omitzero"`
+	Deadline time.Time `json:"deadline,omitzero"`
+	// Failures is the Count of its workload's last [Failure].
 	Failures int `json:"failures,omitempty"`
+}
+
+// ClosesNode says whether the node has the taint for as long as the hold lasts.
+func (p Pod) ClosesNode() bool { return p.WholeNode || len(p.GPUs) == 0 }
+
+// Handover is the seconds in which the node has the taint, and only some pods tolerate it.
+type Handover struct {
+	Pods  []types.UID `json:"pods"`
+	Since time.Time   `json:"since"`
+	// Open says that their GPUs are not cordoned, and Over that they are again. Since starts again with Open.
+	Open bool `json:"open,omitempty"`
+	Over bool `json:"over,omitempty"`
 }
 
 // Failure says that pods were evicted for a pod that was not bound afterwards.
@@ -71,15 +100,45 @@ type Failure struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
 	UID       types.UID `json:"uid"`
+	// Workload is the pod's within its namespace. The failure counts for all its pods.
+	Workload string `json:"workload,omitempty"`
 	// Count is how often that has happened on any node, and At when it last did.
 	Count int       `json:"count"`
 	At    time.Time `json:"at"`
+	// Owners are the controllers of the victims. The pods that they have created from Since on are their
+	// replacements, and are not evicted for the workload.
+	Owners []types.UID `json:"owners,omitempty"`
+	Since  time.Time   `json:"since,omitzero"`
 }
 
-// Marked says whether a node has the taint or the annotation.
+// Closes says whether the node is to have the taint.
+func (r Record) Closes() bool {
+	return len(r.Pods) > 0 && (r.Handover != nil || slices.ContainsFunc(r.Pods, Pod.ClosesNode))
+}
+
+// GPUs returns those that are held, sorted.
+func (r Record) GPUs() (gpus []string) {
+	for _, pod := range r.Pods {
+		gpus = append(gpus, pod.GPUs...)
+	}
+	slices.Sort(gpus)
+	return slices.Compact(gpus)
+}
+
+// Cordoned returns the GPUs that are held and not open for a handover.
+func (r Record) Cordoned() []string {
+	return slices.DeleteFunc(r.GPUs(), func(gpu string) bool {
+		return r.Handover != nil && r.Handover.Open && slices.ContainsFunc(r.Pods, func(p Pod) bool {
+			return slices.Contains(r.Handover.Pods, p.UID) && slices.Contains(p.GPUs, gpu)
+		})
+	})
+}
+
+// Marked says whether a node has the taint or an annotation.
 func Marked(node *corev1.Node) bool {
 	_, annotated := node.Annotations[Annotation]
-	return annotated || Tainted(node)
+	_, cordoned := node.Annotations[HoldAnnotation]
+	return annotated || cordoned || Tainted(node)
 }
 
 // Tainted says whether a node has the taint, with whatever value.
@@ -122,10 +181,12 @@ func valid(namespace, name string) bool {
 	return len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(name)) == 0
 }
 
-// Held returns the record of a node that is reserved: it has a record with pods, and their taint.
+// Held returns the record of a node that is reserved: it has a record with pods, and the taint if that
+// calls for one.
 func Held(node *corev1.Node) (Record, bool) {
 	r, err := Read(node)
-	if err != nil || len(r.Pods) == 0 || !slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return isOurs(t) && t.Value == r.Value && t.Effect == r.Taint().Effect }) {
+	tainted := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return isOurs(t) && t.Value == r.Value && t.Effect == r.Taint().Effect })
+	if err != nil || len(r.Pods) == 0 || r.Closes() && !tainted {
 		return Record{}, false
 	}
 	return r, true
@@ -148,11 +209,13 @@ func Release(node *corev1.Node) *corev1.Node {
 		delete(node.Annotations, doNotDisrupt)
 	}
 	delete(node.Annotations, Annotation)
+	delete(node.Annotations, HoldAnnotation)
 	node.Spec.Taints = slices.DeleteFunc(node.Spec.Taints, isOurs)
 	return node
 }
 
-// Write returns a copy of a node with a record, and with the taint if the record has pods.
+// Write returns a copy of a node with a record, and with the taint if that calls for one. It has no
+// [HoldAnnotation].
 func Write(node *corev1.Node, r Record) (*corev1.Node, error) {
 	node = Release(node)
 	if len(r.Pods) == 0 && len(r.Failures) == 0 {
@@ -164,9 +227,11 @@ func Write(node *corev1.Node, r Record) (*corev1.Node, error) {
 	if len(r.Pods) == 0 {
 		r = Record{Failures: r.Failures}
 	} else {
-		node.Spec.Taints = append(node.Spec.Taints, r.Taint())
 		_, set := node.Annotations[doNotDisrupt]
 		r.Pinned = !set && node.Labels[karpenterLabel] != ""
+	}
+	if r.Closes() {
+		node.Spec.Taints = append(node.Spec.Taints, r.Taint())
 	}
 	if r.Pinned {
 		node.Annotations[doNotDisrupt] = "true"
@@ -184,7 +249,7 @@ func Write(node *corev1.Node, r Record) (*corev1.Node, error) {
 // The API server refuses it with a conflict if the node has changed since it was read.
 func Patch(before, after *corev1.Node) ([]byte, error) {
 	annotations := map[string]*string{}
-	for _, key := range []string{Annotation, doNotDisrupt} {
+	for _, key := range []string{Annotation, HoldAnnotation, doNotDisrupt} {
 		if value, set := after.Annotations[key]; set {
 			annotations[key] = &value
 		} else if _, was := before.Annotations[key]; was {

@@ -58,8 +58,8 @@ func (n *Node) describe(node *corev1.Node) {
 	for _, label := range poolLabels {
 		n.Pool = cmp.Or(n.Pool, node.Labels[label])
 	}
-	if reservation.Tainted(node) {
-		record, _ := reservation.Held(node) // The taint keeps pods off with or without a record.
+	// The taint keeps pods off with or without a record.
+	if record, held := reservation.Held(node); held || reservation.Tainted(node) {
 		n.Reserved = &Reservation{Until: record.Deadline.UTC()}
 		for _, pod := range record.Pods {
 			n.Reserved.Pods = append(n.Reserved.Pods, PodName{pod.Namespace, pod.Name})

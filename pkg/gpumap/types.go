@@ -85,7 +85,7 @@ type GPU struct {
 	State       State  `json:"state"`
 	Parts
 	Health *Health `json:"health,omitempty"`
-	// Emptying says that it takes no new claims for some minutes, as "apportion defrag" moves its pods.
+	// Emptying says that it takes no new claims for now, as "apportion defrag" or preemption frees it.
 	Emptying bool `json:"emptying,omitempty"`
 	// Taints are the taints on any of its devices, as "key=value:effect".
 	Taints []string `json:"taints,omitempty"`

@@ -75,11 +75,12 @@ func TestApplyKeepsItsPromise(t *testing.T) {
 			t.Errorf("a0 was closed for %s and b0 for %s; want a0 until the replacement is ready, and b0 until it has a node", source, free)
 		}
 		want := `Step 1 of 1: free a/gpu-00000000
-  evicted default/x, with 2 GPUs closed to its replacement
+  evicted default/x, with 2 GPUs closed to new pods for now
   x-next goes to node a
+  x-next does not start: ImagePullBackOff
   x-next is ready on gpu-00000001 after 5m1s
 Done: free a/gpu-00000000
-Evicted 1 pod. Free GPUs: 1 -> 2. Room for large partitions: 0 -> 0.`
+Evicted 1 pod. Free GPUs: 1 -> 2.`
 		if diff := cmp.Diff(want, progress+printed(t, result)); diff != "" {
 			t.Error(diff)
 		}
@@ -145,7 +146,7 @@ Evicted 1 pod. Free GPUs: 1 -> 2. Room for large partitions: 0 -> 0.`
 		result, _, err := w.apply(t.Context(), nil)
 		want := `Done: free a/gpu-00000000; since taken by default/waits
 Done: free a/gpu-00000001
-Evicted 2 pods. Free GPUs: 0 -> 1. Room for large partitions: 0 -> 0.`
+Evicted 2 pods. Free GPUs: 0 -> 1.`
 		if diff := cmp.Diff(want, printed(t, result)); diff != "" || err != nil {
 			t.Errorf("%s%v", diff, err)
 		}
@@ -265,7 +266,7 @@ func TestAStepThatNoLongerHoldsIsGivenUp(t *testing.T) {
 		result, _, err := w.apply(t.Context(), plan)
 		want := `Done: free a/gpu-00000001
 Not done: free a/gpu-00000000: GPU a/gpu-00000000 is also held by pod default/q
-Evicted 1 pod. Free GPUs: 0 -> 1. Room for large partitions: 0 -> 0.`
+Evicted 1 pod. Free GPUs: 0 -> 1.`
 		if diff := cmp.Diff(want, printed(t, result)); diff != "" || err != nil {
 			t.Errorf("%s%v", diff, err)
 		}

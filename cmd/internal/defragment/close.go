@@ -19,9 +19,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/live"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 const (
@@ -162,18 +164,24 @@ func (c *cluster) published(node string, objects *live.Objects) bool {
 		}
 	}
 	gpus := c.closed[node].gpus
-	return slices.Equal(asked, gpus) && c.closedExactly(objects.Slices, node, gpus)
+	return slices.Equal(asked, gpus) && c.closedExactly(&objects.Input, node, gpus)
 }
 
-// closedExactly says whether a node has published in full that these GPUs are closed, and no others.
-func (c *cluster) closedExactly(all []*resourceapi.ResourceSlice, node string, gpus []string) bool {
-	pool := slices.DeleteFunc(slices.Clone(all), func(s *resourceapi.ResourceSlice) bool {
+// closedExactly says whether a node has published in full that these GPUs are closed, and no others
+// but those that preemption holds.
+func (c *cluster) closedExactly(in *simulate.Input, node string, gpus []string) bool {
+	mayBe := slices.Clone(gpus)
+	if i := slices.IndexFunc(in.Nodes, func(n *corev1.Node) bool { return n.Name == node }); i >= 0 {
+		record, _ := reservation.Held(in.Nodes[i])
+		mayBe = append(mayBe, record.GPUs()...)
+	}
+	pool := slices.DeleteFunc(slices.Clone(in.Slices), func(s *resourceapi.ResourceSlice) bool {
 		return s.Spec.Driver != c.driver || ptr.Deref(s.Spec.NodeName, "") != node
 	})
 	isCordon := func(t resourceapi.DeviceTaint) bool { return t.Key == cordon.TaintKey(c.driver) }
 	for _, slice := range pool {
 		for _, d := range slice.Spec.Devices {
-			if slices.ContainsFunc(d.Taints, isCordon) && !slices.ContainsFunc(gpus, func(gpu string) bool { return d.Name == gpu || strings.HasPrefix(d.Name, gpu+"-") }) {
+			if slices.ContainsFunc(d.Taints, isCordon) && !slices.ContainsFunc(mayBe, func(gpu string) bool { return d.Name == gpu || strings.HasPrefix(d.Name, gpu+"-") }) {
 				return false
 			}
 		}

@@ -59,12 +59,15 @@ func (c *cluster) takeChanged() sets.Set[string] {
 
 // read returns the whole cluster, unless another run is at work in it. As each run writes on nodes
 // before it reads and evicts, at least one of two sees the other.
-func (c *cluster) read() (*simulate.Input, error) {
+func (c *cluster) read(ctx context.Context) (*simulate.Input, error) {
 	if !c.cache.StaleSince().IsZero() {
 		return nil, errors.New("a watch of the cluster fails, so what it has now is not known: check the connection and your permissions")
 	}
 	c.takeChanged()
 	objects, err := c.cache.Objects()
+	if err == nil {
+		err = objects.ReadOwners(ctx, c.client)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,10 @@ import (
 // are closed until then, so this is far shorter than the time that a pod may take to start.
 const scheduleTime = time.Minute
 
+// closingTime is how long before the end of an evicted pod's grace period GPUs are closed for a replacement
+// that comes only then. They also stay closed for so long after the eviction, in which most pods end.
+const closingTime = 4 * time.Second
+
 // succession is an evicted pod and what replaces it, as the watches last showed them.
 type succession struct {
 	old *corev1.Pod
@@ -33,6 +37,8 @@ type succession struct {
 	before sets.Set[types.UID]
 	// ended says that the old pod holds no devices any more.
 	ended bool
+	// until is the end of its grace period while it is known to run, and else zero.
+	until time.Time
 	// replacement is nil while there is none. claims are those that were read with it.
 	replacement *corev1.Pod
 	claims      []*resourceapi.ResourceClaim
@@ -61,9 +67,11 @@ func (r *run) look(s *succession) error {
 		return err
 	}
 	s.claims = objects.Claims
-	s.ended = len(devicesOf(s.old, s.claims)) == 0 && !slices.ContainsFunc(objects.Pods, func(pod *corev1.Pod) bool {
-		return pod.UID == s.old.UID && !podstatus.Ended(pod)
-	})
+	old := slices.IndexFunc(objects.Pods, func(pod *corev1.Pod) bool { return pod.UID == s.old.UID && !podstatus.Ended(pod) })
+	s.ended, s.until = old < 0 && len(devicesOf(s.old, s.claims)) == 0, time.Time{}
+	if old >= 0 && objects.Pods[old].DeletionTimestamp != nil {
+		s.until = objects.Pods[old].DeletionTimestamp.Time
+	}
 	candidates := slices.DeleteFunc(objects.Pods, func(pod *corev1.Pod) bool { return !s.replaces(pod) })
 	if len(candidates) == 0 {
 		s.replacement = nil
@@ -100,7 +108,7 @@ func (r *run) follow(ctx context.Context, before *simulate.Input, steering *defr
 	for _, pod := range before.Pods {
 		s.before.Insert(pod.UID)
 	}
-	began := time.Now()
+	began, announced, said := time.Now(), false, map[string]bool{}
 	wait := func(deadline time.Time, done func() bool) error {
 		err := r.await(ctx, deadline, func() (bool, error) {
 			if err := r.look(s); err != nil || s.replacement == nil {
@@ -110,6 +118,10 @@ func (r *run) follow(ctx context.Context, before *simulate.Input, steering *defr
 			if s.replacement.Status.Phase == corev1.PodFailed {
 				return false, errors.New(s.trouble())
 			}
+			if reason := s.waitingReason(); announced && reason != "" && reason != "ContainerCreating" && !said[reason] {
+				r.say("  %s does not start: %s", s.replacement.Name, reason)
+				said[reason] = true
+			}
 			return done(), nil
 		})
 		if errors.Is(err, errTimeout) {
@@ -118,6 +130,9 @@ func (r *run) follow(ctx context.Context, before *simulate.Input, steering *defr
 		return err
 	}
 	deadline := began.Add(r.Timeout)
+	if err := r.openMeanwhile(ctx, s, steering, deadline); err != nil {
+		return nil, err
+	}
 	if err := wait(deadline, func() bool { return s.ended || s.scheduled() }); err != nil {
 		return nil, err
 	}
@@ -133,11 +148,49 @@ func (r *run) follow(ctx context.Context, before *simulate.Input, steering *defr
 		return nil, err
 	}
 	r.say("  %s goes to node %s", s.replacement.Name, s.replacement.Spec.NodeName)
+	announced = true
 	if err := wait(deadline, func() bool { return s.ended && s.ready() }); err != nil {
 		return nil, err
 	}
 	r.say("  %s is ready on %s after %s", s.replacement.Name, cmp.Or(strings.Join(devicesOf(s.replacement, s.claims), ", "), "its node"), time.Since(began).Round(time.Second))
 	return s.replacement, nil
+}
+
+// openMeanwhile opens the other GPUs for as long as a pod ends that has no replacement yet, as that of a
+// StatefulSet. If it ends early, its replacement may get a GPU before they are closed again.
+func (r *run) openMeanwhile(ctx context.Context, s *succession, steering *defrag.Steering, deadline time.Time) error {
+	// over returns whether the old pod has ended or has a replacement, by some time.
+	over := func(limit time.Time, done func() bool) (bool, error) {
+		err := r.await(ctx, slices.MinFunc([]time.Time{limit, deadline}, time.Time.Compare), func() (bool, error) {
+			err := r.look(s)
+			return s.replacement != nil || done(), err
+		})
+		if errors.Is(err, errTimeout) {
+			return false, nil
+		}
+		return true, err
+	}
+	if over, err := over(time.Now().Add(closingTime), func() bool { return s.ended }); over || time.Until(s.until) < 2*closingTime {
+		return err
+	}
+	if err := r.closeOnly(ctx, steering.Keep); err != nil {
+		return err
+	}
+	r.say("  the other GPUs are open while %s ends, until %s at the latest", s.old.Name, s.until.Local().Format(time.TimeOnly))
+	if _, err := over(s.until.Add(-closingTime), func() bool { return s.until.IsZero() }); err != nil {
+		return err
+	}
+	return r.closeOnly(ctx, steering.Close)
+}
+
+// waitingReason says why a container of the replacement does not run; empty if none waits.
+func (s *succession) waitingReason() (reason string) {
+	for _, container := range slices.Concat(s.replacement.Status.ContainerStatuses, s.replacement.Status.InitContainerStatuses) {
+		if waiting := container.State.Waiting; waiting != nil && waiting.Reason != "PodInitializing" {
+			reason = waiting.Reason
+		}
+	}
+	return reason
 }
 
 // trouble says what a move is waiting for.
@@ -151,10 +204,8 @@ func (s *succession) trouble() string {
 		return fmt.Sprintf("%s %s has not replaced pod %s", owner.Kind, owner.Name, old)
 	}
 	state, status := "is not ready", s.replacement.Status
-	for _, container := range slices.Concat(status.ContainerStatuses, status.InitContainerStatuses) {
-		if waiting := container.State.Waiting; waiting != nil && waiting.Reason != "PodInitializing" {
-			state = fmt.Sprintf("is not ready (%s)", waiting.Reason)
-		}
+	if reason := s.waitingReason(); reason != "" {
+		state = fmt.Sprintf("is not ready (%s)", reason)
 	}
 	if status.Phase == corev1.PodFailed {
 		state = "has failed"

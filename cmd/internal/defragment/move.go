@@ -38,7 +38,7 @@ func (r *run) move(ctx context.Context, steps []defrag.Step, done int) error {
 	if err := r.evict(ctx, steps[0].Moves[done], eviction.Evict); err != nil {
 		return err
 	}
-	r.say("  evicted %s/%s, with %s closed to its replacement", pod.Namespace, pod.Name, count(len(steering.Close), "GPU"))
+	r.say("  evicted %s/%s, with %s closed to new pods for now", pod.Namespace, pod.Name, count(len(steering.Close), "GPU"))
 	r.result.Moves = append(r.result.Moves, Moved{Namespace: pod.Namespace, Name: pod.Name})
 	r.record(ctx, pod, steps[0])
 	replacement, err := r.follow(ctx, in, steering, &r.result.Moves[len(r.result.Moves)-1])
@@ -91,7 +91,7 @@ func (r *run) steer(ctx context.Context, steps []defrag.Step, done int) (*simula
 func (r *run) check(ctx context.Context, steps []defrag.Step, done int) (in *simulate.Input, steering *defrag.Steering, err error) {
 	var outdated *defrag.OutdatedError
 	err = r.await(ctx, time.Now().Add(passingTime), func() (_ bool, err error) {
-		if in, err = r.read(); err != nil {
+		if in, err = r.read(ctx); err != nil {
 			return false, err
 		}
 		steering, err = defrag.Steer(ctx, in, r.Plan, steps, done)
@@ -111,7 +111,7 @@ func (r *run) covers(closed []defrag.GPU, steering *defrag.Steering, in *simulat
 	have := byNode(closed)
 	for node, gpus := range byNode(steering.Close) {
 		if slices.ContainsFunc(gpus, func(gpu string) bool { return !slices.Contains(have[node], gpu) }) ||
-			time.Until(r.closed[node].until) < 2*evictTime || !r.closedExactly(in.Slices, node, have[node]) {
+			time.Until(r.closed[node].until) < 2*evictTime || !r.closedExactly(in, node, have[node]) {
 			return false
 		}
 	}

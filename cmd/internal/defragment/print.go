@@ -17,8 +17,11 @@ const mostLines = 12
 
 // remedies are the flags that remove obstacles.
 var remedies = map[simulate.ObstacleKind]string{
-	simulate.ObstacleJob:    " (--include-jobs)",
-	defrag.ObstacleMaxMoves: " (--max-moves)",
+	simulate.ObstacleJob:       " (--include-jobs)",
+	simulate.ObstacleCritical:  " (--include-critical)",
+	simulate.ObstacleGroup:     " (--include-groups)",
+	simulate.ObstacleLocalData: " (--include-local-data)",
+	defrag.ObstacleMaxMoves:    " (--max-moves)",
 }
 
 // Remedy follows the description of an obstacle, and names the flag that removes it, if any.
@@ -48,21 +51,40 @@ func (p Printer) Plan(plan *defrag.Plan) error {
 	if steps := p.steps(plan.Steps); len(steps) > 0 {
 		lines = slices.Concat(lines, []string{""}, steps)
 	}
+	if down := downtime(plan); len(down) > 0 {
+		lines = append(lines, "", "Down until replaced, as each is its workload's only ready pod: "+display.Some(down, 3))
+	}
 	if blocked := p.blocked(plan.Blocked); len(blocked) > 0 {
 		lines = slices.Concat(lines, []string{"", "What keeps other GPUs partly used:"}, blocked)
 	}
 	return p.print(lines)
 }
 
+func downtime(plan *defrag.Plan) (pods []string) {
+	for _, step := range plan.Steps {
+		for _, m := range step.Moves {
+			if name := m.Namespace + "/" + m.Name; m.Downtime && !slices.Contains(pods, name) {
+				pods = append(pods, name)
+			}
+		}
+	}
+	return pods
+}
+
 func summary(plan *defrag.Plan) string {
 	if len(plan.Steps) == 0 {
-		return fmt.Sprintf("No moves would gain anything. Free GPUs: %d. Room for large partitions: %d.", plan.Before.FreeGPUs, plan.Before.LargePartitions)
+		return fmt.Sprintf("No moves would gain anything. Free GPUs: %d.", plan.Before.FreeGPUs)
 	}
 	return fmt.Sprintf("%s in %s. %s", count(plan.Moves(), "move"), count(len(plan.Steps), "step"), change(plan.Before, plan.After))
 }
 
+// change speaks of large partitions only as a gain. There are fewer also where a GPU has become free.
 func change(before, after defrag.Totals) string {
-	return fmt.Sprintf("Free GPUs: %d -> %d. Room for large partitions: %d -> %d.", before.FreeGPUs, after.FreeGPUs, before.LargePartitions, after.LargePartitions)
+	text := fmt.Sprintf("Free GPUs: %d -> %d.", before.FreeGPUs, after.FreeGPUs)
+	if after.LargePartitions > before.LargePartitions {
+		text += fmt.Sprintf(" Large partitions that fit on GPUs in use: %d -> %d.", before.LargePartitions, after.LargePartitions)
+	}
+	return text
 }
 
 func (p Printer) steps(steps []defrag.Step) (lines []string) {

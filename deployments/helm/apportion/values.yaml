@@ -16,6 +16,8 @@ imagePullSecrets: []
 driverName: gpu.apportion.dev
 # Extended resource that pods written for the device plugin request, served with GPUs of this driver; empty turns it off. Needs the feature gate DRAExtendedResource, which is on from Kubernetes 1.36.
 extendedResourceName: nvidia.com/gpu
+# Names of further profiles of kube-scheduler. Preemption and defrag leave the pods of other schedulers alone. default-scheduler and GKE's profile are always known.
+schedulerNames: []
 # The DeviceClasses.
 deviceClasses:
   # The class for GPUs.

@@ -90,7 +90,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: apportion-0.1.0
 rules:
-  - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes, resourcequotas], verbs: [list, watch]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates, resourceslices, deviceclasses, devicetaintrules], verbs: [list, watch]}
   - {apiGroups: [apps], resources: [daemonsets], verbs: [list, watch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses, csinodes], verbs: [list, watch]}
@@ -887,7 +887,7 @@ spec:
         variables.resource != "nodes" ||
         variables.changedSpec.all(field, field == "taints") && variables.changedMetadata.all(field, field == "annotations") &&
         [variables.now, variables.old].all(node, node.metadata.?annotations.orValue({}).all(key,
-        key in ["apportion.dev/preemption", "karpenter.sh/do-not-disrupt"] ||
+        key in ["apportion.dev/preemption", "apportion.dev/hold-gpus", "karpenter.sh/do-not-disrupt"] ||
         variables.now.metadata.?annotations[?key] == variables.old.metadata.?annotations[?key]))
       reason: Forbidden
       message: of a Node the operator may change only the taint and the annotations of a reservation

@@ -16,7 +16,7 @@ const gatePreemption = "DRAPreemption"
 // preemption finds pods whose priority would get them a GPU from the device plugin, but not from DRA.
 // It leaves the values alone: evicting pods is for an administrator to turn on.
 func (c *cluster) preemption() []Finding {
-	pods := slices.DeleteFunc(c.podsOfDRA(), func(pod *corev1.Pod) bool { return !ofKubeScheduler(pod) })
+	pods := slices.DeleteFunc(c.podsOfDRA(), func(pod *corev1.Pod) bool { return !c.ofKubeScheduler(pod) })
 	if len(pods) == 0 || slices.ContainsFunc(c.Pods, c.preempts) {
 		return nil
 	}

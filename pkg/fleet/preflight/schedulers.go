@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/version"
+
+	"apportion.dev/apportion/internal/kubescheduler"
 )
 
 const (
@@ -19,9 +21,12 @@ func ofVolcano(pod *corev1.Pod) bool { return strings.Contains(pod.Spec.Schedule
 
 func ofKAI(pod *corev1.Pod) bool { return strings.Contains(pod.Spec.SchedulerName, "kai-scheduler") }
 
-func ofKubeScheduler(pod *corev1.Pod) bool {
-	// The second is a profile of GKE's kube-scheduler.
-	return slices.Contains([]string{"", corev1.DefaultSchedulerName, "gke.io/optimize-utilization-scheduler"}, pod.Spec.SchedulerName)
+func (c *cluster) ofKubeScheduler(pod *corev1.Pod) bool {
+	var names kubescheduler.Names
+	for i := range c.Classes {
+		names = append(names, kubescheduler.Of(&c.Classes[i])...)
+	}
+	return names.Schedules(pod)
 }
 
 // wantsFraction is true for a pod that asks KAI for a part of a GPU, which it does without a resource.
@@ -136,7 +141,7 @@ func namesItsNode(pod *corev1.Pod) bool {
 func (c *cluster) otherSchedulers() []Finding {
 	pods := c.affectedPods()
 	return append(
-		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool { return !ofKubeScheduler(pod) && !ofVolcano(pod) && !ofKAI(pod) }),
+		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool { return !c.ofKubeScheduler(pod) && !ofVolcano(pod) && !ofKAI(pod) }),
 			"These pods name a scheduler that is not known here. Unless it serves extended resources from DRA, as kube-scheduler does, they cannot run on nodes without a device plugin.",
 			"Try one on the first node that moves, or "+keepTheirNodes),
 		found(Warning, refs("Pod", pods, namesItsNode),

@@ -9,10 +9,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/internal/stored"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -20,6 +22,9 @@ import (
 // Annotation is the key of a Node's annotation whose value is a [Request]. Removing it ends the
 // request early.
 const Annotation = "apportion.dev/cordon-gpus"
+
+// HoldAnnotation is like [Annotation], for the GPUs that preemption holds. The two add up.
+const HoldAnnotation = reservation.HoldAnnotation
 
 // MaxDuration is how far ahead a request's deadline may be. To go on for longer, write a later one.
 const MaxDuration = 30 * time.Minute
@@ -63,8 +68,32 @@ func (r Request) Encode() (string, error) {
 
 // Of returns the request that holds on a node at a time, nil if there is none or it has ended. An
 // error says why the node's annotation has no effect.
-func Of(node *corev1.Node, now time.Time) (*Request, error) {
-	value, found := node.Annotations[Annotation]
+func Of(node *corev1.Node, now time.Time) (*Request, error) { return read(node, Annotation, now) }
+
+// HoldOf is [Of] for [HoldAnnotation].
+func HoldOf(node *corev1.Node, now time.Time) (*Request, error) {
+	return read(node, HoldAnnotation, now)
+}
+
+// Wanted returns the GPUs of both requests, sorted, and when the first of them ends. An error says why one
+// of them has no effect; the other still counts.
+func Wanted(node *corev1.Node, now time.Time) (gpus []string, until time.Time, problem error) {
+	for _, key := range []string{Annotation, HoldAnnotation} {
+		request, err := read(node, key, now)
+		if problem = errors.Join(problem, err); request == nil {
+			continue
+		}
+		if gpus == nil || request.Until.Before(until) {
+			until = request.Until
+		}
+		gpus = append(gpus, request.GPUs...)
+	}
+	slices.Sort(gpus)
+	return slices.Compact(gpus), until, problem
+}
+
+func read(node *corev1.Node, key string, now time.Time) (*Request, error) {
+	value, found := node.Annotations[key]
 	if !found {
 		return nil, nil
 	}
@@ -78,7 +107,7 @@ func Of(node *corev1.Node, now time.Time) (*Request, error) {
 			s.Until.UTC().Format(time.RFC3339), MaxDuration.Minutes())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("annotation %s of node %s: %w", Annotation, node.Name, err)
+		return nil, fmt.Errorf("annotation %s of node %s: %w", key, node.Name, err)
 	}
 	if !now.Before(s.Until) {
 		return nil, nil

@@ -102,3 +102,20 @@ func TestLifted(t *testing.T) {
 		t.Error("a slice without the taint was copied, or the input was modified")
 	}
 }
+
+func TestTheTwoRequestsAddUp(t *testing.T) {
+	now := time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
+	node := &corev1.Node{}
+	node.Annotations = map[string]string{
+		"apportion.dev/cordon-gpus": `{"gpus":["gpu-0000000b"],"holder":"defrag","until":"2026-01-02T15:02:00Z"}`,
+		"apportion.dev/hold-gpus":   `{"gpus":["gpu-0000000a","gpu-0000000b"],"holder":"preemption","until":"2026-01-02T15:30:00Z"}`,
+	}
+	gpus, until, err := Wanted(node, now)
+	if strings.Join(gpus, " ") != "gpu-0000000a gpu-0000000b" || until.Sub(now) != 2*time.Minute || err != nil {
+		t.Errorf("%v until %s: %v", gpus, until, err)
+	}
+	node.Annotations["apportion.dev/cordon-gpus"] = "{"
+	if gpus, _, err := Wanted(node, now); len(gpus) != 2 || err == nil {
+		t.Errorf("beside a damaged request: %v, %v", gpus, err)
+	}
+}

@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -58,4 +60,16 @@ func Lifted(published []*resourceapi.ResourceSlice) []*resourceapi.ResourceSlice
 		}
 	}
 	return result
+}
+
+// ToleratedBy says whether a claim can get a device that a driver has cordoned.
+func ToleratedBy(driver string, claim *resourceapi.ResourceClaim) bool {
+	taint := resourceapi.DeviceTaint{Key: TaintKey(driver), Effect: resourceapi.DeviceTaintEffectNoSchedule}
+	var all []resourceapi.DeviceToleration
+	for i := range claim.Spec.Devices.Requests {
+		for _, alternative := range deviceset.Alternatives(&claim.Spec.Devices.Requests[i]) {
+			all = append(all, alternative.Tolerations...)
+		}
+	}
+	return slices.ContainsFunc(all, func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) })
 }

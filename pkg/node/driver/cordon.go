@@ -32,15 +32,17 @@ func (d *Driver) followCordon(ctx context.Context) {
 		due.Stop()
 		var gpus []string
 		var problem string
-		switch request, err := d.cordonRequest(); {
-		case err != nil:
-			problem = err.Error()
-		case request != nil:
-			gpus = request.GPUs
-			due.Reset(request.Until.Sub(d.now()))
+		if node := d.node.Load(); node != nil {
+			wanted, until, err := cordon.Wanted(node, d.now())
+			if gpus = wanted; len(gpus) > 0 {
+				due.Reset(until.Sub(d.now()))
+			}
+			if err != nil {
+				problem = err.Error()
+			}
 		}
 		if problem != "" && problem != lastProblem {
-			d.events.node("CordonIgnored", "No GPU is cordoned: %s", problem)
+			d.events.node("CordonIgnored", "A request cordons no GPU: %s", problem)
 		}
 		lastProblem = problem
 		if last != nil && slices.Equal(gpus, last.GPUs) {
@@ -52,13 +54,4 @@ func (d *Driver) followCordon(ctx context.Context) {
 		last = &follow.CordonChanged{GPUs: gpus}
 		send[follow.Event](ctx, d.happened, *last)
 	}
-}
-
-// cordonRequest is nil if there is none now, or the Node has not been read.
-func (d *Driver) cordonRequest() (*cordon.Request, error) {
-	node := d.node.Load()
-	if node == nil {
-		return nil, nil
-	}
-	return cordon.Of(node, d.now())
 }

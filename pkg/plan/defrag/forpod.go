@@ -66,10 +66,13 @@ func MakeFor(ctx context.Context, in *simulate.Input, pending *corev1.Pod, optio
 // findRoom keeps the search to pods that can be steered: those that hold GPUs.
 func (l *layout) findRoom(ctx context.Context, in *simulate.Input, pending *corev1.Pod) (*room.Room, error) {
 	byUID := l.podsByUID()
-	moveSearch, err := room.New(ctx, lifted(in), room.Options{Jobs: l.options.Jobs, KnownOnly: true, Keep: func(object *corev1.Pod) bool {
-		p := byUID[object.UID]
-		return p == nil || p.stays.Kind == ObstacleNotSelected || p.stays.Kind == ObstacleTolerates
-	}})
+	moveSearch, err := room.New(ctx, in, room.Options{
+		Jobs: l.options.Jobs, Critical: l.options.Critical, Groups: l.options.Groups, LocalData: l.options.LocalData, KnownOnly: true,
+		Keep: func(object *corev1.Pod) bool {
+			p := byUID[object.UID]
+			return p == nil || p.stays.Kind == ObstacleNotSelected || p.stays.Kind == ObstacleTolerates
+		},
+	})
 	if err != nil {
 		return nil, err
 	}

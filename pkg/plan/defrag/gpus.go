@@ -9,6 +9,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -67,8 +68,9 @@ func (n *node) readGPUs(pool []*resourceapi.ResourceSlice) {
 			g.devices = append(g.devices, d)
 		}
 	}
+	record, _ := reservation.Held(n.Node)
 	for _, g := range n.gpus {
-		g.describe(deviceset.Closed(n.Node) == "" && !n.unsettled)
+		g.describe(deviceset.Closed(n.Node) == "" && !n.unsettled && !reservation.Tainted(n.Node) && !slices.Contains(record.GPUs(), g.Name))
 	}
 }
 

@@ -21,6 +21,8 @@ type pod struct {
 	stays simulate.Obstacle
 	// replaced is how often it has been moved in the trial.
 	replaced int
+	// alone says that its controller has no other pod that is ready.
+	alone bool
 }
 
 func (p *pod) movable() bool { return p.stays.Kind == "" }
@@ -100,7 +102,7 @@ func (m move) returns() bool {
 }
 
 func (m move) public() Move {
-	return Move{Namespace: m.pod.Namespace, Name: m.pod.Name, UID: m.pod.UID, From: m.from.public(), To: m.to.public(), AfterEnd: m.returns()}
+	return Move{Namespace: m.pod.Namespace, Name: m.pod.Name, UID: m.pod.UID, From: m.from.public(), To: m.to.public(), AfterEnd: m.returns(), Downtime: m.pod.alone}
 }
 
 // totals are [Totals] with the memory of the free GPUs, in bytes.
@@ -124,10 +126,11 @@ func (t totals) public() Totals { return Totals{FreeGPUs: t.free, LargePartition
 
 // layout is who holds which GPU after some moves. Moves are cheap to make and to take back.
 type layout struct {
-	options Options
-	nodes   []*node
-	gpus    []*gpu
-	pods    []*pod
+	options   Options
+	evictions *simulate.Evictions
+	nodes     []*node
+	gpus      []*gpu
+	pods      []*pod
 	// vacancies has an entry for each GPU. It is small, so that a search passes over most GPUs quickly.
 	vacancies []vacancy
 	totals    totals

@@ -22,6 +22,8 @@ type Options struct {
 	WholeOnly bool
 	// Jobs allows moving the pods of Jobs, whose work so far is lost.
 	Jobs bool
+	// Critical, Groups and LocalData are as in [simulate.MoveRules].
+	Critical, Groups, LocalData bool
 }
 
 // Plan is the moves that gain something, in the order in which they work.
@@ -90,6 +92,8 @@ type Move struct {
 	To Place `json:"to"`
 	// AfterEnd says that To must stay closed too, until the evicted pod has ended.
 	AfterEnd bool `json:"afterEnd,omitempty"`
+	// Downtime says that its controller has no other pod that is ready.
+	Downtime bool `json:"downtime,omitempty"`
 }
 
 // Place is a node and the devices that a pod has there.

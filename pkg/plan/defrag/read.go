@@ -8,12 +8,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/catalog"
@@ -57,7 +58,7 @@ func newLayout(ctx context.Context, in *simulate.Input, options Options) (*layou
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{options: options, limit: planEffort, fitter: newFitter(trial, in.Pods)}
+	l := &layout{options: options, limit: planEffort, fitter: newFitter(trial, in.Pods), evictions: simulate.NewEvictions(in)}
 	budgets := simulate.NewBudgets(in.DisruptionBudgets)
 	for _, object := range trial.Nodes() {
 		if ctx.Err() != nil {
@@ -77,7 +78,21 @@ func newLayout(ctx context.Context, in *simulate.Input, options Options) (*layou
 			l.totals.add(g, +1)
 		}
 	}
+	l.markAlone(in.Pods)
 	return l, nil
+}
+
+// markAlone finds the pods that are the only ready ones of their controllers.
+func (l *layout) markAlone(all []*corev1.Pod) {
+	ready := map[types.UID]int{}
+	for _, pod := range all {
+		if owner := metav1.GetControllerOfNoCopy(pod); owner != nil && pod.DeletionTimestamp == nil && podstatus.Ready(pod) {
+			ready[owner.UID]++
+		}
+	}
+	for _, p := range l.pods {
+		p.alone = p.movable() && ready[metav1.GetControllerOfNoCopy(p.Pod).UID] <= 1
+	}
 }
 
 // readPods gives the claims on a node's GPUs to their pods. One with several goes to the first.
@@ -159,26 +174,17 @@ func (l *layout) obstacle(p *pod, claims []*resourceapi.ResourceClaim, budgets *
 	if len(o.Nodes) > 0 && !slices.Contains(o.Nodes, p.Spec.NodeName) || len(o.Namespaces) > 0 && !slices.Contains(o.Namespaces, p.Namespace) {
 		return simulate.Obstacle{Kind: ObstacleNotSelected}
 	}
-	if obstacle := cmp.Or(simulate.MoveRules{Jobs: o.Jobs}.Obstacle(p.Pod, p.at.node.Node), budgets.Check(p.Pod)); obstacle.Kind != "" {
+	rules := simulate.MoveRules{Jobs: o.Jobs, Critical: o.Critical, Groups: o.Groups, LocalData: o.LocalData}
+	if obstacle := cmp.Or(l.evictions.MoveObstacle(rules, p.Pod, p.at.node.Node), budgets.Check(p.Pod)); obstacle.Kind != "" {
 		return obstacle
 	}
 	for _, claim := range claims {
 		if len(claim.Status.ReservedFor) > 1 {
 			return simulate.Obstacle{Kind: simulate.ObstacleNamedClaim, Name: claim.Name}
 		}
-		if tolerates(claim, resourceapi.DeviceTaint{Key: cordon.TaintKey(o.DriverName), Effect: resourceapi.DeviceTaintEffectNoSchedule}) {
+		if cordon.ToleratedBy(o.DriverName, claim) {
 			return simulate.Obstacle{Kind: ObstacleTolerates, Name: claim.Name}
 		}
 	}
 	return simulate.Obstacle{}
-}
-
-func tolerates(claim *resourceapi.ResourceClaim, taint resourceapi.DeviceTaint) bool {
-	var all []resourceapi.DeviceToleration
-	for i := range claim.Spec.Devices.Requests {
-		for _, alternative := range deviceset.Alternatives(&claim.Spec.Devices.Requests[i]) {
-			all = append(all, alternative.Tolerations...)
-		}
-	}
-	return slices.ContainsFunc(all, func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) })
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -76,11 +77,13 @@ func kindOf[T any, P interface {
 	}
 }
 
-const budgets = "poddisruptionbudgets.policy"
+const (
+	budgets = "poddisruptionbudgets.policy"
+	all     = " in all namespaces"
+)
 
 // kinds has claims first, and so before pods, so that a pod which uses a claim is seen.
 func kinds(c kubernetes.Interface) []kind {
-	const all = " in all namespaces"
 	core, dra, storage := c.CoreV1(), c.ResourceV1(), c.StorageV1()
 	list := []kind{
 		kindOf("resourceclaims.resource.k8s.io", all, dra.ResourceClaims(""), func(o *Objects) *[]*resourceapi.ResourceClaim { return &o.Claims }),
@@ -99,6 +102,7 @@ func kinds(c kubernetes.Interface) []kind {
 		kindOf("persistentvolumes", "", core.PersistentVolumes(), func(o *Objects) *[]*corev1.PersistentVolume { return &o.Volumes }),
 		kindOf("storageclasses.storage.k8s.io", "", storage.StorageClasses(), func(o *Objects) *[]*storagev1.StorageClass { return &o.StorageClasses }),
 		kindOf("csinodes.storage.k8s.io", "", storage.CSINodes(), func(o *Objects) *[]*storagev1.CSINode { return &o.CSINodes }),
+		kindOf("resourcequotas", all, core.ResourceQuotas(""), func(o *Objects) *[]*corev1.ResourceQuota { return &o.Quotas }),
 		kindOf(budgets, all, c.PolicyV1().PodDisruptionBudgets(""), func(o *Objects) *[]*policyv1.PodDisruptionBudget { return &o.DisruptionBudgets }),
 	} {
 		k.optional = true
@@ -124,22 +128,41 @@ func (k kind) hidesBudgets(err error) bool {
 	return k.resource == budgets && apierrors.IsForbidden(err)
 }
 
-// Read lists all objects, page by page.
+// Read lists all objects, page by page, but for those of [Objects.ReadOwners].
 func Read(ctx context.Context, c kubernetes.Interface) (*Objects, error) {
 	o := &Objects{}
-	for _, k := range kinds(c) {
+	err := o.read(ctx, kinds(c))
+	if err == nil {
+		o.KubernetesVersion, err = serverVersion(ctx, c)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// ReadOwners adds the Jobs and StatefulSets, which matter only to who moves pods. No cache has them.
+func (o *Objects) ReadOwners(ctx context.Context, c kubernetes.Interface) error {
+	owners := []kind{
+		kindOf("jobs.batch", all, c.BatchV1().Jobs(""), func(o *Objects) *[]*batchv1.Job { return &o.Jobs }),
+		kindOf("statefulsets.apps", all, c.AppsV1().StatefulSets(""), func(o *Objects) *[]*appsv1.StatefulSet { return &o.StatefulSets }),
+	}
+	for i := range owners {
+		owners[i].optional = true
+	}
+	return o.read(ctx, owners)
+}
+
+func (o *Objects) read(ctx context.Context, kinds []kind) error {
+	for _, k := range kinds {
 		err := pager.New(pager.ListPageFunc(k.list)).EachListItemWithAlloc(ctx, metav1.ListOptions{}, func(item runtime.Object) error {
 			k.add(o, item)
 			return nil
 		})
 		o.BudgetsUnknown = o.BudgetsUnknown || k.hidesBudgets(err)
 		if err := k.failure(err, &o.Warnings); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	var err error
-	if o.KubernetesVersion, err = serverVersion(ctx, c); err != nil {
-		return nil, err
-	}
-	return o, nil
+	return nil
 }

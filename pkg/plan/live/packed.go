@@ -10,12 +10,14 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -105,6 +107,9 @@ var keptAnnotations = []string{
 	reservation.Annotation,
 	devicemodel.AnnotationPartitions,
 	cordon.Annotation,
+	cordon.HoldAnnotation,
+	kubescheduler.Annotation,
+	batchv1.JobIndexFailureCountAnnotation,
 }
 
 // prune drops fields that are large, secret or change often, and that affect neither plans nor who
@@ -136,7 +141,9 @@ func prune(o object) {
 }
 
 func prunePod(spec *corev1.PodSpec) {
-	spec.Volumes = slices.DeleteFunc(spec.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim == nil && v.Ephemeral == nil })
+	spec.Volumes = slices.DeleteFunc(spec.Volumes, func(v corev1.Volume) bool {
+		return v.Projected != nil || v.Secret != nil || v.ConfigMap != nil || v.DownwardAPI != nil || v.CSI != nil || v.FlexVolume != nil
+	})
 	spec.SecurityContext, spec.EphemeralContainers = nil, nil
 	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
 		for i, c := range containers {

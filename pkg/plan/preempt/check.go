@@ -9,99 +9,112 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/plan/room"
 )
 
 // doubtTime is how long checks must find no room before an attempt that has had victims is given up.
 // While claims are deallocated and partitions return, the objects of a node do not agree.
 const doubtTime = 15 * time.Second
 
-// checked is what a check has taken into account.
-type checked struct {
-	// known are the pods on the node and those that it is reserved for.
-	known   map[types.UID]bool
-	waiting []types.UID
-}
-
-func (r *reserved) snapshot() *checked {
-	c := &checked{known: map[types.UID]bool{}}
-	for _, pod := range slices.Concat(r.Pods, r.Named) {
-		c.known[pod.UID] = true
-	}
-	for _, pod := range r.waiting {
-		c.waiting = append(c.waiting, pod.UID)
-	}
-	return c
-}
-
-// outdated says whether a pod has come that may have taken the room, or other pods wait for the
-// victims that are left.
-func (c *checked) outdated(r *reserved) bool {
-	now := r.snapshot()
-	stranger := slices.ContainsFunc(r.Pods, func(pod *corev1.Pod) bool { return !c.known[pod.UID] })
-	return stranger || len(r.left) > 0 && !slices.Equal(c.waiting, now.waiting)
-}
-
-// Check returns the evictions that make the pods of a reservation fit, or ends the attempts of those
-// that they would not help. The snapshot must have the site's objects, and the node's slices, claims
-// and disruption budgets as the API server has them. Each step depends on those before it.
+// Check returns the evictions that make the pods of a reservation fit, or the handover to those that do,
+// or ends the attempts of those that would not. The snapshot must have the site's objects, and the node's
+// slices, claims and disruption budgets as the API server has them. Each step depends on those before it.
 func (p *Preemptor) Check(ctx context.Context, c *Cluster, site Site) ([]Step, error) {
 	record, held := reservation.Held(site.Node)
 	if !held {
 		return nil, nil
 	}
 	r := p.read(site, record)
-	victims, ends, err := r.search(ctx, c)
+	if len(r.ends()) > 0 {
+		return nil, nil // That is for Follow.
+	}
+	r.checked = site.Now
+	found, ends, err := r.search(ctx, c)
 	if err != nil || len(ends) > 0 {
 		return r.doubt(ends, err)
 	}
 	r.doubted = time.Time{}
-	all := slices.Concat(slices.Collect(maps.Values(victims))...)
-	if len(all) == 0 {
-		r.checked = r.snapshot()
-		return nil, nil
-	}
 	var steps []Step
-	if deadline := deadlineFor(site.Now, all); deadline.Sub(record.Deadline) > evictTime {
-		record.Deadline = deadline // The evictions are late, as after a restart.
-		if steps, err = (Step{}).writing(site.Node, record); err != nil {
-			return nil, err
+	var ready []reservation.Pod
+	changed := false
+	for i, h := range r.record.Pods {
+		got, pod := found[i], r.named[h.UID]
+		next := got.into(h, r.standing)
+		next.Asks = asksOf(&c.Input, pod)
+		if deadline := deadlineFor(site.Now, slices.Concat(got.victims, got.awaited)); len(got.victims) > 0 && deadline.Sub(h.Deadline) > evictTime {
+			next.Deadline = deadline // The evictions are late, as after a restart.
+		}
+		r.record.Pods[i], changed = next, changed || differ(next, h)
+		if steps = append(steps, r.evictions(pod, got.victims)...); got.free {
+			ready = append(ready, next)
 		}
 	}
-	for _, pod := range r.waiting {
-		steps = append(steps, evictions(site.Node, pod, victims[pod.UID])...)
+	switch {
+	case changed: // Nobody is evicted who is not recorded, or from a GPU that is not cordoned.
+		return Step{}.writing(site.Now, site.Node, r.record)
+	case len(steps) == 0 && len(ready) > 0:
+		return r.handOver(ready)
 	}
-	steps[len(steps)-1].completes = r.snapshot()
 	return steps, nil
 }
 
-// search returns the victims of each pod that gets room on the node, and the ends of the others.
-func (r *reserved) search(ctx context.Context, c *Cluster) (victims map[types.UID][]*corev1.Pod, ends map[types.UID]end, _ error) {
-	s, err := r.newSearch(ctx, c, map[string]bool{r.Node.Name: true})
+// differ says whether a check has changed a hold.
+func differ(a, b reservation.Pod) bool {
+	return !slices.Equal(a.Victims, b.Victims) || !slices.Equal(a.Awaits, b.Awaits) || !slices.Equal(a.GPUs, b.GPUs) ||
+		a.WholeNode != b.WholeNode || !a.Deadline.Equal(b.Deadline)
+}
+
+// search returns the room of each hold, or the ends of some.
+func (r *reserved) search(ctx context.Context, c *Cluster) (all []*choice, ends map[types.UID]end, _ error) {
+	s, err := r.newSearch(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
-	victims, ends, s.victims = map[types.UID][]*corev1.Pod{}, map[types.UID]end{}, r.left
-	// Until a victim has begun to end, room that has come free elsewhere is better.
-	if len(r.left) < len(victimsOf(r.record)) || len(r.left) == 0 {
-		s.node = r.Node.Name
-	}
-	for _, pod := range r.waiting {
-		found, _, err := s.find(ctx, pod)
+	lost := end{Lost, "the pod would no longer fit there without the pods that were chosen, or one of those may no longer be evicted"}
+	ends = map[types.UID]end{}
+	var blocked types.UID
+	for _, h := range r.record.Pods {
+		q := r.questionFor(h)
+		found, reason, err := s.find(ctx, q)
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case found == nil || found.Assumed && len(found.Pods) > 0:
-			ends[pod.UID] = end{Lost, "the pod would no longer fit there without the pods that were chosen, or one of those may no longer be evicted"}
-			continue
-		case found.Node != r.Node.Name, c.Provisioned[pod.UID] && s.node == "":
-			ends[pod.UID] = end{result: Unneeded}
-		}
-		if victims[pod.UID], err = s.take(ctx, pod, found); err != nil {
-			return nil, nil, err
+		case found == nil && reason.Kind == room.Promised:
+			blocked = h.UID // Another hold that has lost its room may be to blame.
+		case found == nil && reason.Kind == room.Doubtful:
+			ends[h.UID] = end{Lost, reason.Problem}
+		case found == nil || found.Assumed && len(found.victims) > 0:
+			ends[h.UID] = lost
+		case found.Node != r.Node.Name, c.Provisioned[h.UID] && q.node == "", !entitled(q.pod, kubescheduler.Of(c.Classes...)):
+			ends[h.UID] = end{result: Unneeded}
+		default:
+			if err := s.take(ctx, q, found); err != nil {
+				return nil, nil, err
+			}
+			all = append(all, found)
 		}
 	}
-	return victims, ends, nil
+	if len(ends) == 0 && blocked != "" {
+		ends[blocked] = lost
+	}
+	return all, ends, nil
+}
+
+// questionFor keeps the search to the pods that a hold waits for. Until one of its victims has begun to
+// end, room that has come free elsewhere is better.
+func (r *reserved) questionFor(h reservation.Pod) question {
+	q := question{pod: r.named[h.UID], victims: map[types.UID]bool{}}
+	for _, uid := range slices.Concat(h.Victims, h.Awaits) {
+		q.victims[uid] = true
+	}
+	if r.begun[h.UID] || len(h.Victims) == 0 {
+		if q.node = r.Node.Name; len(h.GPUs) > 0 {
+			q.awaited = q.victims
+		}
+	}
+	return q
 }
 
 // doubt ends attempts for which nobody has been evicted at once, and the others after doubtTime.
@@ -118,15 +131,22 @@ func (r *reserved) doubt(ends map[types.UID]end, err error) ([]Step, error) {
 	return r.end(ends)
 }
 
-// evictions tries each eviction before it makes the first.
-func evictions(node *corev1.Node, pod *corev1.Pod, victims []*corev1.Pod) (steps []Step) {
+// evictions tries each eviction, and the toleration that the pod will need, before it makes the first.
+func (r *reserved) evictions(pod *corev1.Pod, victims []*corev1.Pod) (steps []Step) {
+	if len(victims) == 0 {
+		return nil
+	}
+	for _, step := range r.tolerating(pod, pod.UID) {
+		step.DryRun = true
+		steps = append(steps, step)
+	}
 	for _, victim := range victims {
-		steps = append(steps, Step{Node: node, Evict: victim, For: pod, DryRun: true})
+		steps = append(steps, Step{Node: r.Node, Evict: victim, For: pod, DryRun: true})
 	}
 	for i, victim := range victims {
-		step := Step{Node: node, Evict: victim, For: pod, Events: []Event{preempted(victim, pod)}}
+		step := Step{Node: r.Node, Evict: victim, For: pod, Events: []Event{preempted(victim, pod)}}
 		if i == len(victims)-1 {
-			step.Events = append(step.Events, preempting(pod, node.Name, victims))
+			step.Events = append(step.Events, preempting(pod, r.Node.Name, victims))
 		}
 		steps = append(steps, step)
 	}

@@ -40,17 +40,14 @@ var (
 	rateLimited       = objection{"rate", "the limit on evictions per minute is reached; it waits for its turn"}
 	onlyAssumed       = objection{"assumed", "it would need a partition that is withdrawn, and the node does not say whether that would return"}
 	beingDefragmented = objection{"cordon", "the node with the best room is being defragmented; it waits until that has ended"}
-	othersFirst       = objection{"reserved", "it has no room outside the nodes that are reserved for other pods; it waits until they are released"}
+	failedTooOften    = objection{"failures", "pods were evicted in vain for its workload, which pauses until an hour after that and for as long as that pod waits"}
+	closesTooLong     = objection{"slow", "it would need a whole node closed for more than 10 minutes, by the grace period of the pods in its way"}
 )
 
-func slowToEnd(node string) objection {
-	return objection{"ending", "pods that are terminating on node " + node + " will make room"}
-}
-
-// whyNot puts the search's reason into words. reserved says that it has left out reserved nodes.
-func whyNot(pod *corev1.Pod, reason *room.Reason, reserved bool) objection {
-	if reserved && reason.Kind != room.LimitReached {
-		return othersFirst
+// whyNot puts the search's reason into words.
+func whyNot(pod *corev1.Pod, reason *room.Reason) objection {
+	if reason.Kind == tooSlow {
+		return closesTooLong
 	}
 	return objection{string(reason.Kind), why.NoEviction(reason, func(namespace string) bool { return namespace == pod.Namespace })}
 }
@@ -74,40 +71,49 @@ func describe(pod *corev1.Pod, victims []*corev1.Pod) string {
 }
 
 func preempting(pod *corev1.Pod, node string, victims []*corev1.Pod) Event {
-	return Event{Preempting, pod, fmt.Sprintf("Reserved node %s and evicted %s", node, describe(pod, victims))}
+	return Event{Preempting, pod, fmt.Sprintf("Reserved room on node %s and evicted %s", node, describe(pod, victims))}
 }
 
 func awaiting(pod *corev1.Pod, node string) Event {
-	return Event{Preempting, pod, fmt.Sprintf("Reserved node %s, where room is being made already", node)}
+	return Event{Preempting, pod, fmt.Sprintf("Reserved room on node %s that is being made already", node)}
 }
 
 func wouldPreempt(pod *corev1.Pod, node string, victims []*corev1.Pod) Event {
 	if len(victims) == 0 {
-		return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve node %s, where room is being made already", node)}
+		return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve room on node %s that is being made already", node)}
 	}
-	return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve node %s and evict %s", node, describe(pod, victims))}
+	return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve room on node %s and evict %s", node, describe(pod, victims))}
 }
 
 func preempted(victim, pod *corev1.Pod) Event {
+	return Event{Preempted, victim, "Evicted " + purpose(victim, pod)}
+}
+
+// wouldBePreempted is how an administrator learns of a victim that the urgent pod may not be told about.
+func wouldBePreempted(victim, pod *corev1.Pod) Event {
+	return Event{WouldPreempt, victim, "Dry run: would be evicted " + purpose(victim, pod)}
+}
+
+func purpose(victim, pod *corev1.Pod) string {
 	other := "a pod of another namespace"
 	if pod.Namespace == victim.Namespace {
 		other = "pod " + pod.Name
 	}
-	return Event{Preempted, victim, fmt.Sprintf("Evicted from node %s to make room for %s with priority %d; its own is %d",
-		victim.Spec.NodeName, other, corehelpers.PodPriority(pod), corehelpers.PodPriority(victim))}
+	return fmt.Sprintf("from node %s to make room for %s with priority %d; its own is %d",
+		victim.Spec.NodeName, other, corehelpers.PodPriority(pod), corehelpers.PodPriority(victim))
 }
 
 func superseded(pod *corev1.Pod, node string) Event {
-	return Event{NotPreempting, pod, "Node " + node + " is now reserved for a pod of higher priority"}
+	return Event{NotPreempting, pod, "Its room on node " + node + " is now reserved for a pod of higher priority"}
 }
 
 // failed has the pause first, as a long message is cut off.
 func failed(pod *corev1.Pod, node, why string, f reservation.Failure) Event {
 	pause := ""
 	if until, ever := pausedUntil(f); !ever {
-		pause = fmt.Sprintf("Pods were evicted in vain %d times, so no more will be. ", f.Count)
+		pause = "No more pods will be evicted for it. "
 	} else if f.Count > 0 {
 		pause = fmt.Sprintf("Pods were evicted in vain, so no more will be for %s. ", until.Sub(f.At))
 	}
-	return Event{PreemptionFailed, pod, fmt.Sprintf("%sNode %s is no longer reserved for it: %s", pause, node, why)}
+	return Event{PreemptionFailed, pod, fmt.Sprintf("%sRoom on node %s is no longer reserved for it: %s", pause, node, why)}
 }

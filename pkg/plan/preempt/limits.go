@@ -9,16 +9,24 @@ import (
 	"apportion.dev/apportion/internal/reservation"
 )
 
-// The time that a reservation has: evictTime, the victims' grace period up to maxGrace, and bindTime.
+// The time that a hold has: evictTime, the grace period of the pods that must end, and bindTime.
 const (
 	evictTime = 30 * time.Second
-	maxGrace  = 10 * time.Minute
 	// bindTime covers the deallocation of claims, the return of partitions and kube-scheduler's back-off.
 	// A pod that is still terminating this long after its grace period is stuck.
 	bindTime = time.Minute
+	// maxGrace is the longest grace period for which a whole node is closed.
+	maxGrace = 10 * time.Minute
+	// patience is how long a pod waits for pods that are ending anyway, if evictions would be quicker.
+	patience = time.Minute
+	// forever keeps a grace period from overflowing.
+	forever = 10 * 365 * 24 * time.Hour
 )
 
-// failurePauses are how long a pod waits after pods were evicted for it in vain, the first time and the
+// failureTime is how long a failure counts for a workload after its pod has gone.
+const failureTime = time.Hour
+
+// failurePauses are how long a workload waits after pods were evicted for it in vain, the first time and the
 // second. After the third, nobody is evicted for it.
 var failurePauses = []time.Duration{time.Minute, 5 * time.Minute}
 
@@ -37,7 +45,7 @@ func pausedUntil(f reservation.Failure) (until time.Time, ever bool) {
 func timeToEnd(now time.Time, pods []*corev1.Pod) (longest time.Duration) {
 	for _, pod := range pods {
 		seconds := ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
-		grace := time.Duration(min(seconds, int64(2*maxGrace/time.Second))) * time.Second // It must not overflow.
+		grace := time.Duration(min(seconds, int64(forever/time.Second))) * time.Second
 		if pod.DeletionTimestamp != nil {
 			grace = pod.DeletionTimestamp.Sub(now)
 		}
@@ -46,9 +54,9 @@ func timeToEnd(now time.Time, pods []*corev1.Pod) (longest time.Duration) {
 	return longest
 }
 
-// deadlineFor is the end of a reservation that waits for some pods to end.
+// deadlineFor is the end of a hold that waits for some pods to end.
 func deadlineFor(now time.Time, pods []*corev1.Pod) time.Time {
-	return now.Add(evictTime + min(timeToEnd(now, pods), maxGrace) + bindTime).UTC().Truncate(time.Second)
+	return now.Add(evictTime + min(timeToEnd(now, pods), forever) + bindTime).UTC().Truncate(time.Second)
 }
 
 func later(a, b time.Time) time.Time {
@@ -67,7 +75,7 @@ type limiter struct {
 	full time.Time
 }
 
-// cost is what a reservation takes from the bucket. A taint without victims is not for free either.
+// cost is what a reservation takes from the bucket. A hold without victims is not for free either.
 func cost(victims int) int { return max(1, victims) }
 
 func (l limiter) worth(evictions int) time.Duration {

@@ -13,7 +13,6 @@ import (
 
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/room"
-	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 const (
@@ -39,17 +38,20 @@ type plan struct {
 	*Cluster
 	pods  map[types.UID]*corev1.Pod
 	nodes map[string]*corev1.Node
-	// records are those of the reserved nodes, and failures the last of each pod on any node.
+	// records are those of the nodes, with the plan's changes, and failures those of all nodes.
 	records  map[string]reservation.Record
-	failures map[types.UID]reservation.Failure
+	failures []reservation.Failure
 	// again is when a kind without room is tried again.
 	again time.Time
-	// unused is a search without open nodes in which nothing has been taken.
-	unused *search
+	// search is nil until a pod needs it. It has the plan's holds, but also those that were taken over.
+	search *search
+	// served counts the pods that got a hold, and tookOver says that one got another's.
+	served   int
+	tookOver bool
 	// tokens is the rate limit, with what the plan has taken.
 	tokens limiter
-	// changes are the reservations to be written, by node.
-	changes map[string]*change
+	// changes are the writes of the records, by node.
+	changes map[string]*Step
 	tell    Step
 }
 
@@ -57,20 +59,20 @@ type plan struct {
 // them, so no plan is made meanwhile.
 func (p *Preemptor) Busy() bool {
 	for _, w := range p.watches {
-		if w.checked == nil && w.doubted.IsZero() && w.seen.Before(w.deadline) {
+		if w.evicting && w.doubted.IsZero() {
 			return true
 		}
 	}
 	return false
 }
 
-// Plan reserves nodes for the first kind of pods for which there is room. Of the pods that the last
-// call of [Preemptor.Due] found, it tells those before them why they get none. The snapshot must have
+// Plan holds room for the first of the pods that the last call of [Preemptor.Due] found, and tells those
+// that get none why. The snapshot must have
 // the nodes of all earlier writes as they are now. Its steps do not depend on each other.
 func (p *Preemptor) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 	pl := &plan{
 		Preemptor: p, Cluster: c, pods: byUID(c.Pods), nodes: map[string]*corev1.Node{}, tokens: p.limiter,
-		records: map[string]reservation.Record{}, failures: map[types.UID]reservation.Failure{}, changes: map[string]*change{},
+		records: map[string]reservation.Record{}, changes: map[string]*Step{},
 	}
 	queue := p.queue(c, pl.readNodes())
 	// With many kinds, the last must get its turn before the first is due again.
@@ -83,7 +85,7 @@ func (p *Preemptor) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 			p.retry[k] = p.next.turn
 			continue
 		}
-		if i >= maxKinds || len(pl.changes) > 0 {
+		if i >= maxKinds || pl.full() {
 			break
 		}
 		if c.Now.Before(p.slow[kind{namespace: k.namespace}]) {
@@ -95,19 +97,10 @@ func (p *Preemptor) Plan(ctx context.Context, c *Cluster) ([]Step, error) {
 	}
 	var steps []Step
 	for _, name := range slices.Sorted(maps.Keys(pl.changes)) {
-		step, err := pl.changes[name].step.writing(pl.nodes[name], pl.changes[name].record)
+		step, err := pl.changes[name].writing(c.Now, pl.nodes[name], pl.records[name])
 		steps, errs = append(steps, step...), append(errs, err)
 	}
 	return append(steps, pl.tell), errors.Join(errs...)
-}
-
-// writing returns the step with the write of a record, or an error.
-func (s Step) writing(node *corev1.Node, record reservation.Record) (_ []Step, err error) {
-	s.Node = node
-	if s.Write, err = reservation.Write(node, record); err != nil {
-		return nil, err
-	}
-	return []Step{s}, nil
 }
 
 // readNodes reads the records, and returns the pods that have a reservation.
@@ -123,11 +116,7 @@ func (pl *plan) readNodes() map[types.UID]bool {
 		for _, entry := range record.Pods {
 			listed[entry.UID] = true
 		}
-		for _, f := range record.Failures {
-			if f.Count > pl.failures[f.UID].Count {
-				pl.failures[f.UID] = f
-			}
-		}
+		pl.failures = append(pl.failures, record.Failures...)
 	}
 	return listed
 }
@@ -136,10 +125,13 @@ func (pl *plan) readNodes() map[types.UID]bool {
 func (pl *plan) entitled(pods []*corev1.Pod) []*corev1.Pod {
 	wants := mayWant(&pl.Input, pl.options.DriverName, pods[0])
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
-		until, ever := pausedUntil(pl.failures[pod.UID])
+		until, ever := pausedUntil(failureOf(pl.failures, pod))
 		switch {
-		case !wants, !ever:
+		case !wants:
 			until = pl.Now.Add(time.Hour)
+		case !ever:
+			pl.decline([]*corev1.Pod{pod}, failedTooOften)
+			until = pl.Now.Add(failureTime / 4)
 		case pl.Provisioned[pod.UID]:
 			pl.decline([]*corev1.Pod{pod}, nodeIsComing)
 			until = pl.again
@@ -149,97 +141,72 @@ func (pl *plan) entitled(pods []*corev1.Pod) []*corev1.Pod {
 	})
 }
 
+func (pl *plan) full() bool { return pl.served == maxPods || pl.tookOver }
+
 // serve makes room for pods of one kind, until one of them gets none.
 func (pl *plan) serve(ctx context.Context, k kind, pods []*corev1.Pod) error {
-	if len(pods) == 0 {
-		return nil
-	}
-	s, err := pl.searchFor(ctx, k)
-	if err != nil {
-		return err
-	}
 	if pl.options.DryRun {
 		pl.retry[k] = pl.again
 	}
-	for i, pod := range pods[:min(len(pods), maxPods)] {
-		found, reason, err := s.find(ctx, pod)
+	for i, pod := range pods {
+		if pl.full() {
+			break
+		}
+		q := question{pod: pod, failure: failureOf(pl.failures, pod)}
+		found, reason, err := pl.find(ctx, &q)
 		if err != nil {
 			return err
 		}
 		if found == nil && reason.Kind == room.LimitReached {
 			pl.slow[k], pl.slow[kind{namespace: k.namespace}] = pl.Now.Add(slowPause), pl.Now.Add(slowNamespacePause)
 		}
-		if objection, usable := pl.judge(s, pod, found, reason); !usable {
+		if objection, usable := pl.judge(pod, found, reason); !usable {
+			if found == nil && (reason.Kind == room.Doubtful || len(q.failure.Owners) > 0) { // That is not true of all its kind.
+				pl.decline(pods[i:i+1], objection)
+				pl.paused[pod.UID] = pl.again
+				if i < maxPods {
+					continue
+				}
+				return nil
+			}
 			pl.decline(pods[i:], objection)
 			pl.retry[k] = pl.again
 			return nil
 		}
-		if turn := pl.tokens.ready(cost(len(found.Pods))); pl.Now.Before(turn) {
+		if turn := pl.tokens.ready(cost(len(found.victims))); pl.Now.Before(turn) {
 			pl.decline(pods[i:], rateLimited)
 			pl.retry[k], pl.next.turn, pl.next.priority = turn, turn, k.priority
 			return nil
 		}
-		pl.unused = nil
-		victims, err := s.take(ctx, pod, found)
-		if err != nil {
+		if err := pl.search.take(ctx, q, found); err != nil {
 			return err
 		}
-		if pl.options.DryRun {
-			pl.pretend(pod, found.Node, victims)
-			continue
+		if pl.served++; pl.options.DryRun {
+			pl.pretend(pod, found)
+		} else {
+			pl.hold(q, found)
 		}
-		s.closed[found.Node] = len(pl.reserve(pod, found.Node, victims).Pods) == reservation.MaxPods
 	}
 	return nil
 }
 
-// searchFor opens the nodes that are reserved for pods of a kind, with those pods in place, and the
-// nodes that are reserved for pods of lower priority.
-func (pl *plan) searchFor(ctx context.Context, k kind) (s *search, err error) {
-	open, joined := map[string]bool{}, []string{}
-	for _, node := range pl.Nodes {
-		switch waiting := pl.waitingOn(node.Name); {
-		case len(waiting) == 0 || !reservation.Tainted(node):
-		case corehelpers.PodPriority(waiting[0]) < k.priority:
-			open[node.Name] = true
-		case kindOf(waiting[0]) == k:
-			open[node.Name], joined = true, append(joined, node.Name)
+// find lets a pod take over the holds of others only if it has no room beside them.
+func (pl *plan) find(ctx context.Context, q *question) (_ *choice, _ *room.Reason, err error) {
+	if pl.search == nil {
+		if pl.search, err = pl.newSearch(ctx, pl.Cluster); err != nil {
+			return nil, nil, err
 		}
 	}
-	if len(open) == 0 {
-		if pl.unused == nil {
-			pl.unused, err = pl.newSearch(ctx, pl.Cluster, nil)
-		}
-		return pl.unused, err
+	found, reason, err := pl.search.find(ctx, *q)
+	if found != nil || err != nil || reason.Kind == room.LimitReached || !slices.ContainsFunc(pl.Nodes, func(node *corev1.Node) bool {
+		return slices.ContainsFunc(pl.records[node.Name].Pods, func(h reservation.Pod) bool { return pl.outranks(q.pod, h) })
+	}) {
+		return found, reason, err
 	}
-	if s, err = pl.newSearch(ctx, pl.Cluster, open); err != nil {
-		return nil, err
-	}
-	for _, name := range joined {
-		s.node, s.victims = name, victimsOf(pl.records[name])
-		full := len(pl.records[name].Pods) == reservation.MaxPods
-		for _, pod := range pl.waitingOn(name) {
-			found, _, err := s.find(ctx, pod)
-			if err == nil && found != nil {
-				_, err = s.take(ctx, pod, found)
-			}
-			if err != nil {
-				return nil, err
-			}
-			full = full || found == nil
-		}
-		s.closed[name] = full
-	}
-	s.node, s.victims = "", nil
-	return s, nil
+	q.takesOver = true
+	return pl.search.find(ctx, *q)
 }
 
-// waitingOn returns the pending pods for which a node is reserved.
-func (pl *plan) waitingOn(node string) (pods []*corev1.Pod) {
-	for _, entry := range pl.records[node].Pods {
-		if pod := pl.pods[entry.UID]; pod != nil && simulate.Pending(pod) {
-			pods = append(pods, pod)
-		}
-	}
-	return pods
+func (pl *plan) outranks(pod *corev1.Pod, h reservation.Pod) bool {
+	return pl.pods[h.UID] != nil && corehelpers.PodPriority(pl.pods[h.UID]) < corehelpers.PodPriority(pod)
 }

@@ -1,8 +1,12 @@
 package preempt
 
 import (
+	"cmp"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,10 +14,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	resourcehelpers "k8s.io/component-helpers/resource"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -30,10 +35,34 @@ func Waits(pod *corev1.Pod, node string) bool {
 }
 
 // entitled says whether pods may be evicted for a pod.
-func entitled(pod *corev1.Pod) bool {
+func entitled(pod *corev1.Pod, schedulers kubescheduler.Names) bool {
 	queued := slices.ContainsFunc(kueueLabels, func(key string) bool { return pod.Labels[key] != "" })
-	return !queued && !gang.MayInclude(pod) && len(pod.Spec.SchedulingGates) == 0 &&
+	return !queued && !gang.MayInclude(pod, schedulers) && len(pod.Spec.SchedulingGates) == 0 &&
 		ptr.Deref(pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) != corev1.PreemptNever
+}
+
+// workloadOf names a pod's controller, or else the pod. It has no UID, so that to create either again
+// changes nothing.
+func workloadOf(pod *corev1.Pod) string {
+	if owner := metav1.GetControllerOfNoCopy(pod); owner != nil {
+		return fmt.Sprintf("%.63s/%.253s", owner.Kind, owner.Name)
+	}
+	return "Pod/" + cmp.Or(pod.GenerateName, pod.Name)
+}
+
+// asksOf is equal for pods that ask for the same devices, whatever their claims are called.
+func asksOf(in *simulate.Input, pod *corev1.Pod) string {
+	hash := sha256.New()
+	for _, ref := range pod.Spec.ResourceClaims {
+		fmt.Fprintln(hash, claimSpec(in, pod.Namespace, ref).String())
+	}
+	requests := resourcehelpers.PodRequests(pod, resourcehelpers.PodResourcesOptions{})
+	for _, name := range slices.Sorted(maps.Keys(requests)) {
+		if strings.Contains(string(name), "/") {
+			fmt.Fprintln(hash, name, new(requests[name]).String())
+		}
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:8])
 }
 
 // stuck says whether kube-scheduler has found no node for a pod, and is doing nothing about it.
@@ -41,11 +70,6 @@ func stuck(pod *corev1.Pod) bool {
 	return Waits(pod, "") && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable
 	})
-}
-
-// standing says whether a pod has not begun to end.
-func standing(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && !podstatus.Ended(pod)
 }
 
 func byUID(pods []*corev1.Pod) map[types.UID]*corev1.Pod {
@@ -60,7 +84,6 @@ func byUID(pods []*corev1.Pod) map[types.UID]*corev1.Pod {
 type kind struct {
 	namespace string
 	priority  int32
-	owner     types.UID
 	asks      [sha256.Size]byte
 }
 
@@ -79,11 +102,7 @@ func kindOf(pod *corev1.Pod) kind {
 	if err != nil {
 		data = []byte(pod.UID) // It is like no other.
 	}
-	k := kind{namespace: pod.Namespace, priority: corehelpers.PodPriority(pod), asks: sha256.Sum256(data)}
-	if owner := metav1.GetControllerOfNoCopy(pod); owner != nil {
-		k.owner = owner.UID
-	}
-	return k
+	return kind{namespace: pod.Namespace, priority: corehelpers.PodPriority(pod), asks: sha256.Sum256(data)}
 }
 
 // mayWant says whether a pod may ask for devices of a driver: a selector of one of its requests, or

@@ -1,27 +1,33 @@
 // Package preempt decides which pods are evicted so that a pod of higher priority gets its devices.
 // It takes objects and the time, and returns what to write; it does no I/O.
 //
-// A preemption has four steps:
+// A preemption has five steps:
 //
-//  1. [Preemptor.Plan] searches a snapshot of the cluster, which may be out of date, and reserves a
-//     node: one write adds a taint and the record of the pod and its victims.
-//  2. [Preemptor.Follow] gives the pod the toleration.
-//  3. [Preemptor.Check] searches again, on objects that were read after the taint was set and among
-//     the recorded victims only. It evicts them, after a dry run of each eviction.
-//  4. [Preemptor.Follow] removes the taint when the pod is bound or gone, or the attempt has failed.
+//  1. [Preemptor.Plan] searches a snapshot of the cluster, which may be out of date, and makes a hold: one
+//     write of the Node records the pod and its victims, and asks the plugin to cordon the pod's GPUs.
+//  2. [Preemptor.Follow] waits until the plugin has.
+//  3. [Preemptor.Check] searches again, on objects that were read after that and among the recorded
+//     victims only. It evicts them, after a dry run of each eviction.
+//  4. Once they have ended, Check gives the pod a toleration and the node its taint, and Follow lifts the
+//     cordon. That is the handover (handover.go).
+//  5. Follow removes the hold when the pod is bound or gone, or the attempt has failed.
+//
+// Where a cordon would not keep the room, the node has the taint from the first step on: if its plugin
+// does not cordon, or a victim is in the way for anything but its own claims on those GPUs.
 //
 // The record on the Node is all that a restart needs. A pod that it lists is not planned for again,
 // so it has one set of victims however long its devices take to become free. If pods were evicted in
-// vain, the write that removes the taint also records that, and the pod has to pause.
+// vain, the write that removes the hold also records that, and the pod's workload has to pause.
 //
-// A node has one taint, so it is reserved for one kind of pod at a time. Pods of that kind join the
-// reservation, a pod of higher priority replaces it, and others look elsewhere.
+// A node has any number of holds. A pod of higher priority takes one over only if it has no other room.
 package preempt
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -54,6 +60,8 @@ type Site struct {
 	Node *corev1.Node
 	// Pods are those on the node, if it is reserved.
 	Pods []*corev1.Pod
+	// Slices are the node's, if [Preemptor.NeedsSlices] says so.
+	Slices []*resourceapi.ResourceSlice
 	// Named are the pods that [Names] returns and that exist.
 	Named []*corev1.Pod
 }
@@ -65,9 +73,10 @@ type Step struct {
 	Node, Write *corev1.Node
 	// Tolerate is a pod with one more toleration.
 	Tolerate *corev1.Pod
-	// Evict is a victim on Node, which is evicted if For still [Waits]; with DryRun, only as a test.
+	// Evict is a victim on Node, which is evicted if For still [Waits].
 	Evict, For *corev1.Pod
-	DryRun     bool
+	// DryRun says that Tolerate or Evict is only a test.
+	DryRun bool
 	// Events and Results are reported once the write is done.
 	Events  []Event
 	Results []Result
@@ -78,8 +87,6 @@ type Step struct {
 	cost int
 	// pauses say for how long pods are not planned for after it.
 	pauses map[types.UID]time.Duration
-	// completes is the check whose last eviction this is.
-	completes *checked
 }
 
 // Result is how an attempt to make room for a pod ended.
@@ -120,7 +127,9 @@ type Preemptor struct {
 	retry, slow map[kind]time.Time
 	// shunned says until when nodes are left out, as their reservation was refused.
 	shunned map[string]time.Time
-	limiter limiter
+	// uncordoned says until when nodes count as unable to cordon GPUs.
+	uncordoned map[string]time.Time
+	limiter    limiter
 	// next is the pod that waits for the limiter. Until its turn, only pods of higher priority may use
 	// up what it is waiting for.
 	next struct {
@@ -133,7 +142,7 @@ type Preemptor struct {
 func New(options Options) *Preemptor {
 	return &Preemptor{
 		options: options, cache: allocator.NewCache(), searchTime: searchTime, limiter: limiter{perMinute: options.EvictionsPerMinute},
-		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{}, known: map[types.UID]*waiter{}, shunned: map[string]time.Time{},
+		watches: map[string]*watch{}, waiting: map[types.UID]*waiter{}, known: map[types.UID]*waiter{}, shunned: map[string]time.Time{}, uncordoned: map[string]time.Time{},
 		paused: map[types.UID]time.Time{}, spared: map[types.UID]time.Time{}, retry: map[kind]time.Time{}, slow: map[kind]time.Time{},
 	}
 }
@@ -151,9 +160,9 @@ func (p *Preemptor) Done(now time.Time, step Step) {
 		p.paused[uid] = now.Add(pause)
 	}
 	if len(step.Results) > 0 {
-		clear(p.retry) // The node may be open to other kinds now.
-	}
-	if step.completes != nil && p.watches[step.Node.Name] != nil {
-		p.watches[step.Node.Name].checked = step.completes
+		clear(p.retry) // Other pods may have room now.
+		if w := p.watches[step.Node.Name]; w != nil && slices.Contains(step.Results, Bound) {
+			clear(w.idle) // The others may have waited for their turn.
+		}
 	}
 }

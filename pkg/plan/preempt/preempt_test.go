@@ -52,7 +52,7 @@ func TestDeadlines(t *testing.T) {
 		"the default":         {[]*corev1.Pod{{}}, 120},
 		"the longest":         {[]*corev1.Pod{grace(5), grace(100)}, 190},
 		"what is left":        {[]*corev1.Pod{terminating}, 100},
-		"more than fits time": {[]*corev1.Pod{grace(math.MaxInt64)}, 690},
+		"more than fits time": {[]*corev1.Pod{grace(math.MaxInt64)}, 10*365*24*3600 + 90},
 	} {
 		if got := deadlineFor(now, test.pods).Sub(now); got.Seconds() != test.seconds {
 			t.Errorf("%s: %s, want %g seconds", name, got, test.seconds)

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/internal/natural"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -35,13 +36,14 @@ func (p *Preemptor) Due(now time.Time, in *simulate.Input, lowest int32) (due ti
 	maps.DeleteFunc(p.paused, func(_ types.UID, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.spared, func(_ types.UID, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.shunned, func(_ string, until time.Time) bool { return passed(until) })
+	maps.DeleteFunc(p.uncordoned, func(_ string, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.retry, func(_ kind, until time.Time) bool { return passed(until) })
 	maps.DeleteFunc(p.slow, func(_ kind, until time.Time) bool { return passed(until) })
 
-	wants := in.WantsDevices()
+	wants, schedulers := in.WantsDevices(), kubescheduler.Of(in.Classes...)
 	p.waiting = map[types.UID]*waiter{}
 	for _, pod := range in.Pods {
-		if corehelpers.PodPriority(pod) <= lowest || !stuck(pod) || !entitled(pod) || !wants(pod) {
+		if corehelpers.PodPriority(pod) <= lowest || !stuck(pod) || !entitled(pod, schedulers) || !wants(pod) {
 			continue
 		}
 		w := cmp.Or(p.known[pod.UID], &waiter{since: now})
@@ -75,8 +77,9 @@ func (p *Preemptor) listed(uid types.UID) bool {
 
 // queue returns the pods whose turn it is, grouped by kind, in kube-scheduler's order.
 func (p *Preemptor) queue(c *Cluster, listed map[types.UID]bool) (kinds [][]*corev1.Pod) {
+	schedulers := kubescheduler.Of(c.Classes...)
 	pods := slices.DeleteFunc(slices.Clone(c.Pods), func(pod *corev1.Pod) bool {
-		return p.waiting[pod.UID] == nil || listed[pod.UID] || p.listed(pod.UID) || !stuck(pod) || !entitled(pod) || c.Now.Before(p.turnOf(pod.UID))
+		return p.waiting[pod.UID] == nil || listed[pod.UID] || p.listed(pod.UID) || !stuck(pod) || !entitled(pod, schedulers) || c.Now.Before(p.turnOf(pod.UID))
 	})
 	slices.SortFunc(pods, func(a, b *corev1.Pod) int {
 		return cmp.Or(cmp.Compare(corehelpers.PodPriority(b), corehelpers.PodPriority(a)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time),

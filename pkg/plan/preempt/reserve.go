@@ -1,83 +1,78 @@
 package preempt
 
 import (
-	"fmt"
-	"maps"
+	"cmp"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room"
-	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// change is a new reservation, or one that pods have joined.
-type change struct {
-	record reservation.Record
-	step   Step
-}
-
-// judge says whether a room is one to reserve.
-func (pl *plan) judge(s *search, pod *corev1.Pod, found *room.Room, reason *room.Reason) (_ objection, usable bool) {
+// judge says whether a room is one to hold.
+func (pl *plan) judge(pod *corev1.Pod, found *choice, reason *room.Reason) (_ objection, usable bool) {
 	if found == nil {
-		return whyNot(pod, reason, slices.Contains(slices.Collect(maps.Values(s.closed)), true)), false
+		return whyNot(pod, reason), false
 	}
-	fits := reason != nil
-	// In a node that this plan has reserved, an earlier pod's victims may have left room for this one.
-	reserved := reservation.Tainted(pl.nodes[found.Node]) || pl.changes[found.Node] != nil
+	record := pl.records[found.Node]
+	// Free room needs a hold only where another keeps the pod from it.
+	closed := slices.ContainsFunc(record.Pods, func(h reservation.Pod) bool { return h.ClosesNode() || overlap(h.GPUs, found.gpus) })
+	defragmenting, _ := cordon.Of(pl.nodes[found.Node], pl.Now) // One that cannot be read has no effect.
 	switch {
-	case s.closed[found.Node], fits && !reserved, !fits && !hasDeviceOf(pl.options.DriverName, found):
+	case found.free && !closed, len(found.gpus) == 0, len(record.Pods) == reservation.MaxPods:
 		return objection{}, false
 	case found.Assumed:
 		return onlyAssumed, false
-	case cordoned(&pl.Input, found.Node):
+	case defragmenting != nil:
 		return beingDefragmented, false
-	case !fits && len(found.Pods) == 0 && timeToEnd(pl.Now, pl.endingOn(found.Node)) > maxGrace:
-		return slowToEnd(found.Node), false
 	}
 	return objection{}, true
 }
 
-// endingOn returns the pods on a node that are giving up claims.
-func (pl *plan) endingOn(node string) []*corev1.Pod {
-	return slices.DeleteFunc(slices.Clone(pl.Pods), func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != node || !ending(pl.Now, pod) || len(simulate.ClaimNames(pod)) == 0
-	})
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(gpu string) bool { return slices.Contains(b, gpu) })
 }
 
-// reserve adds a pod to the reservation of a node, and returns that.
-func (pl *plan) reserve(pod *corev1.Pod, node string, victims []*corev1.Pod) reservation.Record {
-	c := pl.changes[node]
-	if c == nil {
-		c = &change{record: pl.records[node]}
-		pl.changes[node] = c
-		if waiting := pl.waitingOn(node); len(waiting) == 0 || kindOf(waiting[0]) != kindOf(pod) {
-			c.record = reservation.Record{Value: string(pod.UID), Failures: c.record.Failures}
-			for _, other := range waiting {
-				c.step.Results = append(c.step.Results, Superseded)
-				c.step.Events = append(c.step.Events, superseded(other, node))
-			}
+// hold adds a pod to the record of a node.
+func (pl *plan) hold(q question, found *choice) {
+	pod, record := q.pod, pl.records[found.Node]
+	step := cmp.Or(pl.changes[found.Node], &Step{})
+	record.Pods = slices.DeleteFunc(slices.Clone(record.Pods), func(h reservation.Pod) bool {
+		if !q.takesOver || !pl.outranks(pod, h) || len(h.GPUs) > 0 && !overlap(h.GPUs, found.gpus) {
+			return false
 		}
+		// That was not its fault, so it does not count. But its victims have paid for it once.
+		record.Failures = withFailure(record.Failures, failureAfter(pl.Now, h, pl.pods[h.UID], h.Failures))
+		step.Results, step.Events = append(step.Results, Superseded), append(step.Events, superseded(pl.pods[h.UID], found.Node))
+		return true
+	})
+	record.Pods = append(record.Pods, found.into(reservation.Pod{
+		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Workload: workloadOf(pod), Asks: asksOf(&pl.Input, pod), Failures: q.failure.Count,
+		Since: pl.Now.UTC().Truncate(time.Second), Deadline: deadlineFor(pl.Now, slices.Concat(found.victims, found.awaited)),
+	}, nil))
+	if len(found.victims) == 0 {
+		step.Events = append(step.Events, awaiting(pod, found.Node))
 	}
-	entry := reservation.Pod{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Failures: pl.failures[pod.UID].Count}
-	for _, victim := range victims {
-		entry.Victims = append(entry.Victims, victim.UID)
-	}
-	c.record.Pods = append(slices.Clip(c.record.Pods), entry)
-	c.record.Deadline = later(c.record.Deadline, deadlineFor(pl.Now, append(pl.endingOn(node), victims...)))
-	if len(victims) == 0 {
-		c.step.Events = append(c.step.Events, awaiting(pod, node))
-	}
-	c.step.cost += cost(len(victims))
-	pl.tokens.charge(pl.Now, cost(len(victims)))
-	return c.record
+	step.cost += cost(len(found.victims))
+	pl.tokens.charge(pl.Now, cost(len(found.victims)))
+	pl.records[found.Node], pl.changes[found.Node], pl.tookOver = record, step, q.takesOver
 }
 
-// pretend says what would be done: once for each node and number of victims.
-func (pl *plan) pretend(pod *corev1.Pod, node string, victims []*corev1.Pod) {
-	if pl.once(fmt.Sprint(node, " ", len(victims)), wouldPreempt(pod, node, victims)) {
-		pl.tell.WouldEvict += len(victims)
+// pretend says what would be done: once for each node and set of victims.
+func (pl *plan) pretend(pod *corev1.Pod, found *choice) {
+	topic := found.Node
+	for _, victim := range found.victims {
+		topic += " " + string(victim.UID)
+	}
+	if !pl.once(topic, wouldPreempt(pod, found.Node, found.victims)) {
+		return
+	}
+	pl.tell.WouldEvict += len(found.victims)
+	for _, victim := range found.victims {
+		pl.tell.Events = append(pl.tell.Events, wouldBePreempted(victim, pod))
 	}
 }
 
@@ -93,7 +88,7 @@ func (pl *plan) decline(pods []*corev1.Pod, o objection) {
 // once adds an Event unless the pod has had one on its topic, or too many.
 func (pl *plan) once(topic string, e Event) (added bool) {
 	w := pl.waiting[e.Pod.UID]
-	if slices.Contains(w.told, topic) || len(w.told) == maxTopics || len(pl.tell.Events) == maxEvents {
+	if slices.Contains(w.told, topic) || len(w.told) == maxTopics || len(pl.tell.Events) >= maxEvents {
 		return false
 	}
 	w.told, pl.tell.Events = append(w.told, topic), append(pl.tell.Events, e)

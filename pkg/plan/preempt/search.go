@@ -7,70 +7,71 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/deviceset"
 	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// searchTime limits the search for one pod.
+// searchTime limits each search for one pod.
 const searchTime = 3 * time.Second
 
-// search finds room in a cluster in which some reserved nodes are open.
+// search finds room that can be held.
 type search struct {
 	*room.Search
-	// pods are as the search sees them.
+	p    *Preemptor
+	now  time.Time
 	pods map[types.UID]*corev1.Pod
-	// closed are the nodes that are reserved for others.
-	closed map[string]bool
-	// node, unless it is empty, is the only node, and victims, unless it is nil, are the only victims.
-	node    string
-	victims map[types.UID]bool
+	// tolerant are the claims that a cordon would not stop.
+	tolerant map[types.NamespacedName]bool
+	// asked is the question that the room's callbacks answer for.
+	asked question
 }
 
-// newSearch sees the reserved nodes that are open without their taint, and the pods that they are
-// reserved for without a nominated node.
-func (p *Preemptor) newSearch(ctx context.Context, c *Cluster, open map[string]bool) (*search, error) {
-	s, in := &search{closed: map[string]bool{}}, c.Input
-	in.Nodes, in.Pods = slices.Clone(in.Nodes), slices.Clone(in.Pods)
-	// A pod that only waits for a defragmentation to end needs no victim.
-	in.Slices = cordon.Lifted(in.Slices)
-	own := map[types.UID]bool{}
-	for i, node := range in.Nodes {
-		if !open[node.Name] {
-			s.closed[node.Name] = reservation.Tainted(node)
-			continue
+// question is the search for one pod, and what narrows it.
+type question struct {
+	pod *corev1.Pod
+	// node is the only one, unless it is empty.
+	node string
+	// victims are the only ones, and awaited the only terminating pods that count, unless they are nil.
+	victims, awaited map[types.UID]bool
+	// failure is the last of the pod's workload.
+	failure reservation.Failure
+	// takesOver lets it have the room that is held for pods of lower priority.
+	takesOver bool
+	// victimsWithin and awaitedWithin leave out the pods that take longer to end, unless they are 0.
+	victimsWithin, awaitedWithin time.Duration
+}
+
+// choice is room for a pod.
+type choice struct {
+	*room.Room
+	gpus             []string
+	victims, awaited []*corev1.Pod
+	// free says that the pod fits now, and wholeNode that only the node's taint would keep the room.
+	free, wholeNode bool
+	// takes is how long the last of its pods may take to end.
+	takes time.Duration
+}
+
+func (p *Preemptor) newSearch(ctx context.Context, c *Cluster) (_ *search, err error) {
+	s := &search{p: p, now: c.Now, pods: byUID(c.Pods), tolerant: map[types.NamespacedName]bool{}}
+	for _, claim := range c.Claims {
+		if cordon.ToleratedBy(p.options.DriverName, claim) {
+			s.tolerant[types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name}] = true
 		}
-		record, _ := reservation.Held(node)
-		for _, entry := range record.Pods {
-			own[entry.UID] = true
-		}
-		in.Nodes[i] = reservation.Release(node)
 	}
-	overdue := map[types.UID]bool{}
-	for i, pod := range in.Pods {
-		switch {
-		case own[pod.UID]:
-			in.Pods[i] = new(*pod)
-			in.Pods[i].Status.NominatedNodeName = ""
-		case pod.Spec.NodeName != "" && pod.DeletionTimestamp != nil && !ending(c.Now, pod):
-			in.Pods[i], overdue[pod.UID] = new(*pod), true
-			in.Pods[i].DeletionTimestamp = nil
-		}
-	}
-	s.pods = byUID(in.Pods)
-	var err error
-	s.Search, err = room.New(ctx, &in, room.Options{
-		AllPods: true, TimeLimit: p.searchTime, Cache: p.cache,
-		Nodes: func(node *corev1.Node) bool {
-			return !s.closed[node.Name] && !c.Now.Before(p.shunned[node.Name]) && (s.node == "" || s.node == node.Name)
-		},
-		Keep: func(pod *corev1.Pod) bool {
-			return overdue[pod.UID] || c.Now.Before(p.spared[pod.UID]) || s.victims != nil && !s.victims[pod.UID]
+	s.Search, err = room.New(ctx, &c.Input, room.Options{
+		AllPods: true, TimeLimit: p.searchTime, Cache: p.cache, Keep: s.keeps, Stays: s.stays,
+		Nodes: func(node *corev1.Node) bool { return !c.Now.Before(p.shunned[node.Name]) },
+		Yields: func(holder *corev1.Pod) bool {
+			return s.asked.takesOver && corehelpers.PodPriority(holder) < corehelpers.PodPriority(s.asked.pod)
 		},
 	})
 	if err != nil {
@@ -79,53 +80,119 @@ func (p *Preemptor) newSearch(ctx context.Context, c *Cluster, open map[string]b
 	return s, nil
 }
 
-// ending says whether a pod is terminating, and is not stuck at that.
-func ending(now time.Time, pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp != nil && now.Sub(pod.DeletionTimestamp.Time) < bindTime
+func (s *search) slowerThan(limit time.Duration, pod *corev1.Pod) bool {
+	return limit > 0 && timeToEnd(s.now, []*corev1.Pod{pod}) > limit
 }
 
-// find returns the room for a pod, or the reason why it has none. It returns both if the pod fits already.
-func (s *search) find(ctx context.Context, pod *corev1.Pod) (*room.Room, *room.Reason, error) {
-	found, reason, err := s.Evict(ctx, s.pods[pod.UID])
-	if err != nil {
-		return nil, nil, fmt.Errorf("find room for pod %s/%s: %w", pod.Namespace, pod.Name, err)
-	}
-	if reason != nil && reason.Kind == room.FitsAlready {
-		found = &room.Room{Node: reason.Node}
-	}
-	return found, reason, nil
+// keeps says whether a pod is no victim.
+func (s *search) keeps(pod *corev1.Pod) bool {
+	q, owner := &s.asked, metav1.GetControllerOfNoCopy(pod)
+	replacement := owner != nil && slices.Contains(q.failure.Owners, owner.UID) && !pod.CreationTimestamp.Time.Before(q.failure.Since)
+	return replacement || s.now.Before(s.p.spared[pod.UID]) || q.victims != nil && !q.victims[pod.UID] || s.slowerThan(q.victimsWithin, pod) || s.returns(pod)
 }
 
-// take makes later searches count on a room, and returns its victims.
-func (s *search) take(ctx context.Context, pod *corev1.Pod, found *room.Room) (victims []*corev1.Pod, _ error) {
-	if err := s.Take(ctx, s.pods[pod.UID], found); err != nil {
-		return nil, fmt.Errorf("place pod %s/%s on node %s: %w", pod.Namespace, pod.Name, found.Node, err)
-	}
-	for _, victim := range found.Pods {
-		victims = append(victims, s.pods[victim.UID])
-	}
-	return victims, nil
+// returns says whether nothing would keep a pod's replacement out of the room. In a handover it would race
+// the urgent pod, and kube-scheduler tries pods by the end of their back-off before their priority.
+func (s *search) returns(pod *corev1.Pod) bool {
+	taint := reservation.Record{Value: reservation.Waiting}.Taint()
+	return metav1.GetControllerOfNoCopy(pod) != nil && (corehelpers.TolerationsTolerateTaint(klog.Logger{}, pod.Spec.Tolerations, &taint, false) ||
+		slices.ContainsFunc(simulate.ClaimNames(pod), func(name types.NamespacedName) bool { return s.tolerant[name] }))
 }
 
-// victimsOf are the victims of all pods of a reservation: one pod may take the room of another.
-func victimsOf(record reservation.Record) map[types.UID]bool {
-	victims := map[types.UID]bool{}
-	for _, entry := range record.Pods {
-		for _, uid := range entry.Victims {
-			victims[uid] = true
+// stays says whether a terminating pod is not to be waited for. One that is stuck never is.
+func (s *search) stays(pod *corev1.Pod) bool {
+	q := &s.asked
+	return s.now.Sub(pod.DeletionTimestamp.Time) >= bindTime || q.awaited != nil && !q.awaited[pod.UID] || s.slowerThan(q.awaitedWithin, pod)
+}
+
+// find returns the room for a pod, or the reason why it has none.
+func (s *search) find(ctx context.Context, q question) (*choice, *room.Reason, error) {
+	found, reason, err := s.findOnce(ctx, q)
+	if found != nil && timeToEnd(s.now, found.awaited) > patience {
+		sooner := q
+		sooner.awaitedWithin = patience
+		other, _, err := s.findOnce(ctx, sooner)
+		if err != nil {
+			return nil, nil, err
+		}
+		if other != nil && other.takes < found.takes {
+			found, q = other, sooner
 		}
 	}
-	return victims
+	if found != nil && found.wholeNode && found.takes > maxGrace {
+		q.victimsWithin, q.awaitedWithin = maxGrace, maxGrace
+		if found, reason, err = s.findOnce(ctx, q); found == nil || found.takes > maxGrace {
+			return nil, &room.Reason{Kind: tooSlow}, err
+		}
+	}
+	return found, reason, err
 }
 
-func hasDeviceOf(driver string, found *room.Room) bool {
-	return slices.ContainsFunc(found.Claims, func(claim simulate.Claim) bool {
-		return slices.ContainsFunc(claim.Devices, func(d simulate.Device) bool { return d.Driver == driver })
-	})
+// tooSlow is the reason for room that would close a node for more than maxGrace.
+const tooSlow room.ReasonKind = "TooSlow"
+
+func (s *search) findOnce(ctx context.Context, q question) (*choice, *room.Reason, error) {
+	s.asked = q
+	found, reason, err := s.EvictOn(ctx, s.pods[q.pod.UID], q.node)
+	switch {
+	case err != nil:
+		return nil, nil, fmt.Errorf("find room for pod %s/%s: %w", q.pod.Namespace, q.pod.Name, err)
+	case found == nil && reason.Kind == room.Kept && s.returns(s.pods[reason.Pod.UID]):
+		reason.Obstacle.Kind = simulate.ObstacleTolerates
+		return nil, reason, nil
+	case found == nil && reason.Room == nil:
+		return nil, reason, nil
+	}
+	c := &choice{Room: found, free: found == nil}
+	if c.free {
+		c.Room = reason.Room
+	}
+	c.gpus, c.wholeNode = c.GPUs(s.p.options.DriverName), s.now.Before(s.p.uncordoned[c.Node])
+	for _, victim := range c.Pods {
+		pod := s.pods[victim.UID]
+		onGPUs := slices.ContainsFunc(victim.Devices, func(d simulate.Device) bool { return slices.Contains(c.gpus, deviceset.GPUOf(d.Device)) })
+		// The replacement would join a named claim before that is deallocated.
+		named := slices.ContainsFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool { return c.ResourceClaimName != nil })
+		c.victims, c.wholeNode = append(c.victims, pod), c.wholeNode || !onGPUs || named && metav1.GetControllerOfNoCopy(pod) != nil
+	}
+	for _, other := range c.Ending {
+		c.awaited = append(c.awaited, s.pods[other.UID])
+	}
+	c.takes = timeToEnd(s.now, slices.Concat(c.victims, c.awaited))
+	return c, nil, nil
 }
 
-// cordoned says whether a defragmentation keeps claims from devices of a node.
-func cordoned(in *simulate.Input, node string) bool {
-	own := slices.DeleteFunc(slices.Clone(in.Slices), func(s *resourceapi.ResourceSlice) bool { return ptr.Deref(s.Spec.NodeName, "") != node })
-	return !slices.Equal(own, cordon.Lifted(own))
+// take makes later searches count on the room that was found for a question.
+func (s *search) take(ctx context.Context, q question, c *choice) error {
+	s.asked = q
+	if err := s.Take(ctx, s.pods[q.pod.UID], c.Room); err != nil {
+		return fmt.Errorf("place pod %s/%s on node %s: %w", q.pod.Namespace, q.pod.Name, c.Node, err)
+	}
+	return nil
+}
+
+// into adds the room to a hold, in place of the pods that it no longer needs and that have not begun to end.
+func (c *choice) into(h reservation.Pod, standing map[types.UID]bool) reservation.Pod {
+	begun := func(uids []types.UID) []types.UID {
+		return slices.DeleteFunc(slices.Clone(uids), func(uid types.UID) bool { return standing[uid] })
+	}
+	h.GPUs, h.WholeNode = c.gpus, h.WholeNode || c.wholeNode
+	h.Victims, h.Awaits, h.Owners = begun(h.Victims), begun(h.Awaits), slices.Clone(h.Owners)
+	for _, victim := range c.victims {
+		h.Victims = append(h.Victims, victim.UID)
+		if owner := metav1.GetControllerOfNoCopy(victim); owner != nil {
+			h.Owners = append(h.Owners, owner.UID)
+		}
+	}
+	for _, other := range c.awaited {
+		if !slices.Contains(h.Victims, other.UID) {
+			h.Awaits = append(h.Awaits, other.UID)
+		}
+	}
+	h.Victims, h.Awaits, h.Owners = sortedSet(h.Victims), sortedSet(h.Awaits), sortedSet(h.Owners)
+	return h
+}
+
+func sortedSet(uids []types.UID) []types.UID {
+	return slices.Compact(slices.Sorted(slices.Values(uids)))
 }

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 )
 
@@ -168,7 +169,7 @@ func (p *Provisioner) holdBack(r *round, pods []*corev1.Pod) []*corev1.Pod {
 			r.hold(pod, "", "") // The failure's Event has told it.
 		case p.now.Before(until):
 			r.hold(pod, NoNodePlanned, fmt.Sprintf("Machines were launched in vain for it or for pods like it, so it gets none before %s", until.UTC().Format(time.RFC3339)))
-		case mustWait(s, trials) && !gang.MayInclude(pod):
+		case mustWait(s, trials) && !gang.MayInclude(pod, kubescheduler.Of(r.cluster.Classes...)):
 			r.hold(pod, NoNodePlanned, "Machines were launched in vain for it or for pods like it, so it waits until the one that is under way is used")
 		default:
 			return false
@@ -224,7 +225,7 @@ func (p *Provisioner) unaffordable(r *round) map[int]bool {
 			s, until := p.restraintOf(pod, r.pending)
 			if s != nil && p.now.Before(until) {
 				dropped[i] = true
-			} else if s != nil && !gang.MayInclude(pod) && !slices.Contains(wishes[s], i) {
+			} else if s != nil && !gang.MayInclude(pod, kubescheduler.Of(r.cluster.Classes...)) && !slices.Contains(wishes[s], i) {
 				wishes[s] = append(wishes[s], i)
 			}
 		}

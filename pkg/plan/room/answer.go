@@ -23,6 +23,8 @@ type Room struct {
 	// move are in the order in which their replacements are placed, after all have ended and the pending
 	// pod is in place. An eviction has none if pods that are ending already will make the room.
 	Pods []Pod `json:"pods,omitempty"`
+	// Ending are the pods that an eviction counts on besides: they are terminating, or another pod's victims.
+	Ending []Pod `json:"-"`
 	// Claims are what the pending pod gets.
 	Claims []simulate.Claim `json:"claims,omitempty"`
 	// Assumed says that it needs a withdrawn partition of which it is not known that it would return.
@@ -30,6 +32,9 @@ type Room struct {
 	// Limited says that the search reached its limit. The room is there, but there may be a cheaper one.
 	Limited bool `json:"limited,omitempty"`
 }
+
+// GPUs returns the GPUs of a driver of which the pending pod gets all or a part, sorted.
+func (r *Room) GPUs(driver string) []string { return gpusOf(r.Claims, driver) }
 
 // Pod is a pod on a node.
 type Pod struct {
@@ -58,8 +63,10 @@ type Reason struct {
 	Pod *Pod `json:"pod,omitempty"`
 	// Obstacle is what keeps Pod in place, for [Budget] and [Unmovable].
 	Obstacle simulate.Obstacle `json:"obstacle,omitzero"`
-	// Problem is the planner's reason, for [Unschedulable].
+	// Problem is the planner's reason, for [Unschedulable] and [Doubtful].
 	Problem string `json:"problem,omitempty"`
+	// Room is where the pod fits, for [FitsAlready].
+	Room *Room `json:"-"`
 }
 
 // ReasonKind is a kind of [Reason].
@@ -73,6 +80,8 @@ const (
 	Ending ReasonKind = "Ending"
 	// Unschedulable is for a pod that no node can take, such as one with a missing claim.
 	Unschedulable ReasonKind = "Unschedulable"
+	// Doubtful is for a pod that kube-scheduler may not bind even if there is room.
+	Doubtful ReasonKind = "Doubtful"
 	// NeverPreempts is for a pod with preemptionPolicy Never. It does not apply to moves.
 	NeverPreempts ReasonKind = "NeverPreempts"
 	// NoNode is for a pod that would fit on no node even if all pods there ended.

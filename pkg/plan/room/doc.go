@@ -6,7 +6,8 @@
 // A pod fits if the planner says so (see [simulate.Trial]). The pods that go are all on the node that
 // the pending pod gets, as in kube-scheduler. A claim is freed with the last of its consumers. Pods
 // that are ending count as gone, and room that is promised to another pending pod as taken. No answer
-// violates a disruption budget (see [simulate.Budgets]).
+// violates a disruption budget (see [simulate.Budgets]). No pod goes for one of which the planner only
+// assumes that it can be bound (see [simulate.Trial.Doubt]).
 //
 // Victims have a lower priority than the pending pod, and no [simulate.EvictionObstacle]. Sets
 // of victims are ordered as by kube-scheduler's pickOneNodeForPreemption:
@@ -17,7 +18,7 @@
 //  4. the latest start of the earliest pod with the highest priority,
 //  5. the name of the node.
 //
-// A pod may be moved if [simulate.MoveRules] allow it, whatever its priority. A set works if, with
+// A pod may be moved if [simulate.Evictions] allow it, whatever its priority. A set works if, with
 // all of it gone and the pending pod in place, the replacements fit in some order, on any nodes
 // including their own, with the devices that kube-scheduler would choose. Sets are ordered by the
 // fewest pods, and then as victims are.

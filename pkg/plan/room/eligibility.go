@@ -43,15 +43,18 @@ func (a *attempt) eligibilitiesOn(node *corev1.Node) []eligibility {
 }
 
 func (a *attempt) eligibilityOf(pod *corev1.Pod, node *corev1.Node) eligibility {
-	switch lasting := simulate.EvictionObstacle(pod); {
+	switch lasting := a.evictions.Obstacle(pod); {
 	case pod.Spec.NodeName == "":
 		return eligibility{stays: Promised}
+	case pod.DeletionTimestamp != nil: // Only [Options.Stays] leaves one on its node.
+		return eligibility{stays: Kept}
 	case lasting.Kind != "":
 		return eligibility{stays: Unmovable, obstacle: lasting}
 	case a.way == evicting && corehelpers.PodPriority(pod) >= corehelpers.PodPriority(a.pod):
 		return eligibility{stays: Priority}
 	case a.way == moving:
-		if obstacle := (simulate.MoveRules{Jobs: a.options.Jobs}).Obstacle(pod, node); obstacle.Kind != "" {
+		rules := simulate.MoveRules{Jobs: a.options.Jobs, Critical: a.options.Critical, Groups: a.options.Groups, LocalData: a.options.LocalData}
+		if obstacle := a.evictions.MoveObstacle(rules, pod, node); obstacle.Kind != "" {
 			return eligibility{stays: Unmovable, obstacle: obstacle}
 		}
 	}

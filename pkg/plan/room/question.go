@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/natural"
@@ -31,52 +30,17 @@ type question struct {
 	base   simulate.Mark
 	// ledgers are those of the state base.
 	ledgers map[*corev1.Node]*ledger.Node
-	// admitting are the nodes that would take the pod if they had room. awaited are those on which
-	// another pod's room is still to be made.
+	// admitting are the nodes that would take the pod if they had room.
 	admitting []*corev1.Node
-	awaited   map[string]bool
+	anticipated
 	// settled is set if nobody need go, or nobody can help. ending is the room that ending pods make.
 	settled *Reason
 	ending  *Room
 }
 
-// anticipate brings the trial into the state that is on its way: pods that are ending have ended, and
-// those to which room is promised have it. It returns the nodes on which one of them does not fit.
-func (s *Search) anticipate(ctx context.Context, pod *corev1.Pod) (awaited map[string]bool, _ error) {
-	s.trial.RemoveEnding()
-	promises := slices.Clone(s.promises)
-	for _, other := range s.nominated {
-		if corehelpers.PodPriority(other) >= corehelpers.PodPriority(pod) {
-			promises = append(promises, promise{pod: other, node: other.Status.NominatedNodeName})
-		}
-	}
-	awaited = map[string]bool{}
-	for i, p := range promises {
-		for _, victim := range p.victims {
-			if err := s.trial.Remove(victim); err != nil {
-				return nil, err
-			}
-		}
-		again := slices.ContainsFunc(promises[:i], func(earlier promise) bool { return earlier.pod.UID == p.pod.UID })
-		if again || p.pod.UID == pod.UID || !slices.ContainsFunc(s.nodes, func(n *corev1.Node) bool { return n.Name == p.node }) {
-			continue
-		}
-		fit, err := s.trial.Fit(ctx, p.pod, p.node)
-		if err != nil {
-			return nil, err
-		}
-		if fit.Verdict != simulate.Fits {
-			awaited[p.node] = true
-		} else if err := s.trial.Promise(fit); err != nil {
-			return nil, err
-		}
-	}
-	return awaited, nil
-}
-
-func (s *Search) newQuestion(ctx context.Context, pod *corev1.Pod) (_ *question, err error) {
+func (s *Search) newQuestion(ctx context.Context, pod *corev1.Pod, only string) (_ *question, err error) {
 	q := &question{Search: s, pod: pod, ledgers: map[*corev1.Node]*ledger.Node{}}
-	if q.awaited, err = s.anticipate(ctx, pod); err != nil {
+	if q.anticipated, err = s.anticipate(ctx, pod); err != nil {
 		return nil, err
 	}
 	q.base = s.trial.Mark()
@@ -87,8 +51,12 @@ func (s *Search) newQuestion(ctx context.Context, pod *corev1.Pod) (_ *question,
 		q.settled = &Reason{Kind: Unschedulable, Problem: problem}
 		return q, nil
 	}
+	if doubt := s.trial.Doubt(pod); doubt != "" {
+		q.settled = &Reason{Kind: Doubtful, Problem: doubt}
+		return q, nil
+	}
 	for _, node := range s.nodes {
-		if s.trial.Admits(pod, node.Name) {
+		if cmp.Or(only, node.Name) == node.Name && s.trial.Admits(pod, node.Name) {
 			q.admitting = append(q.admitting, node)
 		}
 	}
@@ -142,12 +110,16 @@ func (q *question) findFreeRoom(ctx context.Context) error {
 	}
 	q.trial.Undo(simulate.Mark{}) // Nothing more is searched.
 	for _, later := range fits {
-		now, err := q.trial.Fit(ctx, q.pod, later.Node)
+		// What is free of another pod's room is not for this one, unless there is enough for both.
+		own := gpusOf(later.Claims, "")
+		now, err := q.trial.Fit(ctx, q.pod, later.Node, q.devicesOf(later.Node, q.promised[later.Node], func(gpu string, promised bool) bool {
+			return promised && !slices.Contains(own, gpu)
+		})...)
 		if err != nil {
 			return err
 		}
 		if now.Verdict == simulate.Fits {
-			q.settled = &Reason{Kind: FitsAlready, Node: now.Node}
+			q.settled = &Reason{Kind: FitsAlready, Node: now.Node, Room: &Room{Node: now.Node, Claims: now.Claims}}
 			return nil
 		}
 	}

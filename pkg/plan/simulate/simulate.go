@@ -57,6 +57,9 @@ func NewTrial(ctx context.Context, in *Input, options TrialOptions) (*Trial, err
 // NewBudgets reads PodDisruptionBudgets, to count evictions against them as the Eviction API does.
 func NewBudgets(all []*policyv1.PodDisruptionBudget) *Budgets { return eviction.NewBudgets(all) }
 
+// NewEvictions reads what a cluster says about the eviction and the replacement of its pods.
+func NewEvictions(in *Input) *Evictions { return eviction.NewEvictions(in) }
+
 // EvictionObstacle says what keeps a pod from being evicted by itself, whatever its priority and its
 // disruption budgets.
 func EvictionObstacle(pod *corev1.Pod) Obstacle { return eviction.EvictionObstacle(pod) }

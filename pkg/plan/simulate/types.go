@@ -103,12 +103,13 @@ const (
 	Fits       = trial.Fits
 )
 
-// An [Obstacle] keeps a pod from being evicted or moved: by [Budgets], by [MoveRules], or in itself.
+// An [Obstacle] keeps a pod from being evicted or moved: by [Budgets], by [MoveRules], or by [Evictions].
 type (
 	Obstacle     = eviction.Obstacle
 	ObstacleKind = eviction.ObstacleKind
 	Budgets      = eviction.Budgets
 	MoveRules    = eviction.MoveRules
+	Evictions    = eviction.Evictions
 )
 
 // The kinds of obstacles.
@@ -123,6 +124,13 @@ const (
 	ObstacleNotReady       = eviction.ObstacleNotReady
 	ObstacleBudget         = eviction.ObstacleBudget
 	ObstacleSeveralBudgets = eviction.ObstacleSeveralBudgets
+	ObstacleCritical       = eviction.ObstacleCritical
+	ObstacleGroup          = eviction.ObstacleGroup
+	ObstacleLocalData      = eviction.ObstacleLocalData
+	ObstacleQuota          = eviction.ObstacleQuota
+	ObstacleRetries        = eviction.ObstacleRetries
+	ObstacleChanged        = eviction.ObstacleChanged
+	ObstacleTolerates      = eviction.ObstacleTolerates
 )
 
 // The annotations by which Karpenter and the cluster autoscaler keep a pod where it is.

@@ -125,7 +125,7 @@ func (a *Answer) countText(d *diagnosis.Devices, who subject) string {
 	}{
 		{diagnosis.Free, "free"}, {diagnosis.HeldWhole, held}, {diagnosis.Shared, "shared"}, {diagnosis.NoShareLeft, full}, {diagnosis.Partitioned, "partitioned"},
 		{diagnosis.Unhealthy, "unhealthy"}, {diagnosis.Fenced, "fenced off for the device plugin"}, {diagnosis.NotReady, "not ready"},
-		{diagnosis.BeingEmptied, "being emptied"}, {diagnosis.OtherTaint, "tainted (" + d.Taint + ")"}, {diagnosis.TooSmall, "too small"},
+		{diagnosis.BeingEmptied, "cordoned for a move or a preemption"}, {diagnosis.OtherTaint, "tainted (" + d.Taint + ")"}, {diagnosis.TooSmall, "too small"},
 		{diagnosis.NotSelected, "not selected"}, {diagnosis.OnlyWhole, "offered only whole"}, {diagnosis.OnlyPartitions, "offered only as partitions"},
 		{diagnosis.OtherClass, "of another class"}, {diagnosis.SelectorFails, "on which its selector fails"},
 	}

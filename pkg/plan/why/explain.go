@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/reservation"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -37,7 +38,7 @@ func Explain(ctx context.Context, in *simulate.Input, options Options, pod *core
 		return nil, nil, err
 	}
 	a := Of(all[0], nil)
-	if !a.lacksRoom() {
+	if a.Hold = holdOf(in, pod); !a.lacksRoom() {
 		return all[0], a, nil
 	}
 	return all[0], a, search(ctx, in, options, []*Answer{a}, []*corev1.Pod{pod})
@@ -84,7 +85,9 @@ func ExplainPlan(ctx context.Context, in *simulate.Input, options Options, plan 
 func search(ctx context.Context, in *simulate.Input, options Options, answers []*Answer, pods []*corev1.Pod) error {
 	options.Room.Cache = cmp.Or(options.Room.Cache, options.Plan.Cache)
 	s, failure := room.New(ctx, in, options.Room)
+	preempting := slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Labels[reservation.OperatorLabel] == reservation.Evicts })
 	for i, a := range answers {
+		a.Hold, a.Preempting = holdOf(in, pods[i]), preempting
 		found, err := room.Answer{}, failure
 		if err == nil {
 			found, err = s.Find(ctx, pods[i])
@@ -104,4 +107,14 @@ func search(ctx context.Context, in *simulate.Input, options Options, answers []
 // lacksRoom says whether the pod fits on no node, and other pods may be why.
 func (a *Answer) lacksRoom() bool {
 	return len(a.Nodes.Fit) == 0 && slices.ContainsFunc(a.Nodes.Groups, Group.dependsOnPods)
+}
+
+func holdOf(in *simulate.Input, pod *corev1.Pod) *Hold {
+	for _, node := range in.Nodes {
+		record, _ := reservation.Held(node)
+		if i := slices.IndexFunc(record.Pods, func(h reservation.Pod) bool { return h.UID == pod.UID }); i >= 0 {
+			return &Hold{node.Name, cmp.Or(record.Pods[i].Deadline, record.Deadline)}
+		}
+	}
+	return nil
 }

@@ -29,6 +29,12 @@ const (
 // help has the least harmful first.
 func (a *Answer) help() []Sentence {
 	found := cmp.Or(a.Room, &room.Answer{})
+	if a.Hold != nil {
+		return []Sentence{{Kind: HelpWait, Text: fmt.Sprintf("Wait: preemption is making room for it on %s, by %s at the latest.", a.Hold.Node, a.Hold.Until.UTC().Format("15:04 MST"))}}
+	}
+	if r := found.NoEvict; r != nil && r.Kind == room.FitsAlready {
+		return []Sentence{{Kind: HelpWait, Text: "Wait: it has room on " + r.Node + ", which `apportion defrag` or preemption has closed for now."}}
+	}
 	if r := found.Evict; r != nil && len(r.Pods) == 0 {
 		return []Sentence{{Kind: HelpWait, Room: r, Text: "Wait: pods that are terminating on " + r.Node + " will make room." + assumedText(r)}}
 	}
@@ -135,7 +141,11 @@ func (a *Answer) evictText(r *room.Room) string {
 	}
 	text += " from " + r.Node + "."
 	forDevices := func(g Group) bool { return g.Cause == diagnosis.InUse && slices.Contains(g.Names, r.Node) }
-	if !r.Assumed && slices.ContainsFunc(a.Nodes.Groups, forDevices) {
+	switch {
+	case r.Assumed || !slices.ContainsFunc(a.Nodes.Groups, forDevices):
+	case a.Preempting:
+		text += " Preemption is on: if it does not, the pod's Events say why."
+	default:
 		text += " kube-scheduler does not preempt for devices; Apportion does only where its opt-in `preemption.enabled` is set."
 	}
 	return text + assumedText(r)
@@ -175,14 +185,17 @@ func podsText(pods []room.Pod, note string) string {
 // noRoomTexts say why neither a move nor an eviction would help.
 func noRoomTexts(found *room.Answer) (texts []string) {
 	move, evict := reasonText(found.NoMove), reasonText(found.NoEvict)
+	if r := found.NoEvict; r != nil && r.Kind == room.Doubtful {
+		return []string{"No pod is moved or evicted for it, as it might not be bound even then: " + r.Problem + "."}
+	}
 	if move != "" && move == evict {
-		return []string{"Neither moving nor evicting pods would: " + move + "."}
+		return []string{"Neither moving nor evicting pods would help: " + move + "."}
 	}
 	if move != "" {
-		texts = append(texts, "Moving pods would not: "+move+".")
+		texts = append(texts, "Moving pods would not help: "+move+".")
 	}
 	if evict != "" {
-		texts = append(texts, "Preemption would not: "+evict+".")
+		texts = append(texts, "Preemption would not help: "+evict+".")
 	}
 	if slices.ContainsFunc([]*room.Reason{found.NoMove, found.NoEvict}, func(r *room.Reason) bool { return r != nil && r.Kind == room.LimitReached }) {
 		texts = append(texts, "The search for pods to move or evict reached its limit, so there may be some.")
@@ -197,6 +210,8 @@ func reasonText(r *room.Reason) string {
 		return ""
 	case r.Kind == room.NoNode:
 		return "it would not fit even if they were all gone"
+	case r.Kind == room.Doubtful:
+		return r.Problem
 	case r.Kind == room.NeverPreempts:
 		return "its preemptionPolicy is Never"
 	case r.Kind == room.Promised:

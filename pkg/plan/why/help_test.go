@@ -76,8 +76,8 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.asks(whole(1))
 		}, want: []string{
 			wait,
-			"Moving pods would not: lab/a-0 is in the way on a, and there is no other place for it.",
-			"Preemption would not: lab/a-0 is in the way on a, and its priority (0) is too high.",
+			"Moving pods would not help: lab/a-0 is in the way on a, and there is no other place for it.",
+			"Preemption would not help: lab/a-0 is in the way on a, and its priority (0) is too high.",
 		}},
 		{name: "a bare pod, and a pod that never preempts", cluster: func(c *cluster) {
 			c.node("a", l4, "whole")
@@ -85,8 +85,8 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.pod("a-0").OwnerReferences, c.urgent.Spec.PreemptionPolicy = nil, new(corev1.PreemptNever)
 		}, want: []string{
 			wait,
-			"Moving pods would not: lab/a-0 is in the way on a, and no controller would make it again.",
-			"Preemption would not: its preemptionPolicy is Never.",
+			"Moving pods would not help: lab/a-0 is in the way on a, and no controller would make it again.",
+			"Preemption would not help: its preemptionPolicy is Never.",
 		}},
 		{name: "more than a node has", cluster: func(c *cluster) {
 			c.node("a", l4, "whole free free")
@@ -95,7 +95,7 @@ func TestWhatWouldHelp(t *testing.T) {
 		}, want: []string{
 			"Ask for less. There is room for two whole GPUs on a.",
 			"Add a node of type g6.12xlarge, g6.24xlarge or g6.48xlarge.",
-			"Neither moving nor evicting pods would: it would not fit even if they were all gone.",
+			"Neither moving nor evicting pods would help: it would not fit even if they were all gone.",
 		}},
 		{name: "a smaller partition, and the cheapest types", cluster: func(c *cluster) {
 			c.node("a", h100, "1g.10gb@0+3g.40gb@4")
@@ -159,13 +159,13 @@ func TestAViewerLearnsNothingOfOtherNamespaces(t *testing.T) {
 	c := newCluster(t)
 	c.node("a", l4, "4Gi")
 	c.node("b", l4, "8Gi+8Gi")
-	c.node("c", l4, "free").Spec.Taints = noSchedule("apportion.dev/preempting", "secret-uid")
+	c.node("c", l4, "free").Spec.Taints = append(noSchedule("apportion.dev/preempting", "secret-uid"), noSchedule(corev1.TaintNodeNotReady, "")...)
 	c.asks(share("22Gi"))
 	c.urgent.Spec.Priority, c.pod("a-0").Spec.Priority = new(int32(10)), new(int32(-777))
 	const less = "Ask for less. There is room for a share of up to 18Gi on a."
 	for _, want := range [][]string{
 		{"Move a pod of another namespace (one 4Gi share) from a to b, which restarts it: " + defrag, "Evict a pod of another namespace from a." + optIn, less},
-		{wait, less, "Neither moving nor evicting pods would: a pod of another namespace is in the way on a, and a disruption budget protects it."},
+		{wait, less, "Neither moving nor evicting pods would help: a pod of another namespace is in the way on a, and a disruption budget protects it."},
 	} {
 		whole := c.explain(why.Options{})
 		seen := whole.For(own)

@@ -47,8 +47,16 @@ func (a *Answer) Text() Text {
 	}
 	if len(a.Nodes.Fit) == 0 {
 		t.Obstacles, t.Help = a.obstacles(), a.help()
-	} else if gets := devicesText(devicesOf(a.Gets)); gets != "" {
+		return t
+	}
+	if gets := devicesText(devicesOf(a.Gets)); gets != "" {
 		t.Asks += " On " + a.Nodes.Fit[0].Name + " it would get " + gets + "."
+	}
+	if a.Doubt != "" {
+		t.Obstacles = append(t.Obstacles, Sentence{Text: sentence(a.Doubt)})
+	}
+	if a.SchedulerMessage != "" {
+		t.Obstacles = append(t.Obstacles, Sentence{Text: "kube-scheduler last said: " + abbreviated(a.SchedulerMessage, mostLineLength)})
 	}
 	return t
 }
@@ -87,6 +95,8 @@ func (a *Answer) verdict() string {
 		return "fits nowhere: " + a.Problem
 	case a.Unexamined:
 		return "has no place, and was not examined: `apportion explain pod` says why"
+	case len(nodes.Fit) > 0 && a.Doubt != "":
+		return "has room on " + names(fitNames(nodes.Fit), 3, "and", "more") + ", but may not be bound"
 	case len(nodes.Fit) == 1:
 		return "fits on " + nodes.Fit[0].Name
 	case len(nodes.Fit) > 1:

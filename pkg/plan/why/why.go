@@ -6,6 +6,7 @@ package why
 import (
 	"maps"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -41,8 +42,21 @@ type Answer struct {
 	SearchError string `json:"searchError,omitempty"`
 	// BudgetsUnknown says that the search could not count PodDisruptionBudgets.
 	BudgetsUnknown bool `json:"budgetsUnknown,omitempty"`
+	// Doubt says why kube-scheduler may not bind it even with room. SchedulerMessage is kube-scheduler's own
+	// reason, where the pod fits by the planner's rules.
+	Doubt            string `json:"doubt,omitempty"`
+	SchedulerMessage string `json:"schedulerMessage,omitempty"`
+	// Hold is nil unless preemption is making room for it. Preempting says that preemption is on.
+	Hold       *Hold `json:"hold,omitempty"`
+	Preempting bool  `json:"preempting,omitempty"`
 	// Manifest says that the pod is from a file, and is yet to be created.
 	Manifest bool `json:"manifest,omitempty"`
+}
+
+// Hold is where preemption holds room for a pod, and until when at the latest.
+type Hold struct {
+	Node  string    `json:"node"`
+	Until time.Time `json:"until"`
 }
 
 // Of makes the answer of an explanation that was made with [simulate.Options.Diagnose]. found is nil if
@@ -50,9 +64,9 @@ type Answer struct {
 func Of(e *simulate.Explanation, found *room.Answer) *Answer {
 	a := newAnswer(e.Namespace, e.Name, e.Reason, e.Diagnosis)
 	if i := slices.IndexFunc(e.Nodes, func(c simulate.Candidate) bool { return c.Fits }); i >= 0 {
-		a.Gets = e.Nodes[i].Claims
+		a.Gets, a.SchedulerMessage = e.Nodes[i].Claims, e.SchedulerMessage
 	}
-	a.Room = found
+	a.Room, a.Doubt = found, e.Doubt
 	return a
 }
 
@@ -139,7 +153,7 @@ func roomFor(r *room.Room, sees func(string) bool) *room.Room {
 		return nil
 	}
 	own := *r
-	own.Pods = nil
+	own.Pods, own.Ending = nil, nil
 	// The hidden ones come last, or their places would tell how their names sort.
 	for _, pod := range slices.SortedStableFunc(slices.Values(r.Pods), func(a, b room.Pod) int { return firstIf(sees(a.Namespace), sees(b.Namespace)) }) {
 		own.Pods = append(own.Pods, podFor(pod, sees))

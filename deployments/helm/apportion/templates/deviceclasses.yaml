@@ -18,6 +18,10 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: {{ .Values.driverName }}
+  {{- with .Values.schedulerNames }}
+  annotations:
+    apportion.dev/scheduler-names: {{ join "," . | quote }}
+  {{- end }}
   labels:
     {{- include "apportion.labels" . | nindent 4 }}
 spec:

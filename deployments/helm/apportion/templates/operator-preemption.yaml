@@ -79,7 +79,7 @@ spec:
         variables.resource != "nodes" ||
         variables.changedSpec.all(field, field == "taints") && variables.changedMetadata.all(field, field == "annotations") &&
         [variables.now, variables.old].all(node, node.metadata.?annotations.orValue({}).all(key,
-        key in ["apportion.dev/preemption", "karpenter.sh/do-not-disrupt"] ||
+        key in ["apportion.dev/preemption", "apportion.dev/hold-gpus", "karpenter.sh/do-not-disrupt"] ||
         variables.now.metadata.?annotations[?key] == variables.old.metadata.?annotations[?key]))
       reason: Forbidden
       message: of a Node the operator may change only the taint and the annotations of a reservation

@@ -47,7 +47,7 @@ function details() {
 
 function reservation(reserved) {
   const until = reserved.until ? `, until ${new Date(reserved.until).toLocaleTimeString()} at the latest` : '';
-  return html`<p class="note">It is ${reservedWords(reserved)}${until}. Preemption is making room here, and keeps other pods off meanwhile.</p>`;
+  return html`<p class="note">It is ${reservedWords(reserved)}${until}. Preemption is making room here, and keeps other pods from it meanwhile.</p>`;
 }
 
 function gpuDetails(gpu) {

@@ -38,7 +38,7 @@ type api interface {
 
 	// writeNode and tolerate fail with a conflict if the object has changed since it was read.
 	writeNode(ctx context.Context, before, after *corev1.Node) (*corev1.Node, error)
-	tolerate(ctx context.Context, pod *corev1.Pod) error
+	tolerate(ctx context.Context, pod *corev1.Pod, dryRun bool) error
 	evict(ctx context.Context, pod *corev1.Pod, dryRun bool) error
 }
 
@@ -135,7 +135,7 @@ func (a *apiServer) writeNode(ctx context.Context, before, after *corev1.Node) (
 	return a.client.CoreV1().Nodes().Patch(ctx, before.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 }
 
-func (a *apiServer) tolerate(ctx context.Context, pod *corev1.Pod) error {
+func (a *apiServer) tolerate(ctx context.Context, pod *corev1.Pod, dryRun bool) error {
 	patch, err := json.Marshal(map[string]map[string]any{
 		"metadata": {"uid": pod.UID, "resourceVersion": pod.ResourceVersion},
 		"spec":     {"tolerations": pod.Spec.Tolerations},
@@ -145,7 +145,11 @@ func (a *apiServer) tolerate(ctx context.Context, pod *corev1.Pod) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	_, err = a.client.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, patch, metav1.PatchOptions{})
+	var options metav1.PatchOptions
+	if dryRun {
+		options.DryRun = []string{metav1.DryRunAll}
+	}
+	_, err = a.client.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, patch, options)
 	return err
 }
 

@@ -135,7 +135,7 @@ func (c *controller) lead(ctx context.Context, client kubernetes.Interface) erro
 	c.blind.Store(true)
 	cache, err := live.NewCache(ctx, client, c.notice)
 	if err == nil && len(cache.Warnings()) > 0 {
-		// Without disruption budgets or volumes, pods would be evicted in vain.
+		// Without disruption budgets, quotas or volumes, pods would be evicted in vain.
 		err = errors.New(strings.Join(cache.Warnings(), "; "))
 	}
 	if ctx.Err() != nil {

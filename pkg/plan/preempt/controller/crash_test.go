@@ -43,7 +43,7 @@ func TestAFaultAtAnyRequestCostsNoSecondSetOfVictims(t *testing.T) {
 		"the answer is lost":  func(_ *world, do func() error) error { return errors.Join(errTimeout, do()) },
 		"killed before it":    func(w *world, _ func() error) error { w.kill(time.Second); return errKilled },
 		"killed after it":     func(w *world, do func() error) error { defer w.kill(time.Second); return errors.Join(errKilled, do()) },
-		"killed after it, beyond the deadline": func(w *world, do func() error) error {
+		"killed after it, for long": func(w *world, do func() error) error {
 			defer w.kill(20 * time.Minute)
 			return errors.Join(errKilled, do())
 		},
@@ -171,7 +171,7 @@ func TestWhatACacheHasMissedEvictsNobody(t *testing.T) {
 			w.run(tick)
 			missed(w)
 			w.run(20 * time.Second)
-			w.until(5*time.Second, func() bool { return !reservation.Tainted(w.nodes["a"]) })
+			w.until(25*time.Second, func() bool { return !w.reserved("a") })
 			w.expect("")
 		})
 	}

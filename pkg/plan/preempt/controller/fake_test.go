@@ -12,6 +12,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -161,8 +162,13 @@ func (w *world) write(text string, do func() error) error {
 
 func (w *world) writeNode(_ context.Context, before, after *corev1.Node) (*corev1.Node, error) {
 	text := "release " + after.Name
-	if reservation.Tainted(after) {
+	switch record, held := reservation.Held(after); {
+	case held && record.Handover == nil:
 		text = "reserve " + after.Name
+	case held && record.Handover.Open:
+		text = "lift " + after.Name
+	case held:
+		text = "taint " + after.Name
 	}
 	err := w.write(text, func() error {
 		if node := w.nodes[before.Name]; node == nil || node.ResourceVersion != before.ResourceVersion {
@@ -174,12 +180,18 @@ func (w *world) writeNode(_ context.Context, before, after *corev1.Node) (*corev
 	return w.nodes[before.Name], err
 }
 
-func (w *world) tolerate(_ context.Context, more *corev1.Pod) error {
-	return w.write("tolerate "+more.Name, func() error {
+func (w *world) tolerate(_ context.Context, more *corev1.Pod, dryRun bool) error {
+	text := "tolerate " + more.Name
+	if dryRun {
+		text = "try " + more.Name
+	}
+	return w.write(text, func() error {
 		if pod := w.find(more.Name); pod == nil || pod.UID != more.UID || pod.ResourceVersion != more.ResourceVersion {
 			return errConflict
 		}
-		w.edit(more.Name, func(pod *corev1.Pod) { pod.Spec.Tolerations = more.Spec.Tolerations })
+		if !dryRun {
+			w.edit(more.Name, func(pod *corev1.Pod) { pod.Spec.Tolerations = more.Spec.Tolerations })
+		}
 		return nil
 	})
 }
@@ -214,6 +226,8 @@ func (w *world) evict(_ context.Context, victim *corev1.Pod, dryRun bool) error 
 			next := w.specs[pod.Name]
 			next.Name, next.Node, next.OnGPUs = pod.Name+"r", "", nil
 			w.add(next)
+			created := metav1.NewTime(w.now)
+			w.edit(next.Name, func(again *corev1.Pod) { again.OwnerReferences, again.CreationTimestamp = pod.OwnerReferences, created })
 		}
 		return nil
 	})

@@ -106,7 +106,11 @@ func (c *controller) readSite(ctx context.Context, node *corev1.Node) (site pree
 			site.Named[i] = site.Pods[j]
 		}
 	}
-	site.Now = c.now()
+	if site.Now = c.now(); c.preemptor.NeedsSlices(site.Now, node) {
+		if site.Slices, err = c.api.slicesOn(ctx, node.Name); err != nil {
+			return site, fmt.Errorf("list its ResourceSlices: %w", err)
+		}
+	}
 	return site, nil
 }
 

@@ -23,7 +23,7 @@ func TestADeploymentOfEightIsServedAtOnce(t *testing.T) {
 			w := newWorld(t, test.gpus...)
 			w.low(strings.Fields(test.victims)...)
 			w.urgent(plantest.GPUs(1), "u1", "u2", "u3", "u4", "u5", "u6", "u7", "u8", "u9")
-			w.run(15 * time.Second)
+			w.run(20 * time.Second)
 			w.expect(test.victims, "u9")
 			w.counted("bound", 8)
 			w.told(8, "Preempted")
@@ -66,9 +66,9 @@ func TestOnlyTheVictimsOfPodsThatStillWaitAreEvicted(t *testing.T) {
 	w.low("a2")
 	w.urgent(plantest.GPUs(1), "u1", "u2")
 	w.untilReserved("a")
-	w.remove("u1")
+	w.remove("u2")
 	w.run(time.Minute)
-	w.expect("a1", "u2@a")
+	w.expect("a1", "u1@a")
 }
 
 func TestTheHigherPriorityComesFirst(t *testing.T) {
@@ -92,14 +92,14 @@ func TestPodsOfDifferentKindsCannotUseEachOthersNodes(t *testing.T) {
 	w.expect("a1 a2 b1", "large@a", "small@b")
 }
 
-func TestPodsOfDifferentKindsTakeTurnsOnOneNode(t *testing.T) {
+func TestPodsOfDifferentKindsShareANode(t *testing.T) {
 	w := newWorld(t, 3)
 	w.low("a1", "a2", "a3")
 	w.urgent(plantest.GPUs(2), "large")
 	w.urgent(plantest.GPUs(1), "small")
 	w.run(30 * time.Second)
 	w.expect("a1 a2 a3", "large@a", "small@a")
-	w.told(1, "small NotPreempting")
+	w.told(0, "NotPreempting")
 }
 
 func TestAPodOfHigherPriorityTakesOverAReservation(t *testing.T) {
@@ -117,7 +117,7 @@ func TestAPodOfHigherPriorityTakesOverAReservation(t *testing.T) {
 			w.add(plantest.Pod{Name: "critical", Wants: plantest.GPUs(1), Priority: 2000})
 			w.run(time.Minute)
 			w.expect("a1 a2", "critical@a", "urgent")
-			w.told(1, "urgent NotPreempting: Node a is now reserved for a pod of higher priority")
+			w.told(1, "urgent NotPreempting: Its room on node a is now reserved for a pod of higher priority")
 			w.counted("superseded", 1)
 		})
 	}

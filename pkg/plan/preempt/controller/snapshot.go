@@ -105,7 +105,9 @@ func (c *controller) refreshBudgets(ctx context.Context, in *simulate.Input, sit
 	record, _ := reservation.Held(site.Node)
 	namespaces := map[string]bool{}
 	for _, pod := range site.Pods {
-		if slices.ContainsFunc(record.Pods, func(entry reservation.Pod) bool { return slices.Contains(entry.Victims, pod.UID) }) {
+		if slices.ContainsFunc(record.Pods, func(entry reservation.Pod) bool {
+			return slices.Contains(slices.Concat(entry.Victims, entry.Awaits), pod.UID)
+		}) {
 			namespaces[pod.Namespace] = true
 		}
 	}

@@ -19,6 +19,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/preempt"
@@ -30,6 +32,8 @@ const (
 	// A pod's claims are deallocated after deallocationTime, and its node's slices follow after publishTime.
 	deallocationTime = 2 * time.Second
 	publishTime      = 2 * time.Second
+	// cordonTime is how long a plugin takes to follow its node's annotations.
+	cordonTime = 500 * time.Millisecond
 )
 
 // world is a cluster with a clock. Its scheduler has kube-scheduler's allocator, its pods end after
@@ -47,6 +51,13 @@ type world struct {
 	gone   map[string]bool
 	frozen map[string][]*resourceapi.ResourceSlice
 	timers []timer
+	// cordoned are the GPUs that each node's plugin has tainted. An old one taints none.
+	cordoned  map[string][]string
+	oldPlugin bool
+	// refuses is the scheduler's other reasons not to bind a pod; it may be nil.
+	refuses func(*corev1.Pod) bool
+	// keptOff are the pods that only a node's taint keeps from GPUs that are not held, or from the node.
+	keptOff map[string]bool
 	// history ends with the present. scheduled is the length at which the scheduler last ran.
 	history   []state
 	scheduled int
@@ -76,15 +87,19 @@ type state struct {
 func newWorld(t *testing.T, gpus ...int) *world {
 	w := &world{
 		T: t, cluster: plantest.New(t), now: plantest.Now, nodes: map[string]*corev1.Node{}, specs: map[string]plantest.Pod{},
-		edits: map[string][]func(*corev1.Pod){}, gone: map[string]bool{}, frozen: map[string][]*resourceapi.ResourceSlice{},
+		edits: map[string][]func(*corev1.Pod){}, gone: map[string]bool{}, frozen: map[string][]*resourceapi.ResourceSlice{}, cordoned: map[string][]string{},
 		unscheduled: map[string]bool{}, endless: map[string]bool{}, spent: map[string]int32{}, ended: map[string]time.Time{}, bound: map[string]time.Time{},
 	}
 	w.options = preempt.Options{DriverName: plantest.Driver, EvictionsPerMinute: 60, Delay: time.Second}
 	for i, count := range gpus {
-		node := w.cluster.AddNode(plantest.Node{Name: string(rune('a' + i)), GPUs: count}).DeepCopy()
-		node.ResourceVersion, w.nodes[node.Name] = "1", node
+		w.addNode(plantest.Node{Name: string(rune('a' + i)), GPUs: count})
 	}
 	return w
+}
+
+func (w *world) addNode(spec plantest.Node) {
+	node := w.cluster.AddNode(spec).DeepCopy()
+	node.ResourceVersion, w.nodes[node.Name] = "1", node
 }
 
 // low runs pods of priority -10 with a GPU each. The first letter of a name is the node.
@@ -119,6 +134,25 @@ func (w *world) editNode(name string, edit func(*corev1.Node)) {
 	edit(node)
 	node.ResourceVersion, w.nodes[name] = strconv.Itoa(len(w.history)+2), node
 	w.commit(name)
+	w.after(cordonTime, func() { w.followCordon(name) })
+}
+
+// followCordon is a node's plugin.
+func (w *world) followCordon(name string) {
+	if w.nodes[name] == nil || w.oldPlugin {
+		return
+	}
+	gpus, until, err := cordon.Wanted(w.nodes[name], w.now)
+	if err != nil {
+		w.Fatal(err)
+	}
+	if len(gpus) > 0 {
+		w.after(until.Sub(w.now), func() { w.followCordon(name) })
+	}
+	if !slices.Equal(gpus, w.cordoned[name]) {
+		w.cordoned[name] = gpus
+		w.commit(name)
+	}
 }
 
 // commit makes a new state of the cluster.
@@ -137,6 +171,18 @@ func (w *world) commit(parts ...string) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.frozen)) {
 		in.Slices = append(slices.DeleteFunc(in.Slices, func(s *resourceapi.ResourceSlice) bool { return *s.Spec.NodeName == node }), w.frozen[node]...)
+	}
+	in.Slices = cordon.Lifted(in.Slices)
+	for i, slice := range in.Slices {
+		if gpus := w.cordoned[*slice.Spec.NodeName]; len(gpus) > 0 {
+			in.Slices[i] = new(*slice)
+			in.Slices[i].Spec.Devices = slices.Clone(slice.Spec.Devices)
+			for j, d := range slice.Spec.Devices {
+				if slices.Contains(gpus, d.Name[:len("gpu-00000000")]) {
+					in.Slices[i].Spec.Devices[j].Taints = []resourceapi.DeviceTaint{{Key: cordon.TaintKey(plantest.Driver), Effect: resourceapi.DeviceTaintEffectNoSchedule}}
+				}
+			}
+		}
 	}
 	for _, budget := range in.DisruptionBudgets {
 		budget.Status.DisruptionsAllowed -= w.spent[budget.Name]
@@ -204,11 +250,21 @@ func (w *world) schedule() {
 	}
 	pods := slices.DeleteFunc(slices.Clone(w.present().Pods), func(pod *corev1.Pod) bool { return !simulate.Pending(pod) || w.unscheduled[pod.Name] })
 	slices.SortStableFunc(pods, func(a, b *corev1.Pod) int { return cmp.Compare(*b.Spec.Priority, *a.Spec.Priority) })
+	w.keptOff = map[string]bool{}
+	except := func(gpus []string) plantest.Allowed {
+		return func(_ int, d devicemodel.Device) bool { return !slices.Contains(gpus, d.Name.Whole().String()) }
+	}
 	for _, pod := range pods {
 		for _, node := range w.present().Nodes {
-			_, tainted := corehelpers.FindMatchingUntoleratedTaint(klog.Logger{}, node.Spec.Taints, pod.Spec.Tolerations, nil, false)
-			if !tainted && w.frozen[node.Name] == nil && w.cluster.Bind(pod.Name, node.Name, nil) {
-				w.bound[pod.Name] = w.now
+			if w.frozen[node.Name] != nil && len(pod.Spec.ResourceClaims)+w.specs[pod.Name].ExtendedGPUs > 0 ||
+				cmp.Or(pod.Spec.NodeSelector[corev1.LabelHostname], node.Name) != node.Name || w.refuses != nil && w.refuses(pod) {
+				continue
+			}
+			if _, tainted := corehelpers.FindMatchingUntoleratedTaint(klog.Logger{}, node.Spec.Taints, pod.Spec.Tolerations, nil, false); tainted {
+				record, _ := reservation.Read(node)
+				w.keptOff[pod.Name] = w.keptOff[pod.Name] || w.cluster.Clone().Bind(pod.Name, node.Name, except(record.GPUs()))
+			} else if w.cluster.Bind(pod.Name, node.Name, except(w.cordoned[node.Name])) {
+				w.bound[pod.Name], w.keptOff[pod.Name] = w.now, false
 				w.commit(node.Name, live.Unplaced)
 				break
 			}
@@ -248,7 +304,12 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) untilReserved(node string) {
 	w.Helper()
-	w.until(10*time.Second, func() bool { return reservation.Tainted(w.nodes[node]) })
+	w.until(10*time.Second, func() bool { return w.reserved(node) })
+}
+
+func (w *world) reserved(node string) bool {
+	record, _ := reservation.Read(w.nodes[node])
+	return len(record.Pods) > 0 || reservation.Tainted(w.nodes[node])
 }
 
 func (w *world) untilEvicted(pods int) {
@@ -264,7 +325,7 @@ func (w *world) String() string {
 	return text
 }
 
-// expect checks the victims, in any order, that no node is tainted, and that pods ("name@node") are
+// expect checks the victims, in any order, that nothing is reserved, and that pods ("name@node") are
 // bound, or pending if they have no node.
 func (w *world) expect(victims string, pods ...string) {
 	w.Helper()
@@ -272,8 +333,8 @@ func (w *world) expect(victims string, pods ...string) {
 		w.Fatalf("evicted %q, want %q\n%s", got, victims, w)
 	}
 	for _, node := range w.nodes {
-		if reservation.Tainted(node) {
-			w.Fatalf("node %s is still tainted\n%s", node.Name, w)
+		if w.reserved(node.Name) || node.Annotations[cordon.HoldAnnotation] != "" {
+			w.Fatalf("node %s is still reserved\n%s", node.Name, w)
 		}
 	}
 	for _, want := range pods {

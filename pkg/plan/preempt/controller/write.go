@@ -74,7 +74,7 @@ func (c *controller) write(ctx context.Context, step preempt.Step) error {
 		}
 		return err
 	case step.Tolerate != nil:
-		return c.api.tolerate(ctx, step.Tolerate)
+		return c.api.tolerate(ctx, step.Tolerate, step.DryRun)
 	case step.Evict != nil:
 		return c.api.evict(ctx, step.Evict, step.DryRun)
 	}

@@ -59,6 +59,8 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 		kind, namespaced, o.CSINodes = "CSINode", false, append(o.CSINodes, object)
 	case *policyv1.PodDisruptionBudget:
 		kind, o.DisruptionBudgets = "PodDisruptionBudget", append(o.DisruptionBudgets, object)
+	case *corev1.ResourceQuota:
+		kind, o.Quotas = "ResourceQuota", append(o.Quotas, object)
 	case *corev1.Pod:
 		kind, o.Pods = "Pod", append(o.Pods, object)
 	case *appsv1.Deployment:
@@ -66,9 +68,9 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 	case *appsv1.ReplicaSet:
 		kind, workload = "ReplicaSet", &object.ObjectMeta
 	case *appsv1.StatefulSet:
-		kind, workload = "StatefulSet", &object.ObjectMeta
+		kind, workload, o.StatefulSets = "StatefulSet", &object.ObjectMeta, append(o.StatefulSets, object)
 	case *batchv1.Job:
-		kind, workload = "Job", &object.ObjectMeta
+		kind, workload, o.Jobs = "Job", &object.ObjectMeta, append(o.Jobs, object)
 	case *batchv1.CronJob:
 		kind, workload = "CronJob", &object.ObjectMeta
 	case *corev1.ReplicationController:

@@ -38,6 +38,8 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	in.StorageClasses = merge(in.StorageClasses, o.StorageClasses)
 	in.CSINodes = merge(in.CSINodes, o.CSINodes)
 	in.DisruptionBudgets = merge(in.DisruptionBudgets, o.DisruptionBudgets)
+	// Only the cluster's have a status.
+	in.Quotas, in.Jobs, in.StatefulSets = merge(o.Quotas, in.Quotas), merge(o.Jobs, in.Jobs), merge(o.StatefulSets, in.StatefulSets)
 	in.VolumeClaims = merge(o.VolumeClaims, in.VolumeClaims) // Applying one does not unbind it.
 	in.Pods = mergeKeeping(in.Pods, o.Pods, keepPlace)
 	o.checkNodeNames(in.Nodes)

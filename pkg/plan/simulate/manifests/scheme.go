@@ -55,6 +55,7 @@ var kinds = map[schema.GroupKind]bool{
 	{Group: corev1.GroupName, Kind: "PersistentVolume"}:           true,
 	{Group: storagev1.GroupName, Kind: "StorageClass"}:            true,
 	{Group: storagev1.GroupName, Kind: "CSINode"}:                 true,
+	{Kind: "ResourceQuota"}:                                       true,
 	{Group: policyv1.GroupName, Kind: "PodDisruptionBudget"}:      true,
 	{Group: batchv1.GroupName, Kind: "CronJob"}:                   true,
 	{Group: corev1.GroupName, Kind: "ReplicationController"}:      true,

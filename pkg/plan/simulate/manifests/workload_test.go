@@ -310,7 +310,6 @@ func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
 		object("Widget", "w", `spec: {nodeSelector: {nvidia.com/gpu: "true"}, tolerations: [{key: nvidia.com/gpu}]}`):                  "",
 		object("Workflow", "w", "spec: SPEC2, status: {phase: Succeeded}"):                                                             "",
 		object("ServingRuntime", "w, uid: u", "spec: SPEC2"):                                                                           "",
-		object("v1 ResourceQuota", "w", "spec: {hard: {nvidia.com/gpu: 8}}"):                                                           "",
 		object("v1 LimitRange", "w", "spec: {limits: [{max: {nvidia.com/gpu: 8}}]}"):                                                   "",
 		object("v1 ConfigMap", "w", `data: {pod: "nvidia.com/gpu: 1"}`):                                                                "",
 		object("kueue.x-k8s.io/v1beta1 ClusterQueue", "w", "spec: {resources: [{name: nvidia.com/gpu, nominalQuota: 8}]}"):             "",

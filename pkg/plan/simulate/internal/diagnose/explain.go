@@ -63,6 +63,12 @@ func (p *explainer) explain(ctx context.Context, pod *pack.PendingPod) (_ *model
 	if e.Reason != "" {
 		return e, nil
 	}
+	e.Doubt = c.Doubt(pod.PodInfo)
+	for _, condition := range pod.Pod.Status.Conditions {
+		if condition.Type == corev1.PodScheduled && condition.Status == corev1.ConditionFalse {
+			e.SchedulerMessage = condition.Message
+		}
+	}
 	var nodes, instanceTypes []model.Candidate
 	var found *diagnosis.Pod
 	err = c.Limited(ctx, pod.PodInfo, func(ctx context.Context) (err error) {

@@ -9,7 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/kubescheduler"
 	"apportion.dev/apportion/internal/podstatus"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 )
@@ -20,7 +22,7 @@ const SafeToEvict = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 // Obstacle is what keeps a pod from being evicted or moved. The zero value is none.
 type Obstacle struct {
 	Kind ObstacleKind `json:"kind,omitempty"`
-	// Name is that of the annotation, claim or PodDisruptionBudget, for kinds that have one.
+	// Name is that of the annotation, label, volume or object, for kinds that have one.
 	Name string `json:"name,omitempty"`
 }
 
@@ -39,6 +41,13 @@ const (
 	ObstacleNotReady       ObstacleKind = "NotReady"
 	ObstacleBudget         ObstacleKind = "Budget"
 	ObstacleSeveralBudgets ObstacleKind = "SeveralBudgets"
+	ObstacleCritical       ObstacleKind = "Critical"
+	ObstacleGroup          ObstacleKind = "Group"
+	ObstacleLocalData      ObstacleKind = "LocalData"
+	ObstacleQuota          ObstacleKind = "Quota"
+	ObstacleRetries        ObstacleKind = "NoRetry"
+	ObstacleChanged        ObstacleKind = "TemplateChanged"
+	ObstacleTolerates      ObstacleKind = "ToleratesHold"
 )
 
 // String is a clause about the pod, empty if there is no obstacle.
@@ -64,17 +73,33 @@ func (o Obstacle) String() string {
 		return "PodDisruptionBudget " + o.Name + " allows no disruption"
 	case ObstacleSeveralBudgets:
 		return "it has several PodDisruptionBudgets, so it cannot be evicted"
+	case ObstacleCritical:
+		return "it has a critical priority"
+	case ObstacleGroup:
+		return "its whole group may restart with it, by its label " + o.Name
+	case ObstacleLocalData:
+		return "it would lose the data in its volume " + o.Name
+	case ObstacleQuota:
+		return "ResourceQuota " + o.Name + " would refuse its replacement"
+	case ObstacleRetries:
+		return "its eviction could fail Job " + o.Name
+	case ObstacleChanged:
+		return "StatefulSet " + o.Name + " would replace it from a newer template"
+	case ObstacleTolerates:
+		return "its replacement would take the room again, as it tolerates the taints of preemption"
 	}
 	return string(o.Kind)
 }
 
 // EvictionObstacle says what keeps a pod from being evicted by itself, whatever its priority and its
 // disruption budgets. The end of one pod of a gang may end the work of all.
-func EvictionObstacle(pod *corev1.Pod) Obstacle {
+func EvictionObstacle(pod *corev1.Pod) Obstacle { return evictionObstacle(pod, nil) }
+
+func evictionObstacle(pod *corev1.Pod, schedulers kubescheduler.Names) Obstacle {
 	switch {
 	case EndsWithNode(pod):
 		return Obstacle{Kind: ObstacleEndsWithNode}
-	case gang.MayInclude(pod):
+	case gang.Protects(pod, schedulers):
 		return Obstacle{Kind: ObstacleGang}
 	}
 	return Obstacle{}
@@ -84,12 +109,20 @@ func EvictionObstacle(pod *corev1.Pod) Obstacle {
 type MoveRules struct {
 	// Jobs allows pods that run to completion, whose work so far is lost.
 	Jobs bool
+	// Critical allows pods with one of the two critical priorities, Groups those with which others restart,
+	// and LocalData those that keep data on their node.
+	Critical, Groups, LocalData bool
 }
 
 // Obstacle says what keeps a pod from being moved while its node stays open to other pods. To move a
-// pod is to evict it so that its controller replaces it. For disruption budgets see [Budgets].
+// pod is to evict it so that its controller replaces it. It knows only the pod and its node: see
+// also [Budgets] and [Evictions].
 func (r MoveRules) Obstacle(pod *corev1.Pod, node *corev1.Node) Obstacle {
-	if obstacle := cmp.Or(EvictionObstacle(pod), MustStay(pod)); obstacle.Kind != "" {
+	return cmp.Or(EvictionObstacle(pod), r.obstacle(pod, node))
+}
+
+func (r MoveRules) obstacle(pod *corev1.Pod, node *corev1.Node) Obstacle {
+	if obstacle := MustStay(pod); obstacle.Kind != "" {
 		return obstacle
 	}
 	// The replacement would join a named claim before that is deallocated.
@@ -105,6 +138,36 @@ func (r MoveRules) Obstacle(pod *corev1.Pod, node *corev1.Node) Obstacle {
 		return Obstacle{Kind: ObstacleJob}
 	case pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodPending || podstatus.Unready(pod):
 		return Obstacle{Kind: ObstacleNotReady}
+	}
+	return r.harm(pod)
+}
+
+// criticalPriority is that of system-cluster-critical, the lower of the two.
+const criticalPriority = 2_000_000_000
+
+// groupLabels are on the pods of controllers that by default restart or fail a whole group when one of
+// its pods ends. An empty value stands for any.
+var groupLabels = [][2]string{
+	{"leaderworkerset.sigs.k8s.io/name"}, {"jobset.sigs.k8s.io/jobset-name"}, {"training.kubeflow.org/job-name"},
+	{"ray.io/node-type", "head"}, {gang.Label},
+}
+
+// harm says what a move would cost beyond the pod's restart.
+func (r MoveRules) harm(pod *corev1.Pod) Obstacle {
+	if !r.Critical && corehelpers.PodPriority(pod) >= criticalPriority {
+		return Obstacle{Kind: ObstacleCritical}
+	}
+	for _, label := range groupLabels {
+		if value := pod.Labels[label[0]]; !r.Groups && value != "" && value == cmp.Or(label[1], value) {
+			return Obstacle{ObstacleGroup, label[0]}
+		}
+	}
+	for _, v := range pod.Spec.Volumes {
+		// A volume in memory is nearly always /dev/shm.
+		onDisk := v.EmptyDir != nil && v.EmptyDir.Medium == corev1.StorageMediumDefault
+		if !r.LocalData && (onDisk || v.HostPath != nil || v.Ephemeral != nil) {
+			return Obstacle{ObstacleLocalData, v.Name}
+		}
 	}
 	return Obstacle{}
 }

@@ -12,6 +12,10 @@ type Explanation struct {
 	Name      string `json:"name"`
 	// Reason is set where the pod cannot go anywhere, whatever the candidate.
 	Reason string `json:"reason,omitempty"`
+	// Doubt says why kube-scheduler may not bind it where it fits: a quota, or what is only assumed.
+	Doubt string `json:"doubt,omitempty"`
+	// SchedulerMessage is what kube-scheduler said when it last failed to bind it.
+	SchedulerMessage string `json:"schedulerMessage,omitempty"`
 	// Nodes and InstanceTypes are all candidates: nodes by name, instance types with the
 	// cheapest first.
 	Nodes         []Candidate `json:"nodes"`

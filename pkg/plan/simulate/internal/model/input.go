@@ -8,6 +8,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -46,6 +47,11 @@ type Input struct {
 	CSINodes       []*storagev1.CSINode
 	// DisruptionBudgets keep pods from being evicted, and so nodes from being consolidated.
 	DisruptionBudgets []*policyv1.PodDisruptionBudget
+	// Quotas, Jobs and StatefulSets change no plan. They tell whether it is safe to evict for a pod, and
+	// whether an evicted pod comes back.
+	Quotas       []*corev1.ResourceQuota
+	Jobs         []*batchv1.Job
+	StatefulSets []*appsv1.StatefulSet
 	// InstanceTypes are what new nodes may become. Their names are unique within a pool.
 	InstanceTypes []*InstanceType
 	// Nominations are placed first, in their order.

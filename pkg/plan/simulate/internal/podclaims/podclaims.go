@@ -145,3 +145,8 @@ func Names(pod *corev1.Pod) []types.NamespacedName {
 func NameOf(object metav1.Object) types.NamespacedName {
 	return types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}
 }
+
+// Simulated says whether an index has made a claim, which therefore does not exist yet.
+func Simulated(claim *resourceapi.ResourceClaim) bool {
+	return claim.UID == types.UID("simulated/"+NameOf(claim).String())
+}

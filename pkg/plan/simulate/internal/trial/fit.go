@@ -111,6 +111,16 @@ func (t *Trial) Problem(pod *corev1.Pod) string {
 	return snapshot.Brief(t.now.Problem(&state))
 }
 
+// Doubt says why kube-scheduler may not bind a pending pod where it fits, after the promised pods; empty
+// if nothing is only assumed.
+func (t *Trial) Doubt(pod *corev1.Pod) string {
+	var before []*snapshot.PodInfo
+	for _, r := range t.promised {
+		before = append(before, t.state(r.rules.Pod))
+	}
+	return t.snapshot.Doubt(t.state(pod), before...)
+}
+
 func (t *Trial) present(claims []*resourceapi.ResourceClaim) []*resourceapi.ResourceClaim {
 	claims = slices.Clone(claims)
 	for i, claim := range claims {

@@ -187,12 +187,15 @@ func (t *Trial) Remove(pod *corev1.Pod) error {
 
 // RemoveEnding removes the pods that are being deleted, and deallocates the claims that only wait for
 // that or whose pods have ended.
-func (t *Trial) RemoveEnding() {
+func (t *Trial) RemoveEnding() { t.RemoveEndingBut(func(*corev1.Pod) bool { return false }) }
+
+// RemoveEndingBut is [Trial.RemoveEnding], but leaves some pods where they are.
+func (t *Trial) RemoveEndingBut(stays func(*corev1.Pod) bool) {
 	for _, uid := range t.claims.ending {
-		if r := t.residents[uid]; r != nil {
-			t.remove(r)
-		} else {
+		if r := t.residents[uid]; r == nil {
 			t.release(uid)
+		} else if !stays(r.rules.Pod) {
+			t.remove(r)
 		}
 	}
 }

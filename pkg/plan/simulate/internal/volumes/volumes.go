@@ -11,6 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/podstatus"
 )
 
 // Index finds the volumes of pods.
@@ -51,10 +53,8 @@ type Needs struct {
 func (x *Index) Of(pod *corev1.Pod) Needs {
 	var n Needs
 	for _, v := range pod.Spec.Volumes {
-		name := pod.Name + "-" + v.Name
-		if v.PersistentVolumeClaim != nil {
-			name = v.PersistentVolumeClaim.ClaimName
-		} else if v.Ephemeral == nil {
+		name := claimName(pod, &v)
+		if v.PersistentVolumeClaim == nil && v.Ephemeral == nil {
 			continue
 		}
 		id := pod.Namespace + "/" + name
@@ -170,6 +170,44 @@ func Refusal(more, attached []Attachment, limits map[string]int) string {
 		if len(all) > limit {
 			return fmt.Sprintf("it can attach %d volumes of %s, and would need %d", limit, a.Driver, len(all))
 		}
+	}
+	return ""
+}
+
+// Doubt says what [Index.Of] only assumes about a pod's volumes; empty if nothing. pods are all pods.
+func (x *Index) Doubt(pod *corev1.Pod, pods []*corev1.Pod) string {
+	for _, v := range pod.Spec.Volumes {
+		if v.ISCSI != nil || v.RBD != nil || v.GCEPersistentDisk != nil || v.AWSElasticBlockStore != nil {
+			return "its volume " + v.Name + " names a disk, and it is not known whether another pod has that"
+		}
+		name := claimName(pod, &v)
+		if name == "" {
+			continue
+		}
+		claim := x.claims[pod.Namespace+"/"+name]
+		if claim == nil || claim.Spec.VolumeName == "" {
+			return "its PersistentVolumeClaim " + name + " is not bound, and it is not known on which nodes it can be"
+		}
+		shared := slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) || slices.Contains(claim.Spec.AccessModes, corev1.ReadOnlyMany)
+		for _, other := range pods {
+			if shared || other.Namespace != pod.Namespace || other.Spec.NodeName == "" || podstatus.Ended(other) {
+				continue
+			}
+			if slices.ContainsFunc(other.Spec.Volumes, func(v corev1.Volume) bool { return claimName(other, &v) == name }) {
+				return "pod " + other.Name + " uses its PersistentVolumeClaim " + name + ", whose access mode may allow no other"
+			}
+		}
+	}
+	return ""
+}
+
+// claimName is empty for a volume without a claim.
+func claimName(pod *corev1.Pod, v *corev1.Volume) string {
+	switch {
+	case v.PersistentVolumeClaim != nil:
+		return v.PersistentVolumeClaim.ClaimName
+	case v.Ephemeral != nil:
+		return pod.Name + "-" + v.Name
 	}
 	return ""
 }
