@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -244,6 +245,44 @@ func TestDefragOnTheDemoCluster(t *testing.T) {
 			t.Errorf("status %d", status)
 		}
 		d.kubectl(t, "wait --for=condition=Ready --timeout=2m pod/waits")
+	})
+
+	t.Run("moves no pod that a quota would keep from coming back", func(t *testing.T) {
+		d.runAlone(t, "deployment", "tight", "limited-shares", nil)
+		d.kubectl(t, "create quota tight --hard=pods=1")
+		defer d.kubectl(t, "delete quota tight")
+		d.kubectl(t, "wait --for=jsonpath={.status.used.pods} --timeout=1m quota/tight")
+		if stdout, _, status := d.defrag(t, "--apply --all"); status != 0 || !strings.Contains(stdout, "ResourceQuota tight would refuse its replacement") {
+			t.Errorf("status %d, want 0 and the quota", status)
+		}
+	})
+
+	t.Run("leaves other GPUs open while a StatefulSet's pod ends", func(t *testing.T) {
+		from := d.runAlone(t, "statefulset", "slow", "limited-shares", func(spec *corev1.PodSpec) {
+			spec.TerminationGracePeriodSeconds, spec.Containers[0].Command = new(int64(30)), []string{"sleep", "86400"}
+		})
+		var run sync.WaitGroup
+		defer run.Wait()
+		run.Go(func() {
+			if _, _, status := d.defrag(t, "--apply"); status != 0 {
+				t.Errorf("status %d", status)
+			}
+		})
+		d.kubectl(t, "wait --for=jsonpath={.metadata.deletionTimestamp} --timeout=2m pod/slow-0")
+		uid := d.kubectl(t, "get pod slow-0 --output=jsonpath={.metadata.uid}")
+		template := workload.Template("any", workload.Asks(workload.Request("gpu", workload.WholeOf(""))))
+		_, err := d.client.ResourceV1().ResourceClaimTemplates("default").Create(t.Context(), template, metav1.CreateOptions{})
+		must(t, err)
+		_, err = d.client.CoreV1().Pods("default").Create(t.Context(), workload.UsesTemplate("any", "any"), metav1.CreateOptions{})
+		must(t, err)
+		defer d.kubectl(t, "delete pod any")
+		d.kubectl(t, "wait --for=condition=PodScheduled --timeout=2m pod/any")
+		if d.kubectl(t, "get pod slow-0 --ignore-not-found --output=jsonpath={.metadata.uid}") != uid {
+			t.Error("a pod for a free GPU waited until the moved pod had ended")
+		}
+		if run.Wait(); slices.Contains(d.used(t), from) {
+			t.Errorf("%s is still in use", from)
+		}
 	})
 
 	t.Run("stops if a replacement cannot start, and leaves no taint", func(t *testing.T) {

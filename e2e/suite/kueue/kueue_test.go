@@ -1,10 +1,14 @@
 package kueue
 
 import (
+	"context"
+	"fmt"
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/e2e/preempting"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -29,6 +33,7 @@ func TestKueue(t *testing.T) {
 		{"on a full cluster a partition job queues until room comes", fullCluster},
 		{"where partitions are withdrawn only a profile's class queues", withdrawnPartitions},
 		{"a quota on memory holds back a share", quotaOnShares},
+		{"an urgent pod preempts a job's, and the job goes on afterwards", besidePreemption},
 		{"some claims are refused", refusedClaims},
 		{"the extended class is charged as GPUs", extendedClass},
 	} {
@@ -108,6 +113,40 @@ func quotaOnShares(r rig) {
 	r.finish("tune")
 	r.runs("too-much", shareMemory, "11Gi")
 	r.finish("too-much", "the-rest")
+}
+
+func besidePreemption(r rig) {
+	preempting.Start(r.T, r.central)
+	pod := r.claiming(workload.WholeOf(""))
+	pod.Spec.TerminationGracePeriodSeconds = new(int64(0)) // No kubelet would end it.
+	r.submit("training", 2, pod)
+	r.runs("training", gpus, "2")
+	// Kueue decides about this one, whatever its priority.
+	queued := limited(gpus)
+	queued.Spec.PriorityClassName = preempting.Class
+	r.submit("next", 1, queued)
+	r.queued("next", gpus)
+
+	pod.Name, pod.Spec.PriorityClassName = "urgent", preempting.Class
+	pods := r.client.CoreV1().Pods(namespace)
+	_, err := pods.Create(r.Context(), pod, metav1.CreateOptions{})
+	must(r.T, err)
+	r.until("the urgent pod is bound", func(ctx context.Context) error {
+		pod, err := pods.Get(ctx, "urgent", metav1.GetOptions{})
+		if err == nil && pod.Spec.NodeName == "" {
+			return fmt.Errorf("it has %v", pod.Status.Conditions)
+		}
+		return err
+	})
+	must(r.T, pods.Delete(r.Context(), "urgent", metav1.DeleteOptions{}))
+	r.runs("training", gpus, "2")
+	evicted, err := r.client.CoreV1().Events(namespace).List(r.Context(), metav1.ListOptions{FieldSelector: "reason=Preempted,involvedObject.kind=Pod"})
+	if must(r.T, err); len(evicted.Items) != 1 {
+		r.Errorf("%d pods were evicted, want one", len(evicted.Items))
+	}
+	r.finish("training")
+	r.runs("next", gpus, "1")
+	r.finish("next")
 }
 
 func refusedClaims(r rig) {

@@ -83,7 +83,7 @@ func testPreemption(t *testing.T, operator kubernetes.Interface, withFleet bool)
 		{"pods", "waiting", add("/metadata/labels", `{"a": "b"}`), onlyToleration},
 		{"pods", "waiting", add("/metadata/finalizers", `["example.com/stay"]`), onlyToleration},
 		{"nodes", "bare", add("/spec/taints", `[{`+key+`, "value": "1", "effect": "NoSchedule"}]`), ""},
-		{"nodes", "bare", add("/metadata/annotations", `{"apportion.dev/preemption": "{}", "karpenter.sh/do-not-disrupt": "true"}`), ""},
+		{"nodes", "bare", add("/metadata/annotations", `{"apportion.dev/preemption": "{}", "apportion.dev/hold-gpus": "{}", "karpenter.sh/do-not-disrupt": "true"}`), ""},
 		{"nodes", "reserved", remove("/spec/taints/0"), ""},
 		{"nodes", "reserved", remove("/metadata/annotations/apportion.dev~1preemption"), ""},
 		{"nodes", "reserved", remove("/spec/taints/1"), onlyTaint},

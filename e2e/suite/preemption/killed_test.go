@@ -18,9 +18,7 @@ import (
 	"sync"
 	"testing"
 
-	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 
 	"apportion.dev/apportion/e2e/child"
@@ -36,6 +34,8 @@ const (
 	reserve  step = "reserve"
 	tolerate step = "tolerate"
 	evict    step = "evict"
+	taint    step = "taint"
+	lift     step = "lift"
 	release  step = "release"
 )
 
@@ -43,20 +43,19 @@ const (
 func stepOf(request *http.Request, body []byte) step {
 	path := request.URL.Path
 	switch {
-	case request.Method == http.MethodGet:
+	case request.Method == http.MethodGet, request.URL.Query().Has("dryRun"):
 		return ""
 	case strings.HasSuffix(path, "/eviction"):
-		var eviction policyv1.Eviction
-		_, _, err := scheme.Codecs.UniversalDeserializer().Decode(body, nil, &eviction)
-		if err == nil && eviction.DeleteOptions != nil && len(eviction.DeleteOptions.DryRun) > 0 {
-			return ""
-		}
 		return evict
 	case strings.Contains(path, "/pods/"):
 		return tolerate
 	case !strings.Contains(path, "/nodes/"):
 		return ""
+	case bytes.Contains(body, []byte(`\"open\"`)):
+		return lift
 	case bytes.Contains(body, []byte(taintKey)):
+		return taint
+	case bytes.Contains(body, []byte(`\"pods\"`)):
 		return reserve
 	}
 	return release
@@ -176,14 +175,14 @@ func hasExited(process *child.Process) bool {
 func (r *rig) testKilled(t *testing.T) {
 	r.configure(t, on)
 	k, command := r.replaceOperator(t)
-	all := []step{reserve, tolerate, evict, evict, release}
+	all := []step{reserve, evict, evict, tolerate, taint, lift, release}
 	for _, test := range []struct {
 		name       string
 		after      int
 		beforeNext bool
 	}{
-		{"after the reservation", 1, false}, {"after the toleration", 2, false}, {"after the first eviction", 3, false},
-		{"after the last eviction", 4, false}, {"before the release", 4, true},
+		{"after the reservation", 1, false}, {"after the first eviction", 2, false}, {"after the last eviction", 3, false},
+		{"after the toleration", 4, false}, {"after the taint", 5, false}, {"before the release", 6, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			log := filepath.Join(t.TempDir(), "operator.log")
@@ -199,17 +198,20 @@ func (r *rig) testKilled(t *testing.T) {
 			s.create(app{name: "urgent", priority: urgent, claim: gpus(1)})
 			s.await("the operator is killed", func(context.Context) (bool, error) { return hasExited(first), nil })
 			before := k.arm(nil, 0, false)
-			if left := r.leftovers(t); !strings.Contains(left, taintKey) {
-				t.Errorf("after %v the node has %q and no taint", before, left)
+			if left := r.leftovers(t); !strings.Contains(left, holdKey) && !strings.Contains(left, taintKey) {
+				t.Errorf("after %v the node has %q, and nothing keeps the room", before, left)
 			}
-			if test.after == 3 {
+			if test.after == 2 {
 				// Its successor finds only one of the victims left.
 				s.await("the evicted pod has ended", func(context.Context) (bool, error) { return slices.ContainsFunc(s.history.all(), hasEnded), nil })
 			}
 
 			r.startOperator(t, command, log)
 			s.wantRoom("urgent", "quick", "slow")
-			if after := k.arm(nil, 0, false); !slices.Equal(before, all[:test.after]) || !slices.Equal(after, all[test.after:]) {
+			// A late eviction moves the deadline, and a slow scheduler gets a second handover.
+			after := k.arm(nil, 0, false)
+			count := func(steps []step) int { return strings.Count(fmt.Sprint(steps), string(evict)) }
+			if !slices.Equal(before, all[:test.after]) || count(after) != count(all[test.after:]) || after[len(after)-1] != release {
 				t.Errorf("the first operator did %v and the second %v, want %v in all", before, after, all)
 			}
 		})

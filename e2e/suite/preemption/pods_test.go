@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -33,6 +34,8 @@ type app struct {
 	grace int64
 	// budget is the value of a label by which a disruption budget selects the pod.
 	budget string
+	// edit changes the pod; it may be nil.
+	edit func(*corev1.Pod)
 }
 
 func gpus(count int) *resourceapi.ExactDeviceRequest {
@@ -65,6 +68,9 @@ func (a app) pod() *corev1.Pod {
 	pod.Labels = map[string]string{appLabel: a.name, "budget": a.budget}
 	pod.Spec.PriorityClassName, pod.Spec.RestartPolicy = a.priority, corev1.RestartPolicyAlways
 	pod.Spec.Containers[0].Resources.Limits = a.limits
+	if a.edit != nil {
+		a.edit(pod)
+	}
 	if a.grace == 0 {
 		return pod
 	}
@@ -88,4 +94,10 @@ func (a app) deployment() *appsv1.Deployment {
 			Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: pod.Labels}, Spec: pod.Spec},
 		},
 	}
+}
+
+func (a app) job() *batchv1.Job {
+	template := a.deployment().Spec.Template
+	template.Spec.RestartPolicy = corev1.RestartPolicyNever
+	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: a.name}, Spec: batchv1.JobSpec{Template: template}}
 }

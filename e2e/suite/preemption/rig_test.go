@@ -27,6 +27,7 @@ const (
 	// What the manual says that a reserved node has.
 	taintKey   = "apportion.dev/preempting"
 	annotation = "apportion.dev/preemption"
+	holdKey    = "apportion.dev/hold-gpus"
 )
 
 // The chart's values for each way of running.
@@ -67,6 +68,7 @@ func TestPreemption(t *testing.T) {
 	t.Run("two urgent pods", r.testTwoUrgentPods)
 	t.Run("the urgent pod is deleted", r.testTheUrgentPodIsDeleted)
 	t.Run("never evicted", r.testNeverEvicted)
+	t.Run("bystanders", r.testBystanders)
 	t.Run("killed", r.testKilled)
 	t.Run("Helm", r.testHelm)
 }
@@ -175,6 +177,9 @@ func (r *rig) leftovers(t *testing.T) string {
 	t.Helper()
 	node := r.node(t)
 	text := node.Annotations[annotation]
+	if gpus, held := node.Annotations[holdKey]; held {
+		text += " " + holdKey + "=" + gpus
+	}
 	for _, taint := range node.Spec.Taints {
 		if taint.Key == taintKey {
 			text += " " + taint.ToString()
@@ -194,8 +199,16 @@ func (r *rig) awaitRelease(t *testing.T) {
 	t.Helper()
 	must(t, cluster.Eventually(t.Context(), "the node is released", func(context.Context) (bool, error) {
 		left := r.leftovers(t)
-		return left == "", fmt.Errorf("it has %s", left)
+		// Failures may stay.
+		return !strings.Contains(left, `"pods"`) && !strings.Contains(left, holdKey) && !strings.Contains(left, taintKey), fmt.Errorf("it has %s", left)
 	}))
+}
+
+// forgetFailures keeps a scene's from the next.
+func (r *rig) forgetFailures(t *testing.T) {
+	t.Helper()
+	r.awaitRelease(t)
+	r.kubectl(t, "annotate node "+nodeName+" "+annotation+"-")
 }
 
 func (r *rig) logTrouble(t *testing.T, namespace string) {

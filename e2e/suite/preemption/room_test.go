@@ -53,6 +53,7 @@ func (r *rig) testTurningItOn(t *testing.T) {
 	if !testing.Short() {
 		r.configure(t, dryRun)
 		wantVictims("the dry run", s.awaitEvent("urgent", "WouldPreempt", ""))
+		s.awaitEvent("slow", "WouldPreempt", "would be evicted")
 	}
 	s.wantDeleted()
 	r.wantNoLeftovers(t)
@@ -158,18 +159,24 @@ func (r *rig) testTwoUrgentPods(t *testing.T) {
 	}
 }
 
-// reserve begins a preemption that cannot finish before the test lets the pod "slow" go.
-func (s *scene) reserve() {
+// holdPods keeps the pods with the grace period untilLetGo from ending.
+func (s *scene) holdPods() {
 	s.t.Helper()
 	node := s.cluster.Node(nodeName)
 	must(s.t, os.MkdirAll(node.BackingPath(holdDir), 0o755))
 	must(s.t, os.WriteFile(node.BackingPath(holdFile), nil, 0o644))
+}
+
+// reserve begins a preemption that cannot finish before the test lets the pod "slow" go.
+func (s *scene) reserve() {
+	s.t.Helper()
+	s.holdPods()
 	s.twoChoices(untilLetGo)
 	s.create(app{name: "urgent", priority: urgent, claim: gpus(1)})
 	s.awaitPod("quick", hasEnded)
 	s.awaitPod("slow", isEvicted)
-	if left := s.leftovers(s.t); !strings.Contains(left, taintKey) {
-		s.t.Fatalf("while a victim terminates, the node has %q and no taint", left)
+	if left := s.leftovers(s.t); !strings.Contains(left, holdKey) || strings.Contains(left, taintKey) {
+		s.t.Fatalf("while a victim terminates, the node has %q; want a hold and no taint", left)
 	}
 }
 
@@ -178,7 +185,7 @@ func (r *rig) testTheUrgentPodIsDeleted(t *testing.T) {
 	s := r.newScene(t)
 	s.reserve()
 	must(t, r.client.CoreV1().Pods(s.namespace).Delete(t.Context(), "urgent", metav1.DeleteOptions{}))
-	r.awaitRelease(t)
+	r.forgetFailures(t)
 	s.awaitGeneration("quick", 1, runs)
 	s.wantDeleted("quick", "slow", "urgent")
 }
