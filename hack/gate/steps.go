@@ -60,7 +60,7 @@ func gateOf(name string, packages []string) (gate, error) {
 }
 
 // longest are the packages that start first, so that no lane is left with one of them at the end.
-var longest = []string{"suite", "suite/lifecycle", "suite/preemption", "suite/draining", "suite/install", "suite/parity"}
+var longest = []string{"suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/parity"}
 
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.

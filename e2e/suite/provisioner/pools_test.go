@@ -148,3 +148,38 @@ func noMachineLeft(r kwok.Rig) {
 		return left == "", left
 	})
 }
+
+// limitOnGPUs has a pool of Karpenter's own that may have one GPU. Karpenter stops counting the GPUs of a
+// node that is initialized, so marking it would let the pool grow without a bound.
+func limitOnGPUs(r kwok.Rig) {
+	s := r.NewNamespace("capped")
+	const requirements = `{key: case, operator: In, values: [capped]}, {key: node.kubernetes.io/instance-type, operator: In, values: [g6.4xlarge]}`
+	createPool(r, "capped", "", "nvidia.com/gpu: 1", requirements)
+	createPool(r, "open", "", "", requirements)
+	create := func(name, pool string) {
+		pod := s.Pod(name, "")
+		pod.Spec.NodeSelector[karpenterv1.NodePoolLabel] = pool
+		pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}
+		// Karpenter would otherwise count on the first node, whose GPU it does not see as taken.
+		pod.Spec.Containers[0].Resources.Requests = corev1.ResourceList{"cpu": resource.MustParse("10")}
+		s.Create(pod)
+	}
+	r.StartProvisioner(kwok.Direct)
+	create("first", "capped")
+	s.UntilPods(1)
+	// Once the later node is marked, the provisioner has looked at the first.
+	create("later", "open")
+	s.UntilPods(2)
+	r.Kubectl("", "wait", "nodeclaims", "-l", karpenterv1.NodePoolLabel+"=open", "--timeout=3m", "--for=condition=Initialized")
+	create("second", "capped")
+	s.Event("FailedScheduling", "exceed limits")
+	if claims := r.NodeClaims(karpenterv1.NodePoolLabel + "=capped"); len(claims) != 1 {
+		r.Fatalf("%d NodeClaims in a pool that may have one GPU", len(claims))
+	}
+
+	// This is what the provisioner must not do.
+	r.Kubectl("", "label", "nodes", "-l", karpenterv1.NodePoolLabel+"=capped", "karpenter.sh/initialized=true")
+	s.UntilPods(3)
+	s.DeletePods()
+	r.Kubectl("", "delete", "nodeclaims", "-l", "case=capped")
+}
