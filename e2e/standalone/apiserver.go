@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -66,6 +67,8 @@ func StartAPI() *API {
 	// One connection for all calls at once, as to a real server.
 	a.server = httptest.NewUnstartedServer(a)
 	a.server.EnableHTTP2 = true
+	// A client that ends during its handshake would have a line printed in the middle of make try's tables.
+	a.server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	a.server.StartTLS()
 	return a
 }
