@@ -30,7 +30,11 @@ const (
 func (a *Answer) help() []Sentence {
 	found := cmp.Or(a.Room, &room.Answer{})
 	if a.Hold != nil {
-		return []Sentence{{Kind: HelpWait, Text: fmt.Sprintf("Wait: preemption is making room for it on %s, by %s at the latest.", a.Hold.Node, a.Hold.Until.UTC().Format("15:04 MST"))}}
+		wait := Sentence{Kind: HelpWait, Text: fmt.Sprintf("Wait: preemption is making room for it on %s, by %s at the latest.", a.Hold.Node, a.Hold.Until.UTC().Format("15:04 MST"))}
+		if r := found.Evict; r != nil && r.Node == a.Hold.Node && len(r.Pods) == 0 {
+			wait.Room = r
+		}
+		return []Sentence{wait}
 	}
 	if r := found.NoEvict; r != nil && r.Kind == room.FitsAlready {
 		return []Sentence{{Kind: HelpWait, Text: "Wait: it has room on " + r.Node + ", which `apportion defrag` or preemption has closed for now."}}
