@@ -51,9 +51,11 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.clusters = append(long.clusters,
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
 		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short", nil)
-		for _, s := range oldest {
-			long.clusters = append(long.clusters, step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command})
+		for i, s := range oldest {
+			oldest[i] = step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command}
 		}
+		// The first takes a quarter of an hour, so it must not be left for the end.
+		long.clusters = slices.Concat(oldest[:1], long.clusters, oldest[1:])
 		return long, nil
 	}
 	return gate{}, fmt.Errorf("unknown gate %q; valid values: check, e2e, e2e-long", name)
