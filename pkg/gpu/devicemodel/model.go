@@ -24,8 +24,8 @@ import (
 // be modified.
 type Model struct {
 	// Devices are by PCI address of the GPU, and within a GPU smallest first. All devices of one GPU
-	// are adjacent. Except under [Policy.WholeGPUsFirst], this is the publishing order, in which the
-	// scheduler tries them.
+	// are adjacent. Except under [Policy.WholeGPUsFirst], this is the order in which an idle node
+	// publishes them, and the scheduler tries them.
 	Devices []Device
 	// CounterSets has one set for each physical GPU that has devices, in the same
 	// order; none where the policy offers no partitions.
@@ -40,6 +40,7 @@ type Model struct {
 
 	byName         map[string]int
 	wholeGPUsFirst bool
+	freeGPUs       int
 	// offers has an entry for the name of each GPU with MIG.
 	offers map[string][]offer
 }
@@ -130,7 +131,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 
 	names := gpuNames(gpus)
 	domains := nvlinkDomains(node)
-	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst, offers: map[string][]offer{}}
+	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst, freeGPUs: max(0, policy.FreeGPUs), offers: map[string][]offer{}}
 	seen := map[string]string{}
 	shared := sharedMaps{}
 	for i, gpu := range gpus {

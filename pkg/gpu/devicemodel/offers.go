@@ -34,6 +34,7 @@ const maxOffers = 64
 type offers struct {
 	stored.Header
 	WholeGPUsFirst bool `json:"wholeGPUsFirst,omitempty"`
+	FreeGPUs       int  `json:"freeGPUs,omitempty"`
 	// Groups does not have the GPUs that offer no partitions on demand.
 	Groups []offerGroup `json:"offers,omitempty"`
 }
@@ -117,7 +118,7 @@ func (m *Model) Annotated(published []Slice) []Slice {
 }
 
 func (m *Model) offersOf(sets []resourceapi.CounterSet) offers {
-	all := offers{Header: stored.Header{Version: offersVersion}, WholeGPUsFirst: m.wholeGPUsFirst}
+	all := offers{Header: stored.Header{Version: offersVersion}, WholeGPUsFirst: m.wholeGPUsFirst, FreeGPUs: m.freeGPUs}
 	for _, set := range sets {
 		profiles := m.offers[set.Name]
 		if len(profiles) == 0 {

@@ -26,6 +26,9 @@ type publishedGPU struct {
 	// offers are its on-demand partitions, and stated says whether the node says so.
 	offers []offer
 	stated bool
+	// wholeAt and partitionsAt count the pool's devices up to the whole GPU, and up to one of its
+	// partitions. They are 0 without such a device.
+	wholeAt, partitionsAt int
 }
 
 // place is what tells the partitions of a GPU apart.
@@ -42,9 +45,10 @@ type publishedPartition struct {
 	api *resourceapi.Device
 }
 
-// publishedPool is what a pool's slices have, by GPU in publishing order.
+// publishedPool is what a pool's slices have, by GPU in the model's order.
 type publishedPool struct {
 	gpus           []*publishedGPU
+	devices        int
 	wholeGPUsFirst bool
 }
 
@@ -86,6 +90,20 @@ func (p *publishedPool) gpu(name Name) *publishedGPU {
 	return p.gpus[i]
 }
 
+// asPublished returns the GPUs in the order of some of their devices, which follows their use (see
+// [Model.Arranged]). A GPU for which at is 0 has no such device, and keeps its place.
+func (p *publishedPool) asPublished(at func(*publishedGPU) int) []*publishedGPU {
+	var places []int
+	for i, gpu := range p.gpus {
+		if at(gpu) > 0 {
+			places = append(places, i)
+		}
+	}
+	gpus := slices.Clone(p.gpus)
+	sortAt(gpus, places, func(a, b *publishedGPU) int { return cmp.Compare(at(a), at(b)) })
+	return gpus
+}
+
 // parse is [Parse], which it calls once for each place of a partition.
 func (r *Restorer) parse(device string) (Name, error) {
 	gpu, suffix, isPartition := strings.Cut(device, partitionMarker)
@@ -103,10 +121,12 @@ func (r *Restorer) parse(device string) (Name, error) {
 
 func (p *publishedPool) add(name Name, d *resourceapi.Device) {
 	gpu := p.gpu(name.Whole())
+	p.devices++
 	if !name.IsPartition() {
-		gpu.whole = d
+		gpu.whole, gpu.wholeAt = d, p.devices
 		return
 	}
+	gpu.partitionsAt = p.devices
 	p.wholeGPUsFirst = p.wholeGPUsFirst || gpu.whole != nil
 	size := 0
 	for _, consumed := range d.ConsumesCounters {

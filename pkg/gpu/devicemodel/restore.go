@@ -61,7 +61,16 @@ func (r *Restorer) Restore(published []Slice, driver string, held map[string]boo
 	}
 	var devices, wholeGPUs []resourceapi.Device
 	changed := false
-	for _, gpu := range pool.gpus {
+	at := func(gpu *publishedGPU) int { return max(gpu.partitionsAt, gpu.wholeAt) }
+	if pool.wholeGPUsFirst {
+		at = func(gpu *publishedGPU) int { return gpu.partitionsAt }
+		for _, gpu := range pool.asPublished(func(gpu *publishedGPU) int { return gpu.wholeAt }) {
+			if gpu.whole != nil {
+				wholeGPUs = append(wholeGPUs, *gpu.whole)
+			}
+		}
+	}
+	for _, gpu := range pool.asPublished(at) {
 		if gpu.sample() == nil {
 			continue
 		}
@@ -79,11 +88,7 @@ func (r *Restorer) Restore(published []Slice, driver string, held map[string]boo
 		for _, p := range partitions {
 			devices = append(devices, *p.api)
 		}
-		switch {
-		case gpu.whole == nil:
-		case pool.wholeGPUsFirst:
-			wholeGPUs = append(wholeGPUs, *gpu.whole)
-		default:
+		if gpu.whole != nil && !pool.wholeGPUsFirst {
 			devices = append(devices, *gpu.whole)
 		}
 	}
