@@ -91,6 +91,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.DCGMJobMappingDir, "dcgm-job-mapping-dir", "", "Directory in which a dcgm-exporter finds the owners of GPUs (its DCGM_HPC_JOB_MAPPING_DIR); empty for none.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 	o.sharing.Add(flags)
+	flags.BoolVar(&c.Packing, "packing", false, "Label the Node with what its partly used GPUs have left.")
 	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", false, "Publish partitions also while they cannot be created because claims occupy their place on the GPU.")
 	flags.IntSliceVar(&o.ignoreXIDs, "ignore-xids", nil, "Xid errors after which a GPU is still used, in addition to those that are an application's own fault.")
 	flags.StringToStringVar(&o.effects, "health-effects", nil, "Effects of the health taint that differ from the defaults, by its value, such as lost=NoExecute,degraded=NoSchedule.")

@@ -21,7 +21,7 @@ type Flags struct {
 	wholeGPUsFirst                 bool
 	profiles                       []string
 	migStrategy, partitionReplicas string
-	maxShares, replicas            int
+	maxShares, replicas, freeGPUs  int
 	minMemory, reservedMemory      string
 	strategy                       string
 	rename                         bool
@@ -34,6 +34,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles to offer as on-demand partitions, such as 1g.10gb,3g.*; all if empty.")
 	flags.StringVar(&o.migStrategy, "partition-strategy", "", "The device plugin's MIG strategy: with single, partitions serve nvidia.com/gpu; mixed if empty.")
 	flags.StringVar(&o.partitionReplicas, "partition-replicas", "", `Time-slicing of partitions, as JSON: [{"profile": "1g.10gb", "replicas": 2, "rename": false}].`)
+	flags.IntVar(&o.freeGPUs, "partition-free-gpus", 0, "On how many free GPUs of a product a node offers partitions at a time, which saves kube-scheduler time; 0 for all. A claim whose partitions need more is not allocated.")
 	flags.BoolVar(&o.wholeGPUsFirst, "whole-gpus-first", false, "Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU.")
 	flags.BoolVar(&o.noShares, "no-shares", false, "Offer no shares: each GPU and each partition is for one claim.")
 	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "How many shares a GPU or partition has at most; 0 for as many as its memory allows.")
@@ -48,7 +49,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 // Apply adds what the flags say to the policy.
 func (o *Flags) Apply(policy *devicemodel.Policy) error {
 	policy.NoPartitions, policy.Profiles, policy.NoShares = o.noPartitions, o.profiles, o.noShares
-	policy.MIGStrategy, policy.WholeGPUsFirst = devicemodel.MIGStrategy(o.migStrategy), o.wholeGPUsFirst
+	policy.MIGStrategy, policy.WholeGPUsFirst, policy.FreeGPUs = devicemodel.MIGStrategy(o.migStrategy), o.wholeGPUsFirst, o.freeGPUs
 	minMemory, minErr := nodeconfig.Bytes("--sharing-min-memory", o.minMemory, 0)
 	reserved, reservedErr := nodeconfig.Bytes("--sharing-reserved-memory", o.reservedMemory, 0)
 	policy.Sharing = devicemodel.SharingPolicy{

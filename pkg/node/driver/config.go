@@ -76,6 +76,8 @@ type Config struct {
 	// NodeLabels keeps the labels of GPU Feature Discovery on the Node.
 	NodeLabels   bool
 	LabelOptions nodelabels.Options
+	// Packing labels the Node with the remainders of its GPUs.
+	Packing bool
 	// NodeCondition keeps the Node's condition AcceleratedHardwareReady.
 	NodeCondition bool
 	// Ownership serves who holds what on OwnershipSocket, and as JSON over HTTP at
@@ -187,6 +189,12 @@ func (c Config) Validate() error {
 	}
 	if key, value, whole := strings.Cut(c.FenceUntilLabel, "="); c.FenceUntilLabel != "" && (!whole || len(validation.IsQualifiedName(key))+len(validation.IsValidLabelValue(value)) > 0) {
 		errs = append(errs, fmt.Errorf("--fence-until-label %q is not a label: specify KEY=VALUE, such as nvidia.com/gpu.deploy.device-plugin=false", c.FenceUntilLabel))
+	}
+	if c.Packing && !c.NodeLabels {
+		errs = append(errs, errors.New("--packing needs --node-labels"))
+	}
+	if c.Policy.FreeGPUs > 0 && c.PublishUnavailablePartitions {
+		errs = append(errs, errors.New("--partition-free-gpus withdraws partitions, which --publish-unavailable-partitions forbids: specify one of them"))
 	}
 	errs = append(errs, c.Policy.Validate())
 	return errors.Join(errs...)

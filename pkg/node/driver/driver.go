@@ -71,11 +71,13 @@ type Driver struct {
 	publisher *publisher
 	prober    *prober
 	holders   *holders
-	preparer  *prepare.Preparer
-	events    *eventRecorder
-	statuses  workqueue.TypedRateLimitingInterface[types.UID]
-	owners    *ownershipnode.Owners
-	refusals  refusals
+	// use is what prepared claims hold.
+	use      atomic.Pointer[devicemodel.Use]
+	preparer *prepare.Preparer
+	events   *eventRecorder
+	statuses workqueue.TypedRateLimitingInterface[types.UID]
+	owners   *ownershipnode.Owners
+	refusals refusals
 	// watchdog is nil without owners.
 	watchdog *overrun.Watchdog
 	// fence is nil if it is off. fenceChanged has a value when the loop has yet to see its state.
@@ -286,6 +288,8 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 		Node: node, Held: d.readHeld(ctx), Prepared: claims.Prepared, Waiting: claims.Waiting, Health: d.readHealth(ctx),
 		AwaitFence: d.fence != nil, AwaitProbe: d.config.Probe, AwaitCordon: true,
 	})
+	// The use needs the model. Nothing is published before the gates are known.
+	d.handle(ctx, d.withUse(claims, d.seen.Load().Model))
 	prepared, err := d.preparer.Prepared()
 	if err == nil {
 		err = d.config.restoreMetadataSpecs(prepared)
@@ -350,7 +354,9 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	workers.Go(func() { d.followCordon(ctx) })
 	workers.Go(func() { d.followDriverFiles(ctx, cdi.NewWatch(specs, probeSpecs)) })
 	workers.Go(func() {
-		d.holders.run(ctx, func(claims follow.ClaimsChanged) { send[follow.Event](ctx, d.happened, claims) })
+		d.holders.run(ctx, func(claims follow.ClaimsChanged) {
+			send[follow.Event](ctx, d.happened, d.withUse(claims, d.seen.Load().Model))
+		})
 	})
 	if d.fence != nil {
 		workers.Go(func() { d.fence.Run(ctx) })
@@ -364,6 +370,9 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	}
 	if d.config.NodeLabels {
 		w := labelWriter{nodes: d.Client.CoreV1().Nodes(), options: d.config.LabelOptions, seen: &d.seen, node: &d.node, events: d.events}
+		if d.config.Packing {
+			w.use = &d.use
+		}
 		workers.Go(func() { w.run(ctx) })
 	}
 	if d.config.NodeCondition {

@@ -17,7 +17,10 @@ import (
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/packing"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/node/follow"
 )
@@ -29,12 +32,16 @@ const (
 	labelManager      = "apportion-labels"
 	newerLabelManager = "apportion-labels-2"
 	// singleLabelManager has the labels that only the MIG strategy single has.
-	singleLabelManager = "apportion-labels-3"
+	singleLabelManager  = "apportion-labels-3"
+	packingLabelManager = "apportion-labels-4"
 )
 
-var labelManagers = []string{labelManager, newerLabelManager, singleLabelManager}
+var labelManagers = []string{labelManager, newerLabelManager, singleLabelManager, packingLabelManager}
 
 func managerOf(label string) string {
+	if strings.HasPrefix(label, packing.LabelPrefix) {
+		return packingLabelManager
+	}
 	if label == "nvidia.com/mps.capable" || label == "nvidia.com/vgpu.present" {
 		return newerLabelManager
 	}
@@ -49,8 +56,10 @@ type labelWriter struct {
 	nodes   typedcorev1.NodeInterface
 	options nodelabels.Options
 	seen    *atomic.Pointer[seenView]
-	node    *nodeObject
-	events  *eventRecorder
+	// use is nil without packing.
+	use    *atomic.Pointer[devicemodel.Use]
+	node   *nodeObject
+	events *eventRecorder
 }
 
 // run writes the labels until ctx ends.
@@ -70,6 +79,12 @@ func (w labelWriter) run(ctx context.Context) {
 			}
 			reported = conflicts
 		}
+		if w.use != nil {
+			select {
+			case <-ctx.Done():
+			case <-time.After(remainderInterval):
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -88,6 +103,11 @@ func (w labelWriter) apply(ctx context.Context, node *corev1.Node, v follow.View
 		return nil, err
 	}
 	want := nodelabels.Of(v.Node, v.Model, own, w.options)
+	maps.DeleteFunc(want, func(label, _ string) bool { return managerOf(label) == packingLabelManager })
+	if w.use != nil && len(want) > 0 {
+		left := v.Model.Remainders(ptr.Deref(w.use.Load(), nil))
+		maps.Copy(want, packing.Labels(left.Shares, left.Partitions))
+	}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
 		value, set := node.Labels[key]
 		if _, ours := own[key]; ours || !set {

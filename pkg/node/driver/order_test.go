@@ -21,8 +21,10 @@ func TestChangingTheOrderWithClaimsHeldIsOneNewGeneration(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, slices.Repeat([]string{"h100-sxm5-80gb"}, 4)...)
 	free := r.published(4 * devicesOfH100)
-	whole, partition := free[3*devicesOfH100-1].Name, free[4*devicesOfH100-1].Name+"-mig-7g-80gb-0"
-	gpuClaim, partitionClaim := r.claimOf("c1", whole, "10Gi"), r.claimOf("c2", partition, "10Gi")
+	// The claims take all of their GPUs, so their use does not change the order.
+	largest := free[4*devicesOfH100-1].Name + "-mig-7g-80gb-0"
+	partition := free[slices.IndexFunc(free, func(d resourceapi.Device) bool { return d.Name == largest })]
+	gpuClaim, partitionClaim := r.claimOfDefaults("c1", free[3*devicesOfH100-1]), r.claimOfDefaults("c2", partition)
 	for uid, result := range r.prepare(gpuClaim, partitionClaim) {
 		if result.Error != "" {
 			t.Fatalf("prepare %s: %s", uid, result.Error)

@@ -54,7 +54,11 @@ type Reread struct {
 // ended. Prepared are the names of devices that claims hold, nil if partitions should be published
 // even where those devices leave no room for them. Waiting are the names of devices that are
 // allocated to claims which may not be prepared.
-type ClaimsChanged struct{ Prepared, Waiting map[string]bool }
+type ClaimsChanged struct {
+	Prepared, Waiting map[string]bool
+	// Use is what prepared claims hold of each device, nil if the order of devices does not follow it.
+	Use devicemodel.Use
+}
 
 // Probed says why no claim could be prepared now: on the whole Node, or for single GPUs by UUID.
 // A reason is the value of the taint [devicemodel.TaintNotReady]; empty for none.

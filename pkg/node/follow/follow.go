@@ -123,7 +123,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		s.judge.Used = e.Used
 		return s.takeOver(e.Node, compare(e.Node, e.Before, e.After, e.Released), now, roomNow)
 	case ClaimsChanged:
-		matters := s.claims.Prepared != nil || e.Prepared != nil || !maps.Equal(s.claims.Waiting, e.Waiting)
+		matters := s.claims.shapesSlices() || e.shapesSlices() || !maps.Equal(s.claims.Waiting, e.Waiting)
 		s.claims = e
 		suspect := func(r health.Record) bool { return r.Status().Action == health.RestartApp }
 		if len(s.owned.lost) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.view.Health)), suspect) {
@@ -261,7 +261,7 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 		s.published, s.publishedOf = devices, s.view.Model
 		return s, effects
 	}
-	if s.claims.Prepared != nil && len(devices) == len(s.published) && reflect.DeepEqual(s.publishedOf.Slices(nil), s.view.Model.Slices(nil)) {
+	if s.claims.shapesSlices() && len(devices) == len(s.published) && reflect.DeepEqual(s.publishedOf.Slices(nil), s.view.Model.Slices(nil)) {
 		if room == roomLater {
 			return s, append(effects, LookAtClaims{})
 		}
@@ -276,8 +276,11 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 }
 
 func (s State) slices() []devicemodel.Slice {
-	return s.view.Model.Annotated(s.view.Model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting))
+	model := s.view.Model
+	return model.Annotated(model.Arranged(model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting), s.claims.Use))
 }
+
+func (c ClaimsChanged) shapesSlices() bool { return c.Prepared != nil || c.Use != nil }
 
 // afterPublishing publishes devices that were built in the meantime. Devices that could
 // not be published wait for the next event that would publish, changed or not.

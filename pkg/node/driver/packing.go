@@ -1,0 +1,46 @@
+package driver
+
+import (
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/prepare"
+)
+
+// remainderInterval is the least time between two writes of the labels of remainders. Everybody who
+// watches Nodes pays for each.
+const remainderInterval = time.Second
+
+// withUse adds what prepared claims hold, and has the labels of remainders follow.
+func (d *Driver) withUse(claims follow.ClaimsChanged, model *devicemodel.Model) follow.ClaimsChanged {
+	// Whoever needs unreadable records for a pod reports them. Here they only cost a worse choice.
+	records, err := d.preparer.Prepared()
+	if err != nil {
+		return claims
+	}
+	claims.Use = useOf(records, model)
+	d.use.Store(&claims.Use)
+	if d.config.Packing {
+		signal(d.node.changed)
+	}
+	return claims
+}
+
+func useOf(records []*prepare.Record, model *devicemodel.Model) devicemodel.Use {
+	use := devicemodel.Use{}
+	for _, record := range records {
+		for i := range record.Devices {
+			held := &record.Devices[i]
+			if device, known := model.Device(held.Device); known && !held.AdminAccess {
+				use.Add(device, func(capacity string) resource.Quantity {
+					amount, _ := resource.ParseQuantity(held.Consumed[capacity]) // None is zero.
+					return amount
+				})
+			}
+		}
+	}
+	return use
+}

@@ -1,0 +1,43 @@
+package driver
+
+import (
+	"slices"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+func TestPackingFollowsClaimsWithoutANewGeneration(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, slices.Repeat([]string{"h100-sxm5-80gb"}, 4)...)
+	last := r.published(4 * devicesOfH100)[4*devicesOfH100-1].Name
+	r.stop()
+	r.config.Packing, r.config.NodeLabels, r.config.Policy.WholeGPUsFirst, r.config.Policy.FreeGPUs = true, true, true, 1
+	r.start()
+	first := r.published(3 + devicesOfH100)[0].Name
+	generation := r.sliceObjects()[0].Spec.Pool.Generation
+	follows := func(front, label string) {
+		t.Helper()
+		r.eventually("the order and the label follow", func() bool {
+			node, err := r.client.CoreV1().Nodes().Get(t.Context(), r.config.NodeName, metav1.GetOptions{})
+			return err == nil && r.devices()[0].Name == front && node.Labels["packing.apportion.dev/share-16"] == label
+		})
+	}
+	share, whole := r.claimOf("share", last, "50Gi"), r.claimOf("whole", first, "81559Mi")
+	r.prepare(share, whole)
+	follows(last, "24")
+	r.eventually("the next free GPU offers partitions", func() bool {
+		devices := r.devices()
+		return len(devices) == 3+devicesOfH100 && !slices.ContainsFunc(devices, func(d resourceapi.Device) bool { return d.Name == first+"-mig-7g-80gb-0" })
+	})
+	r.stop()
+	r.start()
+	follows(last, "24")
+	r.unprepare(share, whole)
+	// This client knows no field managers, so e2e/suite/order sees the labels go.
+	r.eventually("the order is as at first", func() bool { return r.devices()[0].Name == first })
+	if now := r.sliceObjects()[0].Spec.Pool.Generation; now != generation {
+		t.Errorf("claims took the generation from %d to %d", generation, now)
+	}
+}
