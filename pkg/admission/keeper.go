@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -73,6 +74,9 @@ func (k *keeper) run(ctx context.Context) {
 	informers := []cache.SharedIndexInformer{
 		coreinformers.NewFilteredSecretInformer(k.client, k.config.Namespace, 0, cache.Indexers{}, named(k.config.SecretName)),
 		admissioninformers.NewFilteredValidatingWebhookConfigurationInformer(k.client, 0, cache.Indexers{}, named(k.config.ConfigurationName)),
+	}
+	if k.config.Packing {
+		informers = append(informers, admissioninformers.NewFilteredMutatingWebhookConfigurationInformer(k.client, 0, cache.Indexers{}, named(k.config.ConfigurationName)))
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -139,6 +143,11 @@ func (k *keeper) sync(ctx context.Context) (due time.Time, err error) {
 		if err := k.publish(ctx, bundle(pairs)); err != nil {
 			return err
 		}
+		if k.config.Packing {
+			if err := k.publishToPacking(ctx, bundle(pairs)); err != nil {
+				return err
+			}
+		}
 		now := time.Now()
 		due = k.issuer.nextLook(pairs, now)
 		serving := k.issuer.serving(pairs, now).tls
@@ -184,28 +193,71 @@ func (k *keeper) publish(ctx context.Context, bundle []byte) error {
 	} else if err != nil {
 		return fmt.Errorf("read the webhook's configuration: %w", err)
 	}
-	// Lists of webhooks are merged by name.
-	var changes []any
+	var calls []webhookCall
 	for _, webhook := range configuration.Webhooks {
-		service := webhook.ClientConfig.Service
-		if service != nil && service.Namespace == k.config.Namespace && service.Name == k.config.ServiceName && !bytes.Equal(webhook.ClientConfig.CABundle, bundle) {
-			changes = append(changes, map[string]any{"name": webhook.Name, "clientConfig": map[string][]byte{"caBundle": bundle}})
-		}
+		calls = append(calls, webhookCall{webhook.Name, webhook.ClientConfig})
 	}
-	if len(changes) == 0 {
-		return nil
-	}
-	patch, err := json.Marshal(map[string]any{
-		// Refused if somebody changed it after it was read.
-		"metadata": map[string]string{"resourceVersion": configuration.ResourceVersion},
-		"webhooks": changes,
-	})
-	if err != nil {
-		return fmt.Errorf("write the webhook's configuration: %w", err)
+	patch, err := k.bundlePatch(configuration.ResourceVersion, calls, bundle)
+	if patch == nil {
+		return err
 	}
 	if _, err := configurations.Patch(ctx, configuration.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		return fmt.Errorf("write the certificates to ValidatingWebhookConfiguration %s: %w", configuration.Name, err)
 	}
-	klog.FromContext(ctx).V(1).Info("Told the API server of the certificates", "configuration", configuration.Name, "webhooks", len(changes))
+	klog.FromContext(ctx).V(1).Info("Told the API server of the certificates", "configuration", configuration.Name)
 	return nil
+}
+
+// publishToPacking is [keeper.publish] for the mutating webhook. That may be missing or out of reach: when
+// packing is turned on or off, this replica's configuration is not the chart's for a while, and claims
+// must be checked meanwhile.
+func (k *keeper) publishToPacking(ctx context.Context, bundle []byte) error {
+	configurations := k.client.AdmissionregistrationV1().MutatingWebhookConfigurations()
+	configuration, err := configurations.Get(ctx, k.config.ConfigurationName, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		klog.FromContext(ctx).Error(err, "Pods are not packed without the chart's MutatingWebhookConfiguration")
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("read the configuration of packing: %w", err)
+	}
+	var calls []webhookCall
+	for _, webhook := range configuration.Webhooks {
+		calls = append(calls, webhookCall{webhook.Name, webhook.ClientConfig})
+	}
+	patch, err := k.bundlePatch(configuration.ResourceVersion, calls, bundle)
+	if patch == nil {
+		return err
+	}
+	if _, err := configurations.Patch(ctx, configuration.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
+		return fmt.Errorf("write the certificates to MutatingWebhookConfiguration %s: %w", configuration.Name, err)
+	}
+	return nil
+}
+
+// webhookCall is where the API server calls one webhook of a configuration.
+type webhookCall struct {
+	name string
+	admissionregistrationv1.WebhookClientConfig
+}
+
+// bundlePatch is for a configuration's webhooks. It is nil if those that call this service have the
+// bundle.
+func (k *keeper) bundlePatch(resourceVersion string, calls []webhookCall, bundle []byte) ([]byte, error) {
+	// Lists of webhooks are merged by name and take the patch's order, which the chart's admission policy
+	// allows only if it is the same as before.
+	var changes []any
+	for _, call := range calls {
+		service := call.Service
+		if service != nil && service.Namespace == k.config.Namespace && service.Name == k.config.ServiceName && !bytes.Equal(call.CABundle, bundle) {
+			changes = append(changes, map[string]any{"name": call.name, "clientConfig": map[string][]byte{"caBundle": bundle}})
+		}
+	}
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(map[string]any{
+		// Refused if somebody changed it after it was read.
+		"metadata": map[string]string{"resourceVersion": resourceVersion},
+		"webhooks": changes,
+	})
 }

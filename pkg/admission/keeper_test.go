@@ -2,12 +2,14 @@ package admission
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -220,6 +222,18 @@ func TestOtherObjectsAreNotTouched(t *testing.T) {
 			t.Errorf("another Secret was written: %v, %v", got.Data, err)
 		}
 	})
+}
+
+// The chart's admission policy refuses a patch that reorders the webhooks.
+func TestThePatchKeepsTheOrderOfTheWebhooks(t *testing.T) {
+	ours := admissionregistrationv1.WebhookClientConfig{Service: &admissionregistrationv1.ServiceReference{}}
+	patch, err := new(keeper).bundlePatch("1", []webhookCall{{"z", ours}, {"a", ours}}, []byte("bundle"))
+	must(t, err)
+	var patched admissionregistrationv1.ValidatingWebhookConfiguration
+	must(t, json.Unmarshal(patch, &patched))
+	if len(patched.Webhooks) != 2 || patched.Webhooks[0].Name != "z" {
+		t.Errorf("the patch is %s", patch)
+	}
 }
 
 func must(t *testing.T, err error) {

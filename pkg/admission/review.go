@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -39,10 +40,16 @@ type reviewer struct {
 	driver  string
 	metrics *Metrics
 	slots   chan struct{}
+	// decide is what the path is for.
+	decide func(context.Context, *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error)
 }
 
 func newReviewer(driver string, metrics *Metrics) *reviewer {
-	return &reviewer{driver: driver, metrics: metrics, slots: make(chan struct{}, maxParallel)}
+	v := &reviewer{driver: driver, metrics: metrics, slots: make(chan struct{}, maxParallel)}
+	v.decide = func(_ context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
+		return v.answer(request)
+	}
+	return v
 }
 
 func (v *reviewer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -56,7 +63,7 @@ func (v *reviewer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	logger := klog.FromContext(r.Context())
 	review, status, err := readReview(w, r)
 	if err == nil {
-		review.Response, err = v.answer(review.Request)
+		review.Response, err = v.decide(r.Context(), review.Request)
 		status = http.StatusBadRequest
 	}
 	if err != nil {

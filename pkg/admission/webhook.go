@@ -56,6 +56,9 @@ type Config struct {
 	// CertificateLifetime is how long a serving certificate is valid; it is renewed when
 	// a third of that is left.
 	CertificateLifetime time.Duration
+	// Packing answers at [PackPath] too, and keeps the caBundle of the MutatingWebhookConfiguration with
+	// ConfigurationName.
+	Packing bool
 }
 
 // Validate returns every problem with the configuration, using the flags' names.
@@ -92,6 +95,7 @@ func (c Config) Validate() error {
 // Server is one replica of the webhook.
 type Server struct {
 	config  Config
+	client  kubernetes.Interface
 	metrics *Metrics
 	// certificate is what a connection is served with; keep, if not nil, keeps it valid
 	// until ctx ends.
@@ -102,9 +106,9 @@ type Server struct {
 }
 
 // New returns a server that has done nothing yet. It needs no client if somebody else
-// keeps the certificate.
+// keeps the certificate, and it does not pack.
 func New(c Config, client kubernetes.Interface, m *Metrics) *Server {
-	s := &Server{config: c, metrics: m, listen: net.Listen}
+	s := &Server{config: c, client: client, metrics: m, listen: net.Listen}
 	if c.CertificateDir != "" {
 		s.certificate = (&folder{path: c.CertificateDir, metrics: m}).certificate
 	} else {
@@ -124,6 +128,12 @@ func (s *Server) Run(ctx context.Context) error {
 	defer cancel()
 	reviews := http.NewServeMux()
 	reviews.Handle(Path, newReviewer(s.config.DriverName, s.metrics))
+	if s.config.Packing {
+		// With slots of its own, so that a burst of pods delays no claim.
+		pods := newReviewer(s.config.DriverName, s.metrics)
+		pods.decide = packer{s.config.DriverName, s.client.ResourceV1()}.answer
+		reviews.Handle(PackPath, pods)
+	}
 	secure := s.server(ctx, reviews)
 	secure.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate}
 	plain := s.server(ctx, s.statusHandler())

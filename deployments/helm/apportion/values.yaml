@@ -53,6 +53,12 @@ partitions:
   publishUnavailable: false
   # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
   wholeGPUsFirst: false
+  # On how many free GPUs of a product a node offers partitions at a time, which saves kube-scheduler time; 0 for all. A claim whose partitions need more is not allocated; see docs/guides/large-clusters.md.
+  freeGPUs: 0
+# Keeping GPUs free, by placing shares and partitions beside others; see docs/guides/packing.md.
+packing:
+  # Label nodes with what their GPUs have left, and give new pods a preference for the tightest remainder.
+  enabled: false
 # Shares of GPUs and of partitions.
 sharing:
   # Offer shares; otherwise each GPU and each partition is for one claim.

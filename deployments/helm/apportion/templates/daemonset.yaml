@@ -106,6 +106,9 @@ spec:
             {{- else if .Values.nodeLabels.sharedSuffix }}
             - --node-labels-shared-suffix=true
             {{- end }}
+            {{- if (.Values.packing).enabled }}
+            - --packing=true
+            {{- end }}
             - --healthcheck-port={{ .Values.healthcheckPort }}
             - --metrics-address={{ if .Values.metrics.enabled }}:{{ .Values.metrics.port }}{{ end }}
             - --logging-format={{ .Values.logging.format }}

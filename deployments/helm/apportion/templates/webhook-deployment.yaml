@@ -39,7 +39,7 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: {{ not .Values.webhook.certManager.enabled }}
+      automountServiceAccountToken: {{ or (not .Values.webhook.certManager.enabled) (not (not (.Values.packing).enabled)) }}
       enableServiceLinks: false
       {{- if .Values.webhook.hostNetwork }}
       hostNetwork: true
@@ -85,6 +85,9 @@ spec:
             - --secret-name={{ $name }}
             - --configuration-name={{ $name }}
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
+            {{- end }}
+            {{- if (.Values.packing).enabled }}
+            - --packing=true
             {{- end }}
             - --address=:{{ $port }}
             - --metrics-address=:{{ $metricsPort }}

@@ -1,0 +1,1361 @@
+---
+# Source: apportion/templates/check.yaml
+# The class of the pods of "apportion check". They displace no pod, and cluster-autoscaler adds no
+# node for a priority below -10.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: check.gpu.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: check
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+value: -100
+preemptionPolicy: Never
+description: The pods of "apportion check", which never preempt others.
+
+---
+# Source: apportion/templates/resourcequota.yaml
+# GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: apportion-critical-pods
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: quota
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  hard:
+    pods: 1G
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: ["system-node-critical"]
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: webhook
+
+---
+# Source: apportion/templates/exporter-service.yaml
+# No rights are bound to it: it is there for policies that name accounts.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-exporter
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/serviceaccount.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-kubelet-plugin
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+# The DaemonSet asks for the token itself.
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+# The Deployment asks for the token itself.
+automountServiceAccountToken: false
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+# The webhook fills it with its certificates, which all replicas share. It may not
+# make Secrets by itself: that would be a right over all names.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+type: Opaque
+
+---
+# Source: apportion/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Reading a claim before it is prepared, and who has reserved it.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims]
+    verbs: [get]
+  # Who uses the claims. The plugin asks for its node's pods alone, but nothing in the
+  # cluster keeps it to them: RBAC knows no nodes, and admission sees no reads.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  # The status of prepared devices. From Kubernetes 1.36 on it also takes the
+  # permission for the driver's own entries, on claims allocated on its node.
+  # An admission policy keeps it to those in every version.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims/status]
+    verbs: [patch]
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaims/driver]
+    resourceNames: ["gpu.apportion.dev"]
+    verbs: ["associated-node:patch"]
+  # Publishing devices. The admission policy keeps it to its own node.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceslices]
+    verbs: [list, watch, create, update, delete]
+  # Whether exactly one class serves the extended resource.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses]
+    verbs: [list, watch]
+  # The owner of the slices, and whether an administrator or the GPU operator asks on the Node
+  # for the NVIDIA driver. The plugin watches its own Node alone, but RBAC cannot say so: the
+  # account is that of all nodes.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get, list, watch]
+  # The labels that describe GPUs. An admission policy keeps it to those, on its own Node.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
+  # What its node lacks. An admission policy keeps its writes to its own.
+  - apiGroups: [fleet.apportion.dev]
+    resources: [gpunodes]
+    verbs: [get, watch, create, update]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
+
+---
+# Source: apportion/templates/webhook-packing.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook-packing
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # What a new pod asks for.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates], verbs: [get]}
+  # Its certificates. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
+# Source: apportion/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: apportion-kubelet-plugin
+subjects:
+  - kind: ServiceAccount
+    name: apportion-kubelet-plugin
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-packing.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook-packing
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-packing}
+subjects:
+  - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: apportion-webhook
+subjects:
+  - kind: ServiceAccount
+    name: apportion-webhook
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+rules:
+  # Its certificates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, update]
+
+---
+# Source: apportion/templates/webhook-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: apportion-webhook
+subjects:
+  - kind: ServiceAccount
+    name: apportion-webhook
+    namespace: apportion-system
+
+---
+# Source: apportion/templates/exporter-service.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: apportion-exporter
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  # Each pod has the metrics of its own node, so that one address for all says nothing.
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+  ports:
+    - name: metrics
+      port: 9400
+      targetPort: metrics
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selector:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+  ports:
+    - name: https
+      port: 443
+      targetPort: https
+
+---
+# Source: apportion/templates/daemonset.yaml
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: apportion-kubelet-plugin
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: kubelet-plugin
+  minReadySeconds: 10
+  updateStrategy:
+    rollingUpdate:
+      maxSurge: 10%
+      maxUnavailable: 0
+    type: RollingUpdate
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: apportion
+        app.kubernetes.io/instance: apportion
+        app.kubernetes.io/component: kubelet-plugin
+      annotations:
+        kubectl.kubernetes.io/default-container: plugin
+    spec:
+      serviceAccountName: apportion-kubelet-plugin
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      # MPS knows its clients by their process ids, and the plugin tries memory limits
+      # in the namespaces of the host's first process.
+      hostPID: true
+      priorityClassName: system-node-critical
+      terminationGracePeriodSeconds: 60
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: eks.amazonaws.com/compute-type
+                operator: NotIn
+                values:
+                - fargate
+              - key: type
+                operator: NotIn
+                values:
+                - virtual-kubelet
+      tolerations:
+        - operator: Exists
+        - key: apportion.dev/slices-pending
+          operator: Exists
+        - key: apportion.dev/reserved
+          operator: Exists
+        - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
+        - effect: NoExecute
+          operator: Exists
+      securityContext:
+        # The kubelet's folders and sockets are root's.
+        runAsUser: 0
+        runAsGroup: 0
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: plugin
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+            - --kubelet-registrar-directory-path=/var/lib/kubelet/plugins_registry
+            - --cdi-root=/var/run/cdi
+            - --nvidia-driver-root=/
+            - --container-driver-root=/driver-root
+            - --find-driver-root
+            - --extended-resource-name=nvidia.com/gpu
+            - --packing=true
+            - --healthcheck-port=51515
+            - --metrics-address=:8080
+            - --logging-format=text
+            - -v=2
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
+            - name: MPS_DEPLOYED
+              value: "true"
+            - name: PARTITION_FREE_GPUS
+              value: "1"
+            - name: GOMAXPROCS
+              value: "2"
+          ports:
+            - name: metrics
+              containerPort: 8080
+          startupProbe:
+            grpc:
+              port: 51515
+              service: liveness
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 60
+          livenessProbe:
+            grpc:
+              port: 51515
+              service: liveness
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 3
+          readinessProbe:
+            grpc:
+              port: 51515
+              service: readiness
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            # NVML opens the GPUs' device nodes, also those that appear later.
+            privileged: true
+            readOnlyRootFilesystem: true
+          # The default is below /dev, which may be the host's.
+          terminationMessagePath: /tmp/termination-log
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            # Each has the same path as on the host: the kubelet, the container
+            # runtime and the CDI specs use these paths too.
+            - name: data
+              mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev
+            - name: registry
+              mountPath: /var/lib/kubelet/plugins_registry
+            - name: cdi
+              mountPath: /var/run/cdi
+            - name: driver-root
+              mountPath: /driver-root
+              readOnly: true
+              # A driver that is mounted there later is seen.
+              mountPropagation: HostToContainer
+            # Not read-only: the container runtime may have to make /dev/mqueue in it.
+            - name: dev
+              mountPath: /dev
+            # Folders, as the kubelet replaces the files and sockets in them.
+            - name: device-plugins
+              mountPath: /var/lib/kubelet/device-plugins
+              readOnly: true
+            - name: pod-resources
+              mountPath: /var/lib/kubelet/pod-resources
+              readOnly: true
+        # Apart from the plugin: work on the GPUs ends with its MPS daemon, and a
+        # restart of the plugin must not end it.
+        - name: mps
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/apportion-mps]
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+            - --container-driver-root=/driver-root
+            - --find-driver-root
+            - --multi-user=true
+            - --http-address=:8082
+            - --logging-format=text
+            - -v=2
+          env:
+            - name: GOMAXPROCS
+              value: "2"
+          ports:
+            - name: mps-metrics
+              containerPort: 8082
+          # A restart ends all work under MPS, so this probe is patient.
+          livenessProbe:
+            httpGet: {path: /healthz, port: mps-metrics}
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: mps-metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            # It mounts folders for the daemons, which open the GPUs' device nodes.
+            privileged: true
+            readOnlyRootFilesystem: true
+          terminationMessagePath: /tmp/termination-log
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            # The same path as on the host, from where containers get what is in it.
+            - name: mps
+              mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+              # The host sees the shared memory that is mounted there.
+              mountPropagation: Bidirectional
+            - name: release
+              mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+              readOnly: true
+            - name: driver-root
+              mountPath: /driver-root
+              readOnly: true
+              # A driver that is mounted there later is seen.
+              mountPropagation: HostToContainer
+            # Not read-only: the container runtime may have to make /dev/mqueue in it.
+            - name: dev
+              mountPath: /dev
+      volumes:
+        - name: data
+          hostPath:
+            path: /var/lib/kubelet/plugins/gpu.apportion.dev
+            type: DirectoryOrCreate
+        - name: registry
+          hostPath:
+            path: /var/lib/kubelet/plugins_registry
+            type: Directory
+        - name: cdi
+          hostPath:
+            path: /var/run/cdi
+            type: DirectoryOrCreate
+        - name: mps
+          hostPath:
+            path: /var/lib/kubelet/plugins/gpu.apportion.dev/mps
+            type: DirectoryOrCreate
+        - name: release
+          hostPath:
+            path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+            type: DirectoryOrCreate
+        - name: driver-root
+          hostPath:
+            path: /
+            type: DirectoryOrCreate
+        - name: dev
+          hostPath:
+            path: /dev
+            type: Directory
+        - name: device-plugins
+          hostPath:
+            path: /var/lib/kubelet/device-plugins
+            type: Directory
+        - name: pod-resources
+          hostPath:
+            path: /var/lib/kubelet/pod-resources
+            type: Directory
+
+---
+# Source: apportion/templates/exporter-daemonset.yaml
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: apportion-exporter
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: exporter
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: exporter
+  minReadySeconds: 10
+  updateStrategy:
+    rollingUpdate:
+      maxUnavailable: 10%
+    type: RollingUpdate
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: apportion
+        app.kubernetes.io/instance: apportion
+        app.kubernetes.io/component: exporter
+    spec:
+      serviceAccountName: apportion-exporter
+      # It asks the plugin on its node, and never the API server.
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # NVML gives the host's ids of the processes that use a GPU, and /proc says which
+      # container each is in.
+      hostPID: true
+      priorityClassName: system-node-critical
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: eks.amazonaws.com/compute-type
+                operator: NotIn
+                values:
+                - fargate
+              - key: type
+                operator: NotIn
+                values:
+                - virtual-kubelet
+      tolerations:
+        - operator: Exists
+        - key: apportion.dev/slices-pending
+          operator: Exists
+        - key: apportion.dev/reserved
+          operator: Exists
+        - key: apportion.dev/dra-only
+          operator: Exists
+        - key: apportion.dev/preempting
+          operator: Exists
+        - effect: NoExecute
+          operator: Exists
+      securityContext:
+        # The plugin's socket is for root alone.
+        runAsUser: 0
+        runAsGroup: 0
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: exporter
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/apportion-exporter]
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
+            - --container-driver-root=/driver-root
+            - --find-driver-root
+            - --collect-interval=1s
+            - --web.listen-address=:9400
+            - --logging-format=text
+            - -v=2
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: GOMAXPROCS
+              value: "2"
+          ports:
+            - name: metrics
+              containerPort: 9400
+          startupProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 60
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 3
+          readinessProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests:
+              cpu: 20m
+              memory: 32Mi
+          securityContext:
+            # NVML opens the GPUs' device nodes, also those that appear later.
+            privileged: true
+            readOnlyRootFilesystem: true
+          # The default is below /dev, which may be the host's.
+          terminationMessagePath: /tmp/termination-log
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            # The folder, as the plugin makes its socket anew when it starts.
+            - name: ownership
+              mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+              readOnly: true
+            - name: release
+              mountPath: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+              readOnly: true
+            - name: driver-root
+              mountPath: /driver-root
+              readOnly: true
+              # A driver that is mounted there later is seen.
+              mountPropagation: HostToContainer
+            # Not read-only: the container runtime may have to make /dev/mqueue in it.
+            - name: dev
+              mountPath: /dev
+      volumes:
+        - name: ownership
+          hostPath:
+            path: /var/lib/kubelet/plugins/gpu.apportion.dev/ownership
+            type: DirectoryOrCreate
+        - name: release
+          hostPath:
+            path: /var/lib/kubelet/plugins/gpu.apportion.dev/release
+            type: DirectoryOrCreate
+        - name: driver-root
+          hostPath:
+            path: /
+            type: DirectoryOrCreate
+        - name: dev
+          hostPath:
+            path: /dev
+            type: Directory
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: apportion-webhook
+  namespace: apportion-system
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: apportion
+      app.kubernetes.io/instance: apportion
+      app.kubernetes.io/component: webhook
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: apportion
+        app.kubernetes.io/instance: apportion
+        app.kubernetes.io/component: webhook
+    spec:
+      serviceAccountName: apportion-webhook
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/os: linux
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: webhook
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: webhook
+          image: "apportion.dev/apportion:dev"
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/apportion-webhook]
+          args:
+            - --driver-name=gpu.apportion.dev
+            - --namespace=apportion-system
+            - --service-name=apportion-webhook
+            - --secret-name=apportion-webhook
+            - --configuration-name=apportion-webhook
+            - --certificate-lifetime=2160h
+            - --packing=true
+            - --address=:8443
+            - --metrics-address=:8080
+            - --logging-format=text
+            - -v=2
+          ports:
+            - name: https
+              containerPort: 8443
+            - name: metrics
+              containerPort: 8080
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: metrics
+            periodSeconds: 30
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              # API servers may call it until they know that it ends.
+              sleep:
+                seconds: 5
+          resources:
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            privileged: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+
+---
+# Source: apportion/templates/webhook-packing.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+webhooks:
+  - name: packing.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: has-claims
+        expression: size(object.spec.?resourceClaims.orValue([])) > 0
+    # A preference is not worth a pod.
+    failurePolicy: Ignore
+    timeoutSeconds: 1
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /pack}
+
+---
+# Source: apportion/templates/webhook-configuration.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+webhooks:
+  # Claims and templates cannot be changed once they are made.
+  - name: resourceclaims.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims]
+        scope: Namespaced
+        operations: [CREATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.?devices.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+  - name: resourceclaimtemplates.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaimtemplates]
+        scope: Namespaced
+        operations: [CREATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.spec.?devices.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+  # The chart's own classes may have parameters, and are installed before the
+  # webhook serves: they must not wait for it.
+  - name: deviceclasses.gpu.apportion.dev
+    rules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [deviceclasses]
+        scope: Cluster
+        operations: [CREATE, UPDATE]
+    matchPolicy: Equivalent
+    matchConditions:
+      - name: has-parameters-for-the-driver
+        expression: object.spec.?config.orValue([]).exists(c, c.?opaque.?driver.orValue("") == "gpu.apportion.dev")
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: [v1]
+    # The webhook itself adds the caBundle, or cert-manager.
+    clientConfig:
+      service:
+        namespace: apportion-system
+        name: apportion-webhook
+        path: /validate
+
+---
+# Source: apportion/templates/deviceclasses.yaml
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: extended.gpu.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selectors:
+    - cel:
+        expression: "false"
+
+---
+# Source: apportion/templates/deviceclasses.yaml
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: gpu.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  extendedResourceName: nvidia.com/gpu
+  selectors:
+    - cel:
+        expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "gpu"
+
+---
+# Source: apportion/templates/deviceclasses.yaml
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: mig.apportion.dev
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  selectors:
+    - cel:
+        expression: device.driver == "gpu.apportion.dev" && device.attributes["gpu.apportion.dev"].type == "mig"
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+# RBAC lets the plugin patch the status of every claim, and before Kubernetes 1.36 nothing else
+# limits that. This keeps it to the entries of its own devices in status.devices.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceclaims/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # A node's pool has the node's name.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: now
+      expression: dyn(object).?status.orValue({})
+    - name: old
+      expression: dyn(oldObject).?status.orValue({})
+  validations:
+    - expression: >-
+        variables.old.?allocation.?devices.?results.orValue([]).exists(d,
+        d.driver == "gpu.apportion.dev" && d.pool == variables.node)
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a claim that has none of its devices"'
+    - expression: >-
+        [variables.now, variables.old].all(status, status.all(field,
+        field == "devices" || variables.now[?field] == variables.old[?field]))
+      reason: Forbidden
+      message: of a claim's status the GPU driver may change only devices
+    - expression: >-
+        variables.now.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node) ==
+        variables.old.?devices.orValue([]).filter(d, d.driver != "gpu.apportion.dev" || d.pool != variables.node)
+      reason: Forbidden
+      message: the GPU driver may change the status of its own devices only
+
+---
+# Source: apportion/templates/admissionpolicy-node.yaml
+# RBAC lets the plugin patch all of every Node, and NodeRestriction does not look at service
+# accounts. This keeps it to the GPU labels and the GPU condition of its own Node, and to its
+# own GPUNode.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [nodes, nodes/status]
+        operations: [UPDATE]
+      - apiGroups: [fleet.apportion.dev]
+        apiVersions: ["*"]
+        resources: [gpunodes]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: isGPUNode
+      expression: request.resource.resource == "gpunodes"
+    - name: labels
+      expression: object.metadata.?labels.orValue({})
+    - name: oldLabels
+      expression: oldObject.metadata.?labels.orValue({})
+    # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
+    - name: gpuLabel
+      expression: >-
+        r"^(apportion\.dev/gpu-products|packing\.apportion\.dev/(share|partition)-[0-9]+|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|mps\.capable|vgpu\.present|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|multiprocessors|slices\.(gi|ci)|engines\.(copy|decoder|encoder|jpeg|ofa)|compute\.(major|minor))))$"
+  validations:
+    - expression: object.metadata.name == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change node \"" + object.metadata.name + "\""'
+    - expression: >-
+        variables.isGPUNode ||
+        [variables.labels, variables.oldLabels].all(labels, labels.all(key,
+        variables.labels[?key] == variables.oldLabels[?key] || key.matches(variables.gpuLabel)))
+      reason: Forbidden
+      message: the GPU driver may change only the labels that describe GPUs
+    - expression: >-
+        variables.isGPUNode ||
+        object.?spec == oldObject.?spec &&
+        ["annotations", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+      reason: Forbidden
+      message: the GPU driver may change neither a Node's spec nor its annotations, finalizers or owners
+    - expression: >-
+        variables.isGPUNode ||
+        [dyn(object.status), dyn(oldObject.status)].all(status, status.all(field,
+        field == "conditions" || dyn(object.status)[?field] == dyn(oldObject.status)[?field])) &&
+        object.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady") ==
+        oldObject.status.?conditions.orValue([]).filter(c, c.type != "AcceleratedHardwareReady")
+      reason: Forbidden
+      message: of a Node's status the GPU driver may change only the condition AcceleratedHardwareReady
+
+---
+# Source: apportion/templates/admissionpolicy.yaml
+# RBAC cannot say "the slices of your own node": this can. Whoever takes over
+# one node's plugin must not be able to change what other nodes publish.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [resource.k8s.io]
+        apiVersions: [v1]
+        resources: [resourceslices]
+        operations: [CREATE, UPDATE, DELETE]
+  matchConditions:
+    - name: is-the-kubelet-plugin
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-kubelet-plugin"
+  variables:
+    # Kubernetes puts the node into the token of a pod that runs on it.
+    - name: node
+      expression: request.userInfo.?extra[?"authentication.kubernetes.io/node-name"][?0].orValue("")
+    - name: slice
+      expression: 'request.operation == "DELETE" ? oldObject : object'
+    - name: sliceNode
+      expression: variables.slice.spec.?nodeName.orValue("")
+  validations:
+    - expression: variables.node != ""
+      reason: Forbidden
+      message: the account of the GPU driver may be used only with the token of a pod that runs on a node
+    - expression: variables.sliceNode == variables.node
+      reason: Forbidden
+      messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a ResourceSlice of node \"" + variables.sliceNode + "\""'
+    - expression: variables.slice.spec.driver == "gpu.apportion.dev"
+      reason: Forbidden
+      messageExpression: '"the GPU driver gpu.apportion.dev may not change a ResourceSlice of driver " + variables.slice.spec.driver'
+    # A device is known by its pool's name. With another node's, a node could have that node's
+    # devices counted as allocated.
+    - expression: request.operation == "DELETE" || variables.slice.spec.pool.name == variables.sliceNode
+      reason: Forbidden
+      messageExpression: '"a ResourceSlice of node \"" + variables.sliceNode + "\" may not be in pool \"" + variables.slice.spec.pool.name + "\""'
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+# RBAC lets the webhook patch all of its configuration. With other rules or a URL it would be sent
+# every Secret that is written, or could block all writes. This keeps it to caBundle.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: is-the-webhook
+      expression: request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook"
+  variables:
+    - name: now
+      expression: dyn(object).?webhooks.orValue([])
+    - name: old
+      expression: dyn(oldObject).?webhooks.orValue([])
+  validations:
+    - expression: >-
+        ["labels", "annotations", "finalizers", "ownerReferences"].all(field,
+        dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]) &&
+        variables.now.map(w, w.name) == variables.old.map(w, w.name) &&
+        variables.now.all(now, variables.old.all(old, now.name != old.name ||
+        [now, old].all(w, w.all(field, field == "clientConfig" || now[?field] == old[?field]) &&
+        w.clientConfig.all(field, field == "caBundle" || now.clientConfig[?field] == old.clientConfig[?field]))))
+      reason: Forbidden
+      message: of its configuration the webhook may change only caBundle
+
+---
+# Source: apportion/templates/admissionpolicy-claims.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-devices
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: claim-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-devices
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/admissionpolicy-node.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-own-node
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: node-policy
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-own-node
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-kubelet-plugin
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: kubelet-plugin
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-kubelet-plugin
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.1.0
+spec:
+  policyName: apportion-webhook
+  validationActions: [Deny]
+

@@ -1,0 +1,73 @@
+package admission
+
+import (
+	"encoding/json"
+	"testing"
+
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	admissionv1 "k8s.io/api/admission/v1"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes/fake"
+	"sigs.k8s.io/yaml"
+)
+
+func TestWhichPodsGetAPreference(t *testing.T) {
+	const (
+		share    = "{deviceClassName: gpu.apportion.dev, capacity: {requests: {memory: 15Gi}}}"
+		template = "resourceClaims: [{name: a, resourceClaimTemplateName: c}]"
+		required = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: []}}}"
+	)
+	for name, test := range map[string]struct{ request, pod, want string }{
+		"a template":       {share, "spec: {" + template + "}", "share-16"},
+		"a claim":          {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}]}", "share-16"},
+		"a requirement":    {share, "spec: {" + template + ", " + required + "}", "share-16"},
+		"another affinity": {share, "spec: {" + template + ", affinity: {podAffinity: {}}}", "share-16"},
+		"a profile":        {`{deviceClassName: mig.apportion.dev, selectors: [{cel: {expression: 'x.profile == "2g.20gb"'}}]}`, "spec: {" + template + "}", "partition-20"},
+		"a whole GPU":      {"{deviceClassName: gpu.apportion.dev}", "spec: {" + template + "}", ""},
+		"another class":    {"{deviceClassName: nic, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
+		"two devices":      {"{deviceClassName: gpu.apportion.dev, count: 2, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
+		"two shares":       {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}, {name: b, resourceClaimTemplateName: c}]}", ""},
+		"no such template": {share, "spec: {resourceClaims: [{name: a, resourceClaimTemplateName: later}]}", ""},
+		"opted out":        {share, "metadata: {annotations: {apportion.dev/packing: 'false'}}\nspec: {" + template + "}", ""},
+		"spread":           {share, "spec: {" + template + ", topologySpreadConstraints: [{maxSkew: 1}]}", ""},
+		"anti-affinity":    {share, "spec: {" + template + ", affinity: {podAntiAffinity: {}}}", ""},
+		"own preference":   {share, "spec: {" + template + ", affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}}}", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}}
+			check(yaml.UnmarshalStrict([]byte("devices: {requests: [{name: gpu, exactly: "+test.request+"}]}"), &claim.Spec))
+			client := fake.NewClientset(claim, &resourceapi.ResourceClaimTemplate{ObjectMeta: claim.ObjectMeta, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: claim.Spec}})
+			raw, err := yaml.YAMLToJSON([]byte(test.pod))
+			check(err)
+			response, err := packer{"gpu.apportion.dev", client.ResourceV1()}.answer(t.Context(), &admissionv1.AdmissionRequest{
+				Resource: metav1.GroupVersionResource{Resource: "pods"}, Namespace: "team", Operation: admissionv1.Create, Object: runtime.RawExtension{Raw: raw},
+			})
+			if check(err); !response.Allowed || (response.Patch == nil) != (test.want == "") {
+				t.Fatalf("got %v, with the patch %s", response.Allowed, response.Patch)
+			}
+			if test.want == "" {
+				return
+			}
+			patch, err := jsonpatch.DecodePatch(response.Patch)
+			check(err)
+			raw, err = patch.Apply(raw)
+			check(err)
+			var pod corev1.Pod
+			check(json.Unmarshal(raw, &pod))
+			nodes := pod.Spec.Affinity.NodeAffinity
+			if key := nodes.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference.MatchExpressions[0].Key; key != "packing.apportion.dev/"+test.want ||
+				(nodes.RequiredDuringSchedulingIgnoredDuringExecution != nil) != (name == "a requirement") {
+				t.Errorf("got %s", raw)
+			}
+		})
+	}
+}
