@@ -53,6 +53,7 @@ const (
 	GPUOperator       Name = "gpu-operator"
 	FewerPods         Name = "fewer-pods"
 	SeveralReplicas   Name = "several-replicas"
+	Placement         Name = "placement"
 	Karpenter         Name = "karpenter"
 	ClusterAutoscaler Name = "cluster-autoscaler"
 	Volcano           Name = "volcano"
@@ -104,6 +105,7 @@ var checks = []check{
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
+	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }
 

@@ -56,9 +56,10 @@ var sharesAreCheap = version.MajorMinor(1, 38)
 
 const (
 	measured = "In a measured cluster of 1,000 nodes of 8 H100, trying a pod on a node with 0, 4 or 7 GPUs held took %s as much CPU as without partitions (all profiles, Kubernetes %s)."
-	fewer    = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles."
-	reorder  = "Set partitions.wholeGPUsFirst=true, which makes that %s, unless a DeviceClass of yours selects both GPUs and partitions. " + fewer
-	guide    = " See docs/guides/large-clusters.md."
+	fewer    = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles. " +
+		"If no claim needs partitions of several free GPUs, set partitions.freeGPUs=1."
+	reorder = "Set partitions.wholeGPUsFirst=true, which makes that %s, unless a DeviceClass of yours selects both GPUs and partitions. " + fewer
+	guide   = " See docs/guides/large-clusters.md."
 )
 
 // Advise returns the advice for a cluster whose API server has a version such as "v1.37.2"; one that

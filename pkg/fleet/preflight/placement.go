@@ -1,0 +1,33 @@
+package preflight
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+)
+
+// placement finds the nodes on which pods would land on other GPUs than an administrator expects.
+func (c *cluster) placement() []Finding {
+	piled := refs("Node", c.moving, func(node *corev1.Node) bool {
+		return slices.ContainsFunc(advertised(node), func(resource corev1.ResourceName) bool {
+			devices := c.devices(node, resource)
+			return devices > 1 && devices < allocatable(node, resource)
+		})
+	})
+	findings := found(Note, piled, "Pods with replicas that are created at once fill one GPU before the next, where the device plugin spreads them. Pods that start one after the other are spread.",
+		"Give pods that need most of a GPU a claim for a share of its memory, or start them one after the other. See docs/guides/replicas.md.")
+
+	// Packing chooses among nodes, and pays where pods take parts of GPUs, as those of MIG's resources do.
+	partitioned := refs("Node", c.moving, func(node *corev1.Node) bool {
+		return slices.ContainsFunc(advertised(node), func(resource corev1.ResourceName) bool {
+			return resource != gpuResource && resource != devicemodel.ResourceSharedGPU
+		})
+	})
+	if len(partitioned) < 2 {
+		return findings
+	}
+	return append(findings, found(Note, partitioned, "kube-scheduler spreads pods with claims for shares or partitions over nodes, so few GPUs stay free.",
+		"When pods begin to use such claims, set packing.enabled=true and partitions.wholeGPUsFirst=true. See docs/guides/packing.md.")...)
+}
