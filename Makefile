@@ -212,6 +212,10 @@ bench-allocator: ## Measure the allocator beside kube-scheduler's and Karpenter'
 bench-defrag: ## Count the GPUs that defrag frees on 20 traces of pods that come and go.
 	go test -count=1 -v -run '^TestDefragOnTraces$$' ./pkg/plan/internal/bruteforce -traces 20
 
+.PHONY: bench-packing
+bench-packing: ## Count the GPUs that packing keeps free under the real kube-scheduler.
+	cd e2e && go run ./cmd/schedulerbench --packing
+
 .PHONY: bench-map
 bench-map: ## Measure the map on 1,000 nodes that are only objects. Needs chromium.
 	cd e2e && go run ./cmd/mapbench

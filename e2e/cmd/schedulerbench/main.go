@@ -7,6 +7,10 @@
 // On free nodes all pods find a GPU. On full nodes they wait; one claim after the other
 // ends, and the first pod of the queue gets its GPU. It then says how much processor time
 // the scheduler used, and how often it tried to place a pod.
+//
+//	go run ./cmd/schedulerbench --packing
+//
+// instead replays a trace of pods with shares, and counts the GPUs that stay free.
 package main
 
 import (
@@ -35,6 +39,10 @@ type options struct {
 	only string
 	// kubernetes is the release whose programs are run.
 	kubernetes string
+	// packing replays a trace with that many events.
+	packing bool
+	trace   int
+	seed    uint64
 }
 
 func main() {
@@ -45,6 +53,9 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
 	flag.StringVar(&o.only, "run", "", "measure only rows whose names have this in them")
 	flag.StringVar(&o.kubernetes, "kubernetes", cluster.KubernetesVersion, "the release of Kubernetes, which is compiled the first time")
+	flag.BoolVar(&o.packing, "packing", false, "count the GPUs that stay free with and without packing")
+	flag.IntVar(&o.trace, "trace", 450, "how many jobs arrive or end, with --packing")
+	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the trace")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -61,11 +72,15 @@ func ways() []busynodes.Way {
 		{Name: "all partitions", Unavailable: true},
 		{Name: "partitions with room"},
 		{Name: "whole GPUs first, with room", Policy: devicemodel.Policy{WholeGPUsFirst: true}},
+		{Name: "whole GPUs first, 1 free GPU", Policy: devicemodel.Policy{WholeGPUsFirst: true, FreeGPUs: 1}},
 		{Name: "2 profiles, with room", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}}},
 	}
 }
 
 func run(ctx context.Context, o options) error {
+	if o.packing {
+		return runPacking(ctx, o)
+	}
 	if o.nodes < 1 || o.pods < 1 || o.events < 1 || o.events > min(o.nodes, o.pods) {
 		return errors.New("--nodes, --pods and --events must be at least 1, and there must be as many nodes and pods as events")
 	}

@@ -24,9 +24,12 @@ import (
 func main() {
 	duration := flag.Duration("duration", 30*time.Minute, "how long rounds are begun, without the start of the cluster")
 	seed := flag.Uint64("seed", uint64(time.Now().Unix()), "seed of the random changes")
+	packing := flag.Bool("packing", false, "install the driver with packing.enabled")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *duration, *seed)
+	err := run(ctx, *duration, *seed, map[string]any{
+		"fake": map[string]any{"driverVersion": cluster.LimitingDriver}, "packing": map[string]any{"enabled": *packing},
+	})
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "soak:", err)
@@ -34,8 +37,8 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, duration time.Duration, seed uint64) (err error) {
-	c, down, err := cluster.UpForTests(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}}, os.Stderr)
+func run(ctx context.Context, duration time.Duration, seed uint64, values map[string]any) (err error) {
+	c, down, err := cluster.UpForTests(ctx, values, os.Stderr)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package order tests the value partitions.wholeGPUsFirst on a cluster of its own.
+// Package order tests the values that change what a node publishes first, on clusters of their own.
 package order
 
 import (
@@ -44,7 +44,7 @@ func TestTheOrderChangesUnderRunningPods(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs root and minutes for a cluster; make e2e-long runs it")
 	}
-	r := start(t)
+	r := start(t, nil, cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"})
 	r.kubectl(anyDevice, "apply", "--filename=-")
 	gpus := r.awaitOrder("each GPU after its partitions", "mgmgmgmg")
 	r.run("whole", "gpu.apportion.dev", gpus[0])
@@ -79,9 +79,9 @@ type rig struct {
 	client  kubernetes.Interface
 }
 
-func start(t *testing.T) *rig {
+func start(t *testing.T, values map[string]any, nodes ...cluster.NodeSpec) *rig {
 	t.Helper()
-	options := cluster.Options{Dir: "/var/lib/apportion-order", Log: os.Stderr, Nodes: []cluster.NodeSpec{{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"}}}
+	options := cluster.Options{Dir: "/var/lib/apportion-order", Log: os.Stderr, Nodes: nodes}
 	t.Cleanup(func() {
 		if err := cluster.Down(context.Background(), options.Dir, os.Stderr); err != nil {
 			t.Error(err)
@@ -91,7 +91,7 @@ func start(t *testing.T) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.InstallDriver(t.Context(), nil); err != nil {
+	if err := c.InstallDriver(t.Context(), values); err != nil {
 		t.Fatal(err)
 	}
 	config, err := c.RESTConfig()
