@@ -246,13 +246,11 @@ func TestReplicasFillAGPUAndThenTheNext(t *testing.T) {
 	// How many replicas a node gets is the scheduler's choice; how they lie on its
 	// GPUs follows.
 	for _, nodeName := range []string{"node-a", "node-b"} {
-		left := perNode[nodeName]
-		for _, d := range wantA100s(t, nodeName, 2) {
-			want := min(left, 4)
-			left -= want
-			if got := perDevice[nodeName+"/"+d.Name]; got != want {
-				t.Errorf("%s has %d of the %d replicas on %s, want %d", d.Name, got, perNode[nodeName], nodeName, want)
-			}
+		// The published order follows the use, so it does not say which GPU was filled first.
+		gpus := wantA100s(t, nodeName, 2)
+		fuller := max(perDevice[nodeName+"/"+gpus[0].Name], perDevice[nodeName+"/"+gpus[1].Name])
+		if want := min(perNode[nodeName], 4); fuller != want {
+			t.Errorf("the fuller GPU has %d of the %d replicas on %s, want %d", fuller, perNode[nodeName], nodeName, want)
 		}
 	}
 	t.Logf("replicas per GPU: %v", perDevice)
