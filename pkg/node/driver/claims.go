@@ -7,12 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	"k8s.io/klog/v2"
+	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -171,4 +173,13 @@ func shareAmount(capacity string) string {
 		return "shareComputePercent"
 	}
 	return capacity
+}
+
+// withWholeClaimDevices adds to an answer what the helper library cannot say.
+func (d *Driver) withWholeClaimDevices(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	response, err := handler(ctx, request)
+	if prepared, ok := response.(*drapb.NodePrepareResourcesResponse); ok && err == nil && isAboutClaims(request) {
+		err = addWholeClaimDevices(d.preparer, prepared)
+	}
+	return response, err
 }

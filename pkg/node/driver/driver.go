@@ -30,11 +30,9 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
-	"apportion.dev/apportion/pkg/node/fence"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/mig"
-	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/node/timeslice"
 	ownershipnode "apportion.dev/apportion/pkg/ownership/node"
@@ -78,20 +76,12 @@ type Driver struct {
 	statuses workqueue.TypedRateLimitingInterface[types.UID]
 	owners   *ownershipnode.Owners
 	refusals refusals
-	// watchdog is nil without owners.
-	watchdog *overrun.Watchdog
-	// fence is nil if it is off. fenceChanged has a value when the loop has yet to see its state.
-	fence        *fence.Watcher
-	fenceChanged chan struct{}
-	node         nodeObject
-	// calls is held for reading by each call from the kubelet, and for writing once the driver
-	// takes no more.
-	calls sync.RWMutex
-	// active is closed when this driver prepares claims itself, and preparing counts those under way.
-	active    chan struct{}
+	overruns *overruns
+	fence    *fencing
+	handover handover
+	node     nodeObject
+	// preparing counts the claims that are being prepared.
 	preparing atomic.Int32
-	// ready is true while the driver stands by to take over, and while it serves.
-	ready atomic.Bool
 
 	// Only the loop uses state; seen is what everything else sees of it.
 	state follow.State
@@ -113,11 +103,10 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), now: time.Now,
-		fenceChanged: make(chan struct{}, 1), active: make(chan struct{}),
-		node: nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
+		handover: handover{config: c, active: make(chan struct{})},
+		node:     nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
 	}
 	d.due.Stop()
-	d.watchdog = d.newWatchdog()
 	d.publisher = &publisher{config: c, client: p.Client, writes: &sliceWrites{}}
 	d.publisher.unpublished.Store(notYetPublished)
 	d.prober = &prober{config: c, seen: &d.seen, publisher: d.publisher, library: p.Library, used: d.used, due: make(chan struct{}, 1), patience: firstProbe, answer: d.probeAnswered}
@@ -166,7 +155,7 @@ func (d *Driver) run(ctx context.Context) error {
 	defer stop()
 	kubelet := &listener{listen: func() (func(), error) { return d.listen(background) }}
 	defer kubelet.stop()
-	lock, err := d.takeOver(ctx, kubelet.start)
+	lock, err := d.handover.takeOver(ctx, d.preflight, kubelet.start)
 	if err != nil {
 		return err
 	}
@@ -208,7 +197,7 @@ func (d *Driver) runActive(ctx context.Context, kubelet *listener) error {
 	if err != nil {
 		return err
 	}
-	close(d.active)
+	close(d.handover.active)
 	if err = kubelet.start(); err == nil {
 		err = d.serve(ctx, specs)
 	}
@@ -266,7 +255,15 @@ func (d *Driver) readFirst(ctx context.Context, workers *sync.WaitGroup) (invent
 // reconcile brings what the last process left on the node in line with the hardware. Nothing is
 // served yet.
 func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.Writer) (err error) {
-	d.owners, d.fence = d.newOwners(), d.newFence(ctx)
+	d.fence = &fencing{
+		Providers: d.Providers, config: d.config, events: d.events, seen: &d.seen, node: &d.node,
+		used: d.used, claimsHoldGPUs: d.claimsHoldGPUs, changed: make(chan struct{}, 1),
+	}
+	d.owners = d.newOwners()
+	d.fence.pods = d.owners.Pods
+	d.fence.start(ctx)
+	d.overruns = &overruns{owners: d.owners, metrics: d.Metrics, events: d.events, renewStatus: d.statuses.Add}
+	d.overruns.start(d.Providers)
 	timeSlices := timeslice.New(d.config.DriverRoot)
 	timeSlices.FindRoot = d.config.FindDriverRoot
 	d.preparer, err = prepare.New(prepare.Options{
@@ -274,11 +271,13 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 		Specs: specs, Partitions: mig.New(d.Library), Compute: d.config.mpsClient(), TimeSlices: timeSlices,
 		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, MPSHook: d.config.mpsHook,
 		Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
-		CheckFence: d.checkFence, ClearLeftovers: d.clearLeftovers, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Changed: d.recordsChanged, Observe: d.Metrics.observePhase,
+		CheckFence: d.fence.check, ClearLeftovers: d.clearLeftovers, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Observe: d.Metrics.observePhase,
+		Changed: func() { d.owners.Changed(); d.overruns.watchdog.Wake() },
 	})
 	if err != nil {
 		return err
 	}
+	d.overruns.records = d.preparer.Prepared
 	d.holders = &holders{
 		config: d.config, client: d.Client.ResourceV1(), seen: &d.seen, records: d.preparer.Prepared, pods: d.owners.Pods, warn: d.events.node,
 		changed: make(chan struct{}, 1),
@@ -286,7 +285,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 	claims := d.holders.load(ctx)
 	d.handle(ctx, follow.Started{
 		Node: node, Held: d.readHeld(ctx), Prepared: claims.Prepared, Waiting: claims.Waiting, Health: d.readHealth(ctx),
-		AwaitFence: d.fence != nil, AwaitProbe: d.config.Probe, AwaitCordon: true,
+		AwaitFence: d.fence.watcher != nil, AwaitProbe: d.config.Probe, AwaitCordon: true,
 	})
 	// The use needs the model. Nothing is published before the gates are known.
 	d.handle(ctx, d.withUse(claims, d.seen.Load().Model))
@@ -321,7 +320,7 @@ func (d *Driver) listen(ctx context.Context) (stop func(), err error) {
 	}
 	return func() {
 		stopServers()
-		d.calls.Lock()
+		d.handover.calls.Lock()
 		helper.Stop()
 		d.publisher.running.Wait() // It may wait for the API server until the helper stops.
 	}, nil
@@ -344,7 +343,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	workers.Go(func() { d.owners.Run(ctx) })
-	workers.Go(func() { d.watchdog.Run(ctx) })
+	workers.Go(func() { d.overruns.watchdog.Run(ctx) })
 	workers.Go(func() { d.learnGates(ctx) })
 	if d.config.ExtendedResource != "" {
 		workers.Go(func() { d.followClasses(ctx) })
@@ -358,8 +357,8 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 			send[follow.Event](ctx, d.happened, d.withUse(claims, d.seen.Load().Model))
 		})
 	})
-	if d.fence != nil {
-		workers.Go(func() { d.fence.Run(ctx) })
+	if d.fence.watcher != nil {
+		workers.Go(func() { d.fence.watcher.Run(ctx) })
 	}
 	if d.config.Probe {
 		workers.Go(func() { d.prober.run(ctx, probeSpecs) })
@@ -380,8 +379,8 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 		workers.Go(func() { w.run(ctx) })
 	}
 	workers.Go(func() { d.Source.Watch(ctx, func(node inventory.Node) { send(ctx, d.found, node) }) })
-	d.ready.Store(true)
-	defer d.ready.Store(false)
+	d.handover.ready.Store(true)
+	defer d.handover.ready.Store(false)
 	return d.loop(ctx)
 }
 
@@ -395,7 +394,8 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 		kubeletplugin.Serialize(false),
 		kubeletplugin.RollingUpdate(d.config.instance()),
 		kubeletplugin.NodeV1beta1(false), // Every kubelet since 1.34 uses v1.
-		kubeletplugin.GRPCInterceptor(d.whileServing),
+		kubeletplugin.GRPCInterceptor(d.handover.whileServing),
+		kubeletplugin.GRPCInterceptor(d.withWholeClaimDevices),
 		kubeletplugin.EnableDeviceMetadata(true, metadataVersions),
 		kubeletplugin.CDIDirectory(d.config.CDIRoot),
 		// Prepare is called again after a restart of the machine, so these need not wait for the disk.

@@ -344,7 +344,7 @@ func TestLivenessCallsBothSockets(t *testing.T) {
 }
 
 func TestCallsUnderWayFinishBeforeTheDriverEnds(t *testing.T) {
-	var d Driver
+	var d handover
 	call := func(handler grpc.UnaryHandler) error {
 		_, err := d.whileServing(t.Context(), nil, nil, handler)
 		return err

@@ -4,7 +4,7 @@ import (
 	"context"
 	"maps"
 	"path/filepath"
-	"slices"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
@@ -13,46 +13,63 @@ import (
 	"apportion.dev/apportion/pkg/node/fence"
 )
 
-// newFence returns what keeps claims from the GPUs of a device plugin; nil if that is off.
-func (d *Driver) newFence(ctx context.Context) *fence.Watcher {
-	if !d.config.Fence {
-		return nil
+// fencing keeps claims from the GPUs of a device plugin. It does nothing until it is started.
+type fencing struct {
+	Providers
+	config Config
+	events *eventRecorder
+	seen   *atomic.Pointer[seenView]
+	node   *nodeObject
+	pods   func() ([]*corev1.Pod, string)
+	// used returns the GPUs that claims have, and claimsHoldGPUs whether any is more than looked at.
+	used           func() map[string]bool
+	claimsHoldGPUs func() bool
+
+	// watcher is nil if the fence is off. changed has a value when the loop has yet to see its state.
+	watcher *fence.Watcher
+	changed chan struct{}
+}
+
+// start reads what the last process knew, unless the fence is off.
+func (f *fencing) start(ctx context.Context) {
+	if !f.config.Fence {
+		return
 	}
 	logger := klog.FromContext(ctx)
-	if d.HostProc == nil {
+	if f.HostProc == nil {
 		logger.Info("The fence does not see pods that open GPUs by themselves: that needs the host's process namespace")
 	}
-	if !d.config.Ownership {
+	if !f.config.Ownership {
 		logger.Info("The fence sees neither init containers nor a device plugin that has yet to start: that needs --ownership")
 	}
-	return fence.NewWatcher(ctx, fence.Options{
-		DevicePluginsDir: d.config.DevicePluginsDir, PodResourcesSocket: d.config.PodResourcesSocket,
-		RegistrarDir: d.config.RegistrarDir, DriverName: d.config.DriverName,
-		DevicePluginPod: d.config.DevicePluginPod, UntilLabel: d.config.FenceUntilLabel,
-		File:    filepath.Join(d.config.Dir(), "fence.json"),
-		Cluster: d.clusterForFence, Processes: d.unclaimedProcesses, Proc: d.HostProc,
+	f.watcher = fence.NewWatcher(ctx, fence.Options{
+		DevicePluginsDir: f.config.DevicePluginsDir, PodResourcesSocket: f.config.PodResourcesSocket,
+		RegistrarDir: f.config.RegistrarDir, DriverName: f.config.DriverName,
+		DevicePluginPod: f.config.DevicePluginPod, UntilLabel: f.config.FenceUntilLabel,
+		File:    filepath.Join(f.config.Dir(), "fence.json"),
+		Cluster: f.cluster, Processes: f.unclaimedProcesses, Proc: f.HostProc,
 		Changed: func(before, now fence.State) {
 			logger.Info("The fence changed", "phase", now.Phase, "reason", now.Reason, "holders", now.Holders)
-			d.reportFence(before, now)
-			signal(d.fenceChanged)
+			f.report(before, now)
+			signal(f.changed)
 		},
 	})
 }
 
-func (d *Driver) wakeFence() {
-	if d.fence != nil {
-		d.fence.Wake()
+func (f *fencing) wake() {
+	if f.watcher != nil {
+		f.watcher.Wake()
 	}
 }
 
-func (d *Driver) clusterForFence() fence.Cluster {
-	pods, problem := d.owners.Pods()
-	cluster := fence.Cluster{Node: d.node.Load(), Pods: pods}
+func (f *fencing) cluster() fence.Cluster {
+	pods, problem := f.pods()
+	cluster := fence.Cluster{Node: f.node.Load(), Pods: pods}
 	if problem != "" {
 		cluster.Problem = "the node's pods: " + problem
 	} else if cluster.Node == nil {
 		cluster.Problem = "the Node has not been read yet"
-	} else if !d.node.live.Load() {
+	} else if !f.node.live.Load() {
 		// A kubelet that has started meanwhile knows only its static pods.
 		cluster.Problem = "the API server does not answer"
 	}
@@ -61,49 +78,43 @@ func (d *Driver) clusterForFence() fence.Cluster {
 
 // unclaimedProcesses are the processes on GPUs that had no claim before or after the read.
 // Processes on other GPUs are assumed to belong to the claims or their MPS server.
-func (d *Driver) unclaimedProcesses() map[string][]int {
-	used := d.used()
+func (f *fencing) unclaimedProcesses() map[string][]int {
+	used := f.used()
 	var free []string
-	for _, gpu := range d.seen.Load().Node.GPUs {
+	for _, gpu := range f.seen.Load().Node.GPUs {
 		if !used[gpu.UUID] && gpu.Problem == "" {
 			free = append(free, gpu.UUID)
 		}
 	}
-	processes := d.Processes(free)
-	used = d.used()
+	processes := f.Processes(free)
+	used = f.used()
 	maps.DeleteFunc(processes, func(gpu string, _ []int) bool { return used[gpu] })
 	return processes
 }
 
-// checkFence returns why a claim must not get the GPU with a UUID; nil if it may.
-func (d *Driver) checkFence(ctx context.Context, gpu string) error {
-	if d.fence == nil {
+// check returns why a claim must not get the GPU with a UUID; nil if it may.
+func (f *fencing) check(ctx context.Context, gpu string) error {
+	if f.watcher == nil {
 		return nil
 	}
-	d.fence.Refresh(ctx)
-	return d.fence.State().Check(d.seen.Load().Node, gpu)
+	f.watcher.Refresh(ctx)
+	return f.watcher.State().Check(f.seen.Load().Node, gpu)
 }
 
-// claimsHoldGPUs is also true if the records cannot be read.
-func (d *Driver) claimsHoldGPUs() bool {
-	records, err := d.preparer.Prepared()
-	return err != nil || slices.ContainsFunc(records, takesDevices)
-}
-
-// reportFence writes an Event for each new phase, and when a device plugin comes to claims. There is
+// report writes an Event for each new phase, and when a device plugin comes to claims. There is
 // none on a node that never had a device plugin, nor on one without GPUs that lacks the label.
-func (d *Driver) reportFence(before, now fence.State) {
-	d.Metrics.setFence(now)
+func (f *fencing) report(before, now fence.State) {
+	f.Metrics.setFence(now)
 	switch {
 	case now.Phase == fence.Unknown:
-		d.events.node("FenceUnknown", "%s", now)
-	case now.Phase == before.Phase && (before.Contested() || !now.Contested() || !d.claimsHoldGPUs()):
+		f.events.node("FenceUnknown", "%s", now)
+	case now.Phase == before.Phase && (before.Contested() || !now.Contested() || !f.claimsHoldGPUs()):
 	case before.Phase == fence.Unknown && now.Phase == fence.Migrated:
-	case d.config.FenceUntilLabel != "" && len(d.seen.Load().Node.GPUs) == 0:
-	case now.Phase == fence.Fenced && now.By != fleet.FencedByMissingLabel && d.claimsHoldGPUs():
-		d.events.node("FencedWithClaims", "%s. Claims still hold GPUs here, which a device plugin or another driver would hand out again: keep it off the node until their pods have ended", now)
+	case f.config.FenceUntilLabel != "" && len(f.seen.Load().Node.GPUs) == 0:
+	case now.Phase == fence.Fenced && now.By != fleet.FencedByMissingLabel && f.claimsHoldGPUs():
+		f.events.node("FencedWithClaims", "%s. Claims still hold GPUs here, which a device plugin or another driver would hand out again: keep it off the node until their pods have ended", now)
 	default:
-		d.events.recorder.Event(d.events.nodeRef, corev1.EventTypeNormal, string(now.Phase), now.String())
+		f.events.recorder.Event(f.events.nodeRef, corev1.EventTypeNormal, string(now.Phase), now.String())
 	}
 }
 

@@ -38,13 +38,19 @@ func (d *Driver) Status() fleet.GPUNodeStatus {
 	if why := d.publisher.unpublished.Load(); why != nil {
 		facts.Slices = gpunode.Problem{Reason: fleet.NotPublished, Message: *why}
 	}
-	if d.fence != nil {
-		facts.Fence, facts.OffLabel = new(d.fence.State()), d.config.FenceUntilLabel
+	if d.fence.watcher != nil {
+		facts.Fence, facts.OffLabel = new(d.fence.watcher.State()), d.config.FenceUntilLabel
 		facts.FencedWithClaims = facts.Fence.Contested() && d.claimsHoldGPUs()
 	}
 	status := gpunode.Status(facts)
-	status.Overruns, status.StuckPods = d.overrunsToEvict(), d.refusals.stuck(d.now())
+	status.Overruns, status.StuckPods = d.overruns.toEvict(), d.refusals.stuck(d.now())
 	return status
+}
+
+// claimsHoldGPUs is also true if the records cannot be read.
+func (d *Driver) claimsHoldGPUs() bool {
+	records, err := d.preparer.Prepared()
+	return err != nil || slices.ContainsFunc(records, takesDevices)
 }
 
 // takesDevices is false for a claim that has only admin access. Its pod is usually a DaemonSet's,

@@ -27,14 +27,14 @@ func TestANewDriverServesWhileTheOldOneRunsAndEnds(t *testing.T) {
 	writes := old.sliceWrites()
 	next := old.successor("22222222-bbbb")
 	first := old.claimOf("first", gpus[0].Name, "15Gi")
-	if got := next.prepare(first)["first"]; got == nil || got.Error != "" || len(got.Devices) != 1 || next.driver.isActive() {
-		t.Fatalf("beside the old driver: %v, active %t", got, next.driver.isActive())
+	if got := next.prepare(first)["first"]; got == nil || got.Error != "" || len(got.Devices) != 1 || next.driver.handover.isActive() {
+		t.Fatalf("beside the old driver: %v, active %t", got, next.driver.handover.isActive())
 	}
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); old.stop() }()
 	second := old.claimOf("second", gpus[1].Name, "15Gi")
 	for active := false; !active; {
-		active = next.driver.isActive()
+		active = next.driver.handover.isActive()
 		if err := next.prepare(second)["second"].Error + next.unprepare(second)["second"].Error; err != "" {
 			t.Errorf("during the handover: %s", err)
 		}
@@ -126,7 +126,7 @@ func TestACallWaitsForAnOldDriverThatIsStillStarting(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	request := &drapb.NodeUnprepareResourcesRequest{Claims: []*drapb.Claim{{Uid: "c"}}}
-	response, err := New(r.config, Providers{}).whileServing(ctx, request, &grpc.UnaryServerInfo{FullMethod: drapb.DRAPlugin_NodeUnprepareResources_FullMethodName}, nil)
+	response, err := New(r.config, Providers{}).handover.whileServing(ctx, request, &grpc.UnaryServerInfo{FullMethod: drapb.DRAPlugin_NodeUnprepareResources_FullMethodName}, nil)
 	if err != nil || !strings.Contains(fmt.Sprint(response), "answered") {
 		t.Errorf("the answer is %v, %v", response, err)
 	}

@@ -45,8 +45,8 @@ func (d *Driver) loop(ctx context.Context) error {
 			event = follow.Stop{Err: context.Cause(ctx)}
 		case node := <-d.found:
 			event = follow.Found{Node: node, Held: d.readHeld(ctx)}
-		case <-d.fenceChanged:
-			event = follow.FenceChanged{State: d.fence.State()}
+		case <-d.fence.changed:
+			event = follow.FenceChanged{State: d.fence.watcher.State()}
 		case <-d.due.C:
 			event = follow.Due{}
 		case event = <-d.happened:

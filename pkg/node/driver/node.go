@@ -67,7 +67,7 @@ func (d *Driver) followNode(ctx context.Context) {
 			if before != nil && before.UID != known[0].UID {
 				d.fail(errNewNode)
 			}
-			d.wakeFence()
+			d.fence.wake()
 			if err := heed(d.config.Release(), requestOf(known[0])); err != nil {
 				klog.FromContext(ctx).Error(err, "What the Node says about the NVIDIA driver could not be done")
 			}

@@ -17,39 +17,45 @@ import (
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/ownership"
+	ownershipnode "apportion.dev/apportion/pkg/ownership/node"
 )
 
-// newWatchdog returns what watches the shares that NVML does not limit; nil without owners, which
-// say whose containers use a share.
-func (d *Driver) newWatchdog() *overrun.Watchdog {
-	if !d.config.Ownership {
-		return nil
+// overruns watches the shares that NVML does not limit, and reports those that use too much.
+type overruns struct {
+	owners  *ownershipnode.Owners
+	records func() ([]*prepare.Record, error)
+	metrics *Metrics
+	events  *eventRecorder
+	// renewStatus has the status of a claim written.
+	renewStatus func(types.UID)
+	// watchdog is nil without owners, which say whose containers use a share.
+	watchdog *overrun.Watchdog
+}
+
+// start creates the watchdog.
+func (o *overruns) start(p Providers) {
+	if o.owners == nil {
+		return
 	}
-	o := overrun.Options{Holds: d.holds, Memory: d.ProcessMemory, ContainerOf: cgroup.ContainerOf(d.HostProc), Stepped: d.reportOverruns}
-	if d.HostProc == nil || d.ProcessMemory == nil {
-		o.Memory = func(string) (map[int]uint64, error) {
+	options := overrun.Options{Holds: o.holds, Memory: p.ProcessMemory, ContainerOf: cgroup.ContainerOf(p.HostProc), Stepped: o.report}
+	if p.HostProc == nil || p.ProcessMemory == nil {
+		options.Memory = func(string) (map[int]uint64, error) {
 			return nil, errors.New("the plugin does not see the host's processes; its pod needs hostPID")
 		}
 	}
-	return overrun.New(o)
-}
-
-// recordsChanged tells those who follow the records of claims.
-func (d *Driver) recordsChanged() {
-	d.owners.Changed()
-	d.watchdog.Wake()
+	o.watchdog = overrun.New(options)
 }
 
 // holds joins the records of prepared claims with their running containers.
-func (d *Driver) holds() ([]overrun.Hold, error) {
-	snapshot := d.owners.Snapshot()
+func (o *overruns) holds() ([]overrun.Hold, error) {
+	snapshot := o.owners.Snapshot()
 	running := map[overrun.Key][]overrun.Container{}
 	for i := range snapshot.Owners {
 		owner := &snapshot.Owners[i]
 		key := overrun.Key{Claim: owner.Claim.UID, Device: owner.Device.Name, ShareID: owner.Device.ShareID}
 		running[key] = append(running[key], overrun.Running(owner)...)
 	}
-	records, err := d.preparer.Prepared()
+	records, err := o.records()
 	var holds []overrun.Hold
 	for _, record := range records {
 		for _, device := range record.Devices {
@@ -79,12 +85,12 @@ func holdOf(record *prepare.Record, device prepare.Device) overrun.Hold {
 	return hold
 }
 
-// reportOverruns writes the statuses that have changed, and Events for each new overrun.
-func (d *Driver) reportOverruns(before, now overrun.View) {
-	d.Metrics.setOverruns(before, now)
+// report writes the statuses that have changed, and Events for each new overrun.
+func (o *overruns) report(before, now overrun.View) {
+	o.metrics.setOverruns(before, now)
 	for key, was := range before.Shares {
 		if _, there := now.Shares[key]; !there && was.State != overrun.NoneSeen {
-			d.statuses.Add(key.Claim) // Its record may only be unreadable for the moment.
+			o.renewStatus(key.Claim) // Its record may only be unreadable for the moment.
 		}
 	}
 	claims, pods := map[types.UID]bool{}, map[overrun.Pod]bool{}
@@ -92,28 +98,28 @@ func (d *Driver) reportOverruns(before, now overrun.View) {
 		if share.Status == before.Shares[key].Status {
 			continue
 		}
-		d.statuses.Add(key.Claim)
+		o.renewStatus(key.Claim)
 		if share.State != overrun.Above {
 			continue
 		}
 		if !claims[key.Claim] {
-			d.events.claim(prepare.ClaimRef(share.Claim), corev1.EventTypeWarning, "MemoryOverrun", "On device %s, %s", key.Device, share.Message)
+			o.events.claim(prepare.ClaimRef(share.Claim), corev1.EventTypeWarning, "MemoryOverrun", "On device %s, %s", key.Device, share.Message)
 		}
 		pod := share.Overrun.Users[0].Pod
 		if !pods[pod] {
 			consumer := ownership.Consumer{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID}
-			d.events.pod(consumer, "MemoryOverrun", "On device %s of claim %s, %s", key.Device, share.Claim.Name, share.Message)
+			o.events.pod(consumer, "MemoryOverrun", "On device %s of claim %s, %s", key.Device, share.Claim.Name, share.Message)
 		}
 		claims[key.Claim], pods[pod] = true, true
 	}
 }
 
-// addOverrunConditions gives the status of each watched share the condition MemoryOverrun.
-func (d *Driver) addOverrunConditions(record *prepare.Record, statuses []*resourceapply.AllocatedDeviceStatusApplyConfiguration) {
-	shares := d.watchdog.View().Shares
+// addConditions gives the status of each watched share the condition MemoryOverrun.
+func (o *overruns) addConditions(record *prepare.Record, statuses []*resourceapply.AllocatedDeviceStatusApplyConfiguration) {
+	shares := o.watchdog.View().Shares
 	for _, device := range record.Devices {
 		hold := holdOf(record, device)
-		if d.watchdog == nil || hold.Bytes == 0 {
+		if o.watchdog == nil || hold.Bytes == 0 {
 			continue
 		}
 		for _, status := range statuses {
@@ -142,14 +148,14 @@ func overrunCondition(record *prepare.Record, hold overrun.Hold, s overrun.Statu
 	return c.WithStatus(metav1.ConditionFalse).WithReason("NoneSeen").WithMessage(message)
 }
 
-// overrunsToEvict is what the node's GPUNode asks of the operator.
-func (d *Driver) overrunsToEvict() []fleet.Overrun {
-	var overruns []fleet.Overrun
-	evictions := d.watchdog.View().Evictions
+// toEvict is what the node's GPUNode asks of the operator.
+func (o *overruns) toEvict() []fleet.Overrun {
+	var all []fleet.Overrun
+	evictions := o.watchdog.View().Evictions
 	for _, e := range evictions[:min(len(evictions), fleet.MaxOverruns)] {
-		overruns = append(overruns, fleet.Overrun{Pod: fleet.PodReference(e.Pod), ClaimName: e.Claim.Name, ClaimUID: e.Claim.UID})
+		all = append(all, fleet.Overrun{Pod: fleet.PodReference(e.Pod), ClaimName: e.Claim.Name, ClaimUID: e.Claim.UID})
 	}
-	return overruns
+	return all
 }
 
 // setOverruns removes only the series that have ended: a gap in the others would restart an alert.

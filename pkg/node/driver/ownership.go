@@ -22,7 +22,7 @@ func (d *Driver) newOwners() *ownershipnode.Owners {
 	return ownershipnode.New(ownershipnode.Options{
 		NodeName: d.config.NodeName, Client: d.Client,
 		Socket: d.config.OwnershipSocket(), PodsFile: filepath.Join(d.config.Dir(), "pods.pb"),
-		MappingDir: d.config.DCGMJobMappingDir, PodsChanged: d.wakeFence,
+		MappingDir: d.config.DCGMJobMappingDir, PodsChanged: d.fence.wake,
 		Held: func() ([]ownership.Owner, error) {
 			seen := d.seen.Load()
 			records, err := d.preparer.Prepared()

@@ -44,7 +44,7 @@ func (d *Driver) podServers() []server {
 	servers := []server{httpServer("metrics", c.MetricsAddress, "--metrics-address", httpHandler(c, d.Metrics))}
 	if c.HealthcheckPort >= 0 {
 		s := grpc.NewServer()
-		healthpb.RegisterHealthServer(s, &healthService{liveness: liveness{c}, ready: &d.ready})
+		healthpb.RegisterHealthServer(s, &healthService{liveness: liveness{c}, ready: &d.handover.ready})
 		servers = append(servers, server{"health service", fmt.Sprintf(":%d", c.HealthcheckPort), "--healthcheck-port", s.Serve, s.Stop})
 	}
 	return servers

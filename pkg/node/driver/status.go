@@ -57,7 +57,7 @@ func (d *Driver) writeStatus(ctx context.Context, uid types.UID) bool {
 	claim := record.Claim
 	logger = klog.LoggerWithValues(logger, "claim", klog.KRef(claim.Namespace, claim.Name))
 	devices := statusDevices(d.config, record, d.seen.Load().Model)
-	d.addOverrunConditions(record, devices)
+	d.overruns.addConditions(record, devices)
 	status := resourceapply.ResourceClaim(claim.Name, claim.Namespace).WithUID(uid).
 		WithStatus(resourceapply.ResourceClaimStatus().WithDevices(devices...))
 	_, err = d.Client.ResourceV1().ResourceClaims(claim.Namespace).ApplyStatus(ctx, status,
