@@ -49,7 +49,7 @@ func TestTheOrderChangesUnderRunningPods(t *testing.T) {
 	gpus := r.awaitOrder("each GPU after its partitions", "mgmgmgmg")
 	r.run("whole", "gpu.apportion.dev", gpus[0])
 	r.run("either-before", "any", gpus[1]+"-mig-1g-10gb-")
-	r.awaitOrder("the first GPU without its partitions", "gmgmgmg")
+	r.awaitOrder("the partly used GPU, then the full one without its partitions", "mggmgmg")
 	const containers = `--output=jsonpath={.items[*].status.containerStatuses[*].containerID}`
 	before := r.kubectl("", "get", "pods", containers)
 
