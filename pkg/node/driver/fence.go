@@ -21,7 +21,7 @@ type fencing struct {
 	seen   *atomic.Pointer[seenView]
 	node   *nodeObject
 	pods   func() ([]*corev1.Pod, string)
-	// used returns the GPUs that claims have, and claimsHoldGPUs whether any is more than looked at.
+	// used returns the GPUs that claims have, and claimsHoldGPUs leaves out admin access.
 	used           func() map[string]bool
 	claimsHoldGPUs func() bool
 
