@@ -12,7 +12,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/cgrouptest"
+	"apportion.dev/apportion/internal/testing/cgrouptest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/node/memlimit"
 )

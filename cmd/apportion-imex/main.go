@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"apportion.dev/apportion/cmd/internal/imex"
 	"apportion.dev/apportion/cmd/internal/service"
-	"apportion.dev/apportion/internal/driverfiles"
-	"apportion.dev/apportion/internal/mountns"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/internal/node/imex"
+	"apportion.dev/apportion/internal/node/mountns"
 )
 
 func main() {

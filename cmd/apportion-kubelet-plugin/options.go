@@ -17,7 +17,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/cmd/internal/sharing"
-	"apportion.dev/apportion/internal/onhost"
+	"apportion.dev/apportion/internal/node/onhost"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"apportion.dev/apportion/internal/mpshook"
+	"apportion.dev/apportion/internal/node/mpshook"
 )
 
 func main() {

@@ -13,9 +13,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
-	"apportion.dev/apportion/cmd/internal/domains"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/deployments/helm"
+	"apportion.dev/apportion/internal/fleet/domains"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 	"apportion.dev/apportion/pkg/fleet/operator"
 )

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/computedomain"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	gpucheck "apportion.dev/apportion/cmd/internal/check"
 	"apportion.dev/apportion/cmd/internal/command"
+	gpucheck "apportion.dev/apportion/internal/fleet/check"
 )
 
 // errCheckFailed is the exit status if a row failed, or none passed.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/check/measure"
-	"apportion.dev/apportion/internal/cuda"
+	"apportion.dev/apportion/internal/gpu/cuda"
+	"apportion.dev/apportion/internal/gpu/measure"
 )
 
 func newCheckPodCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
 )
 

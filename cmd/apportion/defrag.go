@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/rand"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/cmd/internal/defragment"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/plan/defragment"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/why"

@@ -14,7 +14,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/release"
 )

@@ -21,7 +21,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/fleet/doctor"
 )
 

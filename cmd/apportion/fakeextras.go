@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/internal/fakeimex"
+	"apportion.dev/apportion/internal/fake/fakeimex"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
 )

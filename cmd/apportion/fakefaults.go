@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 

@@ -18,7 +18,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/sharing"
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/fleet/doctor"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"

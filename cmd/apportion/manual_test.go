@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"apportion.dev/apportion/internal/manual"
+	"apportion.dev/apportion/internal/testing/manual"
 )
 
 // flagList describes a command's flags. One that an earlier command has with the same words and

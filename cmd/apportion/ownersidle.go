@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/scrape"
+	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/internal/util/scrape"
 	"apportion.dev/apportion/pkg/ownership/report"
 )
 

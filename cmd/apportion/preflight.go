@@ -12,7 +12,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/deployments/helm"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/preflight"
 )
 

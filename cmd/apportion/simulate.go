@@ -15,8 +15,8 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/sharing"
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/kustomize"
+	"apportion.dev/apportion/internal/plan/kustomize"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/allocator"

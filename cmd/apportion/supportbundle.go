@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/cmd/internal/bundle"
-	gpucheck "apportion.dev/apportion/cmd/internal/check"
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/fleet/bundle"
+	gpucheck "apportion.dev/apportion/internal/fleet/check"
 )
 
 // bundleTimeout bounds finding what to collect, and reading each file.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
 

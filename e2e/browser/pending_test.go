@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"apportion.dev/apportion/e2e/browser"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/installer"
+	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 

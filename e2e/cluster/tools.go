@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"apportion.dev/apportion/e2e/image"
-	"apportion.dev/apportion/internal/kubebugs"
+	"apportion.dev/apportion/internal/util/kubebugs"
 )
 
 // Versions of what the cluster runs. KubernetesVersion is that of the module

@@ -15,7 +15,7 @@ import (
 	cdiapi "tags.cncf.io/container-device-interface/pkg/cdi"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/check/measure"
+	"apportion.dev/apportion/internal/gpu/measure"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 

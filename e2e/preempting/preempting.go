@@ -18,7 +18,7 @@ import (
 
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"apportion.dev/apportion/internal/compat/moduleproxy"
+	"apportion.dev/apportion/internal/testing/moduleproxy"
 )
 
 // checkGet does what a user of each Karpenter module does, outside the checkout: "go get" at HEAD,

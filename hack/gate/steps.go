@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"apportion.dev/apportion/internal/kubebugs"
+	"apportion.dev/apportion/internal/util/kubebugs"
 )
 
 // step is one command for the shell, in the repository's root.

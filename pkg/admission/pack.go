@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
 
-	"apportion.dev/apportion/internal/packing"
+	"apportion.dev/apportion/internal/protocol/packing"
 )
 
 // PackPath is where reviews of new pods are sent.

@@ -15,8 +15,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"

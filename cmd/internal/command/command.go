@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 )
 
 // version is what programs say of themselves. The linker sets it for a release (-X).

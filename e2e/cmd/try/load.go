@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/e2e/standalone"
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/kustomize"
+	"apportion.dev/apportion/internal/plan/kustomize"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 )

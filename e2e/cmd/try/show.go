@@ -19,8 +19,8 @@ import (
 	cdi "tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/e2e/standalone"
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/internal/util/natural"
 )
 
 // width is that of the lines of "apportion explain".

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/kubebugs"
+	"apportion.dev/apportion/internal/util/kubebugs"
 )
 
 // feature is a row of the document.

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/e2e/image"
-	"apportion.dev/apportion/internal/kubebugs"
+	"apportion.dev/apportion/internal/util/kubebugs"
 )
 
 // Files of the repository.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"apportion.dev/apportion/e2e/internal/release"
-	"apportion.dev/apportion/internal/compat/moduleproxy"
+	"apportion.dev/apportion/internal/testing/moduleproxy"
 )
 
 // run returns what a command prints in dir, with env added to the test's environment.

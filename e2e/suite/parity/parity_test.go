@@ -19,7 +19,7 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
 )
 

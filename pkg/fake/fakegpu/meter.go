@@ -13,7 +13,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // meterDir is the folder with a file for each GPU whose load has changed.

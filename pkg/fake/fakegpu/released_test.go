@@ -3,7 +3,7 @@ package fakegpu
 import (
 	"testing"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedMachineLoadsWhole(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // processor is this architecture as the kernel and Debian call it.

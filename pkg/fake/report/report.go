@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

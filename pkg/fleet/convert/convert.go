@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 )
 
 const convertible = "a device plugin's config, ConfigMap, DaemonSet or Helm values, a ClusterPolicy or its Helm values, a mig-parted config, a Node, a ResourceQuota or a ClusterQueue"

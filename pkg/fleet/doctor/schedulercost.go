@@ -10,7 +10,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
 )
 

@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/podstatus"
-	"apportion.dev/apportion/internal/stranded"
+	"apportion.dev/apportion/internal/fleet/stranded"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 

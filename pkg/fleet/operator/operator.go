@@ -38,8 +38,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/crds"
-	"apportion.dev/apportion/internal/installer"
+	"apportion.dev/apportion/internal/fleet/crds"
+	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/eviction"
+	"apportion.dev/apportion/internal/util/eviction"
 	"apportion.dev/apportion/pkg/node/overrun"
 )
 

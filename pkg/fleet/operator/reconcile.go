@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/watchdog"
+	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )
 

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/util/podstatus"
 )
 
 // evictStuck evicts a pod that its node cannot start, if no work ends with it and a controller

@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/installer"
-	"apportion.dev/apportion/internal/stranded"
+	"apportion.dev/apportion/internal/fleet/installer"
+	"apportion.dev/apportion/internal/fleet/stranded"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestReleasedNotesLoadWhole(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 )
 
 // Node is one node of the fleet. [Step] changes Object into what should be written, and sets the

@@ -14,8 +14,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/reservation"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

@@ -7,7 +7,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

@@ -13,7 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 
-	"apportion.dev/apportion/internal/manual"
+	"apportion.dev/apportion/internal/testing/manual"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedRecordLoadsWhole(t *testing.T) {

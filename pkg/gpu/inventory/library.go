@@ -14,7 +14,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/dl"
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 

@@ -5,7 +5,7 @@ package inventory
 import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/natural"
 )
 
 // ProcessLists returns the NVML process lists that the library supports, one for each kind of

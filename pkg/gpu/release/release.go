@@ -21,8 +21,8 @@ import (
 	"github.com/fsnotify/fsnotify"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // Default is how long the driver is given back if nobody says otherwise: an upgrade drains the

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedRequestLoadsWhole(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
-	"apportion.dev/apportion/internal/scrape"
+	"apportion.dev/apportion/internal/util/scrape"
 	"apportion.dev/apportion/pkg/gpumap"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpumap"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gdamore/tcell/v2"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpumap"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/clocktest"
+	"apportion.dev/apportion/internal/testing/clocktest"
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
 )

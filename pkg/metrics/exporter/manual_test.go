@@ -10,7 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/manual"
+	"apportion.dev/apportion/internal/testing/manual"
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
 )

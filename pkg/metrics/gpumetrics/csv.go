@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 )
 
 // ParseCSV reads a list of fields as dcgm-exporter has them: lines of the form "name,

@@ -8,7 +8,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
 	"github.com/google/go-cmp/cmp"
 
-	"apportion.dev/apportion/internal/clocktest"
+	"apportion.dev/apportion/internal/testing/clocktest"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 

@@ -12,7 +12,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	"tags.cncf.io/container-device-interface/pkg/parser"
 
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/gpu/release"

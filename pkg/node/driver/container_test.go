@@ -19,7 +19,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 
-	"apportion.dev/apportion/internal/mpshook"
+	"apportion.dev/apportion/internal/node/mpshook"
 )
 
 // request is a share of a GPU. It has MPS with a percentage, or by its config.

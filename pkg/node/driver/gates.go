@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/kubebugs"
+	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/node/follow"
 )
 

@@ -18,7 +18,7 @@ import (
 	"k8s.io/klog/v2"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"sync"
 	"sync/atomic"

@@ -20,8 +20,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/internal/compat/samples"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"

@@ -13,8 +13,8 @@ import (
 
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/mpshook"
+	"apportion.dev/apportion/internal/node/mpshook"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/node/memlimit"
 	"apportion.dev/apportion/pkg/node/prepare"
 )

@@ -19,7 +19,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/packing"
+	"apportion.dev/apportion/internal/protocol/packing"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/node/follow"

@@ -13,7 +13,7 @@ import (
 
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/cgrouptest"
+	"apportion.dev/apportion/internal/testing/cgrouptest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/memlimit"

@@ -19,7 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 

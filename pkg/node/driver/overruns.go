@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/cgroup"
+	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/ownership"

@@ -14,8 +14,8 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/cgroup"
-	"apportion.dev/apportion/internal/onhost"
+	"apportion.dev/apportion/internal/node/onhost"
+	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/driverroot"
 	"apportion.dev/apportion/pkg/node/follow"

@@ -32,7 +32,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/clocktest"
+	"apportion.dev/apportion/internal/testing/clocktest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/gpunode"

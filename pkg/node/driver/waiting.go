@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/prepare"
 )

@@ -13,8 +13,8 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // interval is the time between observations. Neither the PodResources API nor NVML's lists of

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/cgrouptest"
+	"apportion.dev/apportion/internal/testing/cgrouptest"
 )
 
 func TestTheBackendIsDmemWhereItHasAGPU(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"strconv"
 
-	"apportion.dev/apportion/internal/cgroup"
+	"apportion.dev/apportion/internal/util/cgroup"
 )
 
 // OfContainer returns the full path of the folder of a container's cgroup, as NVML wants it. The

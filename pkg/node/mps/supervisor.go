@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/release"
 	"apportion.dev/apportion/pkg/node/driverroot"

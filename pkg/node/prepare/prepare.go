@@ -25,7 +25,7 @@ import (
 	"k8s.io/klog/v2"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"

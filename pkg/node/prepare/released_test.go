@@ -3,7 +3,7 @@ package prepare
 import (
 	"testing"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedRecordLoadsWhole(t *testing.T) {

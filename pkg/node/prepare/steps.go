@@ -16,7 +16,7 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/cdi"
 )

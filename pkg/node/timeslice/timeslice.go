@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"time"
 
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/node/driverroot"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedManifestLoadsWhole(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/atomicfile"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/ownership"
 )
 

@@ -12,7 +12,7 @@ import (
 	"io"
 	"time"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership"
 )
 

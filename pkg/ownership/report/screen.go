@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 )
 
 // Control sequences of terminals (ECMA-48).

@@ -3,7 +3,7 @@ package report
 import (
 	"strings"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership"
 )
 

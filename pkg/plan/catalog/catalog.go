@@ -26,7 +26,7 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"

@@ -8,8 +8,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

@@ -8,8 +8,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/podstatus"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 

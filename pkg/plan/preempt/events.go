@@ -6,8 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/why"
 )

@@ -18,8 +18,8 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/kubescheduler"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )

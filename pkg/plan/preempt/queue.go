@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/kubescheduler"
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 

@@ -12,8 +12,8 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"

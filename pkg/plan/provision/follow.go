@@ -12,9 +12,9 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/computedomain"
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )

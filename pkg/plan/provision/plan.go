@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"

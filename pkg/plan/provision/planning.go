@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 )
 

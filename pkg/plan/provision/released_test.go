@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/compat/samples"
+	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )
 

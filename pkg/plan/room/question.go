@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/room/internal/cheapest"
 	"apportion.dev/apportion/pkg/plan/room/internal/ledger"
 	"apportion.dev/apportion/pkg/plan/simulate"

@@ -8,7 +8,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/diagnose"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/eviction"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/pack"

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/cgroup"
+	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"apportion.dev/apportion/internal/check/measure"
-	"apportion.dev/apportion/internal/cuda"
+	"apportion.dev/apportion/internal/gpu/cuda"
+	"apportion.dev/apportion/internal/gpu/measure"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
 )

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/stranded"
+	"apportion.dev/apportion/internal/fleet/stranded"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 )

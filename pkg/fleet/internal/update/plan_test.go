@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/stranded"
+	"apportion.dev/apportion/internal/fleet/stranded"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
 

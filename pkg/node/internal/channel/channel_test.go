@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"

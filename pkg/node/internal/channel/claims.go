@@ -15,8 +15,8 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/computedomain"
-	"apportion.dev/apportion/internal/stored"
+	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/pkg/node/cdi"
 )
 

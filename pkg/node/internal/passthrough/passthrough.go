@@ -17,7 +17,7 @@ import (
 	"k8s.io/klog/v2"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/driverfiles"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/release"
 	"apportion.dev/apportion/pkg/node/cdi"

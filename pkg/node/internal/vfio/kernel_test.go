@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 

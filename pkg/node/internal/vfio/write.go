@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"apportion.dev/apportion/internal/atomicfile"
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // Writer writes a value to a file of sysfs, and keeps the lock file open for as long as that takes.

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/pager"
 
-	"apportion.dev/apportion/internal/eviction"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/util/eviction"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	runtimemetrics "sigs.k8s.io/controller-runtime/pkg/metrics"
 
-	"apportion.dev/apportion/internal/watchdog"
+	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/preempt"
 	"apportion.dev/apportion/pkg/plan/simulate"

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/plantest"
 )
 

@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/preempt"
 	"apportion.dev/apportion/pkg/plan/simulate"

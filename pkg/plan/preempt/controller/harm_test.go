@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/compat/samples"
-	"apportion.dev/apportion/internal/kubescheduler"
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )

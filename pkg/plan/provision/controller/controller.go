@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"apportion.dev/apportion/internal/watchdog"
+	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"

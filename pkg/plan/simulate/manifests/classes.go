@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/simulate"

@@ -3,7 +3,7 @@ package manifests
 import (
 	"fmt"
 
-	"apportion.dev/apportion/internal/computedomain"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 )
 
 // addDomain adds a ComputeDomain, as the template that the operator creates for it.

@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
-	"apportion.dev/apportion/internal/computedomain"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests/internal/workloads"
 )

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
 )

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"

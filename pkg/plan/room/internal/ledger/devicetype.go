@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 

@@ -24,8 +24,8 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/withdrawn"
 )

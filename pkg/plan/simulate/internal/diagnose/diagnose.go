@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/util/podstatus"
 )
 
 // maxDisruptedPods is how many evictions may wait for a budget's controller before the API server

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
 )

@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/kubescheduler"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
 )
 

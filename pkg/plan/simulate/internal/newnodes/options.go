@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/natural"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/demand"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"

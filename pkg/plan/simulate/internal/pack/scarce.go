@@ -8,7 +8,7 @@ import (
 
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"

@@ -5,8 +5,8 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/computedomain"
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 )
 

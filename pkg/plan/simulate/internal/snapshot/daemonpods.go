@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/display"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 )

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/reservation"
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"

@@ -9,9 +9,9 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/natural"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"

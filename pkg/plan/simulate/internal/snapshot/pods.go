@@ -14,8 +14,8 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"apportion.dev/apportion/internal/natural"
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"

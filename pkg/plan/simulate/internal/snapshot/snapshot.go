@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/internal/deviceset"
-	"apportion.dev/apportion/internal/display"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"

@@ -11,7 +11,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/deviceset"
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"

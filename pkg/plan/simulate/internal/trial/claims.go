@@ -11,7 +11,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/podstatus"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"

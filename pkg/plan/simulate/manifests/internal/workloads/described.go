@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 
-	"apportion.dev/apportion/internal/natural"
-	"apportion.dev/apportion/internal/userfile"
+	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/internal/util/userfile"
 )
 
 // Description says where the objects of a kind have their pod templates and counts.
