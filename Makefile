@@ -69,11 +69,11 @@ image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm
 
 .PHONY: release
 release: ## Build the files of a release into bin/release: make release VERSION=0.2.0 [RELEASE_URL=]
-	cd e2e && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -url "$(RELEASE_URL)" -o ../$(BIN)/release
+	cd build && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -url "$(RELEASE_URL)" -o ../$(BIN)/release
 
 .PHONY: push
 push: ## Build the image, push it and the chart: make push REGISTRY=registry.example.com/gpu [VERSION=] [ARCHS=amd64] [PLAIN_HTTP=true]
-	@cd e2e && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
+	@cd build && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
 
 .PHONY: test
 test: linux ## Run all unit and integration tests; RACE=1 with the race detector. Needs no root.
@@ -112,7 +112,7 @@ test-arm64: ## Test what containers get on an arm64 machine, with qemu.
 .PHONY: test-arm64-image
 test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 	$(MAKE) image ARCH=arm64
-	cd e2e && go test -count=1 -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
+	cd build && go test -count=1 -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
 
 # Of the platforms of a release, this one has the least in common with a node.
 .PHONY: test-portable
@@ -126,6 +126,10 @@ test-nvidia: ## Test against the files of real NVIDIA drivers, which it download
 .PHONY: test-vfio
 test-vfio: ## Test passthrough against Debian's kernel in QEMU. Needs make packages.
 	hack/test-vfio
+
+.PHONY: test-build
+test-build: ## Test what makes the image and a release. Needs make packages.
+	cd build && go test -vet=off ./...
 
 .PHONY: test-karpenter
 test-karpenter: ## Test what the catalog gives to Karpenter, with Karpenter itself.

@@ -85,6 +85,7 @@ require (
 	dario.cat/mergo v1.0.1 // indirect
 	github.com/BurntSushi/toml v1.6.0 // indirect
 	github.com/Masterminds/goutils v1.1.1 // indirect
+	apportion.dev/apportion/build v0.0.0-00010101000000-000000000000
 	github.com/Masterminds/semver/v3 v3.5.0
 	github.com/Masterminds/sprig/v3 v3.3.0 // indirect
 	github.com/antlr4-go/antlr/v4 v4.13.1 // indirect
@@ -205,6 +206,8 @@ require (
 )
 
 replace apportion.dev/apportion => ../
+
+replace apportion.dev/apportion/build => ../build
 
 replace (
 	k8s.io/api => k8s.io/api v0.37.2

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // builder makes the cluster's programs and images and keeps them.

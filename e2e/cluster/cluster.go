@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // DefaultDir is where a cluster keeps its files. It is on a disk, not in /run,

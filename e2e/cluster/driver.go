@@ -16,8 +16,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
-	"apportion.dev/apportion/e2e/image"
 )
 
 // The names under which the driver is installed.

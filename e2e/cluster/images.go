@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // BusyboxImage is an image for workloads: busybox with links for all its applets

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // KindImage is the image of kind's nodes that is made here, where kindest/node cannot be

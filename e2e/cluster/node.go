@@ -210,7 +210,7 @@ func (n *Node) Reboot(ctx context.Context) error {
 	return n.StartKubelet(ctx)
 }
 
-// LoadImage loads the images of a tar, as e2e/image writes them, into the node's
+// LoadImage loads the images of a tar, as build/image writes them, into the node's
 // containerd.
 func (n *Node) LoadImage(ctx context.Context, tarPath string) error {
 	tar, err := os.Open(tarPath)

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // Program returns the path of a program of the driver's image, such as apportion. All tests share
@@ -60,7 +60,7 @@ func (b *builder) driver(ctx context.Context, source, name string) (string, erro
 // sourceKey identifies all that the image is made from. Tests are left out: no program has them.
 func sourceKey(source fs.FS) (string, error) {
 	hash := sha256.New()
-	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "internal", "pkg", "e2e/image"} {
+	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "internal", "pkg", "build/image"} {
 		err := fs.WalkDir(source, root, func(path string, entry fs.DirEntry, err error) error {
 			switch {
 			case path == root && errors.Is(err, fs.ErrNotExist): // a copy need not have them all

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/internal/util/kubebugs"
 )
 

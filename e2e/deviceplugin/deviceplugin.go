@@ -15,8 +15,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )

@@ -32,10 +32,10 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"

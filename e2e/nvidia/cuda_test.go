@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/internal/gpu/cuda"
 	"apportion.dev/apportion/internal/gpu/measure"
 	"apportion.dev/apportion/pkg/fake/fakeroot"

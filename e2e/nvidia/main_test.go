@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // suite is a release of Debian. Each has one NVIDIA driver.

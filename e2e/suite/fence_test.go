@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 

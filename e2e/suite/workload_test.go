@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/gpumodel"
-	"apportion.dev/apportion/e2e/image"
 	shared "apportion.dev/apportion/e2e/workload"
 )
 

@@ -45,9 +45,9 @@ var releases = []release{{
 	},
 }}
 
-// currentModules are those of the working tree, but for the tests' and the benchmarks'.
+// currentModules are those of the working tree, but for those of builds, tests and benchmarks.
 func currentModules(ctx context.Context) (map[string][]string, error) {
-	files, err := output(ctx, ".", nil, "git", "ls-files", "--cached", "--others", "--exclude-standard", "*go.mod", ":!e2e", ":!bench", ":!*/testdata/*")
+	files, err := output(ctx, ".", nil, "git", "ls-files", "--cached", "--others", "--exclude-standard", "*go.mod", ":!build", ":!e2e", ":!bench", ":!*/testdata/*")
 	modules := map[string][]string{}
 	for file := range strings.FieldsSeq(files) {
 		modules[filepath.Dir(file)] = []string{"./..."}

@@ -37,7 +37,7 @@ func gateOf(name string, packages []string) (gate, error) {
 		short.first = append(short.first, target("test RACE=1"))
 		short.computing = slices.Concat([]step{
 			target("lint"), target("compat"), target("test-scheduler CASES=20000"),
-			target("test-nvml-errors"), target("test-karpenter"),
+			target("test-nvml-errors"), target("test-karpenter"), target("test-build"),
 		}, short.computing)
 		return short, nil
 	case "e2e-long":

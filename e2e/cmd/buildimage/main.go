@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 func main() {

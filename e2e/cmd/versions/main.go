@@ -20,7 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/internal/util/kubebugs"
 )
 

@@ -23,8 +23,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/e2e/internal/release"
+	"apportion.dev/apportion/build/release"
 	"apportion.dev/apportion/internal/testing/moduleproxy"
 )
 

@@ -20,8 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/internal/page"
 	"apportion.dev/apportion/e2e/workload"
 )

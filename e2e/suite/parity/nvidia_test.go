@@ -11,9 +11,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 )
 

@@ -14,10 +14,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
+	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
-	"apportion.dev/apportion/e2e/image"
 	"apportion.dev/apportion/e2e/workload"
 )
 

@@ -12,9 +12,9 @@ import (
 )
 
 func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
-	makefile, err := os.ReadFile("../../../Makefile")
+	makefile, err := os.ReadFile("../../Makefile")
 	must(t, err)
-	files, err := filepath.Glob("../../../.github/workflows/*")
+	files, err := filepath.Glob("../../.github/workflows/*")
 	must(t, err)
 	call := regexp.MustCompile(`^make (\S+)( [A-Z_]+="[^"]*")*$`)
 	var targets []string

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 
-	"apportion.dev/apportion/e2e/internal/standin"
+	"apportion.dev/apportion/build/internal/standin"
 )
 
 func must(t *testing.T, err error) {
@@ -40,7 +40,7 @@ func standInSource(t *testing.T, flag, version string) Source {
 	t.Helper()
 	standin.Tools(t)
 	root := t.TempDir()
-	run(t, "../../..", "cp", flag, "LICENSE", "deployments", root)
+	run(t, "../..", "cp", flag, "LICENSE", "deployments", root)
 	return Source{Root: root, Version: version, Archs: Archs(), Progress: io.Discard}
 }
 

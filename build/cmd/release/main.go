@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"apportion.dev/apportion/e2e/image"
-	"apportion.dev/apportion/e2e/internal/release"
+	"apportion.dev/apportion/build/image"
+	"apportion.dev/apportion/build/release"
 )
 
 func main() {

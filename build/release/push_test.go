@@ -20,7 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 
-	"apportion.dev/apportion/e2e/internal/standin"
+	"apportion.dev/apportion/build/internal/standin"
 )
 
 // startRegistry serves a registry on loopback, which wants the password unless it is empty.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/e2e/image"
+	"apportion.dev/apportion/build/image"
 )
 
 // Source is what is built.

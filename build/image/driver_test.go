@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"apportion.dev/apportion/e2e/internal/standin"
+	"apportion.dev/apportion/build/internal/standin"
 )
 
 // buildWithStandIns returns the repository that was built, and the image.
