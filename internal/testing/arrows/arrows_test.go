@@ -14,21 +14,29 @@ import (
 
 const module = "apportion.dev/apportion/"
 
-// mayImport lists the rooms of pkg, each with the rooms that it may import besides itself. Every
-// package may import api and internal.
+// mayImport lists the areas, each with those that it may import besides itself and [shared].
+// pkg/AREA and internal/AREA are one area.
 var mayImport = map[string][]string{
-	"pkg/gpu":       {},
-	"pkg/ownership": {"pkg/gpu"},
-	"pkg/node":      {"pkg/gpu", "pkg/ownership"},
-	"pkg/metrics":   {"pkg/gpu", "pkg/ownership"},
-	"pkg/plan":      {"pkg/gpu"},
-	"pkg/admission": {},
-	"pkg/fleet":     {"pkg/gpu", "pkg/node"},
-	"pkg/gpumap":    {"pkg/gpu", "pkg/node", "pkg/ownership", "pkg/plan"},
-	"pkg/fake":      {"pkg/gpu"},
-	"api":           {},
-	"internal":      {},
+	"gpu":       {},
+	"ownership": {"gpu"},
+	"node":      {"gpu", "ownership"},
+	"metrics":   {"gpu", "ownership"},
+	"plan":      {"gpu"},
+	"admission": {},
+	"fleet":     {"gpu", "node"},
+	"gpumap":    {"gpu", "node", "ownership", "plan"},
+	"fake":      {"gpu"},
+	"api":       {},
+	"protocol":  {},
+	"util":      {},
+	"testing":   {},
 }
+
+// shared are the areas that every other may import.
+var shared = []string{"api", "protocol", "util"}
+
+// wiring is all that cmd/internal has. A feature belongs to an area.
+var wiring = []string{"apiserver", "command", "service", "servicetest", "sharing"}
 
 // plannerParts lists the parts of simulate, each with the parts that it may import. The other packages
 // beside them import none.
@@ -53,7 +61,7 @@ func wrongInPlanner(fromPath, toPath string) string {
 }
 
 // forwarding are the deprecated import paths of an earlier release. Nothing else imports them.
-var forwarding = []string{"pkg/allocator", "pkg/catalog", "pkg/devicemodel", "pkg/inventory"}
+var forwarding = []string{"allocator", "catalog", "devicemodel", "inventory"}
 
 // programs are the daemons and the hook: what runs on real nodes.
 var programs = []string{
@@ -93,8 +101,8 @@ func list(t *testing.T) []goPackage {
 func room(importPath string) (name, path string, ours bool) {
 	path, ours = strings.CutPrefix(importPath, module)
 	parts := strings.SplitN(path, "/", 3)
-	if parts[0] == "pkg" && len(parts) > 1 {
-		return parts[0] + "/" + parts[1], path, ours
+	if (parts[0] == "pkg" || parts[0] == "internal") && len(parts) > 1 {
+		return parts[1], path, ours
 	}
 	return parts[0], path, ours
 }
@@ -109,30 +117,25 @@ func wrongArrow(from, to string) string {
 		}
 		return wrongInPlanner(fromPath, toPath)
 	}
-	if slices.Contains(forwarding, fromRoom) && strings.HasPrefix(toRoom, "pkg/") && toRoom != "pkg/fake" {
+	if slices.Contains(forwarding, fromRoom) && strings.HasPrefix(toPath, "pkg/") && toRoom != "fake" {
 		return ""
 	}
 	if slices.Contains(forwarding, toRoom) {
 		return "it is a deprecated import path"
 	}
 	switch toRoom {
-	case "api", "internal":
-		if fromPath == "pkg/plan/allocator" || strings.HasPrefix(fromPath, "pkg/plan/allocator/") {
-			return "the allocator takes everything as values"
-		}
-		return ""
 	case "cmd":
-		if fromRoom == "cmd" && strings.HasPrefix(toPath, "cmd/internal/") {
+		if fromRoom == "cmd" && slices.Contains(wiring, strings.TrimPrefix(toPath, "cmd/internal/")) {
 			return ""
 		}
-		return "nobody imports a program"
-	case "pkg/fake":
+		return "nobody imports a program, and cmd/internal has only wiring"
+	case "fake":
 		if fromPath == "cmd/apportion" {
 			return ""
 		}
 		return "only cmd/apportion, tests and the fake library know that a GPU may be fake"
 	}
-	if fromRoom == "cmd" || fromRoom == "hack" || fromPath == "internal/gpu/deviceset" && toPath == "pkg/gpu/devicemodel" {
+	if fromRoom == "cmd" || fromRoom == "hack" {
 		return ""
 	}
 	allowed, known := mayImport[fromRoom]
@@ -141,8 +144,8 @@ func wrongArrow(from, to string) string {
 		return "the room " + fromRoom + " is not in this test's table"
 	case strings.HasPrefix(fromPath, "pkg/plan/allocator"):
 		return "the allocator imports no other room"
-	case !slices.Contains(allowed, toRoom):
-		return fromRoom + " may import " + strings.Join(append([]string{"nothing"}, allowed...)[min(1, len(allowed)):], ", ")
+	case !slices.Contains(allowed, toRoom) && !slices.Contains(shared, toRoom):
+		return fromRoom + " may import " + strings.Join(slices.Concat(allowed, shared), ", ")
 	}
 	return ""
 }
@@ -170,7 +173,7 @@ func TestNoProgramOfANodeHasAFakeInside(t *testing.T) {
 		}
 		found++
 		for _, dependency := range p.Deps {
-			if name, _, ours := room(dependency); ours && name == "pkg/fake" {
+			if name, _, ours := room(dependency); ours && name == "fake" {
 				t.Errorf("%s links %s", path, dependency)
 			}
 		}
@@ -211,6 +214,13 @@ func TestAnArrowThatIsTurnedIsSeen(t *testing.T) {
 		{"pkg/node/driver", "cmd/internal/command", true},
 		{"pkg/allocator", "pkg/plan/allocator", false},
 		{"cmd/apportion", "pkg/allocator", true},
+		{"internal/fleet/check", "pkg/node/control", false},
+		{"pkg/plan/room", "internal/gpu/deviceset", false},
+		{"pkg/gpu/inventory", "internal/node/onhost", true},
+		{"internal/util/display", "pkg/gpu/inventory", true},
+		{"pkg/node/driver", "internal/testing/samples", true},
+		{"pkg/plan/allocator", "internal/util/display", true},
+		{"cmd/apportion", "cmd/internal/feature", true},
 		{"pkg/unknown", "pkg/gpu/inventory", true},
 	} {
 		if got := wrongArrow(module+test.from, module+test.to); (got != "") != test.wrong {
@@ -225,11 +235,14 @@ func TestEveryPackageHasAnAreaAndAPurpose(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range list(t) {
-		_, path, _ := room(p.ImportPath)
+		area, path, _ := room(p.ImportPath)
 		if p.Doc == "" && len(p.GoFiles) > 0 {
 			t.Errorf("%s has no package comment", path)
 		}
-		if parts := strings.Split(path, "/"); parts[0] == "pkg" && !strings.Contains(string(manual), "`pkg/"+parts[1]+"`") {
+		if program, is := strings.CutPrefix(path, "cmd/apportion"); is {
+			area = "apportion" + program
+		}
+		if !strings.Contains(string(manual), "`"+area+"`") {
 			t.Errorf("docs/development/architecture.md does not name the area of %s", path)
 		}
 	}
