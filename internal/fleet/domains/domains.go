@@ -21,10 +21,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/events"
-	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
@@ -36,6 +34,7 @@ import (
 	"apportion.dev/apportion/internal/fleet/crds"
 	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/util/singleton"
 )
 
 //go:embed crd.yaml
@@ -109,20 +108,16 @@ func Add(ctx context.Context, m manager.Manager, o Options) error {
 
 // addController runs round after each change. It returns whether something waits for claims.
 func addController(m manager.Manager, name string, round func(context.Context) (bool, error), sources ...source.Source) error {
-	c, err := controller.New(name, m, controller.Options{
-		RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](100*time.Millisecond, lookAgain),
-		Reconciler: reconcile.Func(func(ctx context.Context, _ reconcile.Request) (result reconcile.Result, _ error) {
+	return m.Add(&singleton.Controller{
+		Name: name, Now: time.Now, MaxBackoff: lookAgain, Sources: sources,
+		Round: func(ctx context.Context) (time.Time, error) {
 			waits, err := round(ctx)
-			if waits && err == nil {
-				result.RequeueAfter = lookAgain
+			if waits {
+				return time.Now().Add(lookAgain), err
 			}
-			return result, err
-		}),
+			return time.Time{}, err
+		},
 	})
-	for i := 0; err == nil && i < len(sources); i++ {
-		err = c.Watch(sources[i])
-	}
-	return err
 }
 
 // applyCRD leaves a definition alone that is not ours.

@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,10 +20,10 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	runtimemetrics "sigs.k8s.io/controller-runtime/pkg/metrics"
 
+	"apportion.dev/apportion/internal/util/singleton"
 	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/preempt"
@@ -33,9 +31,7 @@ import (
 )
 
 const (
-	// gatherTime lets changes that arrive together be handled in one round.
-	gatherTime = 100 * time.Millisecond
-	// lookInterval is the shortest time between looks at the pending pods, and after an error.
+	// lookInterval is the shortest time between looks at the pending pods, and the longest after an error.
 	lookInterval = time.Second
 	// idleInterval is the longest time between rounds, whose count shows that preemption works.
 	idleInterval = time.Minute
@@ -79,11 +75,10 @@ type controller struct {
 	mutex sync.Mutex
 	// changed are the parts of the cache that have changed since the last round.
 	changed map[string]bool
-	wake    chan struct{}
 
+	loop   *singleton.Controller
 	rounds watchdog.Watchdog
-	// blind is true while a leader does not know the state of the cluster.
-	blind atomic.Bool
+	blind  singleton.Blind
 }
 
 // followed is a node that is read from the API server.
@@ -94,7 +89,9 @@ type followed struct {
 }
 
 func newController(o preempt.Options, api api) *controller {
-	return &controller{preemptor: preempt.New(o), api: api, metrics: newMetrics(), now: time.Now, changed: map[string]bool{}, wake: make(chan struct{}, 1)}
+	c := &controller{preemptor: preempt.New(o), api: api, metrics: newMetrics(), now: time.Now, changed: map[string]bool{}}
+	c.loop = &singleton.Controller{Name: "preemption", Round: c.round, Now: c.now, MaxBackoff: lookInterval}
+	return c
 }
 
 // Add makes a manager preempt while it is the leader. Until then it reads nothing.
@@ -113,22 +110,11 @@ func Add(m manager.Manager, o Options) error {
 	}
 	c := newController(o.Options, server)
 	lead := func(ctx context.Context) error {
-		// The recorder of events.k8s.io would merge Events that differ only in their message.
-		broadcaster := record.NewBroadcaster(record.WithContext(ctx))
-		broadcaster.StartRecordingToSink(&typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")})
-		c.events = broadcaster.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: o.Component})
+		c.events = singleton.NewRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")}, o.Component)
 		return c.lead(ctx, client)
 	}
 	return errors.Join(c.metrics.register(runtimemetrics.Registry), m.AddHealthzCheck("preemption", c.rounds.Check),
-		m.AddReadyzCheck("preemption", c.ready), m.Add(manager.RunnableFunc(lead)))
-}
-
-// ready is the readiness check. One that stands by passes it, or an update would wait for ever.
-func (c *controller) ready(*http.Request) error {
-	if c.blind.Load() {
-		return errors.New("the cluster has not been read yet, or cannot be watched")
-	}
-	return nil
+		m.AddReadyzCheck("preemption", c.blind.Check), m.Add(manager.RunnableFunc(lead)))
 }
 
 func (c *controller) lead(ctx context.Context, client kubernetes.Interface) error {
@@ -145,27 +131,7 @@ func (c *controller) lead(ctx context.Context, client kubernetes.Interface) erro
 		return fmt.Errorf("preemption cannot read the cluster: %w; the chart grants that with preemption.enabled", err)
 	}
 	c.cache = cache
-	return cache.Run(ctx, func(ctx context.Context) error {
-		for {
-			next, err := c.round(ctx)
-			if ctx.Err() != nil {
-				return nil // The next leader goes on from the records.
-			}
-			if err != nil {
-				klog.FromContext(ctx).Error(err, "A round of preemption failed and is tried again")
-			}
-			sleep(ctx, time.Until(next), c.wake)
-			sleep(ctx, gatherTime, nil)
-		}
-	})
-}
-
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	select {
-	case <-ctx.Done():
-	case <-wake:
-	case <-time.After(d):
-	}
+	return cache.Run(ctx, c.loop.Start)
 }
 
 // notice is told that a part of the cache has changed.
@@ -173,10 +139,7 @@ func (c *controller) notice(part string) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	c.changed[part] = true
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	c.loop.Wake()
 }
 
 func (c *controller) takeChanges() map[string]bool {

@@ -62,12 +62,8 @@ func (w *world) operate() {
 			c.notice(part)
 		}
 	}
-	select {
-	case <-c.wake:
-	default:
-		if w.now.Before(w.next) {
-			return
-		}
+	if len(c.changed) == 0 && w.now.Before(w.next) {
+		return
 	}
 	var err error
 	if w.next, err = c.round(klog.NewContext(w.Context(), klog.Logger{})); err != nil {

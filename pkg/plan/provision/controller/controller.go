@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,12 +19,12 @@ import (
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
+	"apportion.dev/apportion/internal/util/singleton"
 	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
@@ -36,8 +35,6 @@ import (
 const Name = "apportion-provisioner"
 
 const (
-	// gatherTime lets changes that arrive together be handled in one round.
-	gatherTime = 100 * time.Millisecond
 	// followInterval is how often reserved NodeClaims are read while nothing else changes.
 	followInterval = time.Second
 	// idleInterval is the longest time between rounds, whose count shows that the provisioner works.
@@ -79,8 +76,7 @@ type controller struct {
 	// wake starts a round soon.
 	wake     func()
 	planners sync.WaitGroup
-	// blind is true while a leader does not know the state of the cluster.
-	blind atomic.Bool
+	blind    singleton.Blind
 	// settled says that the last round went well, so that no reserved NodeClaim is unknown.
 	settled bool
 	// followed says that the launches of an earlier process have been compared with all pods.
@@ -117,7 +113,7 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	if err != nil {
 		return err
 	}
-	c := newController(o, typed, untyped, newRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: typed.CoreV1().Events("")}))
+	c := newController(o, typed, untyped, singleton.NewRecorder(ctx, &typedcorev1.EventSinkImpl{Interface: typed.CoreV1().Events("")}, Name))
 	if _, err := list[karpenterv1.NodePool](ctx, c.dynamic.Resource(karpenterv1.NodePools), ""); err != nil {
 		return fmt.Errorf("list NodePools: %w; the provisioner needs Karpenter with its API %s", err, karpenterv1.GroupVersion)
 	}
@@ -130,56 +126,33 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	}
 	defer c.metrics.unregister()
 	if err := errors.Join(c.metrics.register(), m.AddHealthzCheck("rounds", c.rounds.Check), m.AddHealthzCheck("plans", c.plans.Check),
-		m.AddReadyzCheck("cluster", c.ready), m.Add(manager.RunnableFunc(c.lead))); err != nil {
+		m.AddReadyzCheck("cluster", c.blind.Check), m.Add(manager.RunnableFunc(c.lead))); err != nil {
 		return err
 	}
 	return m.Start(ctx)
 }
 
-// ready is the readiness check. One that stands by passes it, or an update would wait for ever.
-func (c *controller) ready(*http.Request) error {
-	if c.blind.Load() {
-		return errors.New("the cluster has not been read yet, or cannot be watched")
-	}
-	return nil
-}
-
 func (c *controller) lead(ctx context.Context) (err error) {
 	c.blind.Store(true)
-	queue := workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[struct{}](gatherTime, 10*time.Second))
-	defer queue.ShutDown()
-	defer context.AfterFunc(ctx, queue.ShutDown)()
-	var round struct{}
-	c.wake = func() { queue.AddAfter(round, gatherTime) }
+	loop := &singleton.Controller{Name: "provisioner", Round: c.reconcile, Now: c.now, MaxBackoff: 10 * time.Second}
+	c.wake = loop.Wake
 	if c.cache, err = live.NewCache(ctx, c.typed, func(string) { c.wake() }); err != nil {
 		return err
 	}
-	queue.Add(round)
 	return c.cache.Run(ctx, func(ctx context.Context) error {
 		defer c.planners.Wait()
 		go c.initializeNodes(ctx)
-		for {
-			if _, ended := queue.Get(); ended || ctx.Err() != nil {
-				return nil
-			}
-			next, err := c.round(ctx)
-			if ctx.Err() != nil {
-				// Writes fail because the provisioner is stopping. The next one repeats them.
-				return nil
-			}
-			if c.settled = err == nil; err != nil {
-				klog.FromContext(ctx).Error(err, "A round failed and is tried again")
-				c.metrics.errors.Inc()
-				queue.AddRateLimited(round)
-			} else {
-				queue.Forget(round)
-			}
-			if !next.IsZero() {
-				queue.AddAfter(round, next.Sub(c.now()))
-			}
-			queue.Done(round)
-		}
+		return loop.Start(ctx)
 	})
+}
+
+func (c *controller) reconcile(ctx context.Context) (time.Time, error) {
+	next, err := c.round(ctx)
+	c.settled = err == nil
+	if err != nil && ctx.Err() == nil {
+		c.metrics.errors.Inc()
+	}
+	return next, err
 }
 
 // round does what is due, and says when to run again if nothing changes.

@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/pkg/plan/provision"
@@ -175,14 +174,6 @@ func (c *controller) patch(ctx context.Context, resource schema.GroupVersionReso
 		return fmt.Errorf("patch %s %s: %w", resource.Resource, klog.KRef(namespace, name), err)
 	}
 	return nil
-}
-
-// newRecorder records Events until ctx ends. The recorder of events.k8s.io would not do: it merges
-// Events that differ only in their message, such as two reasons why a pod gets no node.
-func newRecorder(ctx context.Context, sink record.EventSink) record.EventRecorder {
-	broadcaster := record.NewBroadcaster(record.WithContext(ctx))
-	broadcaster.StartRecordingToSink(sink)
-	return broadcaster.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: Name})
 }
 
 func (c *controller) tell(ctx context.Context, e provision.Event) {

@@ -6,6 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/record"
+
+	"apportion.dev/apportion/internal/util/singleton"
 )
 
 // created receives the Events that are created. Merging two would be a patch.
@@ -21,7 +23,7 @@ func (c created) Create(event *corev1.Event) (*corev1.Event, error) {
 
 func TestEventsThatDifferInTheirMessageAreNotMerged(t *testing.T) {
 	sink := created{events: make(chan *corev1.Event, 2)}
-	recorder, pod := newRecorder(t.Context(), sink), &corev1.ObjectReference{Kind: "Pod", Namespace: "team", Name: "job"}
+	recorder, pod := singleton.NewRecorder(t.Context(), sink, Name), &corev1.ObjectReference{Kind: "Pod", Namespace: "team", Name: "job"}
 	for _, message := range []string{"no type has room", "the pool is at its limit"} {
 		recorder.Event(pod, corev1.EventTypeWarning, "NoNodePlanned", message)
 		select {
