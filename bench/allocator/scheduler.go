@@ -31,7 +31,6 @@ func ways() []busynodes.Way {
 		{Name: "no partitions", Policy: devicemodel.Policy{NoPartitions: true}},
 		{Name: "default"},
 		{Name: "whole GPUs first", Policy: devicemodel.Policy{WholeGPUsFirst: true}},
-		{Name: "whole GPUs first, 1 free GPU", Policy: devicemodel.Policy{WholeGPUsFirst: true, FreeGPUs: 1}},
 		{Name: "2 profiles", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}}},
 		{Name: "no shares", Policy: devicemodel.Policy{NoShares: true}},
 		{Name: "no shares, whole GPUs first", Policy: devicemodel.Policy{NoShares: true, WholeGPUsFirst: true}},

@@ -128,7 +128,7 @@ func TestGolden(t *testing.T) {
 		{"preemption", "preemption: {enabled: true}\nwebhook: {enabled: false}\nexporter: {enabled: false}"},
 		{"no-mps", "mps: {enabled: false}"},
 		{"cert-manager", "webhook: {certManager: {enabled: true}}"},
-		{"packing", "{packing: {enabled: true}, partitions: {freeGPUs: 1}}"},
+		{"packing", "{packing: {enabled: true}}"},
 		{"experimental", "{passthrough: {enabled: true}, computeDomains: {enabled: true}, webhook: {enabled: false}, exporter: {enabled: false}}"},
 		{"no-webhook", "webhook: {enabled: false}"},
 		{"no-ownership", "{ownership: {enabled: false}, exporter: {enabled: false}}"},

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 )
@@ -24,7 +25,7 @@ type Flags struct {
 	wholeGPUsFirst, passthrough    bool
 	profiles                       []string
 	migStrategy, partitionReplicas string
-	maxShares, replicas, freeGPUs  int
+	maxShares, replicas            int
 	minMemory, reservedMemory      string
 	strategy                       string
 	rename                         bool
@@ -37,7 +38,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles to offer as on-demand partitions, such as 1g.10gb,3g.*; all if empty.")
 	flags.StringVar(&o.migStrategy, "partition-strategy", "", "The device plugin's MIG strategy: with single, partitions serve nvidia.com/gpu; mixed if empty.")
 	flags.StringVar(&o.partitionReplicas, "partition-replicas", "", `Time-slicing of partitions, as JSON: [{"profile": "1g.10gb", "replicas": 2, "rename": false}].`)
-	flags.IntVar(&o.freeGPUs, "partition-free-gpus", 0, "On how many free GPUs of a product a node offers partitions at a time, which saves kube-scheduler time; 0 for all. A claim whose partitions need more is not allocated.")
+	command.AddDeprecated(flags, new(string), "partition-free-gpus", "it has no effect: nodes offer partitions on all free GPUs")
 	flags.BoolVar(&o.wholeGPUsFirst, "whole-gpus-first", false, "Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU.")
 	flags.BoolVar(&o.passthrough, "passthrough", false, "Also offer each GPU to virtual machines, through VFIO. Experimental.")
 	flags.BoolVar(&o.ComputeDomains, "compute-domains", false, "Offer the IMEX channels of ComputeDomains, for NVLink between nodes. Experimental.")
@@ -54,7 +55,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 // Apply adds what the flags say to the policy.
 func (o *Flags) Apply(policy *devicemodel.Policy) error {
 	policy.NoPartitions, policy.Profiles, policy.NoShares = o.noPartitions, o.profiles, o.noShares
-	policy.MIGStrategy, policy.WholeGPUsFirst, policy.FreeGPUs = devicemodel.MIGStrategy(o.migStrategy), o.wholeGPUsFirst, o.freeGPUs
+	policy.MIGStrategy, policy.WholeGPUsFirst = devicemodel.MIGStrategy(o.migStrategy), o.wholeGPUsFirst
 	policy.Passthrough, policy.ComputeDomains = o.passthrough, o.ComputeDomains
 	minMemory, minErr := nodeconfig.Bytes("--sharing-min-memory", o.minMemory, 0)
 	reserved, reservedErr := nodeconfig.Bytes("--sharing-reserved-memory", o.reservedMemory, 0)

@@ -53,7 +53,7 @@ partitions:
   publishUnavailable: false
   # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
   wholeGPUsFirst: false
-  # On how many free GPUs of a product a node offers partitions at a time, which saves kube-scheduler time; 0 for all. A claim whose partitions need more is not allocated; see docs/guides/large-clusters.md.
+  # Deprecated, and has no effect: nodes offer partitions on all free GPUs.
   freeGPUs: 0
 # GPUs for virtual machines, through VFIO; see docs/guides/virtual-machines.md. Experimental.
 passthrough:

@@ -72,7 +72,6 @@ func ways() []busynodes.Way {
 		{Name: "all partitions", Unavailable: true},
 		{Name: "partitions with room"},
 		{Name: "whole GPUs first, with room", Policy: devicemodel.Policy{WholeGPUsFirst: true}},
-		{Name: "whole GPUs first, 1 free GPU", Policy: devicemodel.Policy{WholeGPUsFirst: true, FreeGPUs: 1}},
 		{Name: "2 profiles, with room", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}}},
 	}
 }

@@ -40,7 +40,7 @@ func TestPacking(t *testing.T) {
 		onT4, on = "kubernetes.io/hostname: t4", "kubernetes.io/hostname: "
 	)
 	r := start(t, map[string]any{
-		"packing": map[string]any{"enabled": true}, "partitions": map[string]any{"wholeGPUsFirst": true, "freeGPUs": 1},
+		"packing": map[string]any{"enabled": true}, "partitions": map[string]any{"wholeGPUsFirst": true},
 		"sharing": map[string]any{"products": []any{map[string]any{"product": "*T4*", "replicas": 2}}},
 	}, cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:8"}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:1"}, cluster.NodeSpec{Name: "t4", FakeGPUs: "t4:4"})
 	run := func(request, selector string, names ...string) {

@@ -44,7 +44,6 @@ type Model struct {
 
 	byName         map[string]int
 	wholeGPUsFirst bool
-	freeGPUs       int
 	// offers has an entry for the name of each GPU with MIG.
 	offers map[string][]offer
 }
@@ -137,7 +136,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 
 	names := gpuNames(gpus)
 	domains := nvlinkDomains(node)
-	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst, freeGPUs: max(0, policy.FreeGPUs), offers: map[string][]offer{}}
+	m := &Model{MIGStrategy: policy.MIGStrategy, byName: map[string]int{}, wholeGPUsFirst: policy.WholeGPUsFirst, offers: map[string][]offer{}}
 	seen := map[string]string{}
 	shared := sharedMaps{}
 	for i, gpu := range gpus {

@@ -47,8 +47,9 @@ type Policy struct {
 	// finds a GPU without examining partitions. A request that matches both kinds then gets a whole
 	// GPU while there is one, instead of the smallest partition.
 	WholeGPUsFirst bool
-	// FreeGPUs is on how many free GPUs of a product partitions are offered at a time; 0 for all. The
-	// scheduler then examines fewer devices, but allocates no claim whose partitions need more.
+	// FreeGPUs has no effect.
+	//
+	// Deprecated: A node that hides a device which could be allocated lets kube-scheduler allocate its GPU twice.
 	FreeGPUs int
 	// MIGStrategy says which extended resource partitions serve; empty means [MIGStrategyMixed].
 	MIGStrategy MIGStrategy
@@ -141,9 +142,6 @@ func (p Policy) Validate() error {
 		if err := validateProfile(entry); err != nil {
 			errs = append(errs, fmt.Errorf("profile of partitions %q: %w", entry, err))
 		}
-	}
-	if p.FreeGPUs < 0 {
-		errs = append(errs, fmt.Errorf("the number of free GPUs that offer partitions, %d, is negative; specify 0 for all", p.FreeGPUs))
 	}
 	for _, action := range slices.Sorted(maps.Keys(p.HealthEffects)) {
 		if !slices.Contains(health.Actions(), action) {

@@ -22,8 +22,7 @@ type Slice struct {
 // devices. An empty pool has one empty slice, which shows that the node was read.
 //
 // Partitions that cannot be created alongside the devices that claims hold (given by name) are
-// left out, as nobody could get them, and so are those of free GPUs beyond [Policy.FreeGPUs]. A nil map
-// publishes them all.
+// left out, as nobody could get them. A nil map publishes them all.
 //
 // The devices of one GPU share a slice, whose place depends on the model alone. So a change to
 // one GPU, or to which of its devices are held, rewrites one slice. Under [Policy.WholeGPUsFirst] only
@@ -39,12 +38,12 @@ func (m *Model) Slices(held map[string]bool) []Slice { return m.SlicesWithWaitin
 // would be negative, and the scheduler would allocate no device of the whole pool
 // (checkAvailableCounters in k8s.io/dynamic-resource-allocation/structured).
 func (m *Model) SlicesWithWaiting(held, waiting map[string]bool) []Slice {
-	left, overdrawn, spared := m.left(held), m.Overdrawn(held, waiting), m.spared(held, waiting)
+	left, overdrawn := m.left(held), m.Overdrawn(held, waiting)
 	published := func(d Device) bool {
 		if overdrawn[d.GPUUUID] && !held[d.API.Name] {
 			return false
 		}
-		return !d.Withheld && (!d.OnDemand || held[d.API.Name] || left.haveRoom(d) && !spared[d.GPUUUID])
+		return !d.Withheld && (!d.OnDemand || held[d.API.Name] || left.haveRoom(d))
 	}
 	if !slices.ContainsFunc(m.Devices, published) && !slices.ContainsFunc(m.VFIO, published) {
 		return []Slice{{}}

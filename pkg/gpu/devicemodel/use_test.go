@@ -73,33 +73,6 @@ func TestRemainders(t *testing.T) {
 	}
 }
 
-func TestOnlySomeFreeGPUsOfferPartitions(t *testing.T) {
-	policy := Policy{WholeGPUsFirst: true, FreeGPUs: 1, TaintDomain: testDriver}
-	gpus := wholeGPUs(Build(manyH100s(t, 4), policy))
-	first := gpus[0].API.Name
-	for name, test := range map[string]struct {
-		held, waiting map[string]bool
-		cordoned      []string
-		want          []int
-	}{
-		"all free":           {held: map[string]bool{}, want: []int{0}},
-		"one held whole":     {held: map[string]bool{first: true}, want: []int{1}},
-		"one partitioned":    {held: map[string]bool{first + "-mig-1g-10gb-0": true}, want: []int{0, 1}},
-		"a claim waits":      {held: map[string]bool{}, waiting: map[string]bool{gpus[3].API.Name + "-mig-1g-10gb-0": true}, want: []int{0, 3}},
-		"one cordoned":       {held: map[string]bool{}, cordoned: []string{first}, want: []int{0, 1}},
-		"templates have all": {want: []int{0, 1, 2, 3}},
-	} {
-		policy.Cordoned = test.cordoned
-		m := Build(manyH100s(t, 4), policy)
-		published := m.Annotated(m.SlicesWithWaiting(test.held, test.waiting))
-		if diff := cmp.Diff(append([]int{0, 1, 2, 3}, test.want...), gpuOrder(m, published)); diff != "" || FreeGPUsOf(published[0]) != 1 {
-			t.Errorf("%s: it states %d; %s", name, FreeGPUsOf(published[0]), diff)
-		}
-		got, _ := restored(&Restorer{}, published, test.held)
-		wantDevices(t, name, allDevices(m.Slices(nil)), got)
-	}
-}
-
 func TestRestoredSlicesKeepTheOrderOfUse(t *testing.T) {
 	for wholeFirst, want := range map[bool][]int{false: {0, 1, 3, 2}, true: {3, 0, 1, 2, 0, 1, 2, 3}} {
 		m := Build(manyH100s(t, 4), Policy{WholeGPUsFirst: wholeFirst})

@@ -199,9 +199,6 @@ func (c Config) Validate() error {
 	if c.Packing && !c.NodeLabels {
 		errs = append(errs, errors.New("--packing needs --node-labels"))
 	}
-	if c.Policy.FreeGPUs > 0 && c.PublishUnavailablePartitions {
-		errs = append(errs, errors.New("--partition-free-gpus withdraws partitions, which --publish-unavailable-partitions forbids: specify one of them"))
-	}
 	if c.Policy.Passthrough && !filepath.IsAbs(c.KernelRoot) {
 		errs = append(errs, fmt.Errorf("--kernel-root %q: specify an absolute path", c.KernelRoot))
 	}

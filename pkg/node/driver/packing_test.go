@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -13,9 +12,13 @@ func TestPackingFollowsClaimsWithoutANewGeneration(t *testing.T) {
 	r := newRig(t, slices.Repeat([]string{"h100-sxm5-80gb"}, 4)...)
 	last := r.published(4 * devicesOfH100)[4*devicesOfH100-1].Name
 	r.stop()
-	r.config.Packing, r.config.NodeLabels, r.config.Policy.WholeGPUsFirst, r.config.Policy.FreeGPUs = true, true, true, 1
+	r.config.Packing, r.config.NodeLabels, r.config.Policy.WholeGPUsFirst = true, true, true
 	r.start()
-	first := r.published(3 + devicesOfH100)[0].Name
+	r.eventually("whole GPUs are first", func() bool {
+		devices := r.devices()
+		return len(devices) == 4*devicesOfH100 && devices[3].Name == last
+	})
+	first := r.devices()[0].Name
 	generation := r.sliceObjects()[0].Spec.Pool.Generation
 	follows := func(front, label string) {
 		t.Helper()
@@ -27,10 +30,6 @@ func TestPackingFollowsClaimsWithoutANewGeneration(t *testing.T) {
 	share, whole := r.claimOf("share", last, "50Gi"), r.claimOf("whole", first, "81559Mi")
 	r.prepare(share, whole)
 	follows(last, "24")
-	r.eventually("the next free GPU offers partitions", func() bool {
-		devices := r.devices()
-		return len(devices) == 3+devicesOfH100 && !slices.ContainsFunc(devices, func(d resourceapi.Device) bool { return d.Name == first+"-mig-7g-80gb-0" })
-	})
 	r.stop()
 	r.start()
 	follows(last, "24")

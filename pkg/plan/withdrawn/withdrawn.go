@@ -6,7 +6,6 @@
 package withdrawn
 
 import (
-	"cmp"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -102,32 +101,14 @@ func (r *Restorer) heldIn(pool poolID) map[string]bool {
 	return r.held[pool]
 }
 
-// FreeGPUs returns on how many free GPUs a node with these slices offers partitions at a time; 0 for all.
-func FreeGPUs(published []*resourceapi.ResourceSlice) (n int) {
-	for _, slice := range published {
-		n = max(n, devicemodel.FreeGPUsOf(devicemodel.Slice{SharedCounters: slice.Spec.SharedCounters, Annotations: slice.Annotations}))
-	}
-	return n
-}
+// FreeGPUs returns 0, which stands for all.
+//
+// Deprecated: Nodes offer partitions on all free GPUs.
+func FreeGPUs([]*resourceapi.ResourceSlice) int { return 0 }
 
-// OnAllFreeGPUs returns a cluster's slices with those of nodes restored that offer partitions on only some
-// of their free GPUs: the others follow as soon as those are taken, without anybody's eviction.
+// OnAllFreeGPUs returns its argument.
+//
+// Deprecated: Nodes offer partitions on all free GPUs.
 func (r *Restorer) OnAllFreeGPUs(published []*resourceapi.ResourceSlice) []*resourceapi.ResourceSlice {
-	if FreeGPUs(published) == 0 {
-		return published
-	}
-	restored := map[*resourceapi.ResourceSlice]*resourceapi.ResourceSlice{}
-	for _, pool := range completePools(published) {
-		if FreeGPUs(pool) > 0 {
-			full, _ := r.Restore(pool) // Nothing is assumed of a pool that states its offers.
-			for i, slice := range pool {
-				restored[slice] = full[i]
-			}
-		}
-	}
-	all := slices.Clone(published)
-	for i, slice := range all {
-		all[i] = cmp.Or(restored[slice], slice)
-	}
-	return all
+	return published
 }

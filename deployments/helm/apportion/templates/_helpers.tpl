@@ -209,13 +209,6 @@ What a value leaves to the plugin is not set. */}}
 - name: WHOLE_GPUS_FIRST
   value: "true"
 {{- end }}
-{{- with .Values.partitions.freeGPUs }}
-{{- if $.Values.partitions.publishUnavailable }}
-{{- fail "partitions.freeGPUs withdraws partitions, which partitions.publishUnavailable forbids: set one of them" }}
-{{- end }}
-- name: PARTITION_FREE_GPUS
-  value: {{ int . | quote }}
-{{- end }}
 {{- if .Values.partitions.publishUnavailable }}
 - name: PUBLISH_UNAVAILABLE_PARTITIONS
   value: "true"

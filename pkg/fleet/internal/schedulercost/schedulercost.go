@@ -41,8 +41,7 @@ type Advice struct {
 var sharesAreCheap = version.MajorMinor(1, 38)
 
 const (
-	fewer = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles. " +
-		"If no claim needs partitions of several free GPUs, set partitions.freeGPUs=1."
+	fewer   = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles."
 	reorder = "Set partitions.wholeGPUsFirst=true, unless a DeviceClass of yours selects both GPUs and partitions. " + fewer
 	guide   = " See docs/guides/large-clusters.md."
 )

@@ -19,7 +19,6 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
-	"apportion.dev/apportion/pkg/plan/withdrawn"
 )
 
 // NodeInfo is a node with what it has and what its pods take.
@@ -48,7 +47,7 @@ func (t *NodeInfo) Site() *Site {
 
 func (s *Snapshot) readNodes(ctx context.Context) error {
 	published := map[string][]*resourceapi.ResourceSlice{}
-	for _, slice := range WithTaintRules(withdrawn.New(s.Input.Claims).OnAllFreeGPUs(s.Input.Slices), s.Input.TaintRules) {
+	for _, slice := range WithTaintRules(s.Input.Slices, s.Input.TaintRules) {
 		if node := slice.Spec.NodeName; node != nil {
 			published[*node] = append(published[*node], slice)
 		} else {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,14 +13,12 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
-	"apportion.dev/apportion/pkg/plan/withdrawn"
 )
 
 // Verdict says whether a pod fits on a node, or the first thing that is in its way.
@@ -233,25 +230,10 @@ func (t *Trial) findDevices(ctx context.Context, fit *Fit, n *trialNode, closed 
 			fit.Verdict, fit.got, fit.Assumed = Fits, guess, true
 		}
 	}
-	// kube-scheduler would never see all those partitions at once, so nobody may be evicted for them.
-	if most := withdrawn.FreeGPUs(n.published); most > 0 && partitionedGPUs(fit.got) > most {
-		fit.Verdict, fit.got, fit.Assumed = NoDevices, nil, false
-	}
 	if len(fit.got) > 0 {
 		fit.Claims = snapshot.DescribeClaims(fit.got, full.devices(), t.snapshot.NetworkDevices)
 	}
 	return nil
-}
-
-// partitionedGPUs counts the GPUs of which claims get partitions.
-func partitionedGPUs(got []allocator.ClaimAllocation) int {
-	gpus := map[string]bool{}
-	for _, d := range snapshot.HeldBy(got) {
-		if name := d.ID.Device.String(); deviceset.GPUOf(name) != strings.TrimSuffix(name, devicemodel.VFIOSuffix) {
-			gpus[deviceset.GPUOf(name)] = true
-		}
-	}
-	return len(gpus)
 }
 
 func (f *Fit) allocate(ctx context.Context, alloc *allocator.Allocator, n *trialNode) error {
