@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
+	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
 	"apportion.dev/apportion/cmd/internal/command"
@@ -78,6 +81,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")
 	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClasses, such as "nvidia.com/gpu"; an Event says so if no DeviceClass serves it, or several do.`)
 	flags.StringVar(&c.PodUID, "pod-uid", "", "UID of the plugin's pod. With it, the kubelet is served while the pod that is being replaced still runs.")
+	flags.StringVar((*string)(&c.Role), "update-role", string(driver.RoleWait), "What the plugin does while another is active on its node: wait until that ends, take-over at once, or stand-by unknown to the kubelet.")
 	flags.BoolVar(&c.Fence, "fence", c.Fence, "Withhold all GPUs from claims while a device plugin is on the node, and any GPU that a pod holds without a claim.")
 	flags.StringVar(&c.FenceUntilLabel, "fence-until-label", "", "Keep the fence closed while the Node lacks this label, KEY=VALUE, which keeps the device plugin away. The operator sets it.")
 	flags.StringVar(&c.DevicePluginPod, "device-plugin-pod", "", "Part of the name of the device plugin's pods, if it is neither nvidia-device-plugin nor nvidia-gpu-device-plugin.")
@@ -165,7 +169,24 @@ func (o *options) Run(ctx context.Context) error {
 	}
 	err = driver.New(o.config, providers).Run(ctx)
 	// The driver no longer uses the hardware.
-	return errors.Join(err, source.Close())
+	closed := source.Close()
+	if errors.Is(err, driver.ErrYielded) {
+		err = standBy(ctx)
+	}
+	return errors.Join(err, closed)
+}
+
+// standBy replaces this process. If it exited, its pod would not be ready, and be deleted.
+func standBy(ctx context.Context) error {
+	program, err := os.Executable()
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+
+	klog.FromContext(ctx).Info("Another plugin takes the node over; this one stands by")
+	klog.Flush()
+	args := slices.Concat(os.Args, []string{"--update-role=" + string(driver.RoleStandBy)})
+	return fmt.Errorf("stand by: %w", syscall.Exec(program, args, os.Environ()))
 }
 
 // clients returns clients without limits of their own: the API server's fairness

@@ -212,10 +212,10 @@ updateStrategy:
   type: RollingUpdate
   rollingUpdate:
     maxUnavailable: 10%
-# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update. A plugin that crashes after it has taken over then stops the update only with the operator; with false it always does. See docs/upgrade.md.
+# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update. The old plugin stands by for minReadySeconds, and serves again if the new one crashes. See docs/upgrade.md.
 seamlessUpdates: true
 # Seconds for which a new plugin or exporter pod must be ready before an update goes on.
-minReadySeconds: 10
+minReadySeconds: 60
 # Seconds that a stopping plugin has to finish calls in progress; the kubelet waits 45 for one.
 terminationGracePeriodSeconds: 60
 # Resources of the plugin's container.

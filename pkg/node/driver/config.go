@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -26,6 +27,8 @@ type Config struct {
 	// PodUID is the UID of the driver's pod. With it, the driver serves the kubelet while the one
 	// that it replaces still runs.
 	PodUID string
+	// Role has an effect only with a PodUID.
+	Role Role
 	// Version is the program's version.
 	Version string
 	// Probe checks periodically whether claims could be prepared, for [Driver.Status], and taints
@@ -195,6 +198,9 @@ func (c Config) Validate() error {
 	}
 	if key, value, whole := strings.Cut(c.FenceUntilLabel, "="); c.FenceUntilLabel != "" && (!whole || len(validation.IsQualifiedName(key))+len(validation.IsValidLabelValue(value)) > 0) {
 		errs = append(errs, fmt.Errorf("--fence-until-label %q is not a label: specify KEY=VALUE, such as nvidia.com/gpu.deploy.device-plugin=false", c.FenceUntilLabel))
+	}
+	if !slices.Contains([]Role{"", RoleWait, RoleTakeOver, RoleStandBy}, c.Role) {
+		errs = append(errs, fmt.Errorf("--update-role %q: valid values are %s, %s and %s", c.Role, RoleWait, RoleTakeOver, RoleStandBy))
 	}
 	if c.Packing && !c.NodeLabels {
 		errs = append(errs, errors.New("--packing needs --node-labels"))

@@ -139,7 +139,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		return fmt.Errorf("create the plugin's data directory: %w", err)
 	}
 	err := d.run(ctx)
-	if isFailure(err) {
+	if isFailure(err) || errors.Is(err, ErrYielded) {
 		return err
 	}
 	if needsRestart(err) {
@@ -155,7 +155,7 @@ func needsRestart(end error) bool {
 
 // isFailure is false for a driver that was told to stop, even at startup, or that needs a restart.
 func isFailure(end error) bool {
-	return end != nil && !errors.Is(end, context.Canceled) && !needsRestart(end)
+	return end != nil && !errors.Is(end, context.Canceled) && !errors.Is(end, ErrYielded) && !needsRestart(end)
 }
 
 // run takes the node over from the previous driver, and serves until ctx ends.
@@ -165,7 +165,7 @@ func (d *Driver) run(ctx context.Context) error {
 	defer stop()
 	kubelet := &listener{listen: func() (func(), error) { return d.listen(background) }}
 	defer kubelet.stop()
-	lock, err := d.handover.takeOver(ctx, d.preflight, kubelet.start)
+	lock, err := d.becomeActive(ctx, kubelet)
 	if err != nil {
 		return err
 	}
@@ -325,7 +325,7 @@ func (d *Driver) listen(ctx context.Context) (stop func(), err error) {
 		return nil, fmt.Errorf("serve the kubelet: %w", err)
 	}
 	d.publisher.helper = helper
-	stopServers, err := startServers(ctx, d.podServers())
+	stopServers, err := startServers(ctx, d.podServers(&healthService{liveness: liveness{d.config}, ready: &d.handover.ready}))
 	if err != nil {
 		helper.Stop()
 		return nil, err
@@ -357,6 +357,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	defer workers.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	workers.Go(func() { d.serveYield(ctx) })
 	workers.Go(func() { d.owners.Run(ctx) })
 	workers.Go(func() { d.overruns.watchdog.Run(ctx) })
 	workers.Go(func() { d.channels.Run(ctx) })

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
+	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
 // successor starts a second driver on the rig's node.
@@ -45,6 +47,39 @@ func TestANewDriverServesWhileTheOldOneRunsAndEnds(t *testing.T) {
 	}
 	if now := old.sliceWrites(); now != writes {
 		t.Errorf("slices were written %d times", now-writes)
+	}
+}
+
+func TestAnOldDriverYieldsOnceTheKubeletKnowsTheNewOneAndServesIfThatEnds(t *testing.T) {
+	old := newRigConfigured(t, nil, func(c *Config) { c.PodUID = "11111111" }, "t4")
+	claim := old.claimOf("c", old.published(1)[0].Name, "15Gi")
+	old.config.Role = RoleTakeOver
+	next := old.successor("22222222")
+	if got := next.prepare(claim)["c"]; got.Error != "" || next.driver.handover.isActive() {
+		t.Fatalf("before its registration: %v, active %t", got, next.driver.handover.isActive())
+	}
+
+	registration := registerapi.NewRegistrationClient(next.connect(next.config.registrationSocket()))
+	_, err := registration.NotifyRegistrationStatus(t.Context(), &registerapi.RegistrationStatus{PluginRegistered: true}, grpc.WaitForReady(true))
+	if err != nil {
+		t.Fatal(err)
+	}
+	next.eventually("the new driver is active", next.driver.handover.isActive)
+	if err := <-old.ended; !errors.Is(err, ErrYielded) {
+		t.Errorf("the old driver ends with %v", err)
+	}
+	old.ended <- nil
+
+	old.config.Role = RoleStandBy
+	spare := old.successor("11111111")
+	spare.eventually("it stands by", spare.driver.handover.ready.Load)
+	if _, err := os.Stat(spare.config.registrationSocket()); err == nil {
+		t.Error("the kubelet would call the driver that stands by")
+	}
+
+	next.stop()
+	if err := spare.unprepare(claim)["c"].Error; err != "" || len(spare.specs()) > 0 {
+		t.Errorf("the claim ends with %q and leaves %v", err, spare.specs())
 	}
 }
 

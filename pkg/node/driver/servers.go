@@ -39,12 +39,12 @@ func httpServer(what, address, flag string, handler http.Handler) server {
 }
 
 // podServers are about this process, and also run while another driver is active.
-func (d *Driver) podServers() []server {
+func (d *Driver) podServers(probes healthpb.HealthServer) []server {
 	c := d.config
 	servers := []server{httpServer("metrics", c.MetricsAddress, "--metrics-address", httpHandler(c, d.Metrics))}
 	if c.HealthcheckPort >= 0 {
 		s := grpc.NewServer()
-		healthpb.RegisterHealthServer(s, &healthService{liveness: liveness{c}, ready: &d.handover.ready})
+		healthpb.RegisterHealthServer(s, probes)
 		servers = append(servers, server{"health service", fmt.Sprintf(":%d", c.HealthcheckPort), "--healthcheck-port", s.Serve, s.Stop})
 	}
 	return servers

@@ -285,7 +285,7 @@ What a value leaves to the plugin is not set. */}}
 {{/* "helm upgrade --reuse-values" leaves out the values that the earlier chart did not have, so
 the templates repeat the defaults of those, here and elsewhere. */}}
 {{- define "apportion.minReadySeconds" -}}
-{{- hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 10 | int }}
+{{- hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 60 | int }}
 {{- end }}
 
 {{/* The config of a DeviceClass: a list of the root context and the parameters. */}}

@@ -125,6 +125,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            {{- if .Values.seamlessUpdates }}
+            - name: UPDATE_ROLE
+              value: take-over
+            {{- end }}
             {{- if .Values.mps.enabled }}
             - name: MPS_DEPLOYED
               value: "true"
