@@ -65,7 +65,7 @@ fake-library: linux ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
 
 .PHONY: image
 image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm with ARCH=arm64.
-	cd e2e && go run ./cmd/buildimage -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
+	cd build && go run ./cmd/release image -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
 
 .PHONY: release
 release: ## Build the files of a release into bin/release: make release VERSION=0.2.0 [RELEASE_URL=]

@@ -3,6 +3,7 @@ package image
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net/textproto"
 	"os"
@@ -71,7 +72,7 @@ func downloadSystem(ctx context.Context, arch, dir string) (*system, error) {
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", downloadScript, arch}, debianPackages...)...)
 	cmd.Dir = dir
 	if output, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("download %s for %s; apt's sources must have that architecture, as Debian's do: %w\n%s",
+		return nil, fmt.Errorf("download %s for %s; each of apt's sources must answer and have that architecture, as Debian's do; correct them, or build the Dockerfile: %w\n%s",
 			strings.Join(debianPackages, ", "), arch, err, output)
 	}
 	s := &system{}
@@ -85,6 +86,16 @@ func downloadSystem(ctx context.Context, arch, dir string) (*system, error) {
 		}
 	}
 	return s, s.addRecords(root, filepath.Join(dir, "control"))
+}
+
+// CheckPackages fails unless Debian's packages for an architecture can be downloaded.
+func CheckPackages(ctx context.Context, arch string) error {
+	dir, err := os.MkdirTemp("", "apportion-packages-")
+	if err != nil {
+		return err
+	}
+	_, err = downloadSystem(ctx, arch, dir)
+	return errors.Join(err, os.RemoveAll(dir))
 }
 
 // unpacked finds the files that match a pattern below root or its usr: which, depends on

@@ -49,14 +49,24 @@ func (o Options) Check() error {
 		return fmt.Errorf("architecture %q is unknown; valid values are amd64 and arm64", cmp.Or(o.Arch, runtime.GOARCH))
 	}
 	if _, err := exec.LookPath("apt-get"); err != nil {
-		return fmt.Errorf("the image is made of Debian's packages; build it on Debian, or in the repository's dev container: %w", err)
+		return fmt.Errorf("the image is made of Debian's packages; build it on Debian, or from the Dockerfile with Docker or Podman: %w", err)
 	}
 	if !o.foreign() {
-		return nil
+		return checkStaticLink()
 	}
 	if _, err := exec.LookPath(arch.triplet + "-gcc"); err != nil {
 		return fmt.Errorf("the cross compiler for %s is missing; install the packages gcc-%s and libc6-dev-%[1]s-cross: %[3]w",
 			o.Arch, strings.ReplaceAll(arch.triplet, "_", "-"), err)
+	}
+	return nil
+}
+
+// checkStaticLink tries what [toolkitHook], which is linked after minutes, needs.
+func checkStaticLink() error {
+	cmd := exec.Command("sh", "-c", "${CC:-gcc} -static -x c -o /dev/null -")
+	cmd.Stdin = strings.NewReader("int main(void) { return 0; }")
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("the C compiler cannot link a static program; install gcc and libc6-dev (glibc-static on Fedora): %w\n%s", err, said)
 	}
 	return nil
 }
@@ -69,37 +79,77 @@ func (o Options) Check() error {
 // for the architecture, and apt-get.
 func BuildDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options) (tarPath string, err error) {
 	defer wrapBuildError(&err)
-	if err := options.Check(); err != nil {
-		return "", err
-	}
-	if outDir, err = filepath.Abs(outDir); err != nil {
-		return "", err
-	}
-	arch := cmp.Or(options.Arch, runtime.GOARCH)
-	report(progress, "downloading Debian's packages for %s", arch)
-	system, err := downloadSystem(ctx, arch, filepath.Join(outDir, "debian"))
+	files, err := driverFiles(ctx, repoRoot, outDir, progress, options, Scratch)
 	if err != nil {
 		return "", err
 	}
+	return writeDriver(driverSpec(options, files), outDir, progress)
+}
+
+// Scratch is the base image that has nothing.
+const Scratch = "scratch"
+
+// BuildLayer is BuildDriver for the Dockerfile: it writes only the files, as a tar. For a base image
+// other than [Scratch] it leaves out Debian's, which would replace those of the base.
+func BuildLayer(ctx context.Context, repoRoot, outDir, base string, progress io.Writer, options Options) (tarPath string, err error) {
+	defer wrapBuildError(&err)
+	files, err := driverFiles(ctx, repoRoot, outDir, progress, options, base)
+	if err != nil {
+		return "", err
+	}
+
+	spec := driverSpec(options, files)
+	if base != Scratch {
+		spec.Base = base
+	}
+	entries, err := contents(spec)
+	if err != nil {
+		return "", err
+	}
+
+	tarPath = filepath.Join(outDir, "layer.tar")
+	return tarPath, writeLayer(entries, tarPath)
+}
+
+// driverFiles is the one definition of what the image holds.
+func driverFiles(ctx context.Context, repoRoot, outDir string, progress io.Writer, options Options, base string) ([]File, error) {
+	if err := options.Check(); err != nil {
+		return nil, err
+	}
+	outDir, err := filepath.Abs(outDir)
+	if err != nil {
+		return nil, err
+	}
+
+	debian := &system{}
+	if base == Scratch {
+		arch := cmp.Or(options.Arch, runtime.GOARCH)
+		report(progress, "downloading Debian's packages for %s", arch)
+		debian, err = downloadSystem(ctx, arch, filepath.Join(outDir, "debian"))
+		if err != nil {
+			return nil, err
+		}
+	}
+
 	programs, err := compileDriver(ctx, repoRoot, outDir, progress, options)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
+
 	sbom := filepath.Join(outDir, SBOMFile)
-	if err := writeSBOM(sbom, options.tag(), system, programs); err != nil {
-		return "", err
-	}
-	spec := driverSpec(options, slices.Concat(system.files, programs, []File{
+	return slices.Concat(debian.files, programs, []File{
 		{Path: "/usr/share/sbom/" + SBOMFile, Source: sbom, Mode: 0o644},
 		{Path: "/usr/share/doc/apportion/LICENSE", Source: filepath.Join(repoRoot, "LICENSE"), Mode: 0o644},
-	}))
-	return writeDriver(spec, outDir, progress)
+	}), writeSBOM(sbom, options.tag(), debian, programs)
 }
 
 // BuildFakeDriver is BuildDriver for a cluster on this machine. It downloads nothing: the
 // same programs get this machine's C library, and its busybox with all applets.
 func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer) (tarPath string, err error) {
 	defer wrapBuildError(&err)
+	if err := checkStaticLink(); err != nil {
+		return "", err
+	}
 	busybox, err := exec.LookPath("busybox")
 	if err != nil {
 		return "", err
@@ -164,9 +214,9 @@ func FindRepository() (string, error) {
 		return "", err
 	}
 	for dir := start; dir != "/"; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "e2e", "kube", "main.go")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "build", "image", "driver.go")); err == nil {
 			return dir, nil
 		}
 	}
-	return "", fmt.Errorf("the repository to build from is not around %s: go there, or name it", start)
+	return "", fmt.Errorf("the repository to build from is not around %s: go there", start)
 }

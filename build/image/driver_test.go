@@ -3,7 +3,9 @@ package image
 import (
 	"archive/tar"
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -206,5 +208,31 @@ func TestBuildDriverShowsWhatTheCompilerSaid(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(out, "apportion.tar")); !os.IsNotExist(err) {
 		t.Errorf("there is an image after a failed build: %v", err)
+	}
+}
+
+func TestTheDockerfileGivesTheSameImage(t *testing.T) {
+	repo, tarPath := buildWithStandIns(t, Options{})
+	config, err := readImage(t, tarPath, DriverName).ConfigFile()
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := fmt.Sprintf("ENV %s\nENTRYPOINT %q\n", strings.Join(config.Config.Env, " "), config.Config.Entrypoint)
+	if !strings.HasSuffix(readText(t, "../../Dockerfile"), settings) {
+		t.Errorf("the Dockerfile must end with\n%s", settings)
+	}
+
+	layer := func(base string) string {
+		path, err := BuildLayer(t.Context(), repo, t.TempDir(), base, io.Discard, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return readText(t, path)
+	}
+	if fmt.Sprintf("%x", sha256.Sum256([]byte(layer(Scratch)))) != config.RootFS.DiffIDs[0].Hex {
+		t.Error("the layer differs from that of make image")
+	}
+	if other := layer("example.com/base"); strings.Contains(other, "libc.so") || strings.Contains(other, "etc/passwd") || !strings.Contains(other, "usr/bin/apportion-mps") {
+		t.Error("another base must get the programs, and keep its system")
 	}
 }

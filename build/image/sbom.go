@@ -48,6 +48,9 @@ func writeSBOM(path, version string, s *system, programs []File) error {
 }
 
 func (s *system) components() []component {
+	if s.distribution == "" { // The base image has its own.
+		return nil
+	}
 	list := []component{{Type: "operating-system", Name: s.distribution, Version: s.release}}
 	for _, record := range s.packages {
 		name, version := record.Get("Package"), record.Get("Version")

@@ -41,7 +41,7 @@ func Platforms() []Platform {
 }
 
 // check finds what would fail before anything is compiled.
-func (s Source) check() error {
+func (s Source) check(ctx context.Context) error {
 	if err := checkVersion(s.Version); err != nil {
 		return err
 	}
@@ -49,7 +49,11 @@ func (s Source) check() error {
 		if slices.Contains(s.Archs[:i], arch) {
 			return fmt.Errorf("ARCHS has %s twice", arch)
 		}
-		if err := (image.Options{Arch: arch}).Check(); err != nil {
+		err := image.Options{Arch: arch}.Check()
+		if err == nil && i > 0 { // The first image's build begins with its download.
+			err = image.CheckPackages(ctx, arch)
+		}
+		if err != nil {
 			return fmt.Errorf("%w (ARCHS chooses the architectures, such as ARCHS=amd64)", err)
 		}
 	}
@@ -70,7 +74,7 @@ const checksumsFile = "SHA256SUMS"
 // earlier release in dir is replaced when the new one is complete. The same source gives the
 // same files, with the same Go, C compilers and Debian packages.
 func WriteFiles(ctx context.Context, s Source, platforms []Platform, dir string) (err error) {
-	if err := s.check(); err != nil {
+	if err := s.check(ctx); err != nil {
 		return err
 	}
 	if dir, err = filepath.Abs(dir); err != nil {

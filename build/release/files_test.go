@@ -151,7 +151,7 @@ func TestAReleaseNeedsAVersionThatImagesCanHave(t *testing.T) {
 
 func TestADevelopmentVersionFollowsTheChartsAndTheClock(t *testing.T) {
 	now := time.Date(2026, 3, 4, 5, 6, 7, 0, time.FixedZone("", 3600))
-	for chart, want := range map[string]string{"0.1.0": "0.1.1-dev.20260304040607", "0.4.0-dev": "0.4.0-dev.20260304040607"} {
+	for chart, want := range map[string]string{"0.1.0": "0.1.1-dev.20260304040607", "0.5.0-dev": "0.5.0-dev.20260304040607"} {
 		if got, err := developmentVersion(chart, now); err != nil || got != want {
 			t.Errorf("after %s: version %q, %v; want %s", chart, got, err, want)
 		}

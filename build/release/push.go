@@ -42,7 +42,7 @@ func Push(ctx context.Context, s Source, to Registry) (commands string, err erro
 			return "", err
 		}
 	}
-	if err := s.check(); err != nil {
+	if err := s.check(ctx); err != nil {
 		return "", err
 	}
 	packaged, err := packageChart(chart, to.imageName(), s.Version)

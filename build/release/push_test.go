@@ -137,9 +137,9 @@ func TestPushDoesNotFallBackToPlainHTTP(t *testing.T) {
 
 func TestPushRefusesArchitecturesThatItCannotBuild(t *testing.T) {
 	source, to := standInSource(t, "-r", "1.2.3"), startRegistry(t, "")
+	t.Setenv("PATH", "")
 	standin.Script(t, "apt-get", "")
-	onlyApt, _, _ := strings.Cut(os.Getenv("PATH"), ":")
-	t.Setenv("PATH", onlyApt)
+	standin.Script(t, "sh", "")
 	missing := "install the packages gcc-aarch64-linux-gnu and libc6-dev-arm64-cross"
 	if runtime.GOARCH == "arm64" {
 		missing = "install the packages gcc-x86-64-linux-gnu and libc6-dev-amd64-cross"
@@ -152,6 +152,25 @@ func TestPushRefusesArchitecturesThatItCannotBuild(t *testing.T) {
 		source.Archs = strings.Fields(archs)
 		_, err := Push(t.Context(), source, to)
 		wantError(t, err, want)
+	}
+}
+
+func TestPushCompilesNothingIfItCannotFinish(t *testing.T) {
+	for program, test := range map[string]struct{ script, want string }{
+		"apt-get": {`case "$*" in *=arm64*) exit 100 ;; esac; PATH=${PATH#*:} apt-get "$@"`, "for arm64; each of apt's sources"},
+		"gcc":     {"exit 1", "cannot link a static program"},
+	} {
+		t.Run(program, func(t *testing.T) {
+			source := standInSource(t, "-r", "1.2.3")
+			source.Archs = Archs()
+			standin.Script(t, program, test.script)
+
+			_, err := Push(t.Context(), source, startRegistry(t, ""))
+			wantError(t, err, test.want)
+			if _, err := os.Stat(filepath.Join(source.Root, "calls")); err == nil {
+				t.Error("go was called")
+			}
+		})
 	}
 }
 

@@ -1,5 +1,5 @@
-// Command release is behind "make release" and "make push": it writes the files of a
-// release, or pushes the image and the chart to a registry. It needs no Docker.
+// Command release is behind the Dockerfile, "make image", "make release" and "make push". It needs
+// no Docker.
 package main
 
 import (
@@ -29,13 +29,15 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	if len(args) > 0 {
 		switch args[0] {
+		case "image", "layer":
+			return writeImage(ctx, args[0], args[1:])
 		case "files":
 			return files(ctx, args[1:])
 		case "push":
 			return push(ctx, args[1:])
 		}
 	}
-	return errors.New(`the command must be "files" or "push"; each has -help`)
+	return errors.New(`the command must be "image", "layer", "files" or "push"; each has -help`)
 }
 
 func files(ctx context.Context, args []string) error {

@@ -29,7 +29,11 @@ func start(ctx context.Context, name string) (*cluster.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c, c.InstallDriver(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}})
+	install := c.InstallDriver
+	if name == kind {
+		install = c.InstallDockerfile
+	}
+	return c, install(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}})
 }
 
 // down removes the named cluster; with auto, every one that exists.

@@ -52,11 +52,7 @@ func up(ctx context.Context, name string) error {
 // showOwners prints which claims and pods hold which GPUs, partitions and shares.
 func showOwners(ctx context.Context, c *cluster.Cluster) error {
 	fmt.Println()
-	program, err := cluster.Program(ctx, "apportion")
-	if err != nil {
-		return err
-	}
-	command := exec.CommandContext(ctx, program, "owners", "--kubeconfig="+c.Kubeconfig())
+	command := exec.CommandContext(ctx, "go", "run", "-C", "..", "./cmd/apportion", "owners", "--kubeconfig="+c.Kubeconfig())
 	command.Stdout, command.Stderr = os.Stdout, os.Stderr
 	command.Env = append(os.Environ(), "NO_PROXY=*", "no_proxy=*") // the cluster is on this machine
 	return command.Run()

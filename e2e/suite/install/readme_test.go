@@ -34,18 +34,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// readmeCommands are the README's install commands for a registry, with the flag that the
-// README gives for a cluster without GPUs.
-func readmeCommands(t *testing.T, prefix string) string {
+// installCommands are a page's commands for a registry, with the README's value for a cluster without GPUs.
+func installCommands(t *testing.T, page, prefix string) string {
 	t.Helper()
-	readme, err := os.ReadFile(filepath.Join(repository, "README.md"))
+	text, err := os.ReadFile(filepath.Join(repository, page))
 	must(t, err)
-	const fake = "--set fake.enabled=true"
-	block := regexp.MustCompile("(?s)<!-- install -->\n```sh\nREGISTRY=\\S+([^`]*\nhelm install [^\n#]*)\n```").FindSubmatch(readme)
-	if block == nil || !strings.Contains(string(readme), "`"+fake+"`") {
-		t.Fatalf("README.md must have, after <!-- install -->, a block that sets REGISTRY first and ends with helm install, and must name `%s`", fake)
+	const fake = "fake: {enabled: true}"
+	block := regexp.MustCompile("(?s)<!-- install -->\n```sh\nREGISTRY=\\S+([^`]*\nhelm install [^\n#]*)\n```").FindSubmatch(text)
+	if block == nil || !strings.Contains(string(text), "`"+fake+"`") {
+		t.Fatalf("%s must have, after <!-- install -->, a block that sets REGISTRY first and ends with helm install, and must name `%s`", page, fake)
 	}
-	return "REGISTRY=" + prefix + string(block[1]) + " " + fake + "\n"
+
+	values := filepath.Join(t.TempDir(), "values.yaml")
+	must(t, os.WriteFile(values, []byte(fake+"\n"), 0o644))
+	return "REGISTRY=" + prefix + strings.ReplaceAll(string(block[1]), "values.yaml", values)
 }
 
 // startRegistry serves a registry with TLS in the cluster's network. The nodes trust it, and
@@ -90,6 +92,18 @@ func userEnvironment(t *testing.T, c *cluster.Cluster, certificates string) []st
 }
 
 func TestTheReadmesCommandsGivePodsAGPU(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
+	install(t, readme)
+}
+
+func TestTheCommandsWithoutDockerGivePodsAGPU(t *testing.T) { install(t, "docs/install.md") }
+
+const readme = "README.md"
+
+// install follows a page, on a cluster whose only node has the taint of GPUs.
+func install(t *testing.T, page string) {
 	ctx := t.Context()
 	options := cluster.OptionsForTests("install", t.Output())
 	options.Nodes = []cluster.NodeSpec{{Name: "node-a"}}
@@ -110,7 +124,14 @@ func TestTheReadmesCommandsGivePodsAGPU(t *testing.T) {
 		}
 	}()
 
-	shell := exec.CommandContext(ctx, "bash", "-euxc", readmeCommands(t, prefix))
+	commands := installCommands(t, page, prefix)
+	if page == readme {
+		docker, err := c.Podman(ctx)
+		must(t, err)
+		commands = fmt.Sprintf("PATH=%q:$PATH\n%s", filepath.Dir(docker), commands)
+	}
+	kubectl(t, "taint", "nodes", "--all", "nvidia.com/gpu=present:NoSchedule")
+	shell := exec.CommandContext(ctx, "bash", "-euxc", commands)
 	shell.Dir, shell.Env, shell.Stdout, shell.Stderr = repository, userEnvironment(t, c, certificates), t.Output(), t.Output()
 	archs := []string{"amd64", "arm64"}
 	if testing.Short() {
@@ -118,13 +139,14 @@ func TestTheReadmesCommandsGivePodsAGPU(t *testing.T) {
 		shell.Env = append(shell.Env, "ARCHS="+runtime.GOARCH)
 	}
 	must(t, shell.Run())
+	kubectl(t, "taint", "nodes", "--all", "nvidia.com/gpu-")
 
 	images := strings.Fields(kubectl(t, "get", "pods", "--namespace", cluster.DriverNamespace, "-o", "jsonpath={..spec..image}"))
 	if images = slices.Compact(images); len(images) != 1 || !strings.HasPrefix(images[0], prefix+"/apportion:") {
 		t.Fatalf("the driver's pods have the images %q, want one from %s", images, prefix)
 	}
-	if got := architecturesOf(t, server, images[0]); !slices.Equal(got, archs) {
-		t.Errorf("the image is for %q, want %q", got, archs)
+	if page != readme && !slices.Equal(architecturesOf(t, server, images[0]), archs) {
+		t.Errorf("the image is not for %q", archs)
 	}
 
 	for _, pod := range []string{"one-gpu", "extended-resource"} {
