@@ -14,7 +14,7 @@ const FleetName = "default"
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
-// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=5"
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=6"
 // +kubebuilder:subresource:status
 // +kubebuilder:validation:XValidation:rule="self.metadata.name == 'default'",message="a cluster has one GPUFleet, named default; use profiles for nodes that differ"
 // +kubebuilder:printcolumn:name=Nodes,type=integer,JSONPath=.status.nodes
@@ -29,6 +29,7 @@ type GPUFleet struct {
 
 	// The desired state. All fields are optional.
 	// +optional
+	// +nullable
 	Spec GPUFleetSpec `json:"spec"`
 	// A summary of the GPUNodes.
 	// +kubebuilder:default={"observedGeneration":-1}
@@ -49,20 +50,24 @@ type GPUFleetList struct {
 type GPUFleetSpec struct {
 	// The labels of the nodes on which the driver runs. Nodes without an NVIDIA
 	// GPU need no exception: they are not counted.
+	// +nullable
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
 	// the provisioner's taints are kept.
 	// +listType=atomic
+	// +nullable
 	Tolerations []corev1.Toleration `json:"tolerations,omitempty"`
 	// The image of the driver's pods, with its tag.
 	Image string `json:"image,omitempty"`
 	// The NVIDIA driver on the nodes.
 	// +optional
+	// +nullable
 	Driver Driver `json:"driver,omitzero"`
 	// Settings for some nodes. A node has the first that matches.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
+	// +nullable
 	Profiles []Profile `json:"profiles,omitempty"`
 	// Whether nodes get the labels of GPU Feature Discovery. It can only turn off what
 	// the chart has turned on.
@@ -71,12 +76,15 @@ type GPUFleetSpec struct {
 	Exporter *bool `json:"exporter,omitempty"`
 	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
 	// +optional
+	// +nullable
 	Health Health `json:"health,omitzero"`
 	// How nodes that have a classic device plugin are treated.
 	// +optional
+	// +nullable
 	Migration Migration `json:"migration,omitzero"`
 	// How nodes are moved to driver.version.
 	// +optional
+	// +nullable
 	Upgrade Upgrade `json:"upgrade,omitzero"`
 	// Set by the chart: the SHA-256 of the DaemonSets that it gives to the operator. The fleet is
 	// not Ready until an operator with these has rolled them out.
@@ -103,9 +111,11 @@ type Profile struct {
 	// +kubebuilder:validation:XValidation:rule="self != 'none'",message="none is the name for nodes without a profile"
 	Name string `json:"name"`
 	// The labels of its nodes; without any it matches all.
+	// +nullable
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// How these nodes offer their GPUs.
 	// +optional
+	// +nullable
 	Config NodeConfig `json:"config,omitzero"`
 }
 
@@ -113,23 +123,28 @@ type Profile struct {
 type NodeConfig struct {
 	// MIG partitions that are created on demand.
 	// +optional
+	// +nullable
 	Partitions Partitions `json:"partitions,omitzero"`
 	// Shares of GPUs and of partitions.
 	// +optional
+	// +nullable
 	Sharing Sharing `json:"sharing,omitzero"`
 	// Sharing for some GPU products, in place of the chart's sharing.products. The first entry that
 	// matches replaces sharing as a whole.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
+	// +nullable
 	Products []ProductSharing `json:"products,omitempty"`
 	// Whether GPUs are also offered to virtual machines. Experimental.
 	Passthrough *bool `json:"passthrough,omitempty"`
 	// More GPUs to exclude: UUIDs, PCI addresses or product names.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[^,"]+$`
+	// +nullable
 	Exclude []string `json:"exclude,omitempty"`
 	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
 	// +optional
+	// +nullable
 	Health Health `json:"health,omitzero"`
 }
 
@@ -140,6 +155,7 @@ type Partitions struct {
 	// The MIG profiles that are offered, such as 1g.10gb or 3g.*.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[-+.*?a-z0-9]+$`
+	// +nullable
 	Profiles []string `json:"profiles,omitempty"`
 	// The device plugin's MIG strategy: with mixed, partitions serve nvidia.com/mig-<profile>; with
 	// single, nvidia.com/gpu. single needs the chart's deviceClasses.extended.enabled.
@@ -149,6 +165,7 @@ type Partitions struct {
 	// entry that matches applies.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
+	// +nullable
 	Replicas []PartitionReplicas `json:"replicas,omitempty"`
 	// Whether a node's whole GPUs are published before its partitions, which saves kube-scheduler
 	// time. A request that matches both then gets a whole GPU.
@@ -204,9 +221,11 @@ type ProductSharing struct {
 // Health says what follows from faults of GPUs. A profile's settings are added to the fleet's.
 type Health struct {
 	// The effects of the health taint by its value, such as lost: NoExecute.
+	// +nullable
 	Effects map[string]TaintEffect `json:"effects,omitempty"`
 	// Xid errors after which a GPU is still used.
 	// +listType=atomic
+	// +nullable
 	IgnoreXIDs []int32 `json:"ignoreXIDs,omitempty"`
 }
 
@@ -240,8 +259,10 @@ type Migration struct {
 	Pause bool `json:"pause,omitempty"`
 	// The node label that removes the device plugin from a node. The default is
 	// nvidia.com/gpu.deploy.device-plugin=false, which the NVIDIA GPU Operator honors.
+	// +nullable
 	DevicePluginOffLabel *NodeLabel `json:"devicePluginOffLabel,omitempty"`
 	// The checks that must pass before Replace moves the first node.
+	// +nullable
 	Preflight *Preflight `json:"preflight,omitempty"`
 }
 
@@ -259,6 +280,7 @@ type Preflight struct {
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=63
+	// +nullable
 	Ignore []string `json:"ignore,omitempty"`
 }
 

@@ -11,6 +11,10 @@ image:
   pullPolicy: IfNotPresent
 # Secrets in the release's namespace for pulling the image.
 imagePullSecrets: []
+# Labels of all objects and pods of the chart, also of its hooks and of apportion check.
+commonLabels: {}
+# Taints that all pods of the chart tolerate, also its hooks, in addition to their own tolerations.
+commonTolerations: []
 
 # Name of the DRA driver, and of the DeviceClass for GPUs. The class for MIG partitions has the same name with "mig" as its first part. With gpu.nvidia.com, manifests written for NVIDIA's own driver work, with the exceptions in docs/reference/driver.md.
 driverName: gpu.apportion.dev
@@ -207,7 +211,7 @@ priorityClassName: system-node-critical
 priorityClassQuota: true
 # Render for OpenShift even if Helm does not see its API, as with helm template. The chart then grants the security context constraints that its pods need and sets no fixed user.
 openshift: false
-# Update strategy of the DaemonSets.
+# Update strategy of the DaemonSets; the exporter has its own maxUnavailable.
 updateStrategy:
   type: RollingUpdate
   rollingUpdate:
@@ -234,6 +238,8 @@ extraEnv: []
 exporter:
   # Run the exporter, on the nodes on which the plugin runs.
   enabled: true
+  # How many exporters a rolling update replaces at once. Nodes that are down count against it, and can stop the update.
+  maxUnavailable: 100%
   # Port of the exporter's /metrics and probes, in its pods and its Service.
   port: 9400
   # How often the exporter reads the GPUs, such as 1s.
@@ -314,9 +320,9 @@ webhook:
       memory: 32Mi
   # Labels of the nodes on which the webhook may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Affinity of the webhook's pods.
+  # Affinity of the webhook's pods; if empty, they prefer nodes without GPUs.
   affinity: {}
-  # Taints that the webhook's pods tolerate.
+  # Taints that the webhook's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
   # Priority class of the webhook's pods; empty means none.
   priorityClassName: ""
@@ -338,7 +344,7 @@ operator:
       memory: 64Mi
   # Labels of the nodes on which the operator may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Taints that the operator's pod tolerates.
+  # Taints that the operator's pod tolerates, in addition to nvidia.com/gpu.
   tolerations: []
   # Priority class of the operator's pod; empty means none.
   priorityClassName: ""
@@ -400,7 +406,7 @@ provisioner:
       memory: 512Mi
   # Labels of the nodes on which the provisioner may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Taints that the provisioner's pods tolerate.
+  # Taints that the provisioner's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
   # Priority class of the provisioner's pods; empty means none.
   priorityClassName: system-cluster-critical
@@ -448,7 +454,7 @@ map:
   priorityClassName: ""
   # Labels of the nodes on which the map may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Taints that the map's pods tolerate.
+  # Taints that the map's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
 
 # Replaces the chart's name in labels and object names.

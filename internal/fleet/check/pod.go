@@ -152,6 +152,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 			}},
 		},
 	}
+	for key := range strings.FieldsSeq(plugin.Annotations["apportion.dev/common-labels"]) {
+		pod.Labels[key] = plugin.Labels[key]
+	}
 	if plugin.Annotations["openshift.io/scc"] != "" {
 		// This constraint assigns a user. An administrator's pods would get one that does not.
 		pod.Annotations = map[string]string{"openshift.io/required-scc": "restricted-v2"}

@@ -57,6 +57,24 @@ func TestReleasedObjectsLoadWholeAndFitTheCRDs(t *testing.T) {
 	}
 }
 
+// Server-side apply makes null of an object or a list that loses its last member, as the spec does in
+// a rollback to 0.3.0.
+func TestEachPartOfAGPUFleetMayBecomeEmpty(t *testing.T) {
+	var check func(path string, s spec.Schema)
+	check = func(path string, s spec.Schema) {
+		if (s.Type.Contains("object") || s.Type.Contains("array")) && !s.Nullable {
+			t.Errorf("%s needs the marker +nullable", path)
+		}
+		if s.Items != nil {
+			s = *s.Items.Schema
+		}
+		for name, property := range s.Properties {
+			check(path+"."+name, property)
+		}
+	}
+	check("spec", servedSchema(t, "apportion/crds/fleet.apportion.dev_gpufleets.yaml", "v1alpha1").Properties["spec"])
+}
+
 func servedSchema(t *testing.T, file, version string) *spec.Schema {
 	t.Helper()
 	data, err := fs.ReadFile(helm.CRDs, file)

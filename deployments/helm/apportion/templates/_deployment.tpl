@@ -70,7 +70,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "apportion.selectorLabelsOf" . | nindent 8 }}
+        {{- include "apportion.podLabelsOf" . | nindent 8 }}
       annotations:
         # The file is read at start.
         checksum/types: {{ sha256sum $types }}
@@ -81,7 +81,10 @@ spec:
       imagePullSecrets: {{ toJson $all.imagePullSecrets }}
       nodeSelector:
         {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 8 }}
-      tolerations: {{ toJson $own.tolerations }}
+      affinity:
+        {{- include "apportion.avoidGPUNodes" . | nindent 8 }}
+      tolerations:
+        {{- include "apportion.tolerationsOf" (list (first .) $own.tolerations) | nindent 8 }}
       {{- with $own.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}

@@ -36,9 +36,24 @@ app.kubernetes.io/instance: {{ $root.Release.Name }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
+{{/* The labels of a part's pods. A third item of the list has labels that override commonLabels. */}}
+{{- define "apportion.podLabelsOf" -}}
+{{- $labels := deepCopy ((first .).Values.commonLabels | default dict) }}
+{{- range keys $labels | sortAlpha }}
+{{- if regexMatch "^(app.kubernetes.io/(name|instance|component|version|managed-by)|helm.sh/chart|sidecar.istio.io/inject|apportion.dev/.*)$" . }}
+{{- fail (printf "commonLabels: the chart sets %s itself; remove it" .) }}
+{{- end }}
+{{- end }}
+{{- range slice . 2 }}{{ $labels = mergeOverwrite $labels (. | default dict) }}{{ end }}
+{{- include "apportion.selectorLabelsOf" . }}
+{{- with $labels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
 {{- define "apportion.labelsOf" -}}
 {{- $root := index . 0 -}}
-{{ include "apportion.selectorLabelsOf" . }}
+{{ include "apportion.podLabelsOf" . }}
 app.kubernetes.io/version: {{ $root.Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ $root.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}

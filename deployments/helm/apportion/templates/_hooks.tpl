@@ -69,7 +69,7 @@ imagePullSecrets:
 nodeSelector:
   {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 2 }}
 tolerations:
-  {{- $tolerations := list }}
+  {{- $tolerations := $values.commonTolerations | default list }}
   {{- range list "nvidia.com/gpu" "node.kubernetes.io/unschedulable" "apportion.dev/preempting" }}
   {{- $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}
   {{- end }}
@@ -115,7 +115,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "apportion.selectorLabelsOf" (list $root "hook") | nindent 8 }}
+        {{- include "apportion.podLabelsOf" (list $root "hook") | nindent 8 }}
         # A sidecar would keep the Job from completing.
         sidecar.istio.io/inject: "false"
     spec:

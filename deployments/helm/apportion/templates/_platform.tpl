@@ -25,9 +25,25 @@ claims cannot end without the plugin, so no taint evicts it, and it stays on the
 nodes when the provisioner is turned off. The taint of preemption is always among them, so that
 turning that on replaces no plugin. */}}
 {{- define "apportion.nodeTolerations" -}}
-{{- $all := .Values.tolerations | default list }}
+{{- $all := concat (.Values.tolerations | default list) (.Values.commonTolerations | default list) }}
 {{- range list "slices-pending" "reserved" "dra-only" "preempting" }}
 {{- $all = append $all (dict "key" (print "apportion.dev/" .) "operator" "Exists") }}
 {{- end }}
 {{- append $all (dict "operator" "Exists" "effect" "NoExecute") | toYaml }}
+{{- end }}
+
+{{/* The tolerations of the Deployments: a list of the context and a Deployment's own. In some clusters
+every node has the taint of GPUs. */}}
+{{- define "apportion.tolerationsOf" -}}
+{{- $gpu := dict "key" "nvidia.com/gpu" "operator" "Exists" "effect" "NoSchedule" }}
+{{- concat (last . | default list) ((first .).Values.commonTolerations | default list) (list $gpu) | uniq | toYaml }}
+{{- end }}
+
+{{/* Their affinity. Such a pod could keep an autoscaler from removing an idle GPU node. */}}
+{{- define "apportion.avoidGPUNodes" -}}
+nodeAffinity:
+  preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      preference:
+        matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
 {{- end }}

@@ -23,12 +23,13 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "apportion.selectorLabels" . | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "apportion.podLabelsOf" (list . "kubelet-plugin" .Values.podLabels) | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: plugin
+        {{- with .Values.commonLabels }}
+        # The pods of "apportion check" get these labels too.
+        apportion.dev/common-labels: {{ keys . | sortAlpha | join " " | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -17,14 +17,15 @@ spec:
       {{- include "apportion.exporterSelectorLabels" . | nindent 6 }}
   minReadySeconds: {{ include "apportion.minReadySeconds" . }}
   updateStrategy:
-    {{- include "apportion.updateStrategy" . | nindent 4 }}
+    {{- $strategy := include "apportion.updateStrategy" . | fromYaml }}
+    {{- if ne (toString $strategy.type) "OnDelete" }}
+    {{- $_ := set $strategy "rollingUpdate" (dict "maxUnavailable" (dig "maxUnavailable" "100%" .Values.exporter)) }}
+    {{- end }}
+    {{- toYaml $strategy | nindent 4 }}
   template:
     metadata:
       labels:
-        {{- include "apportion.exporterSelectorLabels" . | nindent 8 }}
-        {{- with .Values.exporter.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "apportion.podLabelsOf" (list . "exporter" .Values.exporter.podLabels) | nindent 8 }}
       {{- if or .Values.exporter.fields .Values.exporter.podAnnotations }}
       annotations:
         {{- with .Values.exporter.fields }}

@@ -78,9 +78,9 @@ spec:
   updateStrategy: {type: OnDelete}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: {{ include "apportion.podLabelsOf" $it | fromYaml | toJson }}
       annotations:
-        checksum/spec: {{ include "apportion.imexPod" . | sha256sum | quote }}
+        checksum/spec: {{ print (include "apportion.imexPod" .) (.Values.commonLabels | default "") | sha256sum | quote }}
     spec:
       {{- include "apportion.imexPod" . | nindent 6 }}
 ---

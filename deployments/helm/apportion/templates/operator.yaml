@@ -26,17 +26,18 @@ metadata:
   labels:
     {{- include "apportion.operatorLabels" . | nindent 4 }}
 spec:
-  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
+  # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels:
       {{- include "apportion.selectorLabelsOf" (list . "operator") | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "apportion.selectorLabelsOf" (list . "operator") | nindent 8 }}
+        {{- include "apportion.podLabelsOf" (list . "operator") | nindent 8 }}
         {{- with $preemption }}
         apportion.dev/preemption: {{ . }}
         {{- end }}
@@ -58,14 +59,14 @@ spec:
       {{- end }}
       nodeSelector:
         {{- include "apportion.linuxSelector" .Values.operator.nodeSelector | nindent 8 }}
+      affinity:
+        {{- include "apportion.avoidGPUNodes" . | nindent 8 }}
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
         # Or one that it has reserved, also after preemption was turned off.
         - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
-        {{- with .Values.operator.tolerations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "apportion.tolerationsOf" (list . .Values.operator.tolerations) | nindent 8 }}
       securityContext:
         {{- include "apportion.nonRootPod" . | nindent 8 }}
       containers:

@@ -29,10 +29,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "apportion.webhookSelectorLabels" . | nindent 8 }}
-        {{- with .Values.webhook.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "apportion.podLabelsOf" (list . "webhook" .Values.webhook.podLabels) | nindent 8 }}
       {{- with .Values.webhook.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -53,14 +50,10 @@ spec:
       {{- end }}
       nodeSelector:
         {{- include "apportion.linuxSelector" .Values.webhook.nodeSelector | nindent 8 }}
-      {{- with .Values.webhook.affinity }}
       affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.webhook.tolerations }}
+        {{- .Values.webhook.affinity | default (include "apportion.avoidGPUNodes" . | fromYaml) | toYaml | nindent 8 }}
       tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "apportion.tolerationsOf" (list . .Values.webhook.tolerations) | nindent 8 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
