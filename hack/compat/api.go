@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/tools/go/packages"
+
+	"apportion.dev/apportion/internal/testing/releases"
 )
 
 // release is a commit whose Go API is kept.
@@ -24,10 +26,16 @@ type release struct {
 	only map[string]*regexp.Regexp
 }
 
-var releases = []release{{
-	commit:  "5202e85",
-	modules: map[string][]string{".": {"./..."}, "pkg/plan/catalog/karpenter": {"."}, "pkg/catalog/karpenter": {"."}},
-}, {
+// releaseAt returns what a released commit offered.
+func releaseAt(commit string) release {
+	if i := slices.IndexFunc(earlyReleases, func(r release) bool { return r.commit == commit }); i >= 0 {
+		return earlyReleases[i]
+	}
+	return release{commit: commit, modules: map[string][]string{".": {"./..."}, "pkg/plan/catalog/karpenter": {"."}, "pkg/catalog/karpenter": {"."}}}
+}
+
+// earlyReleases had other modules, or offered less.
+var earlyReleases = []release{{
 	commit:  "4ecf7c2",
 	modules: map[string][]string{".": {"./..."}, "pkg/plan/catalog/karpenter": {"."}},
 }, {
@@ -71,7 +79,8 @@ func checkAPI(ctx context.Context, dir string) ([]string, error) {
 	}
 	added := maps.Clone(current)
 	var broken []string
-	for _, r := range releases {
+	for _, commit := range releases.Commits() {
+		r := releaseAt(commit)
 		tree := filepath.Join(dir, r.commit)
 		if err := export(ctx, r.commit, tree); err != nil {
 			return nil, err

@@ -6,9 +6,13 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"apportion.dev/apportion/internal/testing/releases"
 )
 
 func (a api) Import(path string) (*types.Package, error) { return a[path], nil }
@@ -101,5 +105,23 @@ func TestANewPublicPackageMustBeListedAsALibrary(t *testing.T) {
 		if err := checkListed(manual, []string{path}); (err == nil) != listed || err != nil && !strings.HasSuffix(err.Error(), "  "+path) {
 			t.Errorf("%s: %v", path, err)
 		}
+	}
+}
+
+func TestEachReleaseIsInTheListTheManualAndTheFrozenNames(t *testing.T) {
+	manual, err := os.ReadFile("../../" + manualPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var commits []string
+	for _, row := range regexp.MustCompile(`(?m)^\| [\d.]+ \| (\w{7}) \|`).FindAllStringSubmatch(string(manual), -1) {
+		commits = append(commits, row[1])
+		if _, err := released.ReadFile("released/" + row[1] + ".txt"); err != nil {
+			t.Error(err)
+		}
+	}
+
+	if !slices.Equal(commits, releases.Commits()) {
+		t.Errorf("the manual has %v, and the list %v", commits, releases.Commits())
 	}
 }

@@ -69,7 +69,7 @@ var longest = []string{"suite", "suite/lifecycle", "suite/provisioner", "suite/p
 // make one more part, so none is left out.
 var parts = map[string][]string{
 	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
-	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$", "^TestGitOps$"},
+	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$"},
 }
 
 // shortParts are those of a run with -short.

@@ -9,16 +9,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/internal/testing/releases"
 )
 
 // Values of the chart.
 const (
 	withOperator = "operator.enabled=true"
+	notSeamless  = "seamlessUpdates=false"
 	onlyNodeA    = `nodeSelector.kubernetes\.io/hostname=` + nodeA
 	// failsEarly names a file that the plugin checks before it takes over.
 	failsEarly = "extraEnv[0].name=LIMIT_HOOK_PATH,extraEnv[0].value=/missing"
@@ -33,8 +36,7 @@ func broken(pod *corev1.Pod) bool {
 	})
 }
 
-// Each step deploys what it starts from, so that -run can select any of them. Only
-// previous-with-operator needs a cluster without the release.
+// Each step deploys what it starts from, so that -run can select any of them.
 func TestLifecycle(t *testing.T) {
 	r := newRelease(t)
 	for _, step := range []struct {
@@ -47,13 +49,12 @@ func TestLifecycle(t *testing.T) {
 		{name: "no-image", run: r.imageIsMissing},
 		{name: "fails-early", run: r.updateFailsBeforeTakeover},
 		{name: "crashes-alone", run: r.updateCrashesWithoutOperator},
-		{name: "crashes-unguarded", run: r.updateCrashesEverywhere},
+		{name: "crashes-by-default", run: r.updateCrashesWithDefaults},
 		{name: "operator", run: r.operatorOnAndOff},
 		{name: "crashes-with-operator", run: r.updateCrashesWithOperator},
 		{name: "crashes-and-waits", run: r.helmWaitsForTheSpec},
 		{name: "reinstall", run: r.reinstall},
 		{name: "uninstall", run: func(t *testing.T) { r.uninstall(t) }, quick: true},
-		{name: "previous-with-operator", run: r.upgradeFromPreviousOperator},
 		{name: "uninstall-with-operator", run: func(t *testing.T) { r.uninstall(t, withOperator) }},
 	} {
 		r.step(t, step.name, func(t *testing.T) {
@@ -68,7 +69,8 @@ func TestLifecycle(t *testing.T) {
 const crdRevisions = `jsonpath={.items[*].metadata.annotations.apportion\.dev/crd-revision}`
 
 func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
-	r.loadPrevious(t)
+	previous := releases.Commits()[0]
+	r.loadPrevious(t, previous)
 	old := r.deploy(t, previous)
 	r.hold(t)
 	r.start(t, "of-the-old", nodeA)
@@ -79,14 +81,13 @@ func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
 	r.awaitPlugins(t, current)
 	r.stop(t, "of-the-old")
 	r.start(t, "of-the-new", nodeB)
-	// Only the new CRD has this field.
-	const field = "jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.status.properties.driverRoot.type}"
-	r.awaitOutput(t, "string", "get", "crd", "gpunodes.fleet.apportion.dev", "--output", field)
+	upgraded := r.kubectl(t, "create", "--dry-run=client", "--filename", r.charts[current]+"/crds", `--output=jsonpath={.metadata.annotations.apportion\.dev/crd-revision}{" "}`)
+	r.awaitOutput(t, upgraded, "get", "crds", "--output", crdRevisions)
 
 	r.rollback(t, old, previous)
 	r.stop(t, "of-the-new")
 	r.serves(t, nodeA, nodeB)
-	r.awaitOutput(t, "string", "get", "crd", "gpunodes.fleet.apportion.dev", "--output", field)
+	r.awaitOutput(t, upgraded, "get", "crds", "--output", crdRevisions)
 
 	// As if a later release had been here.
 	ours := strings.Fields(r.kubectl(t, "get", "crds", "--output", crdRevisions))
@@ -95,23 +96,6 @@ func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
 	r.serves(t, nodeA, nodeB)
 	r.awaitOutput(t, ours[0]+" 1000", "get", "crds", "--output", crdRevisions)
 	r.kubectl(t, "annotate", "crd", "gpunodes.fleet.apportion.dev", "apportion.dev/crd-revision-")
-}
-
-func (r *release) upgradeFromPreviousOperator(t *testing.T) {
-	r.loadPrevious(t)
-	// Helm 4 does not install over the different CRDs that an uninstall has left.
-	r.kubectl(t, "delete", "crd", "gpufleets.fleet.apportion.dev", "gpunodes.fleet.apportion.dev", "--ignore-not-found")
-	r.deploy(t, previous, withOperator)
-	r.hold(t)
-	owners := []string{"get", "daemonsets", "--namespace", namespace, "--output=jsonpath={.items[*].metadata.ownerReferences[*].kind}"}
-	r.awaitOutput(t, "GPUFleet GPUFleet", owners...)
-
-	_, err := r.helm(t, "upgrade", r.charts[current], "--reset-then-reuse-values", "--wait", "--set-string=image.tag="+current)
-	must(t, err)
-	r.awaitPlugins(t, current)
-	// With an owner, deleting the GPUFleet in the foreground would remove the plugins at once.
-	r.awaitOutput(t, "", owners...)
-	r.serves(t, nodeA, nodeB)
 }
 
 // refused checks that Helm failed and printed exactly these holders.
@@ -221,21 +205,20 @@ func (r *release) updateFailsBeforeTakeover(t *testing.T) {
 }
 
 func (r *release) updateCrashesWithoutOperator(t *testing.T) {
-	r.updateCrashes(t, "seamlessUpdates=false", func() {})
+	r.updateCrashes(t, notSeamless, func() {})
 }
 
-// The limit that the manual states. It also shows that the same update does spread unless it is halted.
-func (r *release) updateCrashesEverywhere(t *testing.T) {
-	good := r.deploy(t, current)
-	r.hold(t)
-	_, err := r.upgrade(t, current, crashesLate)
-	must(t, err)
-	eventually(t, "no old plugin is left", func(ctx context.Context) (bool, error) {
-		pods, err := r.plugins(ctx)
-		return len(pods) == 2 && broken(&pods[0]) && broken(&pods[1]), err
+// The node on which the new plugin crashes goes back to the old one.
+func (r *release) updateCrashesWithDefaults(t *testing.T) {
+	r.updateCrashes(t, "seamlessUpdates=true", func() {
+		// Kubernetes would have deleted the old pod by now, if the new one had only stood by.
+		eventually(t, "the new plugin has outlived minReadySeconds", func(ctx context.Context) (bool, error) {
+			pods, err := r.plugins(ctx)
+			return slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
+				return broken(&pod) && time.Since(pod.CreationTimestamp.Time) > 90*time.Second
+			}), err
+		})
 	})
-	r.rollback(t, good, current)
-	r.serves(t, nodeA, nodeB)
 }
 
 func (r *release) updateCrashesWithOperator(t *testing.T) {
@@ -260,8 +243,12 @@ func (r *release) updateCrashes(t *testing.T, value string, awaitHalt func()) {
 		pods, err := r.plugins(ctx)
 		return err == nil && !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Spec.NodeName == other && broken(&pod) }), err
 	})
-	r.serves(t, other)
-	r.survivors(t, before, other)
+	working := []string{nodeA, nodeB}
+	if value == notSeamless {
+		working = []string{other}
+	}
+	r.serves(t, working...)
+	r.survivors(t, before, working...)
 	r.rollback(t, good, current)
 	r.serves(t, crashed)
 }
@@ -350,7 +337,7 @@ func (r *release) reinstall(t *testing.T) {
 	})
 	r.kubectl(t, "delete", "pod", "stranded", "--wait=false")
 
-	_, err = r.helm(t, "install", r.charts[current], "--skip-crds", "--wait", baseValues, "--set-string=image.tag="+current)
+	_, err = r.helm(t, "install", r.charts[current], "--skip-crds", "--wait", "--set=minReadySeconds=0", baseValues, "--set-string=image.tag="+current)
 	must(t, err)
 	r.awaitOutput(t, "", "get", "pod", "stranded", "--ignore-not-found", "--output=name")
 }

@@ -25,12 +25,10 @@ import (
 )
 
 const (
-	// previous is the released commit from which users upgrade, and the tag of its image.
-	previous = "4ecf7c2"
 	// current is the tag of this tree's image.
 	current = "current"
 
-	baseValues = "--set=image.pullPolicy=Never,webhook.replicas=1,fake.enabled=true,fake.gpus=a100-sxm4-40gb:4"
+	baseValues = "--set=image.pullPolicy=Never,webhook.replicas=1,fake.enabled=true,fake.gpus=h100-sxm5-80gb:8"
 
 	namespace = cluster.DriverNamespace
 	nodeA     = "node-a"
@@ -86,8 +84,8 @@ func (r *release) tag(t *testing.T, source, tag string) {
 	r.charts[tag] = filepath.Join(source, "deployments", "helm", "apportion")
 }
 
-// loadPrevious takes the previous release's source from Git.
-func (r *release) loadPrevious(t *testing.T) {
+// loadPrevious takes a release's source from Git. Its commit is the tag of its image.
+func (r *release) loadPrevious(t *testing.T, previous string) {
 	repository, err := image.FindRepository()
 	must(t, err)
 	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
@@ -129,10 +127,8 @@ func (r *release) upgrade(t *testing.T, tag string, values ...string) (string, e
 // deploy upgrades, waits for the new plugins, and returns the revision.
 func (r *release) deploy(t *testing.T, tag string, values ...string) string {
 	t.Helper()
-	if tag == current {
-		// Only to save time: the bad updates have the default.
-		values = append([]string{"minReadySeconds=0"}, values...)
-	}
+	// Only to save time: the bad updates have the default.
+	values = append([]string{"minReadySeconds=0"}, values...)
 	_, err := r.upgrade(t, tag, values...)
 	must(t, err)
 	r.awaitPlugins(t, tag)
@@ -234,6 +230,11 @@ spec:
 func (r *release) start(t *testing.T, name, node string) (uid types.UID) {
 	t.Helper()
 	must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, podWithClaim, name, node, cluster.BusyboxImage)))
+	return r.awaitPod(t, name)
+}
+
+func (r *release) awaitPod(t *testing.T, name string) (uid types.UID) {
+	t.Helper()
 	eventually(t, "pod "+name+" runs", func(ctx context.Context) (bool, error) {
 		pod, err := r.client.CoreV1().Pods("default").Get(ctx, name, metav1.GetOptions{})
 		if err != nil {

@@ -124,7 +124,7 @@ func TestTheReferenceListsExactlyTheMetricsOfTheCode(t *testing.T) {
 	literal := regexp.MustCompile(`"(apportion_[a-z_]*[a-z])"`)
 	inCode := map[string]bool{}
 	eachFile(t, tree, []string{".go"}, func(name, text string) {
-		if strings.HasSuffix(name, "_test.go") || !strings.HasPrefix(name, "pkg/") && !strings.HasPrefix(name, "cmd/") {
+		if strings.HasSuffix(name, "_test.go") || !strings.HasPrefix(name, "pkg/") && !strings.HasPrefix(name, "cmd/") && !strings.HasPrefix(name, "internal/") {
 			return
 		}
 		for _, m := range literal.FindAllStringSubmatch(text, -1) {

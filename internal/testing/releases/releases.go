@@ -1,0 +1,5 @@
+// Package releases is the one list of released commits, for the checks of compatibility and of upgrades.
+package releases
+
+// Commits returns them, the newest first.
+func Commits() []string { return []string{"853ff05", "5202e85", "4ecf7c2", "b1efb4c"} }
