@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/internal/testing/samples"
 )
 
@@ -24,4 +25,24 @@ func TestAReleasedRequestLoadsWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	samples.Whole(t, []byte(node.Annotations["apportion.dev/cordon-gpus"]), json.RawMessage(value))
+}
+
+func TestAReleasedHoldLoadsWhole(t *testing.T) {
+	var node corev1.Node
+	if err := json.Unmarshal(samples.Read(t, "853ff05/held-node.json"), &node); err != nil {
+		t.Fatal(err)
+	}
+
+	request, err := HoldOf(&node, time.Date(2026, 12, 28, 13, 45, 0, 0, time.UTC))
+	if err != nil || request == nil {
+		t.Fatalf("got %v, %v", request, err)
+	}
+	value, err := request.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, []byte(node.Annotations["apportion.dev/hold-gpus"]), json.RawMessage(value))
+
+	record, _ := reservation.Held(&node)
+	samples.Whole(t, []byte(node.Annotations["apportion.dev/preemption"]), record)
 }

@@ -3,6 +3,8 @@ package prepare
 import (
 	"testing"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"apportion.dev/apportion/internal/testing/samples"
 )
 
@@ -15,4 +17,15 @@ func TestAReleasedRecordLoadsWhole(t *testing.T) {
 	samples.Whole(t, sample, record)
 	// The claim's CDI spec has the same text.
 	samples.Whole(t, sample, decodeCopy(record.Claim.UID, Prepared, string(sample)))
+}
+
+func TestReleasedRecordsOfVFIOAndMPSLoadWhole(t *testing.T) {
+	for file, uid := range map[string]types.UID{"vfio-claim.json": "ccb59a87-31de-4af4-97d5-6b9cc6715b40", "mps-claim.json": "2e903c9e-e17c-498b-993e-88ab87e4c339"} {
+		sample := samples.Read(t, "853ff05/"+file)
+		record, err := decodeRecord(uid, Prepared, sample)
+		if err != nil {
+			t.Fatal(err)
+		}
+		samples.Whole(t, sample, record)
+	}
 }

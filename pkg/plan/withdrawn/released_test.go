@@ -34,3 +34,16 @@ func TestThePartitionsOfReleasedSlicesAreRestored(t *testing.T) {
 		t.Errorf("got %v, assumed: %t; want %v as the node listed them", got, assumed, want)
 	}
 }
+
+// The sample is two free H100 with one profile, of which freeGPUs=1 let only one offer it.
+func TestReleasedSlicesWithFreeGPUsAreRestored(t *testing.T) {
+	var sample struct{ Items []*resourceapi.ResourceSlice }
+	if err := json.Unmarshal(samples.Read(t, "853ff05/slices.json"), &sample); err != nil {
+		t.Fatal(err)
+	}
+
+	full, assumed := New(nil).Restore(sample.Items)
+	if before, after := len(sample.Items[1].Spec.Devices), len(full[1].Spec.Devices); assumed || before != 3 || after != 4 {
+		t.Errorf("%d devices became %d, assumed: %t", before, after, assumed)
+	}
+}
