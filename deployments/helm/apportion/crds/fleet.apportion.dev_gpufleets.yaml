@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    apportion.dev/crd-revision: "5"
+    apportion.dev/crd-revision: "6"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpufleets.fleet.apportion.dev
 spec:
@@ -61,9 +61,11 @@ spec:
             type: object
           spec:
             description: The desired state. All fields are optional.
+            nullable: true
             properties:
               driver:
                 description: The NVIDIA driver on the nodes.
+                nullable: true
                 properties:
                   root:
                     description: The directory under which it is installed, such as
@@ -84,6 +86,7 @@ spec:
               health:
                 description: What follows from GPU faults. Merged with the chart's
                   settings; a profile's are merged with the fleet's.
+                nullable: true
                 properties:
                   effects:
                     additionalProperties:
@@ -95,12 +98,14 @@ spec:
                       type: string
                     description: 'The effects of the health taint by its value, such
                       as lost: NoExecute.'
+                    nullable: true
                     type: object
                   ignoreXIDs:
                     description: Xid errors after which a GPU is still used.
                     items:
                       format: int32
                       type: integer
+                    nullable: true
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
@@ -114,6 +119,7 @@ spec:
                 type: boolean
               migration:
                 description: How nodes that have a classic device plugin are treated.
+                nullable: true
                 properties:
                   deadline:
                     description: |-
@@ -125,6 +131,7 @@ spec:
                     description: |-
                       The node label that removes the device plugin from a node. The default is
                       nvidia.com/gpu.deploy.device-plugin=false, which the NVIDIA GPU Operator honors.
+                    nullable: true
                     properties:
                       key:
                         description: The label's key.
@@ -161,6 +168,7 @@ spec:
                   preflight:
                     description: The checks that must pass before Replace moves the
                       first node.
+                    nullable: true
                     properties:
                       ignore:
                         description: The names of checks whose blockers are accepted,
@@ -169,6 +177,7 @@ spec:
                           maxLength: 63
                           type: string
                         maxItems: 64
+                        nullable: true
                         type: array
                         x-kubernetes-list-type: set
                     type: object
@@ -179,6 +188,7 @@ spec:
                 description: |-
                   The labels of the nodes on which the driver runs. Nodes without an NVIDIA
                   GPU need no exception: they are not counted.
+                nullable: true
                 type: object
               profiles:
                 description: Settings for some nodes. A node has the first that matches.
@@ -187,6 +197,7 @@ spec:
                   properties:
                     config:
                       description: How these nodes offer their GPUs.
+                      nullable: true
                       properties:
                         exclude:
                           description: 'More GPUs to exclude: UUIDs, PCI addresses
@@ -194,11 +205,13 @@ spec:
                           items:
                             pattern: ^[^,"]+$
                             type: string
+                          nullable: true
                           type: array
                           x-kubernetes-list-type: atomic
                         health:
                           description: What follows from GPU faults. Merged with the
                             chart's settings; a profile's are merged with the fleet's.
+                          nullable: true
                           properties:
                             effects:
                               additionalProperties:
@@ -211,17 +224,20 @@ spec:
                                 type: string
                               description: 'The effects of the health taint by its
                                 value, such as lost: NoExecute.'
+                              nullable: true
                               type: object
                             ignoreXIDs:
                               description: Xid errors after which a GPU is still used.
                               items:
                                 format: int32
                                 type: integer
+                              nullable: true
                               type: array
                               x-kubernetes-list-type: atomic
                           type: object
                         partitions:
                           description: MIG partitions that are created on demand.
+                          nullable: true
                           properties:
                             enabled:
                               description: Whether they are offered.
@@ -232,6 +248,7 @@ spec:
                               items:
                                 pattern: ^[-+.*?a-z0-9]+$
                                 type: string
+                              nullable: true
                               type: array
                               x-kubernetes-list-type: atomic
                             replicas:
@@ -261,6 +278,7 @@ spec:
                                 - replicas
                                 type: object
                               maxItems: 32
+                              nullable: true
                               type: array
                               x-kubernetes-list-type: atomic
                             strategy:
@@ -337,10 +355,12 @@ spec:
                             - product
                             type: object
                           maxItems: 32
+                          nullable: true
                           type: array
                           x-kubernetes-list-type: atomic
                         sharing:
                           description: Shares of GPUs and of partitions.
+                          nullable: true
                           properties:
                             enabled:
                               description: Whether they are offered.
@@ -396,11 +416,13 @@ spec:
                         type: string
                       description: The labels of its nodes; without any it matches
                         all.
+                      nullable: true
                       type: object
                   required:
                   - name
                   type: object
                 maxItems: 32
+                nullable: true
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -452,10 +474,12 @@ spec:
                         If the operator is Exists, the value should be empty, otherwise just a regular string.
                       type: string
                   type: object
+                nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
               upgrade:
                 description: How nodes are moved to driver.version.
+                nullable: true
                 properties:
                   deadline:
                     description: |-
