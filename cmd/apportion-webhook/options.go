@@ -40,6 +40,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics, /healthz and /readyz are served; empty for nowhere.")
 	flags.DurationVar(&c.CertificateLifetime, "certificate-lifetime", c.CertificateLifetime, "How long a serving certificate is valid; it is renewed when a third of that is left. Not used with --certificate-dir.")
 	flags.BoolVar(&c.Packing, "packing", false, "Also give new pods with a share or a partition a preference for nodes that have a remainder for it, at "+admission.PackPath+".")
+	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn of slips in claims.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 
@@ -48,16 +49,15 @@ func (o *options) Complete(context.Context) error { return o.config.Validate() }
 
 // Run serves until ctx ends.
 func (o *options) Run(ctx context.Context) error {
-	if o.config.CertificateDir != "" && !o.config.Packing {
+	if o.config.CertificateDir != "" && !o.config.Packing && !o.config.Translate {
 		return admission.New(o.config, nil, admission.NewMetrics()).Run(ctx)
 	}
 	config, err := apiserver.Config(o.kubeconfig, "apportion-webhook")
 	if err != nil {
 		return err
 	}
-	if o.config.Packing {
-		config.QPS, config.Burst = 100, 200 // A pod costs a read, and waits for it.
-	}
+	// A pod costs a read, and waits for it. The number of reviews at once is the bound.
+	config.QPS = -1
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return fmt.Errorf("API server: %w", err)

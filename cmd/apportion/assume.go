@@ -1,6 +1,8 @@
 package main
 
 import (
+	"encoding/json"
+	"fmt"
 	"path"
 	"slices"
 
@@ -12,7 +14,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -20,6 +24,35 @@ import (
 
 // Files describe only a part of a cluster. What a question about GPUs does not depend on is assumed, with
 // a warning, so that it does not stand in the way of an answer.
+
+// assumeChart adds the chart's classes, with the settings that the flags give its webhook.
+func (o *planFlags) assumeChart(files *manifests.Objects, types []*simulate.InstanceType) error {
+	var policy devicemodel.Policy
+	if err := o.sharing.Apply(&policy); err != nil {
+		return err
+	}
+
+	settings := gpurequest.Settings{NoShares: policy.NoShares, NoPartitions: policy.NoPartitions}
+	for _, names := range o.translate {
+		switch names {
+		case "hami":
+			settings.HAMi = true
+		case "counts":
+			settings.Counts = gpurequest.CountsAll
+		default:
+			return fmt.Errorf("--translate %q: valid values are hami and counts", names)
+		}
+	}
+	text, err := json.Marshal(settings)
+	if err != nil {
+		return err
+	}
+
+	classes := manifests.ClassesFor(o.driverName, files.Slices, types)
+	classes[0].Annotations[gpurequest.SettingsAnnotation] = string(text)
+	files.AddClasses(classes)
+	return nil
+}
 
 // assumeVolumeClaims adds the volume claims that pending pods name and the input lacks. One whose volume
 // is missing counts as not bound yet.

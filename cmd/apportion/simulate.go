@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -42,6 +43,7 @@ type planFlags struct {
 	workloadKinds     []string
 	instanceTypes     []string
 	zones             []string
+	translate         []string
 	driverName        string
 	kubernetesVersion string
 	driverVersion     string
@@ -83,6 +85,7 @@ func (o *planFlags) addInput(cmd *cobra.Command) {
 	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
 	flags.StringSliceVar(&o.workloadKinds, "workload-kinds", nil, "Files that say where further kinds of workloads have their pod templates and replicas.")
+	flags.StringSliceVar(&o.translate, "translate", nil, "Without a cluster, what else in limits becomes a claim, as with the chart's values below requests: hami, counts, or both.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 }
 
@@ -223,7 +226,12 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 		return nil, err
 	}
 	if !cluster {
-		files.AddClasses(manifests.ClassesFor(o.driverName, files.Slices, in.InstanceTypes))
+		err = o.assumeChart(files, in.InstanceTypes)
+	} else if len(o.translate) > 0 {
+		err = errors.New("--translate is for files alone: a cluster has its own settings")
+	}
+	if err := cmp.Or(err, files.Admit(in)); err != nil {
+		return nil, command.Usage(err)
 	}
 	files.MergeInto(in)
 	if !cluster {

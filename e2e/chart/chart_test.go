@@ -233,10 +233,10 @@ func TestInstallOrder(t *testing.T) {
 	}
 	want := []string{
 		"PriorityClass", "ResourceQuota", "PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
-		"ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
-		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "ValidatingWebhookConfiguration",
-		"DeviceClass", "DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
-		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",
+		"ClusterRole", "ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
+		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration",
+		"DeviceClass", "DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
+		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",
 	}
 	if diff := cmp.Diff(want, kinds); diff != "" {
 		t.Errorf("kinds (-want +got):\n%s", diff)

@@ -3,6 +3,7 @@ package chart
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -37,7 +38,7 @@ func TestWebhookIsOne(t *testing.T) {
 			objects := component(t, decode(t, mustRender(t, test.release, test.values)), "webhook")
 			pod := only[*appsv1.Deployment](t, objects).Spec.Template
 			service, secret := only[*corev1.Service](t, objects), only[*corev1.Secret](t, objects)
-			role, clusterRole := only[*rbacv1.Role](t, objects), only[*rbacv1.ClusterRole](t, objects)
+			role, clusterRole := only[*rbacv1.Role](t, objects), every[*rbacv1.ClusterRole](objects)[1]
 			configuration := only[*admissionv1.ValidatingWebhookConfiguration](t, objects)
 
 			for _, name := range []string{service.Name, secret.Name, pod.Spec.ServiceAccountName, configuration.Name, role.Name, clusterRole.Name} {
@@ -70,8 +71,8 @@ func TestWebhookIsOne(t *testing.T) {
 				t.Errorf("rights (-want +got):\n%s", diff)
 			}
 			subjects := []rbacv1.Subject{{Kind: "ServiceAccount", Name: test.name, Namespace: test.release.Namespace}}
-			if diff := cmp.Diff([][]rbacv1.Subject{subjects, subjects}, [][]rbacv1.Subject{
-				only[*rbacv1.RoleBinding](t, objects).Subjects, only[*rbacv1.ClusterRoleBinding](t, objects).Subjects,
+			if diff := cmp.Diff([][]rbacv1.Subject{subjects, subjects, subjects}, [][]rbacv1.Subject{
+				only[*rbacv1.RoleBinding](t, objects).Subjects, every[*rbacv1.ClusterRoleBinding](objects)[0].Subjects, every[*rbacv1.ClusterRoleBinding](objects)[1].Subjects,
 			}); diff != "" {
 				t.Errorf("who has the rights (-want +got):\n%s", diff)
 			}
@@ -110,8 +111,13 @@ func TestWebhookWithCertManager(t *testing.T) {
 		{"{enabled: true, issuerRef: {kind: ClusterIssuer, name: internal}}", "ClusterIssuer", "internal", []string{"Certificate apportion-webhook"}},
 	} {
 		objects := component(t, decode(t, mustRender(t, release, "webhook: {certManager: "+test.values+"}")), "webhook")
-		if n := len(every[*rbacv1.Role](objects)) + len(every[*rbacv1.ClusterRole](objects)) + len(every[*corev1.Secret](objects)); n > 0 {
+		if n := len(every[*rbacv1.Role](objects)) + len(every[*corev1.Secret](objects)); n > 0 {
 			t.Errorf("%d roles and Secrets", n)
+		}
+		for _, rule := range only[*rbacv1.ClusterRole](t, objects).Rules {
+			if !slices.Equal(rule.APIGroups, []string{"resource.k8s.io"}) {
+				t.Errorf("it may %v", rule)
+			}
 		}
 		var got []string
 		for _, object := range every[*unstructured.Unstructured](objects) {
@@ -131,7 +137,7 @@ func TestWebhookWithCertManager(t *testing.T) {
 			t.Errorf("objects of cert-manager (-want +got):\n%s", diff)
 		}
 		spec := only[*appsv1.Deployment](t, objects).Spec.Template.Spec
-		if *spec.AutomountServiceAccountToken || !slices.Contains(spec.Containers[0].Args, "--certificate-dir=/certificates") ||
+		if !*spec.AutomountServiceAccountToken || !slices.Contains(spec.Containers[0].Args, "--certificate-dir=/certificates") ||
 			spec.Containers[0].VolumeMounts[0].MountPath != "/certificates" || spec.Volumes[0].Secret.SecretName != "apportion-webhook-tls" {
 			t.Errorf("the pods: token %t, args %q, volumes %+v", *spec.AutomountServiceAccountToken, spec.Containers[0].Args, spec.Volumes)
 		}
@@ -152,7 +158,7 @@ type webhookRule struct {
 func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 	rule := func(resource string, scope admissionv1.ScopeType, operations ...admissionv1.OperationType) []admissionv1.RuleWithOperations {
 		return []admissionv1.RuleWithOperations{{Operations: operations, Rule: admissionv1.Rule{
-			APIGroups: []string{"resource.k8s.io"}, APIVersions: []string{"v1"}, Resources: []string{resource}, Scope: &scope,
+			APIGroups: []string{"resource.k8s.io"}, APIVersions: []string{"v1"}, Resources: strings.Fields(resource), Scope: &scope,
 		}}}
 	}
 	for values, policy := range map[string]admissionv1.FailurePolicyType{
@@ -167,6 +173,7 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 			}
 		}
 		want := map[string]webhookRule{
+			"warnings.gpu.apportion.dev":               {rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
 			"resourceclaims.gpu.apportion.dev":         {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
 			"resourceclaimtemplates.gpu.apportion.dev": {rule("resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
 			"deviceclasses.gpu.apportion.dev":          {rule("deviceclasses", admissionv1.ClusterScope, admissionv1.Create, admissionv1.Update), admissionv1.Ignore, 5},

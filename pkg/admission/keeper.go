@@ -75,7 +75,7 @@ func (k *keeper) run(ctx context.Context) {
 		coreinformers.NewFilteredSecretInformer(k.client, k.config.Namespace, 0, cache.Indexers{}, named(k.config.SecretName)),
 		admissioninformers.NewFilteredValidatingWebhookConfigurationInformer(k.client, 0, cache.Indexers{}, named(k.config.ConfigurationName)),
 	}
-	if k.config.Packing {
+	if k.config.mutates() {
 		informers = append(informers, admissioninformers.NewFilteredMutatingWebhookConfigurationInformer(k.client, 0, cache.Indexers{}, named(k.config.ConfigurationName)))
 	}
 	var wg sync.WaitGroup
@@ -143,8 +143,8 @@ func (k *keeper) sync(ctx context.Context) (due time.Time, err error) {
 		if err := k.publish(ctx, bundle(pairs)); err != nil {
 			return err
 		}
-		if k.config.Packing {
-			if err := k.publishToPacking(ctx, bundle(pairs)); err != nil {
+		if k.config.mutates() {
+			if err := k.publishToMutating(ctx, bundle(pairs)); err != nil {
 				return err
 			}
 		}
@@ -208,17 +208,17 @@ func (k *keeper) publish(ctx context.Context, bundle []byte) error {
 	return nil
 }
 
-// publishToPacking is [keeper.publish] for the mutating webhook. That may be missing or out of reach: when
-// packing is turned on or off, this replica's configuration is not the chart's for a while, and claims
+// publishToMutating is [keeper.publish] for the mutating webhook. That may be missing or out of reach: in
+// an upgrade or a rollback, this replica's configuration is not the chart's for a while, and claims
 // must be checked meanwhile.
-func (k *keeper) publishToPacking(ctx context.Context, bundle []byte) error {
+func (k *keeper) publishToMutating(ctx context.Context, bundle []byte) error {
 	configurations := k.client.AdmissionregistrationV1().MutatingWebhookConfigurations()
 	configuration, err := configurations.Get(ctx, k.config.ConfigurationName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
-		klog.FromContext(ctx).Error(err, "Pods are not packed without the chart's MutatingWebhookConfiguration")
+		klog.FromContext(ctx).Error(err, "Pods are neither translated nor packed without the chart's MutatingWebhookConfiguration")
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("read the configuration of packing: %w", err)
+		return fmt.Errorf("read the mutating configuration: %w", err)
 	}
 	var calls []webhookCall
 	for _, webhook := range configuration.Webhooks {
@@ -246,13 +246,15 @@ func (k *keeper) bundlePatch(resourceVersion string, calls []webhookCall, bundle
 	// Lists of webhooks are merged by name and take the patch's order, which the chart's admission policy
 	// allows only if it is the same as before.
 	var changes []any
+	stale := false
 	for _, call := range calls {
 		service := call.Service
-		if service != nil && service.Namespace == k.config.Namespace && service.Name == k.config.ServiceName && !bytes.Equal(call.CABundle, bundle) {
+		if service != nil && service.Namespace == k.config.Namespace && service.Name == k.config.ServiceName {
+			stale = stale || !bytes.Equal(call.CABundle, bundle)
 			changes = append(changes, map[string]any{"name": call.name, "clientConfig": map[string][]byte{"caBundle": bundle}})
 		}
 	}
-	if len(changes) == 0 {
+	if !stale {
 		return nil, nil
 	}
 	return json.Marshal(map[string]any{

@@ -12,7 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
+	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/packing"
 )
 
@@ -21,6 +23,8 @@ const PackPath = "/pack"
 
 // maxClaims bounds the reads that a pod can cause. One with more claims is left alone.
 const maxClaims = 4
+
+const kueueGroup = "kueue.x-k8s.io/pod-group-name"
 
 // packer gives new pods a preference for the node with the tightest remainder that suffices.
 //
@@ -41,7 +45,9 @@ func (p packer) answer(ctx context.Context, request *admissionv1.AdmissionReques
 		return nil, fmt.Errorf("read the pod: %w", err)
 	}
 	response := &admissionv1.AdmissionResponse{UID: request.UID, Allowed: true}
-	if choosesItself(&pod) || len(pod.Spec.ResourceClaims) > maxClaims {
+	// Kueue takes the affinity for a part of a pod's role in its group, and a replacement might get another.
+	grouped := pod.Labels[kueueGroup] != "" || pod.Annotations[kueueGroup] != ""
+	if grouped || choosesItself(&pod) || len(pod.Spec.ResourceClaims) > maxClaims {
 		return response, nil
 	}
 	var needs []packing.Need
@@ -53,7 +59,7 @@ func (p packer) answer(ctx context.Context, request *admissionv1.AdmissionReques
 			return nil, fmt.Errorf("read the claim %s: %w", ref.Name, err)
 		}
 		for _, r := range requests {
-			if need, sized := p.needOf(r.Exactly); sized {
+			if need, sized := p.needOf(r); sized {
 				needs = append(needs, need)
 			}
 		}
@@ -96,32 +102,29 @@ func (p packer) requestsOf(ctx context.Context, namespace string, ref corev1.Pod
 	return nil, nil
 }
 
-// needOf knows the chart's classes. A profile's name in a selector is taken for what is asked for: at
-// worst a pod prefers a node without reason.
-func (p packer) needOf(r *resourceapi.ExactDeviceRequest) (packing.Need, bool) {
-	if r == nil || r.Count > 1 || r.AllocationMode == resourceapi.DeviceAllocationModeAll || r.AdminAccess != nil && *r.AdminAccess {
+// needOf knows the chart's classes and those for profiles, and goes by a request's first alternative.
+// A size in a selector is taken for what is asked for: at worst a pod prefers a node without reason.
+func (p packer) needOf(request resourceapi.DeviceRequest) (packing.Need, bool) {
+	choices := gpurequest.Choices(request)
+	if len(choices) == 0 || request.Exactly != nil && ptr.Deref(request.Exactly.AdminAccess, false) {
 		return packing.Need{}, false
 	}
-	var memory int64
-	if r.Capacity != nil {
-		plain, qualified := r.Capacity.Requests["memory"], r.Capacity.Requests[resourceapi.QualifiedName(p.driver+"/memory")]
-		memory = max(plain.Value(), qualified.Value())
-	}
+
+	r := choices[0]
+	memory, _ := gpurequest.Amount(r, p.driver, "memory")
 	_, domain, _ := strings.Cut(p.driver, ".")
-	switch r.DeviceClassName {
-	case p.driver, "share." + p.driver:
+	switch class := r.DeviceClassName; {
+	case r.Count > 1 || r.AllocationMode == resourceapi.DeviceAllocationModeAll:
+	case class == p.driver || class == "share."+p.driver:
 		return packing.NeedOfBytes(packing.Share, memory)
-	case "mig." + domain:
-		var selectors []string
+	case strings.HasPrefix(class, "mig") && strings.HasSuffix(class, "."+domain):
+		text := class
 		for _, selector := range r.Selectors {
 			if selector.CEL != nil {
-				selectors = append(selectors, selector.CEL.Expression)
+				text += " " + selector.CEL.Expression
 			}
 		}
-		if need, named := packing.NeedOfProfile(strings.Join(selectors, " ")); named {
-			return need, true
-		}
-		return packing.NeedOfBytes(packing.Partition, memory)
+		return packing.NeedOfPartition(text, memory)
 	}
 	return packing.Need{}, false
 }

@@ -41,8 +41,10 @@ type reviewer struct {
 	metrics *Metrics
 	slots   chan struct{}
 	// decide is what the path is for.
-	decide func(context.Context, *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error)
+	decide decision
 }
+
+type decision func(context.Context, *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error)
 
 func newReviewer(driver string, metrics *Metrics) *reviewer {
 	v := &reviewer{driver: driver, metrics: metrics, slots: make(chan struct{}, maxParallel)}

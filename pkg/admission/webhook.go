@@ -15,7 +15,10 @@ import (
 
 	"github.com/go-logr/logr"
 	"k8s.io/apimachinery/pkg/util/validation"
+	resourceinformers "k8s.io/client-go/informers/resource/v1"
 	"k8s.io/client-go/kubernetes"
+	resourcelisters "k8s.io/client-go/listers/resource/v1"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-base/metrics"
 	"k8s.io/klog/v2"
 )
@@ -59,7 +62,12 @@ type Config struct {
 	// Packing answers at [PackPath] too, and keeps the caBundle of the MutatingWebhookConfiguration with
 	// ConfigurationName.
 	Packing bool
+	// Translate turns the GPU requests in pods' limits into claims, and warns of slips in claims. It keeps
+	// the same caBundle as Packing.
+	Translate bool
 }
+
+func (c Config) mutates() bool { return c.Packing || c.Translate }
 
 // Validate returns every problem with the configuration, using the flags' names.
 func (c Config) Validate() error {
@@ -101,14 +109,19 @@ type Server struct {
 	// until ctx ends.
 	certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	keep        func(ctx context.Context)
+	// classes is nil unless it translates.
+	classes cache.SharedIndexInformer
 	// listen is net.Listen; tests use it to see which ports were chosen.
 	listen func(network, address string) (net.Listener, error)
 }
 
 // New returns a server that has done nothing yet. It needs no client if somebody else
-// keeps the certificate, and it does not pack.
+// keeps the certificate, and it neither packs nor translates.
 func New(c Config, client kubernetes.Interface, m *Metrics) *Server {
 	s := &Server{config: c, client: client, metrics: m, listen: net.Listen}
+	if c.Translate {
+		s.classes = resourceinformers.NewDeviceClassInformer(client, 0, cache.Indexers{})
+	}
 	if c.CertificateDir != "" {
 		s.certificate = (&folder{path: c.CertificateDir, metrics: m}).certificate
 	} else {
@@ -128,18 +141,29 @@ func (s *Server) Run(ctx context.Context) error {
 	defer cancel()
 	reviews := http.NewServeMux()
 	reviews.Handle(Path, newReviewer(s.config.DriverName, s.metrics))
+	// Each path has slots of its own, so that a burst of pods delays no claim.
+	serve := func(path string, decide decision) {
+		reviewer := newReviewer(s.config.DriverName, s.metrics)
+		reviewer.decide = decide
+		reviews.Handle(path, reviewer)
+	}
 	if s.config.Packing {
-		// With slots of its own, so that a burst of pods delays no claim.
-		pods := newReviewer(s.config.DriverName, s.metrics)
-		pods.decide = packer{s.config.DriverName, s.client.ResourceV1()}.answer
-		reviews.Handle(PackPath, pods)
+		serve(PackPath, packer{s.config.DriverName, s.client.ResourceV1()}.answer)
+	}
+	var wg sync.WaitGroup
+	if s.classes != nil {
+		wg.Go(func() { s.classes.RunWithContext(ctx) })
+		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer())}
+		serve(warnPath, t.warn)
+		serve(translatePath, t.answer)
+		t.counts = true
+		serve(countsPath, t.answer)
 	}
 	secure := s.server(ctx, reviews)
 	secure.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate}
 	plain := s.server(ctx, s.statusHandler())
 
 	ended := make(chan error, 2)
-	var wg sync.WaitGroup
 	start := func(what, address string, serve func(net.Listener) error) error {
 		listener, err := s.listen("tcp", address)
 		if err != nil {
@@ -197,6 +221,10 @@ func (s *Server) statusHandler() http.Handler {
 	mux.Handle("/metrics", metrics.HandlerFor(s.metrics.Registry, metrics.HandlerOpts{}))
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if s.classes != nil && !s.classes.HasSynced() {
+			http.Error(w, "the DeviceClasses have not been read yet", http.StatusServiceUnavailable)
+			return
+		}
 		if _, err := s.certificate(nil); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return

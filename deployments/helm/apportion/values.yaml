@@ -22,6 +22,12 @@ driverName: gpu.apportion.dev
 extendedResourceName: nvidia.com/gpu
 # Names of further profiles of kube-scheduler. Preemption and defrag leave the pods of other schedulers alone. default-scheduler and GKE's profile are always known.
 schedulerNames: []
+# GPU requests in a container's limits, which the webhook turns into claims; see docs/reference/requests.md.
+requests:
+  # Also translate HAMi's nvidia.com/gpumem and nvidia.com/gpucores.
+  hami: false
+  # Namespaces in which plain counts such as nvidia.com/gpu are translated too: none, all, or those labeled apportion.dev/translate-counts=true. Such pods cannot run on nodes of a device plugin.
+  counts: none
 # The DeviceClasses.
 deviceClasses:
   # The class for GPUs.
@@ -99,6 +105,8 @@ sharing:
 mps:
   # Run the mps container beside the plugin. Without it, claims that require MPS fail, and others run without MPS.
   enabled: true
+  # Put each share whose memory NVML cannot limit under MPS, which limits it; docs/guides/memory.md has the price. Whole GPUs are left alone.
+  limitShares: false
   # Let processes of different users use a GPU through MPS at the same time; their work is then done as root. It needs NVIDIA driver 555 or newer. Otherwise one user's processes wait until the other user's have ended.
   multiUser: true
   # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers; empty for half of the node's memory.
@@ -291,9 +299,9 @@ exporter:
 
 # The admission webhook: it refuses claims, templates and classes with parameters that the driver would refuse on the node.
 webhook:
-  # Run the admission webhook, which refuses claims, templates and classes with invalid parameters.
+  # Run the admission webhook, which turns GPU requests in limits into claims, and refuses claims, templates and classes with invalid parameters.
   enabled: true
-  # Number of webhook pods. With the failure policy Ignore, all replicas can be down.
+  # Number of webhook pods. While all are down, no pod with a request to translate is created.
   replicas: 2
   # Port on which the API server calls the webhook's pods. The default firewall of a private GKE cluster allows 10250.
   port: 8443

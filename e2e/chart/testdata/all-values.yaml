@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -90,7 +90,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 type: Opaque
 
 ---
@@ -106,7 +106,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 data:
   fields.csv: |
     # The least
@@ -125,7 +125,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -177,6 +177,30 @@ rules:
     verbs: [create, patch]
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: gpu-driver-webhook-pods
+  labels:
+    app.kubernetes.io/name: gpus
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+rules:
+  # The settings, and which class serves a resource.
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
+  # An admission policy keeps it to creating its own.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  # Its certificates. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [gpu-driver-webhook]
+    verbs: [get, list, watch, patch]
+
+---
 # Source: apportion/templates/webhook-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -188,7 +212,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -208,7 +232,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -217,6 +241,23 @@ subjects:
   - kind: ServiceAccount
     name: gpu-driver
     namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: gpu-driver-webhook-pods
+  labels:
+    app.kubernetes.io/name: gpus
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: gpu-driver-webhook-pods}
+subjects:
+  - {kind: ServiceAccount, name: gpu-driver-webhook, namespace: apportion-system}
 
 ---
 # Source: apportion/templates/webhook-rbac.yaml
@@ -230,7 +271,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -253,7 +294,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -274,7 +315,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -297,7 +338,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -323,7 +364,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     app.kubernetes.io/name: gpus
@@ -347,14 +388,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: gpus
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     type: OnDelete
   template:
@@ -441,6 +482,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: NO_PARTITIONS
@@ -622,14 +665,14 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: gpus
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: exporter
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     type: OnDelete
   template:
@@ -805,7 +848,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   replicas: 1
   selector:
@@ -836,6 +879,9 @@ spec:
         podAffinity: {}
       tolerations:
         - operator: Exists
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -863,6 +909,7 @@ spec:
             - --secret-name=gpu-driver-webhook
             - --configuration-name=gpu-driver-webhook
             - --certificate-lifetime=24h
+            - --translate=true
             - --address=:8443
             - --metrics-address=:8080
             - --logging-format=json
@@ -904,6 +951,51 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: gpu-driver-webhook
+  labels:
+    app.kubernetes.io/name: gpus
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+webhooks:
+  - name: translate.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: asks-in-its-limits
+        expression: >-
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
+          [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
+          name.startsWith("apportion.dev/")))))
+    # Its controller tries again. Untranslated, the pod could wait for ever.
+    failurePolicy: Fail
+    reinvocationPolicy: IfNeeded
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: gpu-driver-webhook, path: /translate}
+  # A second apply of a bare Pod sends the translated entries again.
+  - name: reapply.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [UPDATE]}
+    matchConditions:
+      - name: changes-a-translated-pod
+        expression: oldObject.metadata.?annotations[?"apportion.dev/requested"].hasValue() && object.spec != oldObject.spec
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: gpu-driver-webhook, path: /translate}
+
+---
 # Source: apportion/templates/webhook-configuration.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -915,7 +1007,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -983,6 +1075,20 @@ webhooks:
         namespace: apportion-system
         name: gpu-driver-webhook
         path: /validate
+  - name: warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], operations: [CREATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Nobody reads the warnings that a controller gets.
+      - name: has-no-owner
+        expression: '!has(object.metadata.ownerReferences)'
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: gpu-driver-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -996,7 +1102,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -1008,13 +1114,15 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: gpu.apportion.dev
+  annotations:
+    apportion.dev/requests: "{\"counts\":\"none\",\"hami\":false,\"noMPS\":false,\"noPartitions\":true,\"noShares\":true,\"resource\":\"nvidia.com/gpu\"}"
   labels:
     app.kubernetes.io/name: gpus
     app.kubernetes.io/instance: apportion
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1042,7 +1150,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -1070,7 +1178,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
     prometheus: main
 spec:
   # Rules for Prometheus. A Prometheus without the operator reads this file as it is, if it
@@ -1232,7 +1340,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
     prometheus: main
 spec:
   selector:
@@ -1273,7 +1381,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1326,7 +1434,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1394,7 +1502,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1445,7 +1553,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1453,7 +1561,7 @@ spec:
     resourceRules:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
-        resources: [validatingwebhookconfigurations]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
         operations: [UPDATE]
   matchConditions:
     - name: is-the-webhook
@@ -1475,6 +1583,34 @@ spec:
       message: of its configuration the webhook may change only caBundle
 
 ---
+# Source: apportion/templates/webhook-templates-policy.yaml
+# A tenant whom Kueue has charged for a small share could otherwise put eight GPUs behind the name of
+# its template. A template's spec cannot change, so only its creation needs a guard.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: gpu-driver-templates
+  labels:
+    app.kubernetes.io/name: gpus
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaimtemplates], operations: [CREATE]}
+  validations:
+    - expression: >-
+        object.metadata.name.endsWith(".limits.gpu.apportion.dev") ==
+        (request.userInfo.username == "system:serviceaccount:apportion-system:gpu-driver-webhook")
+      reason: Forbidden
+      message: names that end in .limits.gpu.apportion.dev are reserved for Apportion's webhook, which may use no others
+
+---
 # Source: apportion/templates/admissionpolicy-claims.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1486,7 +1622,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: gpu-driver-own-devices
   validationActions: [Deny]
@@ -1503,7 +1639,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: gpu-driver-own-node
   validationActions: [Deny]
@@ -1520,7 +1656,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: gpu-driver-kubelet-plugin
   validationActions: [Deny]
@@ -1537,8 +1673,25 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: gpu-driver-webhook
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-templates-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: gpu-driver-templates
+  labels:
+    app.kubernetes.io/name: gpus
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  policyName: gpu-driver-templates
   validationActions: [Deny]
 

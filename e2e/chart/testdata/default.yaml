@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -54,7 +54,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -77,7 +77,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -93,7 +93,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -110,7 +110,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -129,7 +129,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 type: Opaque
 
 ---
@@ -144,7 +144,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -192,6 +192,30 @@ rules:
     verbs: [create, patch]
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+rules:
+  # The settings, and which class serves a resource.
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
+  # An admission policy keeps it to creating its own.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  # Its certificates. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
 # Source: apportion/templates/webhook-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -203,7 +227,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -223,7 +247,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -232,6 +256,23 @@ subjects:
   - kind: ServiceAccount
     name: apportion-kubelet-plugin
     namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
+subjects:
+  - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
 
 ---
 # Source: apportion/templates/webhook-rbac.yaml
@@ -245,7 +286,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -268,7 +309,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -289,7 +330,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -312,7 +353,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -338,7 +379,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -362,14 +403,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -451,6 +492,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -622,17 +665,17 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: exporter
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
-      maxUnavailable: 10%
+      maxUnavailable: 100%
     type: RollingUpdate
   template:
     metadata:
@@ -784,7 +827,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   replicas: 2
   selector:
@@ -804,6 +847,20 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -831,6 +888,7 @@ spec:
             - --secret-name=apportion-webhook
             - --configuration-name=apportion-webhook
             - --certificate-lifetime=2160h
+            - --translate=true
             - --address=:8443
             - --metrics-address=:8080
             - --logging-format=text
@@ -870,6 +928,51 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+webhooks:
+  - name: translate.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: asks-in-its-limits
+        expression: >-
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
+          [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
+          name.startsWith("apportion.dev/")))))
+    # Its controller tries again. Untranslated, the pod could wait for ever.
+    failurePolicy: Fail
+    reinvocationPolicy: IfNeeded
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+  # A second apply of a bare Pod sends the translated entries again.
+  - name: reapply.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [UPDATE]}
+    matchConditions:
+      - name: changes-a-translated-pod
+        expression: oldObject.metadata.?annotations[?"apportion.dev/requested"].hasValue() && object.spec != oldObject.spec
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+
+---
 # Source: apportion/templates/webhook-configuration.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -881,7 +984,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -949,6 +1052,20 @@ webhooks:
         namespace: apportion-system
         name: apportion-webhook
         path: /validate
+  - name: warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], operations: [CREATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Nobody reads the warnings that a controller gets.
+      - name: has-no-owner
+        expression: '!has(object.metadata.ownerReferences)'
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -962,7 +1079,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -974,13 +1091,15 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: gpu.apportion.dev
+  annotations:
+    apportion.dev/requests: "{\"counts\":\"none\",\"hami\":false,\"noMPS\":false,\"noPartitions\":false,\"noShares\":false,\"resource\":\"nvidia.com/gpu\"}"
   labels:
     app.kubernetes.io/name: apportion
     app.kubernetes.io/instance: apportion
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -999,7 +1118,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -1019,7 +1138,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1072,7 +1191,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1140,7 +1259,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1191,7 +1310,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1199,7 +1318,7 @@ spec:
     resourceRules:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
-        resources: [validatingwebhookconfigurations]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
         operations: [UPDATE]
   matchConditions:
     - name: is-the-webhook
@@ -1221,6 +1340,34 @@ spec:
       message: of its configuration the webhook may change only caBundle
 
 ---
+# Source: apportion/templates/webhook-templates-policy.yaml
+# A tenant whom Kueue has charged for a small share could otherwise put eight GPUs behind the name of
+# its template. A template's spec cannot change, so only its creation needs a guard.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaimtemplates], operations: [CREATE]}
+  validations:
+    - expression: >-
+        object.metadata.name.endsWith(".limits.gpu.apportion.dev") ==
+        (request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook")
+      reason: Forbidden
+      message: names that end in .limits.gpu.apportion.dev are reserved for Apportion's webhook, which may use no others
+
+---
 # Source: apportion/templates/admissionpolicy-claims.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1232,7 +1379,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1249,7 +1396,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1266,7 +1413,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1283,8 +1430,25 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-webhook
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-templates-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  policyName: apportion-templates
   validationActions: [Deny]
 

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -30,7 +30,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 spec:
   podSelector:
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -77,7 +77,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 automountServiceAccountToken: false
 
@@ -95,7 +95,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -111,7 +111,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [computedomains.resource.nvidia.com], verbs: [get, create, patch]}
   - {apiGroups: [resource.nvidia.com], resources: [computedomains], verbs: [list, watch]}
@@ -151,7 +151,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -210,7 +210,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-domains}
 subjects:
   - {kind: ServiceAccount, name: apportion-operator, namespace: apportion-system}
@@ -227,7 +227,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
@@ -269,7 +269,7 @@ metadata:
     app.kubernetes.io/component: channels
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-channels], verbs: [get]}
@@ -287,7 +287,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -312,7 +312,7 @@ metadata:
     app.kubernetes.io/component: channels
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-channels}
 subjects:
@@ -330,7 +330,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-domains}
 subjects:
@@ -349,7 +349,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -372,14 +372,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -462,6 +462,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: PASSTHROUGH
@@ -636,7 +638,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 spec:
   selector:
@@ -750,12 +752,13 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
-  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
+  # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
@@ -773,11 +776,20 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
         # Or one that it has reserved, also after preemption was turned off.
         - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -837,7 +849,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -855,7 +867,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -873,7 +885,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -892,7 +904,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -910,7 +922,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -930,7 +942,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -983,7 +995,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1051,7 +1063,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1101,7 +1113,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1129,7 +1141,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1146,7 +1158,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1163,7 +1175,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1180,7 +1192,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-domains
   validationActions: [Deny]

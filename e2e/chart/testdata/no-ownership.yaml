@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -54,7 +54,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -76,7 +76,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -93,7 +93,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -112,7 +112,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 type: Opaque
 
 ---
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -170,6 +170,30 @@ rules:
     verbs: [create, patch]
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+rules:
+  # The settings, and which class serves a resource.
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
+  # An admission policy keeps it to creating its own.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  # Its certificates. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
 # Source: apportion/templates/webhook-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -181,7 +205,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -201,7 +225,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -210,6 +234,23 @@ subjects:
   - kind: ServiceAccount
     name: apportion-kubelet-plugin
     namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
+subjects:
+  - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
 
 ---
 # Source: apportion/templates/webhook-rbac.yaml
@@ -223,7 +264,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -246,7 +287,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -267,7 +308,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -290,7 +331,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -314,14 +355,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -404,6 +445,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -575,7 +618,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   replicas: 2
   selector:
@@ -595,6 +638,20 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -622,6 +679,7 @@ spec:
             - --secret-name=apportion-webhook
             - --configuration-name=apportion-webhook
             - --certificate-lifetime=2160h
+            - --translate=true
             - --address=:8443
             - --metrics-address=:8080
             - --logging-format=text
@@ -661,6 +719,51 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+webhooks:
+  - name: translate.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: asks-in-its-limits
+        expression: >-
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
+          [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
+          name.startsWith("apportion.dev/")))))
+    # Its controller tries again. Untranslated, the pod could wait for ever.
+    failurePolicy: Fail
+    reinvocationPolicy: IfNeeded
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+  # A second apply of a bare Pod sends the translated entries again.
+  - name: reapply.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [UPDATE]}
+    matchConditions:
+      - name: changes-a-translated-pod
+        expression: oldObject.metadata.?annotations[?"apportion.dev/requested"].hasValue() && object.spec != oldObject.spec
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+
+---
 # Source: apportion/templates/webhook-configuration.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -672,7 +775,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -740,6 +843,20 @@ webhooks:
         namespace: apportion-system
         name: apportion-webhook
         path: /validate
+  - name: warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], operations: [CREATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Nobody reads the warnings that a controller gets.
+      - name: has-no-owner
+        expression: '!has(object.metadata.ownerReferences)'
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -753,7 +870,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -765,13 +882,15 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: gpu.apportion.dev
+  annotations:
+    apportion.dev/requests: "{\"counts\":\"none\",\"hami\":false,\"noMPS\":false,\"noPartitions\":false,\"noShares\":false,\"resource\":\"nvidia.com/gpu\"}"
   labels:
     app.kubernetes.io/name: apportion
     app.kubernetes.io/instance: apportion
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -790,7 +909,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -810,7 +929,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -863,7 +982,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -931,7 +1050,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -982,7 +1101,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -990,7 +1109,7 @@ spec:
     resourceRules:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
-        resources: [validatingwebhookconfigurations]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
         operations: [UPDATE]
   matchConditions:
     - name: is-the-webhook
@@ -1012,6 +1131,34 @@ spec:
       message: of its configuration the webhook may change only caBundle
 
 ---
+# Source: apportion/templates/webhook-templates-policy.yaml
+# A tenant whom Kueue has charged for a small share could otherwise put eight GPUs behind the name of
+# its template. A template's spec cannot change, so only its creation needs a guard.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaimtemplates], operations: [CREATE]}
+  validations:
+    - expression: >-
+        object.metadata.name.endsWith(".limits.gpu.apportion.dev") ==
+        (request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook")
+      reason: Forbidden
+      message: names that end in .limits.gpu.apportion.dev are reserved for Apportion's webhook, which may use no others
+
+---
 # Source: apportion/templates/admissionpolicy-claims.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1023,7 +1170,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1040,7 +1187,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1057,7 +1204,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1074,8 +1221,25 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-webhook
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-templates-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  policyName: apportion-templates
   validationActions: [Deny]
 

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -146,7 +146,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -169,7 +169,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -195,14 +195,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -284,6 +284,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -455,17 +457,17 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: exporter
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
-      maxUnavailable: 10%
+      maxUnavailable: 100%
     type: RollingUpdate
   template:
     metadata:
@@ -616,7 +618,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -634,7 +636,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -653,7 +655,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -673,7 +675,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -726,7 +728,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -794,7 +796,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -843,7 +845,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -860,7 +862,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -877,7 +879,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -54,7 +54,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -77,7 +77,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -110,7 +110,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -146,7 +146,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 type: Opaque
 
 ---
@@ -162,7 +162,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 data:
   templates.yaml: |
     exporter:
@@ -181,11 +181,11 @@ data:
           app.kubernetes.io/managed-by: Helm
           app.kubernetes.io/name: apportion
           app.kubernetes.io/version: dev
-          helm.sh/chart: apportion-0.4.0-dev
+          helm.sh/chart: apportion-0.5.0-dev
         name: apportion-exporter
         namespace: apportion-system
       spec:
-        minReadySeconds: 10
+        minReadySeconds: 60
         selector:
           matchLabels:
             app.kubernetes.io/component: exporter
@@ -321,7 +321,7 @@ data:
               name: dev
         updateStrategy:
           rollingUpdate:
-            maxUnavailable: 10%
+            maxUnavailable: 100%
           type: RollingUpdate
     plugin:
       apiVersion: apps/v1
@@ -339,11 +339,11 @@ data:
           app.kubernetes.io/managed-by: Helm
           app.kubernetes.io/name: apportion
           app.kubernetes.io/version: dev
-          helm.sh/chart: apportion-0.4.0-dev
+          helm.sh/chart: apportion-0.5.0-dev
         name: apportion-kubelet-plugin
         namespace: apportion-system
       spec:
-        minReadySeconds: 10
+        minReadySeconds: 60
         selector:
           matchLabels:
             app.kubernetes.io/component: kubelet-plugin
@@ -395,6 +395,8 @@ data:
                 valueFrom:
                   fieldRef:
                     fieldPath: metadata.uid
+              - name: UPDATE_ROLE
+                value: take-over
               - name: MPS_DEPLOYED
                 value: "true"
               - name: GOMAXPROCS
@@ -587,7 +589,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets]
@@ -662,7 +664,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -710,6 +712,30 @@ rules:
     verbs: [create, patch]
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+rules:
+  # The settings, and which class serves a resource.
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
+  # An admission policy keeps it to creating its own.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  # Its certificates. An admission policy keeps it to caBundle.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [apportion-webhook]
+    verbs: [get, list, watch, patch]
+
+---
 # Source: apportion/templates/webhook-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -721,7 +747,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -741,7 +767,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -763,7 +789,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -772,6 +798,23 @@ subjects:
   - kind: ServiceAccount
     name: apportion-kubelet-plugin
     namespace: apportion-system
+
+---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: apportion-webhook-pods
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
+subjects:
+  - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
 
 ---
 # Source: apportion/templates/webhook-rbac.yaml
@@ -785,7 +828,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -808,7 +851,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - apiGroups: [apps]
     resources: [daemonsets]
@@ -840,7 +883,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -861,7 +904,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -884,7 +927,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -907,7 +950,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -933,7 +976,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -957,12 +1000,13 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
-  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
+  # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
@@ -976,18 +1020,27 @@ spec:
         app.kubernetes.io/component: operator
       annotations:
         # The file is read at start.
-        checksum/templates: cc18b8cdc410cab8cf9115c4d5578fdb4ff8fdb7683e3c73413c57d012393676
+        checksum/templates: fd35f2d6617ebb86dd54122422ed18c511371ac68edb78b04d250a2d873db3a1
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
         # Or one that it has reserved, also after preemption was turned off.
         - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -1051,7 +1104,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   replicas: 2
   selector:
@@ -1071,6 +1124,20 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -1098,6 +1165,7 @@ spec:
             - --secret-name=apportion-webhook
             - --configuration-name=apportion-webhook
             - --certificate-lifetime=2160h
+            - --translate=true
             - --address=:8443
             - --metrics-address=:8080
             - --logging-format=text
@@ -1137,6 +1205,51 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
 
 ---
+# Source: apportion/templates/webhook-pods.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+webhooks:
+  - name: translate.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: asks-in-its-limits
+        expression: >-
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
+          [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
+          name.startsWith("apportion.dev/")))))
+    # Its controller tries again. Untranslated, the pod could wait for ever.
+    failurePolicy: Fail
+    reinvocationPolicy: IfNeeded
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+  # A second apply of a bare Pod sends the translated entries again.
+  - name: reapply.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [UPDATE]}
+    matchConditions:
+      - name: changes-a-translated-pod
+        expression: oldObject.metadata.?annotations[?"apportion.dev/requested"].hasValue() && object.spec != oldObject.spec
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /translate}
+
+---
 # Source: apportion/templates/webhook-configuration.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -1148,7 +1261,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1216,6 +1329,20 @@ webhooks:
         namespace: apportion-system
         name: apportion-webhook
         path: /validate
+  - name: warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], operations: [CREATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Nobody reads the warnings that a controller gets.
+      - name: has-no-owner
+        expression: '!has(object.metadata.ownerReferences)'
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -1229,7 +1356,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -1241,13 +1368,15 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: gpu.apportion.dev
+  annotations:
+    apportion.dev/requests: "{\"counts\":\"none\",\"hami\":false,\"noMPS\":false,\"resource\":\"nvidia.com/gpu\"}"
   labels:
     app.kubernetes.io/name: apportion
     app.kubernetes.io/instance: apportion
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1266,7 +1395,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -1284,14 +1413,14 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   annotations:
     # Argo CD deletes later waves first, so the operator is still there to finalize this.
     argocd.argoproj.io/sync-wave: "1"
 spec:
   migration:
     mode: Replace
-  templatesChecksum: cc18b8cdc410cab8cf9115c4d5578fdb4ff8fdb7683e3c73413c57d012393676
+  templatesChecksum: fd35f2d6617ebb86dd54122422ed18c511371ac68edb78b04d250a2d873db3a1
 
 ---
 # Source: apportion/templates/admissionpolicy-claims.yaml
@@ -1307,7 +1436,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1360,7 +1489,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1432,7 +1561,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1483,7 +1612,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1491,7 +1620,7 @@ spec:
     resourceRules:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
-        resources: [validatingwebhookconfigurations]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
         operations: [UPDATE]
   matchConditions:
     - name: is-the-webhook
@@ -1513,6 +1642,34 @@ spec:
       message: of its configuration the webhook may change only caBundle
 
 ---
+# Source: apportion/templates/webhook-templates-policy.yaml
+# A tenant whom Kueue has charged for a small share could otherwise put eight GPUs behind the name of
+# its template. A template's spec cannot change, so only its creation needs a guard.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    resourceRules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaimtemplates], operations: [CREATE]}
+  validations:
+    - expression: >-
+        object.metadata.name.endsWith(".limits.gpu.apportion.dev") ==
+        (request.userInfo.username == "system:serviceaccount:apportion-system:apportion-webhook")
+      reason: Forbidden
+      message: names that end in .limits.gpu.apportion.dev are reserved for Apportion's webhook, which may use no others
+
+---
 # Source: apportion/templates/admissionpolicy-claims.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1524,7 +1681,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1541,7 +1698,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1558,7 +1715,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1575,8 +1732,25 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-webhook
+  validationActions: [Deny]
+
+---
+# Source: apportion/templates/webhook-templates-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: apportion-templates
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: templates
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.5.0-dev
+spec:
+  policyName: apportion-templates
   validationActions: [Deny]
 

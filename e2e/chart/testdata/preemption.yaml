@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -88,7 +88,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes, resourcequotas], verbs: [list, watch]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates, resourceslices, deviceclasses, devicetaintrules], verbs: [list, watch]}
@@ -116,7 +116,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -175,7 +175,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-preemption}
 subjects:
   - {kind: ServiceAccount, name: apportion-operator, namespace: apportion-system}
@@ -192,7 +192,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -215,7 +215,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -241,7 +241,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -264,14 +264,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -353,6 +353,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -524,12 +526,13 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
-  # An operator from before the lease must have stopped when its successor starts.
   replicas: 1
+  # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
@@ -548,11 +551,20 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
       tolerations:
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
         # Or one that it has reserved, also after preemption was turned off.
         - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -612,7 +624,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -630,7 +642,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -649,7 +661,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -669,7 +681,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -722,7 +734,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -790,7 +802,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -841,7 +853,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -904,7 +916,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -921,7 +933,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -938,7 +950,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -955,7 +967,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-preemption
   validationActions: [Deny]

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   hard:
     pods: 1G
@@ -53,7 +53,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 spec:
   maxUnavailable: 1
@@ -76,7 +76,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 automountServiceAccountToken: false
 
@@ -93,7 +93,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -109,7 +109,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 data:
   types.yaml: |
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes, resourcequotas], verbs: [list, watch]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates, resourceslices, deviceclasses, devicetaintrules], verbs: [list, watch]}
@@ -155,7 +155,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -214,7 +214,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-provisioner}
 subjects:
   - {kind: ServiceAccount, name: apportion-provisioner, namespace: apportion-system}
@@ -231,7 +231,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -253,7 +253,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
@@ -273,7 +273,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-provisioner}
 subjects:
@@ -291,7 +291,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 spec:
   # Only the leader's metrics say anything, so one address for all would not do.
@@ -317,14 +317,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 10
+  minReadySeconds: 60
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -406,6 +406,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
+            - name: UPDATE_ROLE
+              value: take-over
             - name: MPS_DEPLOYED
               value: "true"
             - name: SHARING_MAX_SHARES
@@ -578,7 +580,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
   namespace: apportion-system
 spec:
   replicas: 2
@@ -603,7 +605,16 @@ spec:
       imagePullSecrets: []
       nodeSelector:
         kubernetes.io/os: linux
-      tolerations: []
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       priorityClassName: system-cluster-critical
       topologySpreadConstraints:
         - maxSkew: 1
@@ -677,7 +688,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -695,7 +706,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -714,7 +725,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   selectors:
     - cel:
@@ -734,7 +745,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -787,7 +798,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -855,7 +866,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -906,7 +917,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -954,7 +965,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1006,7 +1017,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1043,7 +1054,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1060,7 +1071,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1077,7 +1088,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1094,7 +1105,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-provisioner-initialize
   validationActions: [Deny]
@@ -1111,7 +1122,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-provisioner
   validationActions: [Deny]
@@ -1128,7 +1139,7 @@ metadata:
     app.kubernetes.io/component: provisioner
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.4.0-dev
+    helm.sh/chart: apportion-0.5.0-dev
 spec:
   policyName: apportion-provisioner-create
   validationActions: [Deny]

@@ -44,6 +44,9 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 		c.Nodes = append(c.Nodes, newNode(machine.name))
 	}
 	files.AddClasses(manifests.DriverClasses(standalone.DriverName))
+	if err := files.Admit(&c.Input); err != nil {
+		return nil, err
+	}
 	files.MergeInto(&c.Input)
 	if err := c.Validate(); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@
 package packing
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -100,6 +101,23 @@ func NeedOfProfile(text string) (Need, bool) {
 		return Need{}, false
 	}
 	return Need{Partition, within(found[0]) - 1}, true
+}
+
+// leastSize finds the lower bound in a selector by memory, and in that of a translated request.
+var leastSize = regexp.MustCompile(`quantity\(.(\d{1,4})Gi?.\)\) *>|isGreaterThan\(quantity\(.(\d{1,4})G|\bgb >= (\d{1,4})\b`)
+
+// NeedOfPartition goes by what its selectors say, or else by the bytes that it asks for. With neither,
+// any partitioned GPU with room will do.
+func NeedOfPartition(selectors string, bytes int64) (Need, bool) {
+	if need, named := NeedOfProfile(selectors); named {
+		return need, true
+	}
+	if match := leastSize.FindStringSubmatch(selectors); match != nil {
+		if size, err := strconv.ParseInt(cmp.Or(match[1:]...), 10, 64); err == nil {
+			bytes = max(bytes, size*gibibyte)
+		}
+	}
+	return NeedOfBytes(Partition, max(bytes, 1))
 }
 
 // kube-scheduler adds the weights of the terms that match, and scales the sums so that the best node

@@ -22,6 +22,8 @@ const (
 	AttributeUUID = "uuid"
 	// AttributeParentUUID is the UUID of the GPU on which a partition lies.
 	AttributeParentUUID = "parentUUID"
+	// AttributeMemorySlices is how many of its GPU's memory slices a partition takes.
+	AttributeMemorySlices = "memorySlices"
 	// AttributeProfile is the MIG profile of a partition, as NVML writes it.
 	AttributeProfile               = "profile"
 	AttributeProductName           = "productName"

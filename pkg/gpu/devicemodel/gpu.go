@@ -34,6 +34,7 @@ func wholeGPU(name Name, gpu inventory.GPU, common attributes, nvlinkDomain stri
 	d.setService(s, a)
 	d.API = resourceapi.Device{Name: name.String(), Attributes: a}
 	d.HeldBack = sharing.ReservedMemory > 0
+	d.HeldBackBytes = sharing.ReservedMemory
 	d.setMemory(publishedMemory(gpu.MemoryBytes, sharing.ReservedMemory), sharing)
 	if gpu.ReservedMemoryBytes != nil {
 		d.UnbackedBytes = max(0, d.MemoryBytes-publishedMemory(gpu.MemoryBytes, int64(*gpu.ReservedMemoryBytes)))

@@ -222,6 +222,7 @@ func TestPartition(t *testing.T) {
 				"type":                            text("mig"),
 				"parentUUID":                      text(uuidA),
 				"profile":                         text("2g.12gb+me"),
+				"memorySlices":                    {IntValue: new(int64(2))},
 				"productName":                     text("NVIDIA L4"),
 				"brand":                           text("Nvidia"),
 				"architecture":                    text("Hopper"),

@@ -24,6 +24,7 @@ var attributeMeanings = [][2]string{
 	{AttributeUUID, "NVML's identifier. An on-demand partition's is not known in advance, and may change when it is recreated; it is in the claim's status and in the pod's metadata file"},
 	{AttributeParentUUID, "UUID of the partition's GPU"},
 	{AttributeProfile, "MIG profile, as `nvidia-smi` shows it"},
+	{AttributeMemorySlices, "how many of its GPU's memory slices it takes; 1 for the smallest profiles"},
 	{AttributeProductName, "NVML's name of the GPU"},
 	{AttributeBrand, "NVML's name of the line, such as `Nvidia` or `Tesla`"},
 	{AttributeArchitecture, "such as `Turing`, `Ampere`, `Ada`, `Hopper`, `Blackwell`"},

@@ -74,6 +74,8 @@ type Device struct {
 	// whether the GPU has more, which the policy gives to no share.
 	MemoryBytes int64
 	HeldBack    bool
+	// HeldBackBytes is how much more.
+	HeldBackBytes int64
 	// UnbackedBytes is the part of MemoryBytes that the NVIDIA driver keeps for itself. Shares
 	// can be given it, but no program can allocate it.
 	UnbackedBytes int64

@@ -155,6 +155,7 @@ func (p partition) device(gpu inventory.GPU, common attributes, sharing SharingP
 	a.text(AttributeParentUUID, gpu.UUID)
 	profile := p.usable()
 	a.text(AttributeProfile, profile.Name)
+	a[AttributeMemorySlices] = resourceapi.DeviceAttribute{IntValue: new(int64(p.placement.Size))}
 	a.text(AttributeMemoryEnforcement, MemoryEnforcementNone)
 	d.setService(s, a)
 	d.API.Attributes = a

@@ -218,7 +218,7 @@ func (g *publishedGPU) uuid() string {
 
 // ownAttributes are those that differ between the devices of a GPU.
 var ownAttributes = []resourceapi.QualifiedName{
-	AttributeType, AttributeUUID, AttributeParentUUID, AttributeProfile, AttributeNVLinkDomain, AttributeMIGCapable,
+	AttributeType, AttributeUUID, AttributeParentUUID, AttributeProfile, AttributeMemorySlices, AttributeNVLinkDomain, AttributeMIGCapable,
 	AttributeMemoryEnforcement, AttributeReplicas, AttributeExtendedResource,
 }
 

@@ -70,6 +70,9 @@ func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	if err != nil {
 		return nil, err
 	}
+	if err := files.Admit(&o.Input); err != nil {
+		return nil, err
+	}
 	files.MergeInto(&o.Input)
 	o.InstanceTypes = typefile.AddTemplates(f.options.InstanceTypes, templates, nil)
 	drain, err := nodesToDrain(q.Drain, o.Nodes)

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
@@ -109,6 +110,7 @@ var keptAnnotations = []string{
 	cordon.Annotation,
 	cordon.HoldAnnotation,
 	kubescheduler.Annotation,
+	gpurequest.SettingsAnnotation,
 	batchv1.JobIndexFailureCountAnnotation,
 }
 

@@ -38,3 +38,44 @@ parameters are, and the failure policy. */}}
       name: {{ include "apportion.webhook" $root }}
       path: /validate
 {{- end }}
+
+{{/* How the API server calls a path: a list of the root context and the path. */}}
+{{- define "apportion.webhookCall" -}}
+{{- $root := first . -}}
+timeoutSeconds: {{ $root.Values.webhook.timeoutSeconds }}
+admissionReviewVersions: [v1]
+clientConfig:
+  service: {namespace: {{ $root.Release.Namespace }}, name: {{ include "apportion.webhook" $root }}, path: /{{ index . 1 }}}
+{{- end }}
+
+{{/* A webhook that translates new pods: a list of the root context, the path, and CEL that says whether
+the key "name" of a container's "entries" is to be translated. */}}
+{{- define "apportion.translation" -}}
+- name: {{ index . 1 }}.{{ (first .).Values.driverName }}
+  rules:
+    - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+  matchConditions:
+    - name: asks-in-its-limits
+      expression: >-
+        [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
+        [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
+        {{ last . }}))))
+  # Its controller tries again. Untranslated, the pod could wait for ever.
+  failurePolicy: Fail
+  reinvocationPolicy: IfNeeded
+  sideEffects: NoneOnDryRun
+  {{- include "apportion.webhookCall" . | nindent 2 }}
+{{- end }}
+
+{{/* The settings of the translation, which the webhook and the planner read from the class for GPUs.
+With the operator, a profile may offer what the values do not. */}}
+{{- define "apportion.requestSettings" -}}
+{{- $v := .Values }}
+{{- $settings := dict "hami" (($v.requests).hami | default false) "counts" (($v.requests).counts | default "none") "resource" $v.extendedResourceName "noMPS" (not $v.mps.enabled) }}
+{{- if not $v.operator.enabled }}
+{{- $undivided := or (gt (int $v.sharing.replicas) 1) (eq (int $v.sharing.maxShares) 1) }}
+{{- $_ := set $settings "noShares" (or (not $v.sharing.enabled) (and $undivided (empty $v.sharing.products))) }}
+{{- $_ := set $settings "noPartitions" (not $v.partitions.enabled) }}
+{{- end }}
+{{- toJson $settings }}
+{{- end }}

@@ -133,6 +133,12 @@ spec:
             {{- if .Values.mps.enabled }}
             - name: MPS_DEPLOYED
               value: "true"
+            {{- if .Values.mps.limitShares }}
+            - name: MPS_LIMIT_SHARES
+              value: "true"
+            {{- end }}
+            {{- else if .Values.mps.limitShares }}
+            {{- fail "mps.limitShares needs mps.enabled" }}
             {{- end }}
             {{- if .Values.fake.enabled }}
             # A fake GPU's address may be that of a real device, which must never be rebound.

@@ -18,9 +18,14 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: {{ .Values.driverName }}
-  {{- with .Values.schedulerNames }}
+  {{- if or .Values.schedulerNames .Values.webhook.enabled }}
   annotations:
+    {{- with .Values.schedulerNames }}
     apportion.dev/scheduler-names: {{ join "," . | quote }}
+    {{- end }}
+    {{- if .Values.webhook.enabled }}
+    apportion.dev/requests: {{ include "apportion.requestSettings" . | quote }}
+    {{- end }}
   {{- end }}
   labels:
     {{- include "apportion.labels" . | nindent 4 }}

@@ -16,4 +16,15 @@ webhooks:
   # The chart's own classes may have parameters, and are installed before the
   # webhook serves: they must not wait for it.
   {{- include "apportion.webhookOf" (list . "deviceclasses" "Cluster" "[CREATE, UPDATE]" "object.spec.?config" "Ignore") | nindent 2 }}
+  - name: warnings.{{ .Values.driverName }}
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], scope: Namespaced, operations: [CREATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Nobody reads the warnings that a controller gets.
+      - name: has-no-owner
+        expression: '!has(object.metadata.ownerReferences)'
+    failurePolicy: Ignore
+    sideEffects: None
+    {{- include "apportion.webhookCall" (list . "warn") | nindent 4 }}
 {{- end }}

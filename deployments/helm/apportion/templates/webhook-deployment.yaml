@@ -36,7 +36,7 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: {{ or (not .Values.webhook.certManager.enabled) (not (not (.Values.packing).enabled)) }}
+      automountServiceAccountToken: true
       enableServiceLinks: false
       {{- if .Values.webhook.hostNetwork }}
       hostNetwork: true
@@ -79,6 +79,7 @@ spec:
             - --configuration-name={{ $name }}
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
             {{- end }}
+            - --translate=true
             {{- if (.Values.packing).enabled }}
             - --packing=true
             {{- end }}

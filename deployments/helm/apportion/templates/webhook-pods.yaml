@@ -1,7 +1,12 @@
-{{- if (.Values.packing).enabled }}
-{{- if not (and .Values.webhook.enabled .Values.nodeLabels.enabled) }}
+{{- $packing := (.Values.packing).enabled }}
+{{- $counts := (.Values.requests).counts | default "none" }}
+{{- if and $packing (not (and .Values.webhook.enabled .Values.nodeLabels.enabled)) }}
 {{- fail "packing.enabled needs webhook.enabled and nodeLabels.enabled" }}
 {{- end }}
+{{- if and (not .Values.webhook.enabled) (or (.Values.requests).hami (ne $counts "none")) }}
+{{- fail "requests.hami and requests.counts need webhook.enabled" }}
+{{- end }}
+{{- if .Values.webhook.enabled }}
 {{- $name := include "apportion.webhook" . }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
@@ -14,6 +19,32 @@ metadata:
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}
   {{- end }}
 webhooks:
+  {{- $sized := `name.startsWith("apportion.dev/")` }}
+  {{- if (.Values.requests).hami }}
+  {{- $sized = print $sized ` || name in ["nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"]` }}
+  {{- end }}
+  {{- if ne $counts "none" }}
+  {{- $names := printf `name in ["%s", "%[1]s.shared"] || name.startsWith("nvidia.com/mig-") || name.startsWith("deviceclass.resource.kubernetes.io/") && name.endsWith(%q)`
+    (.Values.extendedResourceName | default "nvidia.com/gpu") (include "apportion.migClass" . | trimPrefix "mig") }}
+  # It comes first and translates the whole pod, which so gets one claim.
+  {{- include "apportion.translation" (list . "translate-counts" (printf `(%s) && string(entries[name]) != "0" && !has(object.spec.nodeName)` $names)) | nindent 2 }}
+    {{- if eq $counts "labeled" }}
+    namespaceSelector:
+      matchLabels: {apportion.dev/translate-counts: "true"}
+    {{- end }}
+  {{- end }}
+  {{- include "apportion.translation" (list . "translate" $sized) | nindent 2 }}
+  # A second apply of a bare Pod sends the translated entries again.
+  - name: reapply.{{ .Values.driverName }}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [UPDATE]}
+    matchConditions:
+      - name: changes-a-translated-pod
+        expression: oldObject.metadata.?annotations[?"apportion.dev/requested"].hasValue() && object.spec != oldObject.spec
+    failurePolicy: Ignore
+    sideEffects: None
+    {{- include "apportion.webhookCall" (list . "translate") | nindent 4 }}
+  {{- if $packing }}
   - name: packing.{{ .Values.driverName }}
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
@@ -27,16 +58,23 @@ webhooks:
     admissionReviewVersions: [v1]
     clientConfig:
       service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, path: /pack}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $name }}-packing
+  name: {{ $name }}-pods
   labels:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
 rules:
+  # The settings, and which class serves a resource.
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
+  # An admission policy keeps it to creating its own.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  {{- if $packing }}
   # What a new pod asks for.
-  - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates], verbs: [get]}
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get]}
+  {{- end }}
   {{- if not .Values.webhook.certManager.enabled }}
   # Its certificates. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -48,10 +86,10 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ $name }}-packing
+  name: {{ $name }}-pods
   labels:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-packing}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-pods}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
 {{- end }}

@@ -15,7 +15,7 @@ spec:
     resourceRules:
       - apiGroups: [admissionregistration.k8s.io]
         apiVersions: [v1]
-        resources: [validatingwebhookconfigurations{{ if (.Values.packing).enabled }}, mutatingwebhookconfigurations{{ end }}]
+        resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
         operations: [UPDATE]
   matchConditions:
     - name: is-the-webhook

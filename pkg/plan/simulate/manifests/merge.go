@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -112,7 +113,9 @@ func (o *Objects) AddClasses(classes []*resourceapi.DeviceClass) {
 func DriverClasses(driver string) []*resourceapi.DeviceClass {
 	extended := "nvidia.com/gpu"
 	_, domain, _ := strings.Cut(driver, ".")
-	return []*resourceapi.DeviceClass{classOfType(driver, driver, "gpu", &extended), classOfType(driver, "mig."+domain, "mig", nil)}
+	gpus := classOfType(driver, driver, "gpu", &extended)
+	gpus.Annotations = map[string]string{gpurequest.SettingsAnnotation: "{}"}
+	return []*resourceapi.DeviceClass{gpus, classOfType(driver, "mig."+domain, "mig", nil)}
 }
 
 func classOfType(driver, name, deviceType string, extended *string) *resourceapi.DeviceClass {

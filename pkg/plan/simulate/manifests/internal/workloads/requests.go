@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/catalog"
 )
 
@@ -23,7 +24,9 @@ func devicesOf(spec *corev1.PodSpec) float64 {
 	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
 		for i := range containers {
 			for name, amount := range mergeMaps(containers[i].Resources.Limits, containers[i].Resources.Requests) {
-				if strings.Contains(string(name), "/") {
+				if gpurequest.IsSize(name) {
+					devices++
+				} else if strings.Contains(string(name), "/") {
 					devices += max(0, amount.AsApproximateFloat64())
 				}
 			}
@@ -32,7 +35,7 @@ func devicesOf(spec *corev1.PodSpec) float64 {
 	return devices
 }
 
-const gpuResources = `nvidia\.com/(?:gpu|gpu\.shared|mig-[0-9][\w.+-]*)`
+const gpuResources = `(?:nvidia\.com/(?:gpu|gpu\.shared|mig-[0-9][\w.+-]*)|apportion\.dev/(?:gpu|partition)-memory)`
 
 var (
 	gpuResourceName = regexp.MustCompile(`^` + gpuResources + `$`)

@@ -1,0 +1,180 @@
+package gpurequest
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+)
+
+// prefix begins our names in resources.limits.
+const prefix = "apportion.dev/"
+
+const (
+	shareMemory     corev1.ResourceName = prefix + "gpu-memory"
+	shareCompute    corev1.ResourceName = prefix + "gpu-compute-percent"
+	partitionMemory corev1.ResourceName = prefix + "partition-memory"
+	gpuCount        corev1.ResourceName = "nvidia.com/gpu"
+
+	hamiMemory     corev1.ResourceName = "nvidia.com/gpumem"
+	hamiCompute    corev1.ResourceName = "nvidia.com/gpucores"
+	hamiPercentage corev1.ResourceName = "nvidia.com/gpumem-percentage"
+)
+
+const (
+	mebibyte = 1 << 20
+	gibibyte = 1 << 30
+	// maxMemory keeps arithmetic on amounts from overflowing.
+	maxMemory  = 1 << 44
+	maxDevices = resourceapi.AllocationResultsMaxSize
+)
+
+// want is one request of a container: a share, a partition, or devices of a class.
+type want struct {
+	shareBytes, percent, partitionBytes int64
+	class                               string
+	count                               int64
+}
+
+// reading is what one container asks for.
+type reading struct {
+	wants []want
+	// taken are the entries of its resources that say so.
+	taken corev1.ResourceList
+}
+
+// entriesOf has a container's limits, and the requests that lack one.
+func entriesOf(c *corev1.Container) corev1.ResourceList {
+	entries := corev1.ResourceList{}
+	maps.Copy(entries, c.Resources.Requests)
+	maps.Copy(entries, c.Resources.Limits)
+	return entries
+}
+
+func isHAMi(name corev1.ResourceName) bool {
+	return name == hamiMemory || name == hamiCompute || name == hamiPercentage
+}
+
+// IsSize says whether a resource is an amount of a device, rather than a number of them.
+func IsSize(name corev1.ResourceName) bool {
+	return strings.HasPrefix(string(name), prefix) || isHAMi(name)
+}
+
+// read finds the requests of a container, whose resources are at path.
+func (in *Installation) read(c *corev1.Container, path *field.Path, counts bool) (reading, *field.Error) {
+	r := reading{taken: corev1.ResourceList{}}
+	entries := entriesOf(c)
+	names := slices.Sorted(maps.Keys(entries))
+	invalid := func(name corev1.ResourceName, problem string) *field.Error {
+		amount := entries[name]
+		return field.Invalid(path.Child("limits").Key(string(name)), amount.String(), problem)
+	}
+
+	var sized want
+	var last corev1.ResourceName
+	for _, name := range names {
+		// An administrator's class may serve a name of our domain.
+		if !IsSize(name) || isHAMi(name) && !in.HAMi || in.extended.GetDeviceClass(name) != nil {
+			continue
+		}
+		if problem := sized.set(name, entries[name]); problem != "" {
+			return r, invalid(name, problem)
+		}
+		r.taken[name] = entries[name]
+		last = name
+	}
+
+	if sized != (want{}) {
+		count, counted := entries[gpuCount]
+		if !within(count, 0, maxDevices) {
+			return r, invalid(gpuCount, fmt.Sprintf("specify a whole number up to %d", maxDevices))
+		}
+		if counted {
+			r.taken[gpuCount] = count
+		}
+		sized.count = max(1, count.Value())
+		if problem := in.check(sized); problem != "" {
+			return r, invalid(last, problem)
+		}
+		r.wants = append(r.wants, sized)
+	}
+
+	// HAMi needs the count beside its own names.
+	counts = counts && (in.HAMi || !slices.ContainsFunc(names, isHAMi))
+	for _, name := range names {
+		amount := entries[name]
+		_, taken := r.taken[name]
+		if class := in.classOfCount(name); counts && !taken && class != "" && within(amount, 1, maxDevices) {
+			r.wants = append(r.wants, want{class: class, count: amount.Value()})
+			r.taken[name] = amount
+			taken = true
+		}
+		if request, both := c.Resources.Requests[name]; taken && both && !request.Equal(amount) {
+			return r, invalid(name, "requests has "+request.String()+": specify the same amount, or only the limit")
+		}
+	}
+	return r, nil
+}
+
+// within says whether an amount is a whole number in a range.
+func within(amount resource.Quantity, least, most int64) bool {
+	return amount.CmpInt64(least) >= 0 && amount.CmpInt64(most) <= 0 && amount.CmpInt64(amount.Value()) == 0
+}
+
+// set takes one entry, or says what is wrong with it.
+func (w *want) set(name corev1.ResourceName, amount resource.Quantity) (problem string) {
+	target := &w.shareBytes
+	value := amount.Value()
+	switch name {
+	case shareMemory, partitionMemory:
+		// The API server rewrites 8000 as 8k, so only its size shows that an amount had no unit.
+		if amount.CmpInt64(mebibyte) < 0 || amount.CmpInt64(maxMemory) > 0 {
+			return "specify 1Mi to 16Ti, with a unit, such as 20Gi; a plain number is bytes"
+		}
+		if name == partitionMemory {
+			target = &w.partitionBytes
+		}
+	case hamiMemory:
+		if !within(amount, 0, maxMemory/mebibyte) {
+			return "specify a number of MiB without a unit, such as 8000"
+		}
+		value *= mebibyte
+	case shareCompute, hamiCompute:
+		if !within(amount, 0, 100) {
+			return "specify a whole number up to 100"
+		}
+		target = &w.percent
+	case hamiPercentage:
+		return fmt.Sprintf("a claim cannot ask for a percentage of memory: specify %s, such as 20Gi", shareMemory)
+	default:
+		return fmt.Sprintf("unknown name; valid names are %s, %s and %s", shareMemory, shareCompute, partitionMemory)
+	}
+
+	if *target != 0 {
+		return "the container has this amount under a name of " + prefix + " too: remove one"
+	}
+	*target = value
+	return ""
+}
+
+// check says why a container cannot have a share or a partition.
+func (in *Installation) check(w want) (problem string) {
+	switch {
+	case w.partitionBytes > 0 && w.shareBytes+w.percent > 0:
+		return "a container gets a share or a partition: remove one"
+	case w.percent > 0 && w.shareBytes == 0:
+		return fmt.Sprintf("compute without memory would hold a whole GPU: add %s", shareMemory)
+	case w.percent > 0 && w.count > 1:
+		return fmt.Sprintf("MPS, which limits compute, serves one GPU: remove the percentage, or set %s to 1", gpuCount)
+	case w.shareBytes > 0 && in.NoShares:
+		return fmt.Sprintf("this cluster shares no GPU by memory (chart values sharing.enabled and sharing.replicas): ask for %s alone", gpuCount)
+	case w.percent > 0 && in.NoMPS:
+		return "this cluster has no MPS to limit compute (chart value mps.enabled): remove the percentage"
+	}
+	return ""
+}

@@ -1,0 +1,102 @@
+package gpurequest
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	// TemplateLabel is on each template of a translation.
+	TemplateLabel = "apportion.dev/translated"
+	// PerContainerAnnotation, with the value "true", tells a node that a claim's requests are named
+	// container-C-request-R and go to separate containers, so that each can have MPS on its own GPU.
+	PerContainerAnnotation = "apportion.dev/per-container"
+)
+
+const (
+	// shareSelector is the share class's: a GPU that is not shared by memory would be given whole.
+	shareSelector = `device.attributes[%[1]q].?replicas.orValue(0) == 0 && ` +
+		`device.capacity[%[1]q].?shares.orValue(quantity("1")).isGreaterThan(quantity("1"))`
+	// partitionSelector goes by the size in the profile's name. A product's smallest has one memory slice.
+	partitionSelector = `cel.bind(a, device.attributes[%q], cel.bind(gb, int(a.profile.find("[0-9]+gb").find("[0-9]+")), ` +
+		`gb >= %d && (gb < %d || a.?memorySlices.orValue(0) == 1) && a.?replicas.orValue(0) == 0))`
+)
+
+func selecting(expression string) []resourceapi.DeviceSelector {
+	return []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}}
+}
+
+// exactly has the API server's defaults, so that a stored template compares as equal.
+func (in *Installation) exactly(w want) *resourceapi.ExactDeviceRequest {
+	driver := in.Class.Name
+	r := &resourceapi.ExactDeviceRequest{DeviceClassName: w.class, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: w.count}
+
+	if w.partitionBytes > 0 {
+		_, domain, _ := strings.Cut(driver, ".")
+		size := (w.partitionBytes + gibibyte - 1) / gibibyte
+		r.DeviceClassName = "mig." + domain
+		r.Selectors = selecting(fmt.Sprintf(partitionSelector, driver, size, 2*size))
+	}
+
+	if w.shareBytes > 0 {
+		r.DeviceClassName = "share." + driver
+		if in.classes[r.DeviceClassName] == nil {
+			r.DeviceClassName = driver
+			r.Selectors = selecting(fmt.Sprintf(shareSelector, driver))
+		}
+		r.Capacity = &resourceapi.CapacityRequirements{Requests: map[resourceapi.QualifiedName]resource.Quantity{
+			"memory": *resource.NewQuantity(w.shareBytes, resource.BinarySI),
+		}}
+		if w.percent > 0 {
+			r.Capacity.Requests["computePercent"] = *resource.NewQuantity(w.percent, resource.DecimalSI)
+		}
+	}
+	return r
+}
+
+// preferLinked turns the claim's last request into alternatives: GPUs that NVLink connects, those of
+// one NUMA node, and any.
+func (in *Installation) preferLinked(claim *resourceapi.DeviceClaim) {
+	r := &claim.Requests[len(claim.Requests)-1]
+	for _, way := range []struct{ name, attribute string }{
+		{"linked", in.Class.Name + "/nvlinkDomain"},
+		{"numa", "resource.kubernetes.io/numaNode"},
+		{name: "any"},
+	} {
+		r.FirstAvailable = append(r.FirstAvailable, resourceapi.DeviceSubRequest{
+			Name: way.name, DeviceClassName: r.Exactly.DeviceClassName, AllocationMode: r.Exactly.AllocationMode, Count: r.Exactly.Count,
+		})
+		if way.attribute != "" {
+			claim.Constraints = append(claim.Constraints, resourceapi.DeviceConstraint{
+				Requests: []string{r.Name + "/" + way.name}, MatchAttribute: new(resourceapi.FullyQualifiedName(way.attribute)),
+			})
+		}
+	}
+	r.Exactly = nil
+}
+
+// template is named after its content. The chart's admission policy reserves such names.
+func (in *Installation) template(namespace string, devices resourceapi.DeviceClaim) (*resourceapi.ResourceClaimTemplate, error) {
+	spec := resourceapi.ResourceClaimTemplateSpec{
+		ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{PerContainerAnnotation: "true"}},
+		Spec:       resourceapi.ResourceClaimSpec{Devices: devices},
+	}
+	content, err := json.Marshal(spec)
+	if err != nil {
+		return nil, fmt.Errorf("encode the claim: %w", err)
+	}
+
+	return &resourceapi.ResourceClaimTemplate{Spec: spec, ObjectMeta: metav1.ObjectMeta{
+		Namespace: namespace,
+		Name:      fmt.Sprintf("%.10x.limits.%s", sha256.Sum256(content), in.Class.Name),
+		Labels:    map[string]string{TemplateLabel: "true"},
+		// Kubernetes deletes it when the chart is uninstalled.
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass", Name: in.Class.Name, UID: in.Class.UID}},
+	}}, nil
+}

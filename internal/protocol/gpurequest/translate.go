@@ -1,0 +1,230 @@
+package gpurequest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	resourcehelper "k8s.io/component-helpers/resource"
+	"k8s.io/utils/ptr"
+)
+
+// Kueue's labels: of a pod that it manages itself, and of one whose Job it has admitted.
+const (
+	kueueQueue   = "kueue.x-k8s.io/queue-name"
+	kueueManaged = "kueue.x-k8s.io/managed"
+	kueuePodSet  = "kueue.x-k8s.io/podset"
+)
+
+// Result is a translated pod.
+type Result struct {
+	// Pod is the one that was given, if there was nothing to translate.
+	Pod *corev1.Pod
+	// Template is the one that it now names; nil for none.
+	Template *resourceapi.ResourceClaimTemplate
+	Warnings []string
+}
+
+// Translate gives a new pod one claim for the requests in its containers' limits, with counts also
+// for plain counts. It changes no argument. A refusal is a [field.Error].
+func (in *Installation) Translate(pod *corev1.Pod, counts bool) (Result, error) {
+	// Only the scheduler allocates claims.
+	counts = counts && pod.Spec.NodeName == ""
+	l, refusal := in.layOut(pod, counts)
+	if refusal == nil && counts && (l.devices > maxDevices || l.wastes(pod)) {
+		l, refusal = in.layOut(pod, false)
+	}
+	if refusal == nil {
+		refusal = l.check(pod)
+	}
+	if refusal != nil {
+		return Result{}, refusal
+	}
+
+	result := Result{Pod: pod, Warnings: in.warnings(pod, l)}
+	if len(l.record) == 0 {
+		return result, nil
+	}
+
+	result.Pod = pod.DeepCopy()
+	if len(l.claim.Requests) > 0 {
+		template, err := in.template(pod.Namespace, l.claim)
+		if err != nil {
+			return Result{}, err
+		}
+		result.Template = template
+		result.Pod.Spec.ResourceClaims = append(result.Pod.Spec.ResourceClaims, corev1.PodResourceClaim{Name: l.name, ResourceClaimTemplateName: &template.Name})
+		tolerate(result.Pod)
+	}
+
+	for _, c := range containersOf(result.Pod) {
+		if slices.Contains(l.shares, c.Name) {
+			allocateOnDemand(c.Container)
+		}
+	}
+	l.record.applyTo(result.Pod)
+	return result, l.record.annotate(result.Pod)
+}
+
+// container is one of a pod's, with the path of its resources.
+type container struct {
+	*corev1.Container
+	path *field.Path
+	init bool
+}
+
+// containersOf has the main containers first, as init containers borrow their requests.
+func containersOf(pod *corev1.Pod) (all []container) {
+	for i := range pod.Spec.Containers {
+		all = append(all, container{&pod.Spec.Containers[i], field.NewPath("spec", "containers").Index(i).Child("resources"), false})
+	}
+	for i := range pod.Spec.InitContainers {
+		all = append(all, container{&pod.Spec.InitContainers[i], field.NewPath("spec", "initContainers").Index(i).Child("resources"), true})
+	}
+	return all
+}
+
+// layout is a pod's claim, and which container gets what of it.
+type layout struct {
+	name   string
+	claim  resourceapi.DeviceClaim
+	record record
+	// shares names the containers with one.
+	shares     []string
+	partitions bool
+	// devices is how many the claim has, and held the sum of the entries behind them.
+	devices int64
+	held    map[corev1.ResourceName]int64
+}
+
+func (in *Installation) layOut(pod *corev1.Pod, counts bool) (*layout, *field.Error) {
+	l := &layout{name: freeClaimName(pod), record: record{}, held: map[corev1.ResourceName]int64{}}
+	// Kueue refuses firstAvailable.
+	exact := pod.Labels[kueueQueue] != "" || pod.Labels[kueueManaged] != ""
+	// lent has the requests that no other container uses while an init container runs.
+	lent := map[string][]corev1.ResourceClaim{}
+
+	for i, c := range containersOf(pod) {
+		r, err := in.read(c.Container, c.path, counts)
+		if err != nil {
+			return nil, err
+		}
+		if len(r.taken) == 0 {
+			continue
+		}
+		if len(r.wants) > 0 && r.wants[0].shareBytes > 0 {
+			l.shares = append(l.shares, c.Name)
+		}
+
+		key := fmt.Sprint(r.wants)
+		sidecar := c.init && ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
+		if c.init && !sidecar && lent[key] != nil {
+			l.record[c.Name] = change{r.taken, lent[key]}
+			continue
+		}
+
+		var claims []corev1.ResourceClaim
+		for j, w := range r.wants {
+			name := fmt.Sprintf("container-%d-request-%d", i, j)
+			claims = append(claims, corev1.ResourceClaim{Name: l.name, Request: name})
+			l.claim.Requests = append(l.claim.Requests, resourceapi.DeviceRequest{Name: name, Exactly: in.exactly(w)})
+			if w.class != "" && w.count > 1 && !exact && !strings.HasPrefix(w.class, "mig") {
+				in.preferLinked(&l.claim)
+			}
+			l.devices += w.count
+			l.partitions = l.partitions || w.partitionBytes > 0
+		}
+		for name, amount := range r.taken {
+			l.held[name] += amount.Value()
+		}
+		l.record[c.Name] = change{r.taken, claims}
+		if !sidecar {
+			lent[key] = claims
+		}
+	}
+	return l, nil
+}
+
+// freeClaimName also avoids what only a container names, which would otherwise get all of the claim.
+func freeClaimName(pod *corev1.Pod) string {
+	taken := map[string]bool{}
+	for _, claim := range pod.Spec.ResourceClaims {
+		taken[claim.Name] = true
+	}
+	for _, c := range containersOf(pod) {
+		for _, claim := range c.Resources.Claims {
+			taken[claim.Name] = true
+		}
+	}
+
+	name := "gpu"
+	for i := 2; taken[name]; i++ {
+		name = fmt.Sprint("gpu-", i)
+	}
+	return name
+}
+
+// wastes says whether the claim holds more than Kubernetes reckons for the pod, as it does for an init
+// container with a request of its own beside those of others.
+func (l *layout) wastes(pod *corev1.Pod) bool {
+	reckoned := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})
+	for name, held := range l.held {
+		if amount := reckoned[name]; held > amount.Value() {
+			return true
+		}
+	}
+	return false
+}
+
+// check refuses a pod that would wait for ever, or get more than Kueue has charged its Job.
+func (l *layout) check(pod *corev1.Pod) *field.Error {
+	spec := field.NewPath("spec")
+	switch {
+	case l.devices == 0:
+		return nil
+	case pod.Spec.NodeName != "":
+		return field.Forbidden(spec.Child("nodeName"), "only the scheduler can allocate a share or a partition: use a nodeSelector")
+	case l.devices > maxDevices:
+		return field.Forbidden(spec.Child("containers"), fmt.Sprintf("they ask for %d devices, and a claim can have %d: ask for fewer", l.devices, maxDevices))
+	case pod.Labels[kueuePodSet] == "":
+		return nil
+	case l.wastes(pod):
+		return field.Forbidden(spec.Child("initContainers"), "Kueue does not charge an init container's own share or partition: ask for the same as a main container")
+	}
+
+	count, counted := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})[gpuCount]
+	if counted && count.IsZero() && (len(l.shares) > 0 || l.partitions) {
+		return field.Forbidden(spec.Child("containers"), fmt.Sprintf("Kueue multiplies the memory by %s, which is 0: remove it, or specify 1", gpuCount))
+	}
+	return nil
+}
+
+// hamiChoices are the annotations by which HAMi's pods choose GPUs.
+var hamiChoices = []string{
+	"nvidia.com/use-gputype", "nvidia.com/nouse-gputype", "nvidia.com/use-gpuuuid", "nvidia.com/nouse-gpuuuid",
+	"nvidia.com/numa-bind", "nvidia.com/vgpu-mode", "hami.io/gpu-scheduler-policy", "hami.io/node-scheduler-policy",
+}
+
+func (in *Installation) warnings(pod *corev1.Pod, l *layout) (all []string) {
+	for _, key := range hamiChoices {
+		if l.devices > 0 && pod.Annotations[key] != "" {
+			all = append(all, "the annotation "+key+" has no effect: use a nodeSelector, or a claim with a selector")
+		}
+	}
+	if l.partitions && in.NoPartitions {
+		all = append(all, "this cluster creates no partitions (chart value partitions.enabled), so only one that an administrator created will do")
+	}
+	return all
+}
+
+// allocateOnDemand keeps JAX and TensorFlow from taking most of the GPU when they start.
+func allocateOnDemand(c *corev1.Container) {
+	for _, v := range []corev1.EnvVar{{Name: "XLA_PYTHON_CLIENT_PREALLOCATE", Value: "false"}, {Name: "TF_FORCE_GPU_ALLOW_GROWTH", Value: "true"}} {
+		if !slices.ContainsFunc(c.Env, func(own corev1.EnvVar) bool { return own.Name == v.Name }) {
+			c.Env = append(c.Env, v)
+		}
+	}
+}

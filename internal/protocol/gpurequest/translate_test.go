@@ -1,0 +1,164 @@
+package gpurequest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/yaml"
+)
+
+func installed(t *testing.T, settings string, more ...string) *Installation {
+	var classes []*resourceapi.DeviceClass
+	for _, name := range append([]string{"gpu.apportion.dev", "mig-1g.10gb.gpu.apportion.dev"}, more...) {
+		classes = append(classes, &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: resourceapi.DeviceClassSpec{Selectors: selecting(`device.driver == "gpu.apportion.dev"`)}})
+	}
+	classes[0].Annotations = map[string]string{SettingsAnnotation: settings}
+	classes[0].Spec.ExtendedResourceName = new("nvidia.com/gpu")
+	classes[1].Spec.ExtendedResourceName = new("nvidia.com/mig-1g.10gb")
+
+	in, err := Find("", classes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return in
+}
+
+// short are the names in the tests' limits.
+var short = strings.NewReplacer("MEMORY", "apportion.dev/gpu-memory", "COMPUTE", "apportion.dev/gpu-compute-percent", "PARTITION", "apportion.dev/partition-memory", "GPU", "nvidia.com/gpu")
+
+func podOf(t *testing.T, metadata, spec, limits string) *corev1.Pod {
+	var pod corev1.Pod
+	text := fmt.Sprintf("{metadata: {%s}, spec: {containers: [{name: main, resources: {limits: {%s}}}], %s}}", metadata, limits, spec)
+	if err := yaml.UnmarshalStrict([]byte(short.Replace(text)), &pod); err != nil {
+		t.Fatal(err)
+	}
+	return &pod
+}
+
+// outline has each request, and then the limits that the main container keeps.
+func outline(r Result) string {
+	var words []string
+	for _, request := range ptr.Deref(r.Template, resourceapi.ResourceClaimTemplate{}).Spec.Spec.Devices.Requests {
+		for _, c := range Choices(request) {
+			words = append(words, fmt.Sprintf("%s%dx%s", c.Name, c.Count, strings.TrimSuffix(c.DeviceClassName, ".apportion.dev")))
+			for _, capacity := range []resourceapi.QualifiedName{"memory", "computePercent"} {
+				if amount, named := ptr.Deref(c.Capacity, resourceapi.CapacityRequirements{}).Requests[capacity]; named {
+					words = append(words, amount.String())
+				}
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Pod.Spec.Containers[0].Resources.Limits)) {
+		words = append(words, "+"+string(name))
+	}
+	return strings.Join(words, " ")
+}
+
+const (
+	hami   = `{"hami": true}`
+	counts = `{"counts": "all"}`
+	ofAJob = "labels: {kueue.x-k8s.io/podset: main}"
+)
+
+func withInit(limits string) string {
+	return "initContainers: [{name: init, resources: {limits: {" + limits + "}}}]"
+}
+
+func TestTranslate(t *testing.T) {
+	for _, test := range []struct{ settings, metadata, spec, limits, want, warning, refusal string }{
+		{limits: "MEMORY: 20Gi, cpu: 1", want: "1xgpu 20Gi +cpu"},
+		{limits: "MEMORY: 20Gi, COMPUTE: 25", want: "1xgpu 20Gi 25"},
+		{limits: "PARTITION: 20Gi", want: "1xmig"},
+		{limits: "PARTITION: 20Gi, GPU: 3", want: "3xmig"},
+		{limits: "MEMORY: 1Gi, GPU: 2", want: "2xgpu 1Gi"},
+		{limits: "MEMORY: 1Gi, GPU: 0", want: "1xgpu 1Gi"},
+		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 1024Mi, GPU: 1"), want: "1xgpu 1Gi"},
+		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 2Gi"), want: "1xgpu 1Gi 1xgpu 2Gi"},
+		{limits: "PARTITION: 5Gi", settings: `{"noPartitions": true}`, want: "1xmig", warning: "creates no partitions"},
+
+		{limits: "GPU: 1, GPUmem: 3000", want: "+GPU +GPUmem"},
+		{limits: "GPU: 1, GPUmem: 3000", settings: counts, want: "+GPU +GPUmem"},
+		{limits: "GPU: 1, GPUmem: 3k, GPUcores: 30", settings: hami, want: "1xgpu 3000Mi 30"},
+		{limits: "GPU: 1, GPUcores: 0", settings: hami, want: "+GPU"},
+		{limits: "GPUmem: 1024", settings: hami, metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "1xgpu 1Gi", warning: "use-gputype has no effect"},
+
+		{limits: "GPU: 2", want: "+GPU"},
+		{limits: "GPU: 1, example.com/nic: 1", settings: counts, want: "1xgpu +example.com/nic"},
+		{limits: "GPU: 2", settings: counts, want: "linked2xgpu numa2xgpu any2xgpu"},
+		{limits: "GPU: 2", settings: counts, metadata: "labels: {kueue.x-k8s.io/queue-name: a}", want: "2xgpu"},
+		{limits: "nvidia.com/mig-1g.10gb: 2", settings: counts, want: "2xmig-1g.10gb.gpu"},
+		{limits: "deviceclass.resource.kubernetes.io/gpu.apportion.dev: 1", settings: counts, want: "1xgpu"},
+		{limits: "GPU: 2", settings: counts, spec: withInit("GPU: 1"), want: "+GPU"},
+		{limits: "GPU: 1", settings: counts, spec: withInit("GPU: 1"), want: "1xgpu"},
+		{limits: "GPU: 1", settings: counts, spec: "nodeName: a", want: "+GPU"},
+
+		{limits: "MEMORY: 8000", refusal: `spec.containers[0].resources.limits[MEMORY]: Invalid value: "8k": specify 1Mi to 16Ti, with a unit`},
+		{limits: "PARTITION: 512Ki", refusal: "specify 1Mi to"},
+		{limits: "MEMORY: 100E", refusal: "specify 1Mi to"},
+		{limits: "COMPUTE: 25", refusal: "add MEMORY"},
+		{limits: "MEMORY: 1Gi, COMPUTE: 101", refusal: "up to 100"},
+		{limits: "MEMORY: 1Gi, COMPUTE: 0.5", refusal: "whole number"},
+		{limits: "MEMORY: 1Gi, COMPUTE: 25, GPU: 2", refusal: "set GPU to 1"},
+		{limits: "MEMORY: 1Gi, GPU: 33", refusal: "up to 32"},
+		{limits: "MEMORY: 1Gi, GPU: 32", spec: withInit("MEMORY: 2Gi"), refusal: "33 devices"},
+		{limits: "MEMORY: 1Gi, PARTITION: 10Gi", refusal: "a share or a partition"},
+		{limits: "apportion.dev/gpumemory: 1Gi", refusal: "valid names are MEMORY"},
+		{limits: "MEMORY: 1Gi}, requests: {MEMORY: 2Gi", refusal: "requests has 2Gi"},
+		{limits: "MEMORY: 1Gi", spec: "nodeName: a", refusal: "use a nodeSelector"},
+		{limits: "MEMORY: 1Gi", settings: `{"noShares": true}`, refusal: "sharing.enabled"},
+		{limits: "MEMORY: 1Gi, COMPUTE: 25", settings: `{"noMPS": true}`, refusal: "mps.enabled"},
+		{limits: "GPUmem-percentage: 50", settings: hami, refusal: "specify MEMORY"},
+		{limits: "GPUmem: 8Gi", settings: hami, refusal: "without a unit"},
+		{limits: "GPUmem: 8000, MEMORY: 1Gi", settings: hami, refusal: "remove one"},
+		{limits: "MEMORY: 70Gi, GPU: 0", metadata: ofAJob, refusal: "Kueue multiplies"},
+		{limits: "MEMORY: 2Gi", metadata: ofAJob, spec: withInit("MEMORY: 1Gi"), refusal: "Kueue does not charge"},
+	} {
+		t.Run(test.limits+" "+test.settings, func(t *testing.T) {
+			in := installed(t, cmp.Or(test.settings, "{}"))
+			pod := podOf(t, test.metadata, test.spec, test.limits)
+			got, err := in.Translate(pod, in.CountsIn(nil))
+			if err != nil || test.refusal != "" {
+				if test.refusal == "" || !strings.Contains(fmt.Sprint(err), short.Replace(test.refusal)) {
+					t.Errorf("got the refusal %v, want %q", err, test.refusal)
+				}
+				return
+			}
+
+			warnings := strings.Join(got.Warnings, "")
+			if outline(got) != short.Replace(test.want) || !strings.Contains(warnings, test.warning) || test.warning == "" && warnings != "" {
+				t.Errorf("got %q with the warnings %q, want %q", outline(got), warnings, test.want)
+			}
+			if again, err := in.Translate(got.Pod, in.CountsIn(nil)); err != nil || again.Pod != got.Pod {
+				t.Errorf("a second translation changes the pod: %v", err)
+			}
+			if !reflect.DeepEqual(pod, podOf(t, test.metadata, test.spec, test.limits)) {
+				t.Error("the argument was changed")
+			}
+		})
+	}
+}
+
+func TestAShareTakesTheShareClassATolerationAndVariablesThatItLacks(t *testing.T) {
+	pod := podOf(t, "", "", "MEMORY: 1Gi")
+	own := corev1.EnvVar{Name: "XLA_PYTHON_CLIENT_PREALLOCATE", Value: "true"}
+	pod.Spec.Containers[0].Env = []corev1.EnvVar{own}
+
+	got, err := installed(t, "{}", "share.gpu.apportion.dev").Translate(pod, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec := got.Pod.Spec
+	if outline(got) != "1xshare.gpu 1Gi" || spec.Tolerations[0].Key != "nvidia.com/gpu" ||
+		!slices.Equal(spec.Containers[0].Env, []corev1.EnvVar{own, {Name: "TF_FORCE_GPU_ALLOW_GROWTH", Value: "true"}}) {
+		t.Errorf("got %s in %v", outline(got), spec)
+	}
+}

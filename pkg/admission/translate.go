@@ -1,0 +1,165 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"gomodules.xyz/jsonpatch/v2"
+	admissionv1 "k8s.io/api/admission/v1"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
+	resourcelisters "k8s.io/client-go/listers/resource/v1"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+)
+
+// The API server chooses between the first two by the labels of a pod's namespace.
+const (
+	translatePath = "/translate"
+	countsPath    = "/translate-counts"
+	warnPath      = "/warn"
+)
+
+// translator turns the requests in new pods' limits into claims, and creates their templates.
+type translator struct {
+	driver  string
+	client  typedresource.ResourceV1Interface
+	classes resourcelisters.DeviceClassLister
+	counts  bool
+}
+
+func (t translator) installation() (*gpurequest.Installation, error) {
+	classes, err := t.classes.List(labels.Everything())
+	if err != nil {
+		return nil, err
+	}
+
+	in, err := gpurequest.Find(t.driver, classes)
+	if in == nil && err == nil {
+		err = fmt.Errorf("DeviceClass %s is missing, or lacks the annotation %s: apply Apportion's chart again", t.driver, gpurequest.SettingsAnnotation)
+	}
+	return in, err
+}
+
+func (t translator) answer(ctx context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
+	if request.Resource.Group != "" || request.Resource.Resource != "pods" {
+		return nil, fmt.Errorf("resource %q: only pods are translated", request.Resource.Resource)
+	}
+	var pod corev1.Pod
+	if err := json.Unmarshal(request.Object.Raw, &pod); err != nil {
+		return nil, fmt.Errorf("read the pod: %w", err)
+	}
+	pod.Namespace = request.Namespace
+
+	if request.Operation == admissionv1.Update {
+		var stored corev1.Pod
+		if err := json.Unmarshal(request.OldObject.Raw, &stored); err != nil {
+			return nil, fmt.Errorf("read the stored pod: %w", err)
+		}
+		return patching(request, &pod, gpurequest.Result{Pod: gpurequest.Reapply(&stored, &pod)})
+	}
+
+	result, err := t.translate(ctx, &pod, ptr.Deref(request.DryRun, false))
+	if err == nil {
+		return patching(request, &pod, result)
+	}
+
+	name := cmp.Or(pod.Name, pod.GenerateName)
+	refusal := apierrors.NewForbidden(corev1.Resource("pods"), name, err)
+	if invalid, is := errors.AsType[*field.Error](err); is {
+		refusal = apierrors.NewInvalid(schema.GroupKind{Kind: "Pod"}, name, field.ErrorList{invalid})
+	}
+	return &admissionv1.AdmissionResponse{UID: request.UID, Result: new(refusal.Status())}, nil
+}
+
+func (t translator) translate(ctx context.Context, pod *corev1.Pod, dryRun bool) (gpurequest.Result, error) {
+	in, err := t.installation()
+	if err != nil {
+		return gpurequest.Result{}, err
+	}
+
+	result, err := in.Translate(pod, t.counts)
+	if err != nil || result.Template == nil {
+		return result, err
+	}
+	return result, t.ensure(ctx, result.Template, dryRun)
+}
+
+// ensure reads the template for each pod: one that names a deleted template would wait for ever.
+func (t translator) ensure(ctx context.Context, want *resourceapi.ResourceClaimTemplate, dryRun bool) error {
+	templates := t.client.ResourceClaimTemplates(want.Namespace)
+	got, err := templates.Get(ctx, want.Name, metav1.GetOptions{})
+
+	if apierrors.IsNotFound(err) {
+		// A template that lost fields must not be stored, as it would keep the name.
+		got, err = templates.Create(ctx, want, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+		if err == nil && !equality.Semantic.DeepEqual(got.Spec, want.Spec) {
+			return errors.New("the API server drops or changes a part of the GPU request; shares need Kubernetes 1.36, or the feature gate DRAConsumableCapacity")
+		}
+		if err == nil && !dryRun {
+			got, err = templates.Create(ctx, want, metav1.CreateOptions{})
+		}
+		if apierrors.IsAlreadyExists(err) {
+			got, err = templates.Get(ctx, want.Name, metav1.GetOptions{})
+		}
+	}
+
+	switch {
+	case err != nil:
+		return fmt.Errorf("create the ResourceClaimTemplate for the GPU request: %w", err)
+	case !equality.Semantic.DeepEqual(got.Spec, want.Spec):
+		return fmt.Errorf("ResourceClaimTemplate %s is not the one that Apportion gives this name: delete it", want.Name)
+	}
+	return nil
+}
+
+// patching compares the pods as this program encodes them, so fields of a newer API stay.
+func patching(request *admissionv1.AdmissionRequest, pod *corev1.Pod, result gpurequest.Result) (*admissionv1.AdmissionResponse, error) {
+	before, beforeErr := json.Marshal(pod)
+	after, afterErr := json.Marshal(result.Pod)
+	operations, err := jsonpatch.CreatePatch(before, after)
+	if err := errors.Join(beforeErr, afterErr, err); err != nil {
+		return nil, fmt.Errorf("encode the change of the pod: %w", err)
+	}
+
+	response := &admissionv1.AdmissionResponse{UID: request.UID, Allowed: true, Warnings: result.Warnings}
+	if len(operations) > 0 {
+		response.PatchType = new(admissionv1.PatchTypeJSONPatch)
+		response.Patch, err = json.Marshal(operations)
+	}
+	return response, err
+}
+
+// warn allows every claim and template, with warnings of its slips.
+func (t translator) warn(_ context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
+	in, err := t.installation()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &admissionv1.AdmissionResponse{UID: request.UID, Allowed: true}
+	switch request.Resource.Resource {
+	case resourceClaims:
+		var claim resourceapi.ResourceClaim
+		err = json.Unmarshal(request.Object.Raw, &claim)
+		response.Warnings = in.Slips(claim.Spec.Devices)
+	case resourceTemplates:
+		var template resourceapi.ResourceClaimTemplate
+		err = json.Unmarshal(request.Object.Raw, &template)
+		response.Warnings = in.Slips(template.Spec.Spec.Devices)
+	default:
+		err = fmt.Errorf("resource %q %w", request.Resource.Resource, errOtherResource)
+	}
+	return response, err
+}

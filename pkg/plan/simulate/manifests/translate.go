@@ -1,0 +1,74 @@
+package manifests
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// Admit does to the objects what the webhook would, if they were applied to a cluster: it turns GPU
+// requests in limits into claims, and notes the warnings. The error is the first refusal. Call it
+// before [Objects.MergeInto].
+func (o *Objects) Admit(cluster *simulate.Input) error {
+	installation, err := gpurequest.Find("", mergeClasses(cluster.Classes, o.Classes))
+	if installation == nil {
+		return err
+	}
+	warn := func(kind string, object metav1.Object, warnings []string) {
+		for _, warning := range warnings {
+			o.note(fmt.Sprintf("%s %s: %s", kind, klog.KObj(object), warning))
+		}
+	}
+
+	for _, claim := range o.Claims {
+		warn("ResourceClaim", claim, installation.Slips(claim.Spec.Devices))
+	}
+	for _, template := range o.ClaimTemplates {
+		warn("ResourceClaimTemplate", template, installation.Slips(template.Spec.Spec.Devices))
+	}
+
+	labels := map[string]map[string]string{}
+	for _, namespace := range merge(cluster.Namespaces, o.Namespaces) {
+		labels[namespace.Name] = namespace.Labels
+	}
+	var templates []*resourceapi.ResourceClaimTemplate
+	known := map[klog.ObjectRef]bool{}
+	translate := func(kind string, pod *corev1.Pod) error {
+		result, err := installation.Translate(pod, installation.CountsIn(labels[pod.Namespace]))
+		if err != nil {
+			return fmt.Errorf("%s %s: %w", kind, klog.KObj(pod), err)
+		}
+		warn(kind, pod, result.Warnings)
+		*pod = *result.Pod
+		if t := result.Template; t != nil && !known[klog.KObj(t)] {
+			known[klog.KObj(t)] = true
+			templates = append(templates, t)
+		}
+		return nil
+	}
+
+	for _, pod := range o.Pods {
+		if !pod.CreationTimestamp.IsZero() {
+			continue // It exists, and has been through admission.
+		}
+		if err := translate("pod", pod); err != nil {
+			return err
+		}
+	}
+	for _, set := range o.DaemonSets {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: set.Name}, Spec: set.Spec.Template.Spec}
+		if err := translate("DaemonSet", pod); err != nil {
+			return err
+		}
+		set.Spec.Template.Spec = pod.Spec
+	}
+
+	o.ClaimTemplates = merge(o.ClaimTemplates, templates)
+	return nil
+}
