@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // Program is the name of the hook.
@@ -58,6 +59,8 @@ type container struct {
 	Hooks struct {
 		CreateRuntime []struct {
 			Args []string `json:"args"`
+			// Timeout is in seconds.
+			Timeout int `json:"timeout"`
 		} `json:"createRuntime"`
 	} `json:"hooks"`
 }
@@ -80,9 +83,11 @@ func Run(state io.Reader) error {
 		return fmt.Errorf("read the configuration in %s: %w", s.Bundle, err)
 	}
 	last := []string{Program}
+	var patience time.Duration
 	for _, hook := range c.Hooks.CreateRuntime {
 		if len(hook.Args) > 0 && hook.Args[0] == Program {
 			last = hook.Args
+			patience = time.Duration(hook.Timeout-2) * time.Second // The refusal must come before the runtime's.
 		}
 	}
 	h, err := parse(last)
@@ -92,7 +97,22 @@ func Run(state io.Reader) error {
 	if err := h.checkLimits(c); err != nil {
 		return err
 	}
-	return h.checkDaemon()
+	return h.awaitDaemon(time.Now().Add(patience))
+}
+
+// ErrNoDaemon is the refusal that passes by itself.
+var ErrNoDaemon = errors.New("the GPU's MPS daemon is not running; the container can start when the container mps of Apportion's plugin has started it again")
+
+// awaitDaemon bridges a restart, as a container that fails to start can fail its Job. That a socket
+// is listened at causes no event.
+func (h Hook) awaitDaemon(deadline time.Time) error {
+	for {
+		err := h.checkDaemon()
+		if !errors.Is(err, ErrNoDaemon) || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
 }
 
 func (h Hook) checkLimits(c container) error {
@@ -121,7 +141,7 @@ func (h Hook) checkDaemon() error {
 		_, err = os.Stat(h.Control)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-		return errors.New("the GPU's MPS daemon is not running; the container can start when the container mps of Apportion's plugin has started it again")
+		return ErrNoDaemon
 	}
 	return err
 }

@@ -60,3 +60,16 @@ func containerOfPath(path string) string {
 	}
 	return ""
 }
+
+// podCgroup matches a pod's folder in /proc/PID/cgroup: "pod<UID>", with "_" for "-" under
+// systemd. The UID of a static pod has no dashes.
+var podCgroup = regexp.MustCompile(`[/-]pod([0-9a-f_-]{32,36})[/.]`)
+
+// PodOf returns the UID of a process's pod; empty if it has none, or has ended.
+func PodOf(proc fs.FS, pid int) string {
+	cgroups, err := fs.ReadFile(proc, strconv.Itoa(pid)+"/cgroup")
+	if match := podCgroup.FindSubmatch(cgroups); err == nil && match != nil {
+		return strings.ReplaceAll(string(match[1]), "_", "-")
+	}
+	return ""
+}

@@ -92,7 +92,7 @@ func (d *Driver) warnOfUnlimitedShares(record *prepare.Record) {
 		}
 		if device.NoMPS != "" {
 			d.events.claim(record.Claim, corev1.EventTypeWarning, "ComputeNotEnforced",
-				"The compute of device %s is counted, not limited: %s", device.Device, device.NoMPS)
+				"Device %s runs without MPS, so its limits on compute and memory do not apply: %s", device.Device, device.NoMPS)
 		}
 	}
 }

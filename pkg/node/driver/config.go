@@ -29,6 +29,8 @@ type Config struct {
 	PodUID string
 	// Role has an effect only with a PodUID.
 	Role Role
+	// MPSLimitsShares puts the shares of GPUs that NVML cannot limit under MPS.
+	MPSLimitsShares bool
 	// Version is the program's version.
 	Version string
 	// Probe checks periodically whether claims could be prepared, for [Driver.Status], and taints

@@ -85,7 +85,11 @@ type Driver struct {
 	channels *channel.Plugin
 	fence    *fencing
 	handover handover
-	node     nodeObject
+	// claimsSettled is signaled shortly after claims have changed.
+	claimsSettled chan struct{}
+	// mpsDown has the UUIDs of the GPUs whose claims lack their MPS daemon.
+	mpsDown atomic.Pointer[[]string]
+	node    nodeObject
 	// preparing counts the claims that are being prepared.
 	preparing atomic.Int32
 
@@ -109,8 +113,8 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), now: time.Now,
-		handover: handover{config: c, active: make(chan struct{})},
-		node:     nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
+		handover: handover{config: c, active: make(chan struct{})}, claimsSettled: make(chan struct{}, 1),
+		node: nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
 	}
 	d.due.Stop()
 	d.publisher = &publisher{config: c, client: p.Client, writes: &sliceWrites{}}
@@ -279,7 +283,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 	d.preparer, err = prepare.New(prepare.Options{
 		Driver: d.config.DriverName, Pool: d.config.NodeName, Dir: d.config.Dir(), BootID: d.config.BootID,
 		Specs: specs, Partitions: mig.New(d.Library), Compute: d.config.mpsClient(), TimeSlices: timeSlices, Lender: newLender(d.config, d.Providers, d.owners.Pods),
-		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, MPSHook: d.config.mpsHook,
+		LimitHook: d.config.limitHook, ClearLimitHook: d.config.clearLimitHook, MPSEdits: d.config.mpsEdits, MPSHook: d.config.mpsHook, MPSLimitsShares: d.config.MPSLimitsShares,
 		Resolve: func(name string) (devicemodel.Device, bool) { return d.seen.Load().Model.Device(name) }, DriverVersion: d.driverVersion,
 		CheckFence: d.fence.check, ClearLeftovers: d.clearLeftovers, Damaged: d.recordDamaged(ctx), Repaired: d.recordRepaired(ctx), Observe: d.Metrics.observePhase,
 		Changed: func() { d.owners.Changed(); d.overruns.watchdog.Wake() },
@@ -292,6 +296,7 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 		config: d.config, client: d.Client.ResourceV1(), seen: &d.seen, records: d.preparer.Prepared, pods: d.owners.Pods, warn: d.events.node,
 		changed: make(chan struct{}, 1),
 	}
+	d.overruns.reorder = d.holders.wake
 	d.loans = loans{preparer: d.preparer, changed: d.holders.wake}
 	d.prober.loans = d.loans
 	claims := d.holders.load(ctx)
@@ -360,6 +365,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	workers.Go(func() { d.serveYield(ctx) })
 	workers.Go(func() { d.owners.Run(ctx) })
 	workers.Go(func() { d.overruns.watchdog.Run(ctx) })
+	workers.Go(func() { d.tellPods(ctx) })
 	workers.Go(func() { d.channels.Run(ctx) })
 	workers.Go(func() { d.learnGates(ctx) })
 	if d.config.ExtendedResource != "" {
@@ -371,6 +377,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	workers.Go(func() { d.followDriverFiles(ctx, cdi.NewWatch(specs, probeSpecs)) })
 	workers.Go(func() {
 		d.holders.run(ctx, func(claims follow.ClaimsChanged) {
+			signal(d.claimsSettled)
 			send[follow.Event](ctx, d.happened, d.withUse(claims, d.seen.Load().Model))
 		})
 	})

@@ -28,7 +28,7 @@ func (c Config) mpsEdits(gpu string, m prepare.MPS) specs.ContainerEdits {
 
 func (c Config) mpsHook(gpu string, requests int) *specs.Hook {
 	hook := mpshook.Hook{Requests: requests, Metadata: c.metadataDir(), Supervisor: c.mpsSocket(), Control: mps.ControlSocket(c.MPSDir(), gpu)}
-	return &specs.Hook{HookName: "createRuntime", Path: c.mpsHookOnHost(), Args: hook.Args(), Timeout: new(10)}
+	return &specs.Hook{HookName: "createRuntime", Path: c.mpsHookOnHost(), Args: hook.Args(), Timeout: new(45)}
 }
 
 // noRequest cannot be the name of a request. The kubelet gives a container that names no request all

@@ -28,6 +28,8 @@ type overruns struct {
 	events  *eventRecorder
 	// renewStatus has the status of a claim written.
 	renewStatus func(types.UID)
+	// reorder has the order of devices follow.
+	reorder func()
 	// watchdog is nil without owners, which say whose containers use a share.
 	watchdog *overrun.Watchdog
 }
@@ -88,6 +90,9 @@ func holdOf(record *prepare.Record, device prepare.Device) overrun.Hold {
 // report writes the statuses that have changed, and Events for each new overrun.
 func (o *overruns) report(before, now overrun.View) {
 	o.metrics.setOverruns(before, now)
+	if !slices.Equal(overrunDevices(before), overrunDevices(now)) {
+		o.reorder()
+	}
 	for key, was := range before.Shares {
 		if _, there := now.Shares[key]; !there && was.State != overrun.NoneSeen {
 			o.renewStatus(key.Claim) // Its record may only be unreadable for the moment.
@@ -112,6 +117,17 @@ func (o *overruns) report(before, now overrun.View) {
 		}
 		claims[key.Claim], pods[pod] = true, true
 	}
+}
+
+// overrunDevices returns the names of those with a share that is overrun, sorted.
+func overrunDevices(v overrun.View) (names []string) {
+	for key, share := range v.Shares {
+		if share.State == overrun.Above {
+			names = append(names, key.Device)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // addConditions gives the status of each watched share the condition MemoryOverrun.

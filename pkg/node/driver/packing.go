@@ -22,6 +22,10 @@ func (d *Driver) withUse(claims follow.ClaimsChanged, model *devicemodel.Model) 
 		return claims
 	}
 	claims.Use = useOf(records, model)
+	claims.Overrun = overrunDevices(d.overruns.watchdog.View())
+	for _, name := range claims.Overrun {
+		claims.Use[name] = 1 // It has no remainder to offer.
+	}
 	d.use.Store(&claims.Use)
 	if d.config.Packing {
 		signal(d.node.changed)

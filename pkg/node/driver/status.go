@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -58,6 +59,7 @@ func (d *Driver) writeStatus(ctx context.Context, uid types.UID) bool {
 	logger = klog.LoggerWithValues(logger, "claim", klog.KRef(claim.Namespace, claim.Name))
 	devices := statusDevices(d.config, record, d.seen.Load().Model)
 	d.overruns.addConditions(record, devices)
+	d.markEndedMPS(record, devices)
 	status := resourceapply.ResourceClaim(claim.Name, claim.Namespace).WithUID(uid).
 		WithStatus(resourceapply.ResourceClaimStatus().WithDevices(devices...))
 	_, err = d.Client.ResourceV1().ResourceClaims(claim.Namespace).ApplyStatus(ctx, status,
@@ -76,6 +78,19 @@ func (d *Driver) writeStatus(ctx context.Context, uid types.UID) bool {
 		return false
 	}
 	return true
+}
+
+// markEndedMPS corrects the condition MPS, which follows the record, while a daemon is away.
+func (d *Driver) markEndedMPS(record *prepare.Record, statuses []*resourceapply.AllocatedDeviceStatusApplyConfiguration) {
+	for _, status := range statuses {
+		ended := slices.ContainsFunc(record.Devices, func(held prepare.Device) bool { return held.Device == *status.Device && d.lacksMPS(held.GPU) })
+		for i := range status.Conditions {
+			if c := &status.Conditions[i]; ended && *c.Type == "MPS" && *c.Status == metav1.ConditionTrue {
+				c.WithStatus(metav1.ConditionFalse).WithReason("DaemonEnded").WithLastTransitionTime(metav1.Now()).
+					WithMessage("The GPU's MPS daemon has ended; see the container mps of the plugin's pod")
+			}
+		}
+	}
 }
 
 // statusDevices is the status of each device and share of a claim: that it is ready, and
@@ -158,7 +173,7 @@ func conditions(c Config, record *prepare.Record, device prepare.Device) []*meta
 	case device.MPS != nil && device.MPS.SingleUser:
 		out = append(out, condition("MPS", metav1.ConditionTrue, "Running", "The containers use the GPU's MPS daemon, which "+singleUserMPS))
 	case device.MPS != nil:
-		out = append(out, condition("MPS", metav1.ConditionTrue, "Running", "The containers use the GPU's MPS daemon"))
+		out = append(out, condition("MPS", metav1.ConditionTrue, "Running", "The containers use the GPU's MPS daemon, and share its /dev/shm"))
 	case device.NoMPS != "":
 		out = append(out, condition("MPS", metav1.ConditionFalse, "NotAvailable", device.NoMPS))
 	}

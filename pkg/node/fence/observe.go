@@ -9,13 +9,13 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/ownership"
 )
 
@@ -208,22 +208,14 @@ func (w *Watcher) holders(cluster Cluster, listed, saved Holders, answered bool)
 	return holders
 }
 
-// podCgroup matches a pod's folder in /proc/PID/cgroup: "pod<UID>", with "_" for "-" under
-// systemd. The UID of a static pod has no dashes.
-var podCgroup = regexp.MustCompile(`[/-]pod([0-9a-f_-]{32,36})[/.]`)
-
 // podsOf maps the UIDs of the pods that processes are in to the processes' GPUs. Processes of
 // the host, such as a display server, hold nothing.
 func podsOf(proc fs.FS, processes map[string][]int) Holders {
 	pods := Holders{}
 	for gpu, pids := range processes {
 		for _, pid := range pids {
-			cgroups, err := fs.ReadFile(proc, strconv.Itoa(pid)+"/cgroup")
-			if err != nil {
-				continue // It has ended.
-			}
-			if match := podCgroup.FindSubmatch(cgroups); match != nil {
-				pods.add(strings.ReplaceAll(string(match[1]), "_", "-"), gpu)
+			if pod := cgroup.PodOf(proc, pid); pod != "" {
+				pods.add(pod, gpu)
 			}
 		}
 	}

@@ -65,6 +65,8 @@ type ClaimsChanged struct {
 	Prepared, Waiting map[string]bool
 	// Use is what prepared claims hold of each device, nil if the order of devices does not follow it.
 	Use devicemodel.Use
+	// Overrun names the devices on which a share is overrun, sorted.
+	Overrun []string
 }
 
 // Probed says why no claim could be prepared now: on the whole Node, or for single GPUs by UUID.

@@ -65,8 +65,10 @@ type State struct {
 	// nil if that failed. They come from the model publishedOf.
 	published   []devicemodel.Slice
 	publishedOf *devicemodel.Model
-	publishing  bool
-	ended       bool
+	// publishedOverrun are the devices that are last among them.
+	publishedOverrun []string
+	publishing       bool
+	ended            bool
 }
 
 // New is the state of a driver that has not read its hardware yet. The policy is the
@@ -259,11 +261,14 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 		return s, effects
 	}
 	devices := s.slices()
+	// A device that changes its slice must not be published twice, or not at all, in between.
+	moved := !slices.Equal(s.publishedOverrun, s.claims.Overrun)
+	s.publishedOverrun = s.claims.Overrun
 	if reflect.DeepEqual(devices, s.published) {
 		s.published, s.publishedOf = devices, s.view.Model
 		return s, effects
 	}
-	if s.claims.shapesSlices() && len(devices) == len(s.published) && reflect.DeepEqual(s.publishedOf.Slices(nil), s.view.Model.Slices(nil)) {
+	if !moved && s.claims.shapesSlices() && len(devices) == len(s.published) && reflect.DeepEqual(s.publishedOf.Slices(nil), s.view.Model.Slices(nil)) {
 		if room == roomLater {
 			return s, append(effects, LookAtClaims{})
 		}
@@ -279,7 +284,8 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 
 func (s State) slices() []devicemodel.Slice {
 	model := s.view.Model
-	return model.Annotated(model.Arranged(model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting), s.claims.Use))
+	arranged := model.Arranged(model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting), s.claims.Use)
+	return model.Annotated(overrunLast(arranged, s.claims.Overrun))
 }
 
 func (c ClaimsChanged) shapesSlices() bool { return c.Prepared != nil || c.Use != nil }

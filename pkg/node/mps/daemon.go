@@ -44,6 +44,7 @@ type daemon struct {
 	failures int
 	err      error
 	pid      int
+	started  time.Time
 	// singleUser is true if it served one user at a time when it was last ready.
 	singleUser bool
 	// limits are what its users need, applied what its process has. limiting, and not the
@@ -117,6 +118,9 @@ func (d *daemon) set(state State) {
 func (s *Supervisor) update(d *daemon, state State, pid int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if d.pid != pid {
+		d.started = time.Now()
+	}
 	d.pid = pid
 	switch state {
 	case StateFailed:

@@ -21,6 +21,8 @@ type GPU struct {
 	State State  `json:"state"`
 	// PID is the daemon's process, as the supervisor sees it; 0 while there is none.
 	PID int `json:"pid,omitempty"`
+	// Since is when that process started or ended.
+	Since time.Time `json:"since,omitzero"`
 	// Claims are the users, sorted.
 	Claims []types.UID `json:"claims"`
 	// Error is why the daemon ended the last time.

@@ -327,7 +327,7 @@ func (s *Supervisor) List() []GPU {
 	var list []GPU
 	for _, gpu := range sorted(s.daemons) {
 		d := s.daemons[gpu]
-		g := GPU{UUID: gpu, State: d.state, PID: d.pid, Claims: sorted(d.held)}
+		g := GPU{UUID: gpu, State: d.state, PID: d.pid, Since: d.started, Claims: sorted(d.held)}
 		if d.err != nil {
 			g.Error = d.err.Error()
 		}

@@ -1,7 +1,9 @@
 package prepare
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
@@ -102,4 +104,22 @@ func pinMemory(d *Device) {
 // share's memory or less.
 func (d Device) LimitedByMPS() bool {
 	return d.MPS != nil && d.MPS.PinnedBytes > 0 && d.MPS.PinnedBytes <= d.WatchedBytes()
+}
+
+// sizeEnv tells a container the size of each share of a request. Fractions are rounded down, and are
+// those of the largest device, so that they hold on all.
+func sizeEnv(shares []Device) []string {
+	largest := slices.MaxFunc(shares, func(a, b Device) int { return cmp.Compare(a.TotalBytes, b.TotalBytes) })
+	if largest.TotalBytes == 0 {
+		return nil
+	}
+
+	bytes := largest.ShareBytes()
+	fraction := func(of int64) float64 { return float64(of*10_000/largest.TotalBytes) / 10_000 }
+	return []string{
+		fmt.Sprintf("APPORTION_GPU_MEMORY_BYTES=%d", bytes),
+		fmt.Sprintf("APPORTION_GPU_MEMORY_FRACTION=%.4f", fraction(bytes)),
+		// Programs that take a fraction need memory beside it, such as for their CUDA context.
+		fmt.Sprintf("APPORTION_GPU_MEMORY_UTILIZATION=%.4f", fraction(bytes/10*9)),
+	}
 }

@@ -89,6 +89,8 @@ type Options struct {
 	ClearLimitHook func(gpu string) *specs.Hook
 	// MPSEdits are what a container needs to use the GPU's MPS daemon.
 	MPSEdits func(gpu string, m MPS) specs.ContainerEdits
+	// MPSLimitsShares puts the shares of GPUs that NVML cannot limit under MPS.
+	MPSLimitsShares bool
 	// MPSHook refuses a container with more requests than its MPS limits are for; nil for none.
 	MPSHook func(gpu string, requests int) *specs.Hook
 

@@ -77,6 +77,8 @@ type Device struct {
 	ShareID *types.UID `json:"shareID,omitempty"`
 	// Consumed is what a share takes of the device: capacity name -> quantity.
 	Consumed map[string]string `json:"consumed,omitempty"`
+	// TotalBytes is all the memory of the device of a share that has an amount of it; otherwise 0.
+	TotalBytes int64 `json:"totalBytes,omitempty"`
 	// Replicas is how many replicas the device had when the claim got it, 0 for none.
 	Replicas int `json:"replicas,omitempty"`
 	// AdminAccess is true for a device that the claim sees but does not hold.

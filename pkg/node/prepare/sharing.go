@@ -13,6 +13,7 @@ import (
 
 	configapi "apportion.dev/apportion/api/resource"
 	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/mps"
 )
@@ -42,6 +43,12 @@ func (p *Preparer) applyConfig(d *Device, claim *resourceapi.ResourceClaim, resu
 	d.ClearLimit = d.MemoryLimit == nil && d.planned.target.Enforced
 	if d.Placement == nil {
 		d.TimeSlice = string(settings.TimeSlice)
+	}
+	if target := d.planned.target; needsLimit(d, a) && d.ShareBytes() > 0 {
+		d.TotalBytes = target.MemoryBytes + target.HeldBackBytes
+	}
+	if p.MPSLimitsShares && settings.MPS == nil && d.NotLimited != "" && d.Placement == nil {
+		settings.MPS = &v1alpha1.MPSSettings{Enforcement: v1alpha1.EnforcementPreferred}
 	}
 	return wantMPS(d, settings.MPS, a)
 }
@@ -93,14 +100,14 @@ func planMPS(claim *resourceapi.ResourceClaim, devices []Device) error {
 }
 
 // byContainer groups the devices that one container may have together. That is all of them, except
-// in the claim that kube-scheduler makes for a pod's extended resources: its requests are named
+// in the claim that kube-scheduler or the webhook makes for a pod's limits: its requests are named
 // container-C-request-R, and each container gets its own. An init container borrows those of others.
 func byContainer(claim *resourceapi.ResourceClaim, devices []Device) [][]*Device {
 	var groups [][]*Device
 	index := map[string]int{}
 	for i := range devices {
 		container := ""
-		if claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] == "true" {
+		if claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] == "true" || claim.Annotations[gpurequest.PerContainerAnnotation] == "true" {
 			container, _, _ = strings.Cut(devices[i].Request, "-request-")
 		}
 		if _, ok := index[container]; !ok {

@@ -213,6 +213,7 @@ func (p *Preparer) edits(r *Record, d Device) specs.ContainerEdits {
 	if d.MPS != nil {
 		edits = p.mpsEdits(r, d.GPU, r.ofRequest(d.Request))
 	}
+	edits.Env = append(edits.Env, sizeEnv(r.ofRequest(d.Request))...)
 	if d.MemoryLimit != nil {
 		edits.Hooks = append(edits.Hooks, p.LimitHook(d.GPU, *d.MemoryLimit))
 	}

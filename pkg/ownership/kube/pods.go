@@ -12,6 +12,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -58,6 +59,7 @@ func NewNodePods(client kubernetes.Interface, node, file string) *NodePods {
 }
 
 // pruneNodePod also keeps the host's folders, by which a device plugin's pod is known, and hostUsers.
+// For Events about MPS it keeps the mounts at /dev/shm, and when containers started.
 func pruneNodePod(pod *corev1.Pod) *corev1.Pod {
 	pruned := ownership.PrunePod(pod)
 	pruned.Spec.HostUsers = pod.Spec.HostUsers
@@ -66,7 +68,22 @@ func pruneNodePod(pod *corev1.Pod) *corev1.Pod {
 			pruned.Spec.Volumes = append(pruned.Spec.Volumes, volume)
 		}
 	}
+	keepForMPS(pruned.Spec.InitContainers, pod.Spec.InitContainers, pruned.Status.InitContainerStatuses, pod.Status.InitContainerStatuses)
+	keepForMPS(pruned.Spec.Containers, pod.Spec.Containers, pruned.Status.ContainerStatuses, pod.Status.ContainerStatuses)
 	return pruned
+}
+
+func keepForMPS(pruned, whole []corev1.Container, prunedStatuses, statuses []corev1.ContainerStatus) {
+	for i := range pruned {
+		for _, mount := range whole[i].VolumeMounts {
+			if path.Clean(mount.MountPath) == "/dev/shm" {
+				pruned[i].VolumeMounts = []corev1.VolumeMount{{Name: mount.Name, MountPath: "/dev/shm"}}
+			}
+		}
+	}
+	for i := range prunedStatuses {
+		prunedStatuses[i].State.Running = statuses[i].State.Running
+	}
 }
 
 func withClaims(pods []*corev1.Pod) []*corev1.Pod {
