@@ -41,6 +41,9 @@ func Explain(ctx context.Context, in *simulate.Input, options Options, pod *core
 	if a.Hold = holdOf(in, pod); !a.lacksRoom() {
 		return all[0], a, nil
 	}
+	if a.Predecessor, err = predecessor(ctx, in, options.Plan, pod); err != nil {
+		return nil, nil, err
+	}
 	return all[0], a, search(ctx, in, options, []*Answer{a}, []*corev1.Pod{pod})
 }
 

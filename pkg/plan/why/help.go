@@ -46,6 +46,7 @@ func (a *Answer) help() []Sentence {
 		return []Sentence{{Kind: HelpWait, Text: "Wait: pods that are terminating on " + r.Node + " will make room."}}
 	}
 	all := slices.DeleteFunc([]Sentence{
+		{Kind: HelpChange, Text: a.rolloutText()},
 		{Kind: HelpMove, Room: found.Move, Text: a.moveText(found.Move)},
 		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
 		{Kind: HelpChange, Text: a.changeText()},
@@ -55,7 +56,7 @@ func (a *Answer) help() []Sentence {
 	if a.BudgetsUnknown && cmp.Or(found.Move, found.Evict) != nil {
 		all = append(all, Sentence{Kind: HelpNone, Text: "PodDisruptionBudgets were not counted, as you may not list them. One may protect these pods."})
 	}
-	if cmp.Or(found.Move, found.Evict) != nil {
+	if cmp.Or(found.Move, found.Evict) != nil || a.Predecessor != "" {
 		return all
 	}
 	if a.waitsForDevices() {

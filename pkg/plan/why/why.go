@@ -49,6 +49,8 @@ type Answer struct {
 	// Hold is nil unless preemption is making room for it. Preempting says that preemption is on.
 	Hold       *Hold `json:"hold,omitempty"`
 	Preempting bool  `json:"preempting,omitempty"`
+	// Predecessor is a pod of an earlier revision of its Deployment, in whose place it would fit.
+	Predecessor string `json:"predecessor,omitempty"`
 	// Manifest says that the pod is from a file, and is yet to be created.
 	Manifest bool `json:"manifest,omitempty"`
 }
