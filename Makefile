@@ -226,6 +226,10 @@ bench-defrag: ## Count the GPUs that defrag frees on 20 traces of pods that come
 bench-packing: ## Count the GPUs that packing keeps free under the real kube-scheduler.
 	cd e2e && go run ./cmd/schedulerbench --packing
 
+.PHONY: bench-requests
+bench-requests: ## Compare the time until a pod is bound, with a request in its limits and with a claim.
+	cd e2e && go test -vet=off -run '^$$' -bench . -benchtime 100x ./suite/requests
+
 .PHONY: bench-map
 bench-map: ## Measure the map on 1,000 nodes that are only objects. Needs chromium.
 	cd e2e && go run ./cmd/mapbench

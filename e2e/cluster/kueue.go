@@ -184,7 +184,7 @@ func (k kueueInstallation) crds(ca []byte) ([]any, error) {
 	return crds, nil
 }
 
-// webhooks returns Kueue's two webhook configurations, for its own kinds and for Jobs.
+// webhooks returns Kueue's two webhook configurations, for its own kinds, Jobs, Deployments and pods.
 func (k kueueInstallation) webhooks(ca []byte) ([]any, error) {
 	text, err := os.ReadFile(filepath.Join(k.components, "webhook", "manifests.yaml"))
 	if err != nil {
@@ -200,7 +200,7 @@ func (k kueueInstallation) webhooks(ca []byte) ([]any, error) {
 		configuration.Name = "kueue-" + configuration.Name
 		configuration.Webhooks = slices.DeleteFunc(configuration.Webhooks, func(w admissionv1.MutatingWebhook) bool {
 			return !slices.ContainsFunc(w.Rules, func(r admissionv1.RuleWithOperations) bool {
-				return slices.Contains(r.APIGroups, "batch") || slices.Contains(r.APIGroups, "kueue.x-k8s.io")
+				return slices.Contains(r.APIGroups, "batch") || r.Resources[0] == "pods" || r.Resources[0] == "deployments" || slices.Contains(r.APIGroups, "kueue.x-k8s.io")
 			})
 		})
 		for i := range configuration.Webhooks {
@@ -234,7 +234,7 @@ func (k kueueInstallation) writeConfiguration(text []byte) (string, error) {
 		"metrics":        map[string]any{"bindAddress": "0"},
 		"webhook":        map[string]any{"host": webhook.Addr().String(), "port": webhook.Port(), "certDir": k.dir},
 		"leaderElection": map[string]any{"leaderElect": false},
-		"integrations":   map[string]any{"frameworks": []string{"batch/job"}},
+		"integrations":   map[string]any{"frameworks": []string{"batch/job", "pod", "deployment"}},
 	})
 	if text, err = yaml.Marshal(configuration); err != nil {
 		return "", err

@@ -15,7 +15,7 @@ spec: {numNodes: 0, channel: {resourceClaimTemplate: {name: %[1]s}}}`
 // channelOf is the minor number of a pod's only channel.
 func (r rig) channelOf(pod string) string {
 	r.Helper()
-	return r.await(`^total 0\ncrw-rw-rw- .*, +(\d+) .*\n$`, "kubectl exec "+pod+" -- ls -l /dev/nvidia-caps-imex-channels")
+	return r.Await(`^total 0\ncrw-rw-rw- .*, +(\d+) .*\n$`, "kubectl exec "+pod+" -- ls -l /dev/nvidia-caps-imex-channels")
 }
 
 func computeDomains(r rig) {
@@ -24,14 +24,14 @@ func computeDomains(r rig) {
 		return ours + " get pods -o name -l app.kubernetes.io/component=imex --field-selector=status.phase=Running,spec.nodeName=" + node
 	}
 	for _, node := range []string{"a", "b"} {
-		r.must(r.machine(node).SetClique("rack"))
+		r.Must(r.Machine(node).SetClique("rack"))
 	}
-	daemon := r.await(`pod/\S+`, daemonOn("a"))
+	daemon := r.Await(`pod/\S+`, daemonOn("a"))
 	connected := ours + " exec " + daemon + " -- apportion fake imex-ctl -N --u=" + cluster.PluginDir + "/imex/imex.sock"
-	r.await(`^[\d.]+ [\d.]+\n$`, connected)
+	r.Await(`^[\d.]+ [\d.]+\n$`, connected)
 
-	r.apply(domain, "one")
-	r.apply(domain, "two")
+	r.Apply(domain, "one")
+	r.Apply(domain, "two")
 	r.pod("default", "one-a", "a", "one", "nvidia.com/gpu: 1")
 	r.pod("default", "one-b", "b", "one", "")
 	r.pod("default", "two-a", "a", "two", "")
@@ -39,38 +39,38 @@ func computeDomains(r rig) {
 	if onB := r.channelOf("one-b"); one != onB || one == two || one == "0" || two == "0" {
 		r.Errorf("one domain has the channels %s and %s, the other %s", one, onB, two)
 	}
-	r.await("GB200", "kubectl exec one-a -- nvidia-smi -L")
+	r.Await("GB200", "kubectl exec one-a -- nvidia-smi -L")
 
-	r.apply(`{apiVersion: v1, kind: Namespace, metadata: {name: other}}`)
-	r.await("serviceaccount/default", "kubectl get -n other serviceaccounts -o name")
-	r.apply(`{"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaimTemplate", "metadata": {"namespace": "other", "name": "copy"}, "spec": %s}`,
-		r.do("kubectl get resourceclaimtemplate one -o jsonpath={.spec}"))
+	r.Apply(`{apiVersion: v1, kind: Namespace, metadata: {name: other}}`)
+	r.Await("serviceaccount/default", "kubectl get -n other serviceaccounts -o name")
+	r.Apply(`{"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaimTemplate", "metadata": {"namespace": "other", "name": "copy"}, "spec": %s}`,
+		r.Do("kubectl get resourceclaimtemplate one -o jsonpath={.spec}"))
 	r.pod("other", "stranger", "a", "copy", "")
-	r.await("namespace other has no ComputeDomain", "kubectl events -n other")
-	r.await("may only annotate", ours+" set image "+daemon+" imex=other --dry-run=server --as=system:serviceaccount:apportion-system:apportion-operator --as-group=system:masters")
+	r.Await("namespace other has no ComputeDomain", "kubectl events -n other")
+	r.Await("may only annotate", ours+" set image "+daemon+" imex=other --dry-run=server --as=system:serviceaccount:apportion-system:apportion-operator --as-group=system:masters")
 
-	r.must(r.cluster.Node("a").KillPlugin(r.Context(), r.client))
-	r.await("Channel "+one+": ComputeDomain default/one", "apportion doctor a")
+	r.Must(r.Cluster.Node("a").KillPlugin(r.Context(), r.Client))
+	r.Await("Channel "+one+": ComputeDomain default/one", "apportion doctor a")
 	r.pod("default", "later", "a", "two", "")
 	if later := r.channelOf("later"); later != two {
 		r.Errorf("after a restart of the plugin, channel %s has become %s", two, later)
 	}
 
 	// An update replaces only the daemon without a job, and the other finds its new address.
-	r.do("kubectl delete pod one-b")
-	idle := strings.TrimSpace(r.do(daemonOn("b")))
-	r.do(ours + ` patch daemonset apportion-imex -p {"spec":{"template":{"metadata":{"annotations":{"checksum/spec":"new"}}}}}`)
-	r.await("NotFound", ours+" get "+idle)
-	r.await(`^[\d.]+ [\d.]+\n$`, connected)
+	r.Do("kubectl delete pod one-b")
+	idle := strings.TrimSpace(r.Do(daemonOn("b")))
+	r.Do(ours + ` patch daemonset apportion-imex -p {"spec":{"template":{"metadata":{"annotations":{"checksum/spec":"new"}}}}}`)
+	r.Await("NotFound", ours+" get "+idle)
+	r.Await(`^[\d.]+ [\d.]+\n$`, connected)
 
-	r.do("kubectl delete pod/later pod/two-a computedomain/two")
-	r.await("NotFound", "kubectl get resourceclaimtemplate two")
-	r.must(r.machine("b").SetExtras("iommu"))
-	r.await(`^True True$`, `kubectl get gpunode b -o jsonpath={.status.conditions[?(@.type=="Channels")].status}{"\040"}{.status.conditions[?(@.type=="Passthrough")].status}`)
-	output := r.do("apportion check b --timeout 3m")
+	r.Do("kubectl delete pod/later pod/two-a computedomain/two")
+	r.Await("NotFound", "kubectl get resourceclaimtemplate two")
+	r.Must(r.Machine("b").SetExtras("iommu"))
+	r.Await(`^True True$`, `kubectl get gpunode b -o jsonpath={.status.conditions[?(@.type=="Channels")].status}{"\040"}{.status.conditions[?(@.type=="Passthrough")].status}`)
+	output := r.Do("apportion check b --timeout 3m")
 	r.Log(output)
 	if rows := strings.Join(strings.Fields(output), " "); !strings.Contains(rows, "channel pass") || !strings.Contains(rows, "vfio pass") {
 		r.Error("the rows of channels and passthrough did not pass")
 	}
-	r.await(`"assigned":\[\{[^}]*"one"\}\]`, ours+" get configmap apportion-channels -o yaml")
+	r.Await(`"assigned":\[\{[^}]*"one"\}\]`, ours+" get configmap apportion-channels -o yaml")
 }

@@ -34,6 +34,7 @@ func TestKueue(t *testing.T) {
 		{"on a full cluster a partition job queues until room comes", fullCluster},
 		{"where partitions are withdrawn only a profile's class queues", withdrawnPartitions},
 		{"a quota on memory holds back a share", quotaOnShares},
+		{"requests in limits have one quota of memory", oneQuotaOfMemory},
 		{"an urgent pod preempts a job's, and the job goes on afterwards", besidePreemption},
 		{"a job with a channel of a ComputeDomain is admitted", channel},
 		{"some claims are refused", refusedClaims},

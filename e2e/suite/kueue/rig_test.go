@@ -23,6 +23,7 @@ import (
 
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/webhook"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
@@ -64,7 +65,8 @@ func start(t *testing.T) rig {
 	r.client, err = kubernetes.NewForConfig(central.Config)
 	must(t, err)
 	must(t, central.StartScheduler(t.Context()))
-	must(t, central.StartControllers("job-controller", "resourceclaim-controller"))
+	must(t, central.StartControllers("job-controller", "deployment-controller", "replicaset-controller", "resourceclaim-controller"))
+	webhook.Start(t, central, string(documented(t, "kueue-values.yaml")))
 	must(t, central.StartKueue(t.Context(), options, documented(t, "kueue-configuration.yaml")))
 
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: nodeName}}

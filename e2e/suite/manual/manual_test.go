@@ -94,9 +94,10 @@ func run(ctx context.Context, dir string, step page.Step) error {
 	return step.Compare(string(output))
 }
 
-// server stands in for vLLM: it gets ready if it has a GPU.
+// server stands in for vLLM: it gets ready if it has a GPU, and is told 0.9 of 20480Mi in 81559Mi.
 const server = `#!/bin/sh -e
 nvidia-smi -L
+echo "$*" | grep -e --gpu-memory-utilization=0.2259
 touch /dev/shm/health
 trap exit TERM
 httpd -f -p 8000 -h /dev/shm &

@@ -1,0 +1,120 @@
+// Package shell lets a test use a local cluster as an administrator does, with kubectl and apportion.
+package shell
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/pkg/fake/fakegpu"
+)
+
+// Rig is a test with a cluster. Its methods end the test if they fail.
+type Rig struct {
+	*testing.T
+	Cluster *cluster.Cluster
+	Client  kubernetes.Interface
+}
+
+// Start starts a cluster that ends with the test. It has no driver yet.
+func Start(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
+	if testing.Short() {
+		t.Skip("starts a cluster; make e2e-long runs it")
+	}
+	options := cluster.OptionsForTests(name, t.Output())
+	options.Nodes = nodes
+	c, err := cluster.Up(t.Context(), options)
+	r := Rig{T: t, Cluster: c}
+	r.Must(err)
+
+	t.Cleanup(func() {
+		ctx := context.WithoutCancel(t.Context())
+		for _, command := range []string{"get -A pods", "events -A --types=Warning", "logs -n apportion-system --tail=25 --prefix -l app.kubernetes.io/name=apportion"} {
+			if t.Failed() {
+				output, err := c.RunKubectl(ctx, nil, strings.Fields(command)...)
+				t.Log(string(output), err)
+			}
+		}
+		r.Must(c.Down(ctx))
+	})
+
+	r.Client, err = c.Client()
+	r.Must(err)
+	return r
+}
+
+// Step runs a subtest.
+func (r Rig) Step(name string, step func(Rig)) {
+	r.Run(name, func(t *testing.T) { step(Rig{t, r.Cluster, r.Client}) })
+}
+
+// Install applies the chart with values in YAML.
+func (r Rig) Install(text string) {
+	r.Helper()
+	var values map[string]any
+	r.Must(yaml.Unmarshal([]byte(text), &values))
+	r.Must(r.Cluster.InstallDriver(r.Context(), values))
+}
+
+func (r Rig) Must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r Rig) Machine(node string) *fakegpu.Machine {
+	machine, _, err := workload.Machine(r.Cluster.Node(node))
+	r.Must(err)
+	return machine
+}
+
+// Try runs kubectl or apportion.
+func (r Rig) Try(command string) (string, error) {
+	words := strings.Fields(command)
+	if words[0] == "kubectl" {
+		output, err := r.Cluster.RunKubectl(r.Context(), nil, words[1:]...)
+		return string(output), err
+	}
+	program, err := cluster.Program(r.Context(), words[0])
+	r.Must(err)
+	output, err := exec.CommandContext(r.Context(), program, append(words[1:], "--kubeconfig", r.Cluster.Kubeconfig())...).CombinedOutput()
+	return string(output), err
+}
+
+func (r Rig) Do(command string) string {
+	r.Helper()
+	output, err := r.Try(command)
+	if err != nil {
+		r.Fatalf("%s: %v\n%s", command, err, output)
+	}
+	return output
+}
+
+// Await repeats a command until its output or error matches, and returns the last group of the match.
+func (r Rig) Await(pattern, command string) string {
+	r.Helper()
+	var match []string
+	r.Must(cluster.Eventually(r.Context(), command+" prints "+pattern, func(context.Context) (bool, error) {
+		output, err := r.Try(command)
+		if err != nil {
+			output += err.Error()
+		}
+		match = regexp.MustCompile(pattern).FindStringSubmatch(output)
+		return match != nil, fmt.Errorf("it prints %s", output)
+	}))
+	return match[len(match)-1]
+}
+
+func (r Rig) Apply(format string, args ...any) {
+	r.Helper()
+	r.Must(r.Cluster.Apply(r.Context(), fmt.Appendf(nil, format, args...)))
+}

@@ -1,0 +1,50 @@
+package requests
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// BenchmarkBinding has pods with one line and with a hand-written claim take turns, and compares the
+// medians of the time from creating one to its binding.
+func BenchmarkBinding(b *testing.B) {
+	p := startPlane(b, "{}")
+	p.schedule()
+	p.want("created", templateText("hand", "gpu.apportion.dev, capacity: {requests: {memory: 1Gi}}"), "create -f -")
+	pods := p.client.CoreV1().Pods("default")
+	bound, err := pods.Watch(b.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=node-a"})
+	p.must(err)
+	defer bound.Stop()
+
+	kinds := []*corev1.Pod{
+		p.parse("spec: {resourceClaims: [{name: gpu, resourceClaimTemplateName: hand}], containers: [{name: main, image: x, resources: {claims: [{name: gpu}]}}]}"),
+		p.parse(podText("a", share)),
+	}
+	var times [2][]float64
+	for b.Loop() {
+		for i, pod := range kinds {
+			// Any faster, both would wait for the rate limits of the controller and the scheduler.
+			time.Sleep(150 * time.Millisecond)
+			pod.Name = fmt.Sprint("p", i, "-", len(times[i]))
+			began := time.Now()
+			_, err := pods.Create(b.Context(), pod, metav1.CreateOptions{})
+			p.must(err)
+			for event := range bound.ResultChan() {
+				if got, is := event.Object.(*corev1.Pod); is && got.Name == pod.Name {
+					break
+				}
+			}
+			times[i] = append(times[i], time.Since(began).Seconds()*1000)
+		}
+	}
+
+	median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+	b.ReportMetric(median(times[0]), "ms/claim")
+	b.ReportMetric(median(times[1]), "ms/line")
+	b.ReportMetric(median(times[1])/median(times[0]), "ratio")
+}

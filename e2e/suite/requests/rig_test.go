@@ -1,0 +1,115 @@
+// Package requests tests GPU requests in resources.limits: their admission on a control plane without
+// nodes, and their pods on a local cluster.
+package requests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/webhook"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/busynodes"
+)
+
+// plane is a control plane with the webhook, the claim controller and the scheduler, and one Node of
+// eight H100 that is only an object.
+type plane struct {
+	testing.TB
+	central     *cluster.Central
+	client      kubernetes.Interface
+	stopWebhook func()
+}
+
+func (p plane) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+func startPlane(t testing.TB, values string, apiServerFlags ...string) plane {
+	p := plane{TB: t}
+	dir, err := os.MkdirTemp("/tmp", "requests") // The path of t.TempDir is too long for a cluster.
+	p.must(err)
+	t.Cleanup(func() { p.must(os.RemoveAll(dir)) })
+	p.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Log: os.Stderr}, apiServerFlags...)
+	p.must(err)
+	t.Cleanup(func() { p.must(p.central.Stop()) })
+
+	p.client, err = kubernetes.NewForConfig(p.central.Config)
+	p.must(err)
+	p.stopWebhook = webhook.Start(t, p.central, values)
+	return p
+}
+
+func (p plane) schedule() {
+	p.must(p.central.StartScheduler(p.Context()))
+	p.must(p.central.StartControllers("resourceclaim-controller", "namespace-controller", "garbage-collector-controller", "resourcequota-controller"))
+
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}
+	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("1000")}
+	_, err := p.client.CoreV1().Nodes().Create(p.Context(), node, metav1.CreateOptions{})
+	p.must(err)
+
+	facts, err := busynodes.Inventory()
+	p.must(err)
+	var contents []busynodes.Slice
+	for _, slice := range devicemodel.Build(facts, devicemodel.Policy{}.ForDriver("gpu.apportion.dev")).Slices(nil) {
+		contents = append(contents, busynodes.Slice{Slice: slice})
+	}
+	for _, slice := range (busynodes.Way{}).Objects(node.Name, contents) {
+		_, err := p.client.ResourceV1().ResourceSlices().Create(p.Context(), slice, metav1.CreateOptions{})
+		p.must(err)
+	}
+}
+
+// kubectl returns the output, and the error's text after it.
+func (p plane) kubectl(input, command string) string {
+	output, err := p.central.RunKubectl(p.Context(), []byte("---\n"+input), strings.Fields(command)...)
+	if err != nil {
+		return fmt.Sprintf("%s%v", output, err)
+	}
+	return string(output)
+}
+
+// await repeats a command until what it says matches.
+func (p plane) await(pattern, input, command string) {
+	p.Helper()
+	p.must(cluster.Eventually(p.Context(), command+" says "+pattern, func(context.Context) (bool, error) {
+		said := p.kubectl(input, command)
+		return regexp.MustCompile(pattern).MatchString(said), errors.New(said)
+	}))
+}
+
+func (p plane) want(pattern, input, command string) {
+	p.Helper()
+	if said := p.kubectl(input, command); !regexp.MustCompile(pattern).MatchString(said) {
+		p.Errorf("kubectl %s does not say %s: %s", command, pattern, said)
+	}
+}
+
+func podText(name, limits string) string {
+	return fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {containers: [{name: main, image: x, resources: {limits: {%s}}}]}}`, name, limits)
+}
+
+func templateText(name, request string) string {
+	return fmt.Sprintf(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: %s}, spec: {spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: %s}}]}}}}`, name, request)
+}
+
+func (p plane) parse(text string) *corev1.Pod {
+	var pod corev1.Pod
+	p.must(yaml.UnmarshalStrict([]byte(text), &pod))
+	return &pod
+}
