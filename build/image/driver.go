@@ -147,11 +147,8 @@ func driverFiles(ctx context.Context, repoRoot, outDir string, progress io.Write
 // same programs get this machine's C library, and its busybox with all applets.
 func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.Writer) (tarPath string, err error) {
 	defer wrapBuildError(&err)
-	if err := checkStaticLink(); err != nil {
-		return "", err
-	}
 	busybox, err := exec.LookPath("busybox")
-	if err != nil {
+	if err := cmp.Or(err, checkStaticLink()); err != nil {
 		return "", err
 	}
 	shell, err := Busybox(ctx, busybox)

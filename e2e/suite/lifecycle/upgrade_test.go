@@ -19,6 +19,8 @@ func TestUpgradesWithTheOperator(t *testing.T) {
 		t.Skip("make e2e-long runs it")
 	}
 	r := newRelease(t)
+	r.loadPrevious(t, releases.Commits()[1])
+	r.loadPrevious(t, releases.Commits()[0])
 	r.step(t, "the release before the newest", func(t *testing.T) { r.thereAndBack(t, releases.Commits()[1]) })
 	r.step(t, "the newest release", func(t *testing.T) { r.thereAndBack(t, releases.Commits()[0], withVMs) })
 	r.step(t, "a node is down", r.upgradeBesideADeadNode)
@@ -77,7 +79,6 @@ func (r *release) holdEachKind(t *testing.T, values []string) {
 }
 
 func (r *release) thereAndBack(t *testing.T, previous string, values ...string) {
-	r.loadPrevious(t, previous)
 	old := r.deploy(t, previous, append(values, withOperator)...)
 	r.holdEachKind(t, values)
 

@@ -41,7 +41,7 @@ const machine = "/var/lib/apportion/fake"
 
 // allocating has a pod take memory of a GPU.
 func allocating(spec, gpu, memory string) string {
-	return strings.Replace(spec, "sleep, 1d", fmt.Sprintf("/usr/bin/apportion, fake, allocate, --machine, %s, --gpu, %s, --hold, %s", machine, gpu, memory), 1)
+	return strings.Replace(spec, "sleep, 1d", fmt.Sprintf("/usr/bin/apportion, fake, allocate, --machine, %s, --gpu, %s, --device-check=false, --hold, %s", machine, gpu, memory), 1)
 }
 
 // run returns the UUID of the pod's first GPU.
@@ -102,7 +102,7 @@ func mpsEvents(r shell.Rig) {
 	run(r, "server", spec("node-a", compute))
 	r.Await("SharedMemoryReplaced", "kubectl events --for=pod/server")
 
-	// Its init container ends when the supervisor is gone, which the kubelet then restarts after ten seconds.
+	// Its init container ends when the supervisor is gone.
 	const init = `restartPolicy: Never, initContainers: [{name: init, image: "apportion.dev/apportion:dev", command: [sh, -c, "until [ -e /tmp/go ]; do sleep 0.1; done"]}]`
 	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: job, namespace: default}, spec: %s}`, strings.Replace(spec("node-a", compute), "restartPolicy: Always", init, 1))
 	r.Await("^$", "kubectl exec job -c init -- true")
@@ -115,9 +115,15 @@ func mpsEvents(r shell.Rig) {
 	r.Must(r.Cluster.Node("node-a").Signal(r.Context(), "KILL", "apportion-mps"))
 	r.Do("kubectl exec job -c init -- touch /tmp/go")
 	const reasons = `kubectl get resourceclaims -o jsonpath={..conditions[?(@.type=="MPS")].reason}`
-	r.Await("DaemonEnded", reasons)
-	r.Await("^Running Running$", reasons)
 	r.Await("THREAD_PERCENTAGE=25", "kubectl exec job -- env")
+
+	// Without the kubelet, the supervisor stays away.
+	node := r.Cluster.Node("node-a")
+	r.Must(node.StopKubelet(r.Context()))
+	r.Must(node.Signal(r.Context(), "KILL", "apportion-mps"))
+	r.Await("DaemonEnded", reasons)
+	r.Must(node.StartKubelet(r.Context()))
+	r.Await("^Running Running$", reasons)
 }
 
 func linkedPair(r shell.Rig) {

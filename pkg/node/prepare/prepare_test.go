@@ -41,6 +41,9 @@ func (f *fakeSpecs) Render(_ context.Context, devices []cdi.Device, note string)
 	for _, d := range devices {
 		name := d.Name + "=" + d.GPU
 		for _, env := range d.Edits.Env {
+			if strings.HasPrefix(env, "APPORTION_GPU_MEMORY_") {
+				continue // e2e/suite/requests reads them in containers.
+			}
 			name += " " + env
 		}
 		for _, hook := range d.Edits.Hooks {

@@ -138,7 +138,7 @@ func TestNobodyIsEvictedWhileTheCacheIsStale(t *testing.T) {
 	w := twoSets(t)
 	w.staleSince = w.now
 	w.run(time.Minute)
-	if len(w.writes) > 0 || w.process.ready(nil) == nil {
+	if len(w.writes) > 0 || w.process.blind.Check(nil) == nil {
 		t.Fatalf("it writes, or is ready\n%s", w)
 	}
 	w.staleSince = time.Time{}
