@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -149,7 +150,11 @@ func (r *reconciler) createTemplate(ctx context.Context, d *computedomain.Domain
 		err = r.api.Get(ctx, key, live)
 	}
 	if err == nil && !metav1.IsControlledBy(live, d) {
-		return fmt.Errorf("ResourceClaimTemplate %s exists and is not that of ComputeDomain %s: delete it, or choose another name", key, d.Name)
+		remedy := "delete it"
+		if len(live.Finalizers) > 0 { // NVIDIA's driver leaves one.
+			remedy = "remove its finalizer " + strings.Join(live.Finalizers, ", ") + " and delete it"
+		}
+		return fmt.Errorf("ResourceClaimTemplate %s exists and is not that of ComputeDomain %s: %s, or choose another name", key, d.Name, remedy)
 	}
 	return err
 }

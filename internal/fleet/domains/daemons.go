@@ -131,7 +131,7 @@ func (r *reconciler) replace(ctx context.Context, pods []corev1.Pod, cliqueOf ma
 		return false, err
 	}
 	set := &sets.Items[0]
-	var outdated []*corev1.Pod
+	var outdated, staying []*corev1.Pod
 	updating, scheduled := map[string]bool{}, int32(0)
 	for i := range pods {
 		pod := &pods[i]
@@ -142,10 +142,12 @@ func (r *reconciler) replace(ctx context.Context, pods []corev1.Pod, cliqueOf ma
 			outdated = append(outdated, pod)
 		} else if pod.DeletionTimestamp != nil || !podstatus.Ready(pod) {
 			updating[cliqueOf[pod.Spec.NodeName]] = true
+		} else {
+			staying = append(staying, pod) // After a rollback, one that was excused has the wrong label.
 		}
 	}
 	if len(outdated) == 0 {
-		return false, nil
+		return false, r.excuse(ctx, set, staying)
 	}
 	busy := map[string]bool{}
 	err = stranded.EachClaim(ctx, r.api, func(claim *resourceapi.ResourceClaim) {
@@ -156,11 +158,37 @@ func (r *reconciler) replace(ctx context.Context, pods []corev1.Pod, cliqueOf ma
 	for _, pod := range outdated {
 		clique := cliqueOf[pod.Spec.NodeName]
 		// The successor of a deleted pod has no clique until it is scheduled.
-		mustWait := podstatus.Ready(pod) && (updating[clique] || scheduled < set.Status.DesiredNumberScheduled)
+		// Outside a clique no daemon runs.
+		mustWait := clique != "" && podstatus.Ready(pod) && (updating[clique] || scheduled < set.Status.DesiredNumberScheduled)
 		if err == nil && !busy[pod.Spec.NodeName] && !mustWait {
 			updating[clique] = true
 			err = client.IgnoreNotFound(r.api.Delete(ctx, pod, client.Preconditions{UID: &pod.UID}))
 		}
 	}
-	return true, err
+	if err != nil {
+		return true, err
+	}
+	waiting := slices.DeleteFunc(outdated, func(pod *corev1.Pod) bool { return !busy[pod.Spec.NodeName] })
+	return true, r.excuse(ctx, set, append(staying, waiting...))
+}
+
+// excuse has the DaemonSet count pods that wait for a job as updated. Helm and Flux wait for that count
+// also under OnDelete, and a job can take days. Their checksum still has them replaced afterwards.
+func (r *reconciler) excuse(ctx context.Context, set *appsv1.DaemonSet, pods []*corev1.Pod) error {
+	var revisions appsv1.ControllerRevisionList
+	err := r.api.List(ctx, &revisions, client.InNamespace(set.Namespace), client.MatchingLabels(set.Spec.Template.Labels))
+	if err != nil || len(revisions.Items) == 0 {
+		return err
+	}
+	const key = appsv1.DefaultDaemonSetUniqueLabelKey
+	newest := slices.MaxFunc(revisions.Items, func(a, b appsv1.ControllerRevision) int { return cmp.Compare(a.Revision, b.Revision) })
+
+	for _, pod := range pods {
+		if pod.Labels[key] != newest.Labels[key] {
+			patch := client.MergeFrom(pod.DeepCopy())
+			metav1.SetMetaDataLabel(&pod.ObjectMeta, key, newest.Labels[key])
+			err = errors.Join(err, client.IgnoreNotFound(r.api.Patch(ctx, pod, patch)))
+		}
+	}
+	return err
 }

@@ -113,10 +113,7 @@ func (o Options) start(ctx context.Context, peers computedomain.Peers) (*daemon,
 	}
 	d := &daemon{peers: peers, resolved: time.Now(), ended: make(chan struct{})}
 	ctx, d.cancel = context.WithCancel(ctx)
-	cmd, err := o.command(ctx, o.dir(), mountns.Spec{
-		Argv: []string{daemonProgram, "-c", inside + "/config.cfg"}, Scratch: []string{"/var/run"},
-		Binds: []mountns.Bind{{Source: o.file("hosts"), Target: "/etc/hosts"}, {Source: o.StateDir, Target: DefaultStateDir}},
-	})
+	cmd, err := o.command(ctx, o.dir(), o.daemonSpec())
 	output := &tail{}
 	if err == nil {
 		cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Pdeathsig = output, output, syscall.SIGKILL
@@ -136,6 +133,15 @@ func (o Options) start(ctx context.Context, peers computedomain.Peers) (*daemon,
 		d.why = fmt.Errorf("nvidia-imex ended (%s), %s", cmd.ProcessState, driverroot.Brief(*output))
 	}()
 	return d, nil
+}
+
+// daemonSpec has an /etc of its own: Linux drops a mount on the host's /etc/hosts when an editor replaces that.
+func (o Options) daemonSpec() mountns.Spec {
+	return mountns.Spec{
+		Argv:    []string{daemonProgram, "-c", inside + "/config.cfg"},
+		Scratch: []string{"/var/run", "/etc"}, Keep: []string{"/etc/ld.so.cache", "/etc/alternatives", "/etc/passwd", "/etc/group"},
+		Binds: []mountns.Bind{{Source: o.file("hosts"), Target: "/etc/hosts"}, {Source: o.StateDir, Target: DefaultStateDir}},
+	}
 }
 
 // setUp writes the daemon's files, and creates the device node of its capability.

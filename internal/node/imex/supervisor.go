@@ -10,9 +10,11 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,7 @@ import (
 	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 
@@ -133,7 +136,7 @@ func (s *supervisor) step(ctx context.Context) {
 		s.keep(ctx)
 		return
 	}
-	s.hostRunsOne = s.hostRunsOne || runs(s.Proc, daemonProgram)
+	s.hostRunsOne = s.hostRunsOne || s.findsOne()
 	if s.hostRunsOne {
 		s.say(ctx, s.ofHost())
 		return
@@ -228,11 +231,13 @@ func (s *supervisor) ofHost() state {
 	return state{socket: socket}
 }
 
-// runs says whether a process has the name.
-func runs(proc fs.FS, name string) bool {
-	files, _ := fs.Glob(proc, "[0-9]*/comm") // The pattern is valid.
+// findsOne says whether the host runs a daemon. Any pod can give a process that name, so one in a pod
+// counts only with the host's socket, which a driver container has.
+func (s *supervisor) findsOne() bool {
+	files, _ := fs.Glob(s.Proc, "[0-9]*/comm") // The pattern is valid.
 	return slices.ContainsFunc(files, func(file string) bool {
-		comm, _ := fs.ReadFile(proc, file) // It may have ended.
-		return string(comm) == name+"\n"
+		comm, _ := fs.ReadFile(s.Proc, file) // It may have ended.
+		pid, err := strconv.Atoi(path.Dir(file))
+		return err == nil && string(comm) == daemonProgram+"\n" && (cgroup.PodOf(s.Proc, pid) == "" || s.ofHost().problem == nil)
 	})
 }

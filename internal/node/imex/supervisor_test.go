@@ -186,6 +186,12 @@ func TestTheCauseIsTold(t *testing.T) {
 		"it said: NOT READY":                   func(n *node) { n.program("nvidia-imex-ctl", "echo NOT READY") },
 		"check that the operator runs":         func(n *node) { n.must(os.WriteFile(n.PeersFile, nil, 0o644)) },
 		"IMEX_CMD_UNIX_DOMAIN_PATH=/host.sock": onHost,
+		`{"clique":"one"}`: func(n *node) {
+			n.Proc = fstest.MapFS{
+				"7/comm":   {Data: []byte("nvidia-imex\n")},
+				"7/cgroup": {Data: []byte("0::/kubepods/pod0b0c6f5e-1f0a-4c1e-9d55-0a1b2c3d4e5f/" + strings.Repeat("a", 64) + "\n")},
+			}
+		},
 		// The host's daemon is used: there is neither a problem nor a clique of our own daemon.
 		"{}": func(n *node) {
 			onHost(n)
@@ -200,5 +206,37 @@ func TestTheCauseIsTold(t *testing.T) {
 	}
 	for want, n := range nodes {
 		n.await(want, n.status)
+	}
+}
+
+func TestPeersSurviveAnEditOfTheHostsFile(t *testing.T) {
+	n := newNode(t, 40, "580.95.05")
+	busybox, err := os.ReadFile("/bin/busybox")
+	if err != nil {
+		t.Skip("needs busybox-static: ", err)
+	}
+
+	spec := n.daemonSpec()
+	spec.Root = t.TempDir()
+	spec.Argv = []string{"/busybox", "sh", "-c", "echo; read _; /busybox cat /etc/hosts /etc/ld.so.cache"}
+	n.must(os.CopyFS(spec.Root, fstest.MapFS{
+		"busybox": {Data: busybox, Mode: 0o755}, "var/run/x": {}, "etc/hosts": {}, "etc/edited": {}, "etc/ld.so.cache": {Data: []byte("libraries")},
+	}))
+	encoded, err := json.Marshal(spec)
+	n.must(err, os.MkdirAll(spec.Root+DefaultStateDir, 0o755), os.MkdirAll(n.dir(), 0o755), os.WriteFile(n.file("hosts"), []byte("peers "), 0o644))
+
+	cmd := exec.Command("/proc/self/exe", "enter", string(encoded))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
+	cmd.Stderr = t.Output()
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	n.must(inErr, outErr, cmd.Start())
+	_, err = out.Read(make([]byte, 1))
+	n.must(err, os.Rename(spec.Root+"/etc/edited", spec.Root+"/etc/hosts"), in.Close())
+
+	got, err := io.ReadAll(out)
+	n.must(err, cmd.Wait())
+	if string(got) != "peers libraries" {
+		t.Errorf("the daemon reads %q", got)
 	}
 }

@@ -26,6 +26,8 @@ type Spec struct {
 	// lack the targets of Binds.
 	Scratch []string `json:"scratch"`
 	Binds   []Bind   `json:"binds"`
+	// Keep are entries of those directories that stay, if Root has them.
+	Keep []string `json:"keep,omitempty"`
 	// Argv is the program, by its path within Root, and its arguments.
 	Argv []string `json:"argv"`
 }
@@ -72,6 +74,15 @@ func (s Spec) mount() (err error) {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("keep mounts from the host: %w", err)
 	}
+	for _, kept := range s.Keep {
+		source, err := securejoin.SecureJoin(s.Root, kept)
+		if err != nil {
+			return err
+		}
+		if _, err := os.Stat(source); !errors.Is(err, fs.ErrNotExist) {
+			s.Binds = append(s.Binds, Bind{Source: source, Target: kept})
+		}
+	}
 	// The sources are opened first, because the mounts may hide them.
 	sources := make([]int, len(s.Binds))
 	for i, b := range s.Binds {
@@ -94,7 +105,7 @@ func (s Spec) mount() (err error) {
 			_, err = os.Stat(target)
 		}
 		if errors.Is(err, fs.ErrNotExist) && slices.Contains(s.Scratch, path.Dir(b.Target)) {
-			err = os.Mkdir(target, 0o755)
+			err = createLike(sources[i], target)
 		}
 		if err == nil {
 			err = unix.Mount(fmt.Sprintf("/proc/self/fd/%d", sources[i]), target, "", unix.MS_BIND, "")
@@ -104,4 +115,16 @@ func (s Spec) mount() (err error) {
 		}
 	}
 	return nil
+}
+
+// createLike creates a mount point for an open file or directory.
+func createLike(source int, target string) error {
+	var stat unix.Stat_t
+	if err := unix.Fstat(source, &stat); err != nil {
+		return err
+	}
+	if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
+		return os.Mkdir(target, 0o755)
+	}
+	return os.WriteFile(target, nil, 0o644)
 }

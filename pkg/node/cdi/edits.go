@@ -106,3 +106,6 @@ func (w *Writer) current() (*installation, string, error) {
 	}
 	return nil, version, nil
 }
+
+// noVisibleDevices keeps NVIDIA's container runtime from adding the devices that an image asks for.
+const noVisibleDevices = "NVIDIA_VISIBLE_DEVICES=void"

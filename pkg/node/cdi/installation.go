@@ -94,8 +94,8 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 		}
 	}
 	// No runtime may add GPUs to those in the spec.
-	if void := "NVIDIA_VISIBLE_DEVICES=void"; !slices.Contains(edits.Env, void) {
-		edits.Env = append(edits.Env, void)
+	if !slices.Contains(edits.Env, noVisibleDevices) {
+		edits.Env = append(edits.Env, noVisibleDevices)
 	}
 	if i.common, err = i.translated(&edits); err != nil {
 		return nil, fmt.Errorf("the driver's files under %s: %w", i.root, err)

@@ -24,8 +24,11 @@ func (w *Writer) Render(ctx context.Context, devices []Device, note string) ([]b
 		return nil, fmt.Errorf("CDI spec is not valid: %w", err)
 	}
 	// Containers without a GPU get no file of the NVIDIA driver, which need not even answer.
-	common, gpus := noEdits, slices.Repeat([]*part{noEdits}, len(devices))
-	var err error
+	gpus := slices.Repeat([]*part{noEdits}, len(devices))
+	common, err := newPart(specs.ContainerEdits{Env: []string{noVisibleDevices}})
+	if err != nil {
+		return nil, err
+	}
 	if slices.ContainsFunc(devices, func(d Device) bool { return d.GPU != "" }) {
 		if common, gpus, err = w.baseEdits(ctx, devices); err != nil {
 			return nil, err

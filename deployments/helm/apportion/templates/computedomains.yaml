@@ -42,6 +42,7 @@ rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-channels, apportion-imex-slots], verbs: [get, update]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
   - {apiGroups: [apps], resources: [daemonsets], verbs: [list, watch]}
+  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -77,7 +78,9 @@ spec:
   validations:
     - expression: >-
         {{ include "apportion.isIMEXPod" . }} && (request.operation == "DELETE" || object.spec == oldObject.spec &&
-        ["labels", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]))
+        [object.metadata.labels, oldObject.metadata.labels].all(labels, labels.all(key,
+        key == "controller-revision-hash" || object.metadata.labels[?key] == oldObject.metadata.labels[?key])) &&
+        ["finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]))
       reason: Forbidden
       message: the operator may only annotate and delete the pods of apportion-imex
 ---

@@ -9,11 +9,8 @@ priorityClassName: {{ .Values.priorityClassName | quote }}
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 nodeSelector:
   {{- include "apportion.linuxSelector" .Values.nodeSelector | nindent 2 }}
-affinity:
-  nodeAffinity:
-    requiredDuringSchedulingIgnoredDuringExecution:
-      nodeSelectorTerms:
-        - matchExpressions: [{key: nvidia.com/gpu.clique, operator: Exists}]
+# Not by the label of cliques, which can vanish for a moment. Without a slot the supervisor idles.
+affinity: {{ toJson (.Values.affinity | default dict) }}
 tolerations:
   {{- include "apportion.nodeTolerations" . | nindent 2 }}
 securityContext: {runAsUser: 0, runAsGroup: 0, seccompProfile: {type: RuntimeDefault}}
