@@ -77,6 +77,7 @@ func Step(r Record, f Facts, now time.Time) Record {
 	if f.GPU != nil && f.GPU.Lent {
 		// Nothing can be learned of it meanwhile.
 		r.GPU, r.PCIBusID, r.Lent = f.GPU.UUID, f.GPU.PCIBusID, true
+		r.Trial = nil // A new one begins when it is back.
 		return r
 	}
 	if r.Lent {

@@ -38,6 +38,8 @@ func PCIDevices(sysfs fs.FS) []PCIDevice {
 		}
 		if _, _, err := IOMMUGroup(sysfs, address); err != nil {
 			d.Obstacle = err.Error()
+		} else if !d.OnVFIO && heldByModeset(sysfs) {
+			d.Obstacle = "nvidia-drm holds it, so its unbind would hang; load that module with modeset=0, or use NVIDIA driver 590 or newer"
 		}
 		all = append(all, d)
 	}
@@ -85,4 +87,12 @@ func IOMMUGroup(sysfs fs.FS, gpu string) (group int, functions []string, err err
 		}
 	}
 	return group, functions, nil
+}
+
+// heldByModeset says whether the kernel itself has a reference to each GPU, for which an unbind waits
+// (nvkms-kapi.c and nv-pci.c of NVIDIA's modules). From driver 590 on, the unbind drops it first.
+func heldByModeset(sysfs fs.FS) bool {
+	text, _, _ := strings.Cut(sysfsText(sysfs, "module/nvidia/version"), ".")
+	major, err := strconv.Atoi(text)
+	return err == nil && major < 590 && sysfsText(sysfs, "module/nvidia_drm/parameters/modeset") == "Y"
 }

@@ -31,8 +31,8 @@ const (
 	letGoWithin = 3 * time.Second
 	backWithin  = 5 * time.Second
 	lookAgain   = 250 * time.Millisecond
-	// rebindWithin leaves a call of the kubelet time to say what hangs.
-	rebindWithin = 20 * time.Second
+	// rebindWithin is three times what an H100 SXM5 is reported to take.
+	rebindWithin = 90 * time.Second
 	// nvidiaMajor is the major number of /dev/nvidiaN.
 	nvidiaMajor = 195
 )
@@ -154,8 +154,13 @@ func (l *Lender) Return(ctx context.Context, loan Loan) error {
 		err = l.withGPU(loan, func(nvml.Device) {})
 		return err == nil, nil
 	})
-	if err == nil {
-		err = l.setPersistence(ctx, loan, "1")
+	if err == nil && l.setPersistence(ctx, loan, "1") != nil {
+		// nvidia-persistenced fails for all but the first GPU to return, if all were lent.
+		var ret nvml.Return
+		err = l.withGPU(loan, func(device nvml.Device) { ret = device.SetPersistenceMode(nvml.FEATURE_ENABLED) })
+		if ret != nvml.SUCCESS {
+			err = fmt.Errorf("set the persistence mode, for which nvidia-smi failed too: %w", ret)
+		}
 	}
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "A GPU has its driver back, but is not as it was", "gpu", loan.UUID)
