@@ -16,6 +16,6 @@ func main() {
 	}
 	if err := mpshook.Run(os.Stdin); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", mpshook.Program, err)
-		os.Exit(1)
+		os.Exit(mpshook.Status(err))
 	}
 }

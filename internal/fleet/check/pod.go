@@ -146,8 +146,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 					Claims:   []corev1.ResourceClaim{{Name: component}},
 				},
 				SecurityContext: &corev1.SecurityContext{
-					AllowPrivilegeEscalation: new(false), ReadOnlyRootFilesystem: new(true),
-					Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
+					// No read-only root: crun before 1.26 makes it so before the hooks that link the NVIDIA driver.
+					AllowPrivilegeEscalation: new(false),
+					Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 				},
 			}},
 		},

@@ -100,15 +100,27 @@ func Run(state io.Reader) error {
 	return h.awaitDaemon(time.Now().Add(patience))
 }
 
-// ErrNoDaemon is the refusal that passes by itself.
-var ErrNoDaemon = errors.New("the GPU's MPS daemon is not running; the container can start when the container mps of Apportion's plugin has started it again")
+// Status is the hook's exit status after an error. crun shows only that, and not the message.
+func Status(err error) int {
+	switch {
+	case errors.Is(err, errRequests):
+		return 3
+	case errors.Is(err, errNoDaemon):
+		return 4
+	}
+	return 1
+}
+
+var errRequests = errors.New("give a container with MPS one request, or one whole claim (resources.claims without request)")
+
+var errNoDaemon = errors.New("the GPU's MPS daemon is not running; the container can start when the container mps of Apportion's plugin has started it again")
 
 // awaitDaemon bridges a restart, as a container that fails to start can fail its Job. That a socket
 // is listened at causes no event.
 func (h Hook) awaitDaemon(deadline time.Time) error {
 	for {
 		err := h.checkDaemon()
-		if !errors.Is(err, ErrNoDaemon) || time.Now().After(deadline) {
+		if !errors.Is(err, errNoDaemon) || time.Now().After(deadline) {
 			return err
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -123,8 +135,7 @@ func (h Hook) checkLimits(c container) error {
 		}
 	}
 	if len(requests) > h.Requests {
-		return fmt.Errorf("the container has %d GPU requests, and its MPS limits would be those of %d: give a container with MPS "+
-			"one request, or one whole claim (resources.claims without request)", len(requests), h.Requests)
+		return fmt.Errorf("the container has %d GPU requests, and its MPS limits would be those of %d: %w", len(requests), h.Requests, errRequests)
 	}
 	return nil
 }
@@ -141,7 +152,7 @@ func (h Hook) checkDaemon() error {
 		_, err = os.Stat(h.Control)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-		return ErrNoDaemon
+		return errNoDaemon
 	}
 	return err
 }

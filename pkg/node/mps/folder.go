@@ -45,8 +45,8 @@ func (f folder) prepare() error {
 	return empty(f.sub(logFolder))
 }
 
-// selinuxSwitch exists where SELinux is on.
-const selinuxSwitch = "/sys/fs/selinux/enforce"
+// selinuxSwitch exists where SELinux is on. Its files are a mount of the host, which no container has.
+const selinuxSwitch = "/sys/fs/selinux"
 
 // relabel lets containers that SELinux confines use the sockets and the shared memory, if the file
 // at switchPath exists. Files that are created later get the type of their directory.
