@@ -30,6 +30,7 @@ var byHand = map[string]handler{
 	"nvmlDeviceGetGpuInstanceProfileInfoV":          with(2, gpuInstanceProfile),
 	"nvmlGpuInstanceGetComputeInstanceProfileInfoV": with(3, computeInstanceProfile),
 	"nvmlDeviceGetGpuFabricInfoV":                   with(1, fabric),
+	"nvmlDeviceGetProcessUtilization":               with(2, processUtilization),
 	"nvmlDeviceGetTemperatureV":                     with(1, temperature),
 	"nvmlDeviceGetCpuAffinity": affinity(func(d nvml.Device, words int, _ arguments) ([]uint, nvml.Return) {
 		return d.GetCpuAffinity(8 * words)
@@ -339,4 +340,12 @@ func nearestGPUs(device nvml.Device, count *uint32, args arguments) nvml.Return 
 		return ret
 	}
 	return writeList(unsafe.Pointer(count), args.pointer(3), reflect.ValueOf(near[:min(len(near), int(*count))]), true)
+}
+
+func processUtilization(d nvml.Device, count *uint32, args arguments) nvml.Return {
+	samples, ret := d.GetProcessUtilization(args.number(3))
+	if ret != nvml.SUCCESS {
+		return ret
+	}
+	return writeList(unsafe.Pointer(count), args.pointer(1), reflect.ValueOf(samples), true)
 }
