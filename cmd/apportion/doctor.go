@@ -53,7 +53,7 @@ because a plugin that has died cannot update its GPUNode. With --local it asks t
 this node, or reads the hardware if the plugin does not answer, and needs no API server.
 A large cluster is also told what its partitions cost kube-scheduler, and what to set.
 
-The exit status is 3 if a node with GPUs is not ready, or an update of the plugin has halted.`,
+The exit status is 3 if a node with GPUs is not ready, a pod is stuck, or an update of the plugin has halted.`,
 		Example: `# All nodes
 apportion doctor
 # For a script

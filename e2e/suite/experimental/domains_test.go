@@ -40,6 +40,10 @@ func computeDomains(r rig) {
 		r.Errorf("one domain has the channels %s and %s, the other %s", one, onB, two)
 	}
 	r.Await("GB200", "kubectl exec one-a -- nvidia-smi -L")
+	r.Await("NVIDIA_VISIBLE_DEVICES=void", "kubectl exec one-b -- env")
+	r.Do("kubectl label node a nvidia.com/gpu.clique-") // The same daemon is asked again below.
+	secondChannel(r)
+	leftByNVIDIA(r)
 
 	r.Apply(`{apiVersion: v1, kind: Namespace, metadata: {name: other}}`)
 	r.Await("serviceaccount/default", "kubectl get -n other serviceaccounts -o name")
@@ -61,6 +65,8 @@ func computeDomains(r rig) {
 	idle := strings.TrimSpace(r.Do(daemonOn("b")))
 	r.Do(ours + ` patch daemonset apportion-imex -p {"spec":{"template":{"metadata":{"annotations":{"checksum/spec":"new"}}}}}`)
 	r.Await("NotFound", ours+" get "+idle)
+	// Helm and Flux wait for these counts.
+	r.Await("^333$", ours+" get daemonset apportion-imex -o jsonpath={..desiredNumberScheduled}{..updatedNumberScheduled}{..numberAvailable}")
 	r.Await(`^[\d.]+ [\d.]+\n$`, connected)
 
 	r.Do("kubectl delete pod/later pod/two-a computedomain/two")
@@ -73,4 +79,22 @@ func computeDomains(r rig) {
 		r.Error("the rows of channels and passthrough did not pass")
 	}
 	r.Await(`"assigned":\[\{[^}]*"one"\}\]`, ours+" get configmap apportion-channels -o yaml")
+}
+
+func secondChannel(r rig) {
+	r.Apply(template, "imex", "imex", "")
+	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: imex}, spec: {selectors: %s, config: [{opaque: {driver: gpu.apportion.dev,
+		parameters: {apiVersion: resource.apportion.dev/v1alpha1, kind: GPUConfig, hostDevices: {use: [IMEX]}}}}]}}`, r.Do("kubectl get deviceclass gpu.apportion.dev -o jsonpath={.spec.selectors}"))
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: both, namespace: default}, spec: {nodeSelector: {kubernetes.io/hostname: b}, terminationGracePeriodSeconds: 1,
+		resourceClaims: [{name: a, resourceClaimTemplateName: one}, {name: b, resourceClaimTemplateName: imex}], containers: [{name: work, image: none}]}}`)
+
+	r.Await("remove IMEX from hostDevices there or in DeviceClass imex", "kubectl events --for=pod/both")
+	r.Do("kubectl delete pod/both deviceclass/imex")
+}
+
+func leftByNVIDIA(r rig) {
+	r.Apply(template, "old, finalizers: [resource.nvidia.com/computeDomain]", "none", "")
+	r.Apply(domain, "old")
+	r.Await("remove its finalizer resource.nvidia.com/computeDomain", "kubectl events --for=computedomain/old")
+	r.Do("kubectl delete computedomain old")
 }

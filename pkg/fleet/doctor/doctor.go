@@ -31,7 +31,7 @@ var fencedAdvice = map[string]string{
 }
 
 // Report is a table of nodes, followed by all that is wrong with each. ready is false if a node
-// that has GPUs, or may have, is not ready.
+// that has GPUs, or may have, is not ready or has a stuck pod.
 func Report(nodes []fleet.GPUNode) (text string, ready bool) { return Warnings{}.Report(nodes) }
 
 // Report is like the function [Report], and adds the warnings.
@@ -48,7 +48,7 @@ func (w Warnings) Report(nodes []fleet.GPUNode) (text string, ready bool) {
 		rows = append(rows, row)
 		lines := w[node.Name]
 		if s.BlockedBy != string(fleet.NoGPUs) {
-			ready, lines = ready && s.Stage == fleet.StageReady && !s.FencedWithClaims, append(findings(s), lines...)
+			ready, lines = ready && s.Stage == fleet.StageReady && !s.FencedWithClaims && len(s.StuckPods) == 0, append(findings(s), lines...)
 		}
 		for i, line := range lines {
 			if i == 0 {

@@ -85,8 +85,11 @@ type Driver struct {
 	channels *channel.Plugin
 	fence    *fencing
 	handover handover
+	// registered says that the kubelet knows this driver.
+	registered atomic.Bool
 	// claimsSettled is signaled shortly after claims have changed.
 	claimsSettled chan struct{}
+	gone          atomic.Pointer[gone]
 	// mpsDown has the UUIDs of the GPUs whose claims lack their MPS daemon.
 	mpsDown atomic.Pointer[[]string]
 	node    nodeObject
@@ -119,9 +122,9 @@ func New(c Config, p Providers) *Driver {
 	d.due.Stop()
 	d.publisher = &publisher{config: c, client: p.Client, writes: &sliceWrites{}}
 	d.publisher.unpublished.Store(notYetPublished)
-	d.prober = &prober{config: c, seen: &d.seen, publisher: d.publisher, library: p.Library, used: d.used, due: make(chan struct{}, 1), patience: firstProbe, answer: d.probeAnswered}
+	d.prober = &prober{config: c, seen: &d.seen, publisher: d.publisher, checkMode: d.watchComputeMode, used: d.used, due: make(chan struct{}, 1), patience: firstProbe, answer: d.probeAnswered}
 	d.channels = &channel.Plugin{
-		Enabled: policy.ComputeDomains, Client: p.Client, Namespace: c.Namespace, NodeName: c.NodeName, BootID: c.BootID,
+		Enabled: policy.ComputeDomains, CheckPods: d.checkOneChannel, Client: p.Client, Namespace: c.Namespace, NodeName: c.NodeName, BootID: c.BootID,
 		DriverDir: c.Dir(), RegistrarDir: c.RegistrarDir, Node: func() inventory.Node { return d.seen.Load().Node },
 	}
 	d.seen.Store(newSeenView(d.state.View()))
@@ -365,6 +368,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 	workers.Go(func() { d.serveYield(ctx) })
 	workers.Go(func() { d.owners.Run(ctx) })
 	workers.Go(func() { d.overruns.watchdog.Run(ctx) })
+	workers.Go(func() { d.followReboot(ctx) })
 	workers.Go(func() { d.tellPods(ctx) })
 	workers.Go(func() { d.channels.Run(ctx) })
 	workers.Go(func() { d.learnGates(ctx) })
@@ -419,6 +423,7 @@ func (d *Driver) helperOptions() []kubeletplugin.Option {
 		kubeletplugin.RollingUpdate(d.config.instance()),
 		kubeletplugin.NodeV1beta1(false), // Every kubelet since 1.34 uses v1.
 		kubeletplugin.GRPCInterceptor(d.handover.whileServing),
+		kubeletplugin.GRPCInterceptor(d.noteRegistration),
 		kubeletplugin.GRPCInterceptor(d.withWholeClaimDevices),
 		kubeletplugin.EnableDeviceMetadata(true, metadataVersions),
 		kubeletplugin.CDIDirectory(d.config.CDIRoot),

@@ -50,7 +50,7 @@ func (d *Driver) Status() fleet.GPUNodeStatus {
 		facts.FencedWithClaims = facts.Fence.Contested() && d.claimsHoldGPUs()
 	}
 	status := gpunode.Status(facts)
-	status.Overruns, status.StuckPods = d.overruns.toEvict(), d.refusals.stuck(d.now())
+	status.Overruns, status.StuckPods = d.overruns.toEvict(), d.stuckPods()
 	status.Channels = d.channels.InUse()
 	return status
 }

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"errors"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -26,4 +27,15 @@ func (d *Driver) clearLeftovers(ctx context.Context, gpu string, shared bool) er
 		return prepare.Reschedule(err)
 	}
 	return err
+}
+
+// watchComputeMode does for a GPU's present claims what was done when they were prepared.
+func (d *Driver) watchComputeMode(ctx context.Context, gpu string) error {
+	records, err := d.preparer.Prepared()
+	shared := slices.ContainsFunc(records, func(r *prepare.Record) bool {
+		return slices.ContainsFunc(r.Devices, func(held prepare.Device) bool {
+			return held.GPU == gpu && held.Placement == nil && (held.TotalBytes > 0 || held.Replicas > 0)
+		})
+	})
+	return errors.Join(err, d.clearLeftovers(ctx, gpu, shared))
 }

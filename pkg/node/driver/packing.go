@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/follow"
@@ -22,6 +23,7 @@ func (d *Driver) withUse(claims follow.ClaimsChanged, model *devicemodel.Model) 
 		return claims
 	}
 	claims.Use = useOf(records, model)
+	claims.Gone = ptr.Deref(d.gone.Load(), gone{}).evict
 	claims.Overrun = overrunDevices(d.overruns.watchdog.View())
 	for _, name := range claims.Overrun {
 		claims.Use[name] = 1 // It has no remainder to offer.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -59,10 +58,9 @@ func modprobe(ctx context.Context, module string) error {
 
 // podOf names the pod of a process, after its name; empty if it is in none of the pods.
 func podOf(pid int, pods []*corev1.Pod) string {
-	id, _ := cgroup.ContainerOf(os.DirFS("/proc"))(pid)
+	uid := cgroup.PodOf(os.DirFS("/proc"), pid)
 	for _, pod := range pods {
-		runs := func(s corev1.ContainerStatus) bool { return strings.HasSuffix(s.ContainerID, "//"+id) }
-		if slices.ContainsFunc(slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses), runs) {
+		if string(pod.UID) == uid {
 			return " of pod " + pod.Namespace + "/" + pod.Name
 		}
 	}

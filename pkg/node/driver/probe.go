@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 
@@ -50,7 +50,8 @@ type prober struct {
 	config    Config
 	seen      *atomic.Pointer[seenView]
 	publisher *publisher
-	library   nvml.Interface
+	// checkMode fails for a GPU whose compute mode admits no process.
+	checkMode func(ctx context.Context, gpu string) error
 	// used returns the GPUs that claims have.
 	used  func() map[string]bool
 	loans interface {
@@ -136,7 +137,7 @@ func (p *prober) probe(ctx context.Context, specs *cdi.Writer, view follow.View)
 	gpus := slices.DeleteFunc(slices.Clone(view.Node.GPUs), func(gpu inventory.GPU) bool {
 		return gpu.Problem != "" || len(view.Model.DevicesOf(gpu.UUID)) == 0
 	})
-	if problem = p.probeDisk(); problem.Reason == "" && slices.ContainsFunc(gpus, func(gpu inventory.GPU) bool { return !gpu.Lent }) {
+	if problem = cmp.Or(p.probeDisk(), p.probeHook()); problem.Reason == "" && slices.ContainsFunc(gpus, func(gpu inventory.GPU) bool { return !gpu.Lent }) {
 		hangs := gpunode.Problem{Reason: fleet.NotProbed, Message: "the search for the NVIDIA driver's files hangs; check whether nvidia-smi answers on the node"}
 		p.orAnswer(ctx, &probed{problem: hangs, taints: follow.Probed{Node: string(hangs.Reason)}}, func() {
 			if err := specs.Probe(ctx, ""); err != nil {
@@ -182,21 +183,33 @@ func (p *prober) probeDisk() gpunode.Problem {
 	return gpunode.Problem{Reason: fleet.DiskNotWritable, Message: fmt.Sprintf("no claim can be recorded in %s: %v; free space on its disk, or repair it", p.config.Dir(), err)}
 }
 
-// probeGPUs returns the first problem, and the reasons of all GPUs that have one. It leaves out
-// the GPUs that claims have.
+// probeHook finds a directory that is mounted noexec, which a container's mount of it inherits.
+func (p *prober) probeHook() gpunode.Problem {
+	if !errors.Is(unix.Access(p.config.HookOnHost(), unix.X_OK), unix.EACCES) {
+		return gpunode.Problem{}
+	}
+	return gpunode.Problem{Reason: fleet.CDISpecFailed, Message: fmt.Sprintf("containers need %s, which may not be executed; mount its directory without noexec, and restart the plugin", p.config.HookOnHost())}
+}
+
+// probeGPUs returns the first problem, and the reasons of all GPUs that have one. Of those that claims
+// have, which may take more, it checks only the compute mode.
 func (p *prober) probeGPUs(ctx context.Context, specs *cdi.Writer, gpus []inventory.GPU) (first gpunode.Problem, reasons map[string]string) {
 	used, lent, reasons := p.used(), p.loans.lent(ctx), map[string]string{}
 	for _, gpu := range gpus {
 		if stuck := p.loans.stuck(ctx, gpu); stuck.Reason != "" {
 			first, reasons[gpu.UUID] = cmp.Or(first, stuck), string(stuck.Reason)
 		}
-		if used[gpu.UUID] || gpu.Lent || lent[gpu.PCIBusID] != "" {
+		if gpu.Lent || lent[gpu.PCIBusID] != "" {
 			continue
 		}
-		if err := specs.Probe(ctx, gpu.UUID); err != nil {
+		var err error
+		if !used[gpu.UUID] {
+			err = specs.Probe(ctx, gpu.UUID)
+		}
+		if err != nil {
 			first = cmp.Or(first, gpunode.Problem{Reason: fleet.CDISpecFailed, Message: fmt.Sprintf("GPU %s: %v", gpu.UUID, err)})
 			reasons[gpu.UUID] = string(fleet.CDISpecFailed)
-		} else if _, err := computemode.Check(ctx, p.library, gpu.UUID, computemode.Alone); errors.Is(err, computemode.ErrProhibited) {
+		} else if err := p.checkMode(ctx, gpu.UUID); errors.Is(err, computemode.ErrProhibited) {
 			first = cmp.Or(first, gpunode.Problem{Reason: fleet.ComputeProhibited, Message: err.Error()})
 			reasons[gpu.UUID] = string(fleet.ComputeProhibited)
 		}

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -37,7 +38,7 @@ const (
 	askedWithin = 3 * time.Minute
 )
 
-// refusals knows the claims that Prepare keeps refusing with a [prepare.RescheduleError]. It is not
+// refusals knows the claims that Prepare keeps refusing. It is not
 // stored: after a restart the time begins again.
 type refusals struct {
 	mu     sync.Mutex
@@ -45,8 +46,12 @@ type refusals struct {
 }
 
 type refusal struct {
+	// first is when the refusals with a [prepare.RescheduleError] began; zero if the last was another.
 	first, last time.Time
-	pods        []fleet.PodReference
+	devices     []string
+	// ofGroup says that pods may lack some users of the claim.
+	ofGroup bool
+	pods    []fleet.PodReference
 }
 
 // note takes the result of a Prepare.
@@ -54,19 +59,23 @@ func (r *refusals) note(claim *resourceapi.ResourceClaim, err error, now time.Ti
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.claims, func(_ types.UID, c refusal) bool { return now.Sub(c.last) > askedWithin })
-	if _, lasts := errors.AsType[prepare.RescheduleError](err); !lasts {
+	if err == nil {
 		delete(r.claims, claim.UID)
 		return
 	}
-	next := refusal{first: now, last: now}
-	if before, known := r.claims[claim.UID]; known {
-		next.first = before.first
+	next := refusal{last: now}
+	if _, lasts := errors.AsType[prepare.RescheduleError](err); lasts {
+		next.first = cmp.Or(r.claims[claim.UID].first, now)
+	}
+	for _, result := range ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results {
+		next.devices = append(next.devices, result.Device)
 	}
 	for _, consumer := range claim.Status.ReservedFor {
 		if consumer.APIGroup == "" && consumer.Resource == "pods" {
 			next.pods = append(next.pods, fleet.PodReference{Namespace: claim.Namespace, Name: consumer.Name, UID: consumer.UID})
 		}
 	}
+	next.ofGroup = len(next.pods) < len(claim.Status.ReservedFor)
 	if r.claims == nil {
 		r.claims = map[types.UID]refusal{}
 	}
@@ -78,9 +87,25 @@ func (r *refusals) stuck(now time.Time) (pods []fleet.PodReference) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, uid := range slices.Sorted(maps.Keys(r.claims)) {
-		if c := r.claims[uid]; c.last.Sub(c.first) >= stuckAfter && now.Sub(c.last) <= askedWithin {
+		if c := r.claims[uid]; !c.first.IsZero() && c.last.Sub(c.first) >= stuckAfter && now.Sub(c.last) <= askedWithin {
 			pods = append(pods, c.pods...)
 		}
 	}
 	return pods[:min(len(pods), fleet.MaxBlockers)]
+}
+
+// podsOf returns the pods of the refused claims on a device, and whether they are all pods of those
+// and of the given claims.
+func (r *refusals) podsOf(device string, claims []types.UID) (pods []fleet.PodReference, all bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	all = !slices.ContainsFunc(claims, func(uid types.UID) bool { return r.claims[uid].last.IsZero() })
+	for _, uid := range slices.Sorted(maps.Keys(r.claims)) {
+		if c := r.claims[uid]; slices.Contains(c.devices, device) {
+			pods = append(pods, c.pods...)
+			all = all && !c.ofGroup
+		}
+	}
+	return pods, all
 }

@@ -9,10 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
+	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
 // With a surge, the DaemonSet controller stops counting a node once its old pod is gone
@@ -64,13 +66,21 @@ func (d *Driver) serveYield(ctx context.Context) {
 // knows this driver, or calls would find none.
 func (d *Driver) askToYield(ctx context.Context) {
 	wait.UntilWithContext(ctx, func(context.Context) {
-		if !d.publisher.helper.RegistrationStatus().GetPluginRegistered() {
+		if !d.registered.Load() {
 			return
 		}
 		if conn, err := net.Dial("unix", d.config.yieldSocket()); err == nil {
 			_ = conn.Close() // Nothing was written.
 		}
 	}, time.Second)
+}
+
+// noteRegistration stands in for the helper's RegistrationStatus, which races with the kubelet's call.
+func (d *Driver) noteRegistration(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if status, ok := request.(*registerapi.RegistrationStatus); ok {
+		d.registered.Store(status.PluginRegistered)
+	}
+	return handler(ctx, request)
 }
 
 // becomeActive plays the driver's role until it has the node's lock.

@@ -67,6 +67,8 @@ type ClaimsChanged struct {
 	Use devicemodel.Use
 	// Overrun names the devices on which a share is overrun, sorted.
 	Overrun []string
+	// Gone is for [devicemodel.Model.WithGone].
+	Gone map[string]string
 }
 
 // Probed says why no claim could be prepared now: on the whole Node, or for single GPUs by UUID.

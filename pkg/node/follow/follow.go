@@ -65,10 +65,10 @@ type State struct {
 	// nil if that failed. They come from the model publishedOf.
 	published   []devicemodel.Slice
 	publishedOf *devicemodel.Model
-	// publishedOverrun are the devices that are last among them.
-	publishedOverrun []string
-	publishing       bool
-	ended            bool
+	// publishedFor says which of them are overrun or gone.
+	publishedFor ClaimsChanged
+	publishing   bool
+	ended        bool
 }
 
 // New is the state of a driver that has not read its hardware yet. The policy is the
@@ -262,8 +262,8 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 	}
 	devices := s.slices()
 	// A device that changes its slice must not be published twice, or not at all, in between.
-	moved := !slices.Equal(s.publishedOverrun, s.claims.Overrun)
-	s.publishedOverrun = s.claims.Overrun
+	moved := !slices.Equal(s.publishedFor.Overrun, s.claims.Overrun) || !maps.Equal(s.publishedFor.Gone, s.claims.Gone)
+	s.publishedFor = s.claims
 	if reflect.DeepEqual(devices, s.published) {
 		s.published, s.publishedOf = devices, s.view.Model
 		return s, effects
@@ -285,6 +285,9 @@ func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 func (s State) slices() []devicemodel.Slice {
 	model := s.view.Model
 	arranged := model.Arranged(model.SlicesWithWaiting(s.claims.Prepared, s.claims.Waiting), s.claims.Use)
+	if s.gates != nil && s.gates.Taints {
+		arranged = model.WithGone(arranged, s.claims.Gone, s.policy.TaintDomain)
+	}
 	return model.Annotated(overrunLast(arranged, s.claims.Overrun))
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/version"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
@@ -121,5 +122,24 @@ func sizeEnv(shares []Device) []string {
 		fmt.Sprintf("APPORTION_GPU_MEMORY_FRACTION=%.4f", fraction(bytes)),
 		// Programs that take a fraction need memory beside it, such as for their CUDA context.
 		fmt.Sprintf("APPORTION_GPU_MEMORY_UTILIZATION=%.4f", fraction(bytes/10*9)),
+	}
+}
+
+// lostLimits says whether a claim's hooks need NVML's limits, which an older driver has taken away. It
+// goes by the version too, as a probe that fails once must not cost a share its limit.
+func (p *Preparer) lostLimits(recorded, planned []Device) bool {
+	hooked := func(d Device) bool { return d.MemoryLimit != nil || d.ClearLimit }
+	installed, err := version.ParseGeneric(p.DriverVersion())
+	return err == nil && installed.Major() < gpufacts.MemoryLimitsSince && slices.ContainsFunc(recorded, hooked) && !slices.ContainsFunc(planned, hooked)
+}
+
+// takeLimits gives a recorded device the limits that were planned for it anew.
+func (d *Device) takeLimits(planned Device) {
+	d.MemoryLimit = planned.MemoryLimit
+	d.ClearLimit = planned.ClearLimit
+	d.NotLimited = planned.NotLimited
+	d.EvictOnOverrun = planned.EvictOnOverrun
+	if d.MPS != nil && planned.MPS != nil {
+		d.MPS = planned.MPS
 	}
 }

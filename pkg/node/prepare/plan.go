@@ -60,7 +60,7 @@ func (p *Preparer) plan(claim *resourceapi.ResourceClaim) ([]Device, error) {
 // device is the record of one result, without what its config asks for.
 func (p *Preparer) device(claim types.UID, result resourceapi.DeviceRequestAllocationResult, target devicemodel.Device) Device {
 	d := Device{
-		Request: result.Request, Pool: result.Pool, Device: result.Device, GPU: target.GPUUUID,
+		Request: result.Request, Pool: result.Pool, Device: result.Device, GPU: target.GPUUUID, Slot: target.PCIBusID,
 		ShareID: result.ShareID, AdminAccess: ptr.Deref(result.AdminAccess, false),
 		CDIDevice: p.Specs.QualifiedName(cdi.DeviceName(claim, result.Device, result.ShareID)),
 		planned:   planned{target: target, tolerant: tolerates(result.Tolerations, target)},

@@ -230,6 +230,11 @@ func (p *Preparer) acquireAndPrepare(ctx context.Context, ref ClaimRef, had, dev
 		return nil, err
 	}
 	defer unlock()
+	if slices.ContainsFunc(devices, Device.isLoan) {
+		// A rebind has a deadline of its own, and can outlast the kubelet's call. Its next call then finds
+		// the claim prepared, where an undo would start again from nothing.
+		ctx = context.WithoutCancel(ctx)
+	}
 	return p.prepareLocked(ctx, ref, devices)
 }
 

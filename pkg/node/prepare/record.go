@@ -73,6 +73,8 @@ type Device struct {
 	Device  string `json:"device"`
 	// GPU is the UUID of the physical GPU that the device is, or is part of.
 	GPU string `json:"gpu"`
+	// Slot is that GPU's PCI address; empty in records of 0.4.0 and earlier.
+	Slot string `json:"slot,omitempty"`
 	// ShareID is set for a share of a device that allows several allocations.
 	ShareID *types.UID `json:"shareID,omitempty"`
 	// Consumed is what a share takes of the device: capacity name -> quantity.

@@ -1,6 +1,7 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,6 +130,10 @@ func (p *Preparer) repair(ctx context.Context, operation string, r *Record, devi
 	if reason == "" && !sameHostDevices(r.Devices, devices) {
 		reason = "its record had other host devices than its config"
 	}
+	lostLimits := p.lostLimits(r.Devices, devices)
+	if reason == "" && lostLimits {
+		reason = "this NVIDIA driver cannot limit its memory"
+	}
 	if reason == "" {
 		return r, nil
 	}
@@ -136,6 +141,10 @@ func (p *Preparer) repair(ctx context.Context, operation string, r *Record, devi
 	repaired.Devices = slices.Clone(r.Devices)
 	for i := range repaired.Devices {
 		repaired.Devices[i].planned, repaired.Devices[i].HostDevices = devices[i].planned, devices[i].HostDevices
+		repaired.Devices[i].Slot = cmp.Or(devices[i].planned.target.PCIBusID, r.Devices[i].Slot)
+		if lostLimits {
+			repaired.Devices[i].takeLimits(devices[i])
+		}
 	}
 	repaired.BootID, repaired.DriverVersion = p.BootID, p.DriverVersion()
 	if err = p.renderEarly(ctx, &repaired); err == nil {

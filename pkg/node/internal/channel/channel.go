@@ -40,7 +40,9 @@ const (
 type Plugin struct {
 	// Enabled is false where it only lets the pods go that got a channel earlier.
 	Enabled bool
-	Client  kubernetes.Interface
+	// CheckPods refuses a claim for what else its pods have; nil for no check.
+	CheckPods func(context.Context, *resourceapi.ResourceClaim) error
+	Client    kubernetes.Interface
 	// Namespace is Apportion's own.
 	Namespace, NodeName, BootID string
 	// DriverDir is the GPU driver's directory, and RegistrarDir the kubelet's for registration.

@@ -102,6 +102,11 @@ func (p *Plugin) prepare(ctx context.Context, claim *resourceapi.ResourceClaim) 
 	if n.Channel, err = p.lookUp(ctx, claim); err != nil {
 		return n, err
 	}
+	if p.CheckPods != nil {
+		if err := p.CheckPods(ctx, claim); err != nil {
+			return n, err
+		}
+	}
 	if n.Clique, err = cliqueOf(p.Node()); err != nil {
 		return n, err
 	}

@@ -1,0 +1,121 @@
+// Package recovery tests nodes that come back changed, with default values and so without the operator.
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
+)
+
+const gpus = "a100-sxm4-40gb:2"
+
+func TestRecovery(t *testing.T) {
+	r := shell.Start(t, "rec", cluster.NodeSpec{Name: "noexec", FakeGPUs: "t4:1"}, cluster.NodeSpec{Name: "uuids", FakeGPUs: gpus}, cluster.NodeSpec{Name: "layout", FakeGPUs: gpus})
+	r.Install("webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: noexec}}")
+	for node, scenario := range map[string]func(shell.Rig, *cluster.Node){"uuids": otherGPUs, "layout": otherLayout, "noexec": unusable} {
+		r.Step(node, func(r shell.Rig) {
+			r.Parallel()
+			scenario(r, r.Cluster.Node(node))
+		})
+	}
+}
+
+func spec(node *cluster.Node, limit string) string {
+	return fmt.Sprintf(`{terminationGracePeriodSeconds: 1, nodeSelector: {kubernetes.io/hostname: %s},
+		containers: [{name: work, image: %q, command: [sleep, 1d], resources: {limits: {%s}}}]}`, node.Name, cluster.BusyboxImage, limit)
+}
+
+// deploy returns the devices of the Deployment's pod.
+func deploy(r shell.Rig, name, spec string) string {
+	r.Apply(`{apiVersion: apps/v1, kind: Deployment, metadata: {name: %s, namespace: default},
+		spec: {selector: {matchLabels: {app: %[1]s}}, template: {metadata: {labels: {app: %[1]s}}, spec: %s}}}`, name, spec)
+	return devicesOf(r, name)
+}
+
+func devicesOf(r shell.Rig, deployment string) string {
+	return r.Await(`(?s)GPU 0.*`, "kubectl exec deployment/"+deployment+" -- nvidia-smi -L")
+}
+
+// reboot fails unless the Deployment runs within the rig's patience, which is three minutes.
+func reboot(r shell.Rig, node *cluster.Node, deployment string) string {
+	started := time.Now()
+	r.Must(node.Reboot(r.Context()))
+	devices := devicesOf(r, deployment)
+	r.Logf("%s runs again after %s", deployment, time.Since(started).Round(time.Second))
+	return devices
+}
+
+func otherGPUs(r shell.Rig, node *cluster.Node) {
+	before := deploy(r, "whole", spec(node, "nvidia.com/gpu: 1"))
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: bare, namespace: default}, spec: %s}`, spec(node, "nvidia.com/gpu: 1"))
+	r.Await("GPU 0", "kubectl exec bare -- nvidia-smi -L")
+
+	r.Must(node.PowerOff(r.Context()))
+	machine := r.Machine(node.Name).Dir()
+	cli, err := cluster.Program(r.Context(), "apportion")
+	r.Must(errors.Join(err, os.RemoveAll(machine)))
+	r.Must(exec.CommandContext(r.Context(), cli, "fake", "create", "--machine", machine, "--node=another", "--gpus", gpus).Run())
+
+	if after := reboot(r, node, "whole"); after == before {
+		r.Errorf("the GPU is the same: %s", after)
+	}
+	r.Await("(?s)default/bare.*exit status 3", "apportion doctor "+node.Name)
+	r.Await("^$", "kubectl get pod bare -o jsonpath={.metadata.deletionTimestamp}")
+	r.Await("^$", "kubectl get resourceslices --field-selector=spec.nodeName=uuids -o jsonpath={..taints[?(@.value==\"gone\")]}")
+}
+
+// One partition was an administrator's, and one was made on demand.
+func otherLayout(r shell.Rig, node *cluster.Node) {
+	machine := r.Machine(node.Name)
+	partition := func(gpu, profile string) {
+		r.Must(machine.SetMIGMode(gpu, true))
+		_, err := machine.CreateMIG(gpu, profile, 0)
+		r.Must(err)
+	}
+	partition("0", "4g.20gb")
+	r.Must(machine.SetMIGMode("1", true))
+	for _, name := range []string{"first", "second"} {
+		deploy(r, name, spec(node, "apportion.dev/partition-memory: 20Gi"))
+	}
+
+	r.Must(node.PowerOff(r.Context()))
+	summary, err := machine.Summary()
+	r.Must(err)
+	for _, gpu := range summary.GPUs {
+		for _, old := range gpu.MIG {
+			r.Must(machine.DestroyMIG(gpu.UUID, old.UUID))
+		}
+		partition(gpu.UUID, "7g.40gb")
+	}
+
+	if devices := reboot(r, node, "first") + devicesOf(r, "second"); strings.Count(devices, "7g.40gb") != 2 {
+		r.Errorf("the pods have %s", devices)
+	}
+}
+
+// unusable nodes take no pod: by the compute mode of a GPU that is held, and by a mount with noexec.
+func unusable(r shell.Rig, node *cluster.Node) {
+	const taints = "kubectl get resourceslices --field-selector=spec.nodeName=noexec -o jsonpath={..taints[*].value}"
+	deploy(r, "share", spec(node, "apportion.dev/gpu-memory: 1Gi"))
+
+	library := r.Machine(node.Name).NVML()
+	library.Init()
+	defer library.Shutdown()
+	gpu, _ := library.DeviceGetHandleByIndex(0)
+	gpu.SetComputeMode(nvml.COMPUTEMODE_PROHIBITED)
+	r.Await("ComputeProhibited", taints)
+
+	_, err := node.Exec(r.Context(), "mount", "-o", "remount,bind,noexec", "/var/lib/kubelet")
+	r.Must(errors.Join(err, node.KillPlugin(r.Context(), r.Client)))
+	r.Await("CDISpecFailed", taints)
+	r.Await(`(?s)without\s+noexec.*exit status 3`, "apportion doctor noexec")
+}

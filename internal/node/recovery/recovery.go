@@ -1,0 +1,45 @@
+// Package recovery decides which devices are gone for good after a reboot, and whether Kubernetes may
+// delete their pods. That ignores disruption budgets, so it takes proof, and not only an absence. It is
+// pure.
+package recovery
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/prepare"
+)
+
+// Successor names the device that has taken the place of one that a claim held before the reboot. It is
+// empty if the held one is there, or may yet appear.
+func Successor(held prepare.Device, node inventory.Node, model *devicemodel.Model) string {
+	if device, known := model.Device(held.Device); known && !device.Missing || node.Problem != "" || node.Changing != "" {
+		return ""
+	}
+
+	present := slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == held.GPU })
+	for _, d := range model.Devices {
+		replaced := !present && held.Slot != "" && d.PCIBusID == held.Slot
+		// A GPU without partitions proves nothing: an administrator's are created some time after a boot.
+		repartitioned := d.GPUUUID == held.GPU && d.MIGDevice != "" && overlaps(held.Placement, d)
+		if replaced || repartitioned {
+			return d.API.Name
+		}
+	}
+	return ""
+}
+
+// overlaps takes nil for the whole GPU.
+func overlaps(held *prepare.Placement, other devicemodel.Device) bool {
+	return held == nil || held.Start < other.Partition.Start+other.Size && other.Partition.Start < held.Start+held.Size
+}
+
+// Replaceable says whether deleting a pod loses nothing: it has a controller, and none of it runs.
+func Replaceable(pod *corev1.Pod) bool {
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	return metav1.GetControllerOfNoCopy(pod) != nil && !slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return s.State.Running != nil })
+}

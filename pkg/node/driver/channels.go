@@ -1,0 +1,68 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	configapi "apportion.dev/apportion/api/resource"
+	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/ownership"
+)
+
+// checkOneChannel refuses a domain's channel to a pod whose GPUs come with the host device IMEX. CUDA
+// might use that channel, which other tenants have. Without ownership the pods are not known.
+func (d *Driver) checkOneChannel(ctx context.Context, channel *resourceapi.ResourceClaim) error {
+	pods, _ := d.owners.Pods() // A pod's claims never change, so stale pods will do.
+	for _, user := range channel.Status.ReservedFor {
+		if d.owners == nil || user.Resource != "pods" {
+			continue
+		}
+		i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == user.UID })
+		if i < 0 {
+			return fmt.Errorf("pod %s is not known on this node yet; the kubelet asks again", user.Name)
+		}
+
+		for _, name := range ownership.ClaimsOf(pods[i]) {
+			claim, err := d.Client.ResourceV1().ResourceClaims(channel.Namespace).Get(ctx, name, metav1.GetOptions{})
+			if err != nil {
+				return fmt.Errorf("read the pod's other claims: %w", err)
+			}
+			if d.hasHostChannel(claim) {
+				return fmt.Errorf("its pod also gets the host device IMEX, whose channel other tenants have, with claim %s; remove IMEX from hostDevices there or in DeviceClass %s", name, classesOf(claim))
+			}
+		}
+	}
+	return nil
+}
+
+// hasHostChannel is false for a config that cannot be read, as such a claim is not prepared.
+func (d *Driver) hasHostChannel(claim *resourceapi.ResourceClaim) bool {
+	devices := ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices
+	return slices.ContainsFunc(devices.Results, func(result resourceapi.DeviceRequestAllocationResult) bool {
+		name, err := devicemodel.Parse(result.Device)
+		if err != nil || result.Driver != d.config.DriverName {
+			return false
+		}
+		settings, err := configapi.SettingsFor(result.Driver, devices.Config, result, name.IsPartition())
+		return err == nil && settings.HostDevices != nil && slices.Contains(settings.HostDevices.Use, v1alpha1.HostDeviceIMEX)
+	})
+}
+
+func classesOf(claim *resourceapi.ResourceClaim) string {
+	var names []string
+	for _, request := range claim.Spec.Devices.Requests {
+		for _, choice := range gpurequest.Choices(request) {
+			names = append(names, choice.DeviceClassName)
+		}
+	}
+	return strings.Join(slices.Compact(names), ", ")
+}
