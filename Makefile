@@ -179,6 +179,10 @@ e2e-kind: ## Test on a cluster of kind's, in a Docker of its own if none runs. N
 	@# Skipped: tests that need more than kubectl and a node's files, or no cluster at all.
 	cd e2e && E2E_KIND=1 go test -count=1 -timeout 60m -v -skip 'Killed|WhateverFails|MadeAgain|AgainstAModel|AsPlanned|InTwoPods|TheOperator' ./suite
 
+.PHONY: e2e-guest
+e2e-guest: linux ## Test a node with cgroup v2, systemd, runc and crun, in QEMU. Needs root and make packages.
+	cd e2e && go test -vet=off -count=1 -timeout 60m -v ./suite/production
+
 # For example: make e2e-versions K8S="1.34.4 1.38.0-rc.0"
 .PHONY: e2e-versions
 e2e-versions: ## Test on another release of Kubernetes and note what it can do. Needs root.

@@ -91,8 +91,13 @@ func Timed() bool { return os.Getenv("E2E_TIMED") != "" }
 // Eventually polls until f returns true, for as long as [Patience]. what describes
 // the condition. After a timeout, the error includes the last one from f.
 func Eventually(ctx context.Context, what string, f func(ctx context.Context) (bool, error)) error {
+	return Within(ctx, Patience, what, f)
+}
+
+// Within is [Eventually] with another patience.
+func Within(ctx context.Context, patience time.Duration, what string, f func(ctx context.Context) (bool, error)) error {
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, Patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		started := time.Now()
 		done, err := f(ctx)
 		// An attempt that the deadline cut short says less than the one before.

@@ -143,7 +143,7 @@ func (c *Cluster) NVIDIAPrograms(ctx context.Context) (paths []string, err error
 
 // Prepare builds what the tests share, so that none of them waits for a compiler: Kubernetes and
 // the other programs of a cluster, the driver, Helm, Karpenter and Prometheus. With long, it also
-// builds Kueue, NVIDIA's device plugin, [OldestRecommended] and the image of kind's nodes. It uses the options SourceDir,
+// builds Kueue, NVIDIA's device plugin, [OldestRecommended], the guest and the image of kind's nodes. It uses the options SourceDir,
 // BinDir and Log.
 func Prepare(ctx context.Context, o Options, long bool) error {
 	b, err := newBuilder(o)
@@ -158,6 +158,9 @@ func Prepare(ctx context.Context, o Options, long bool) error {
 	}
 	more := []tool{helmTool(), karpenterTool(), prometheusTool()}
 	if long {
+		if _, err := b.guestRoot(ctx); err != nil {
+			return err
+		}
 		oldest, err := b.otherKubernetes(OldestRecommended)
 		if err != nil {
 			return err

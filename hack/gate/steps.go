@@ -41,7 +41,7 @@ func gateOf(name string, packages []string) (gate, error) {
 		}, short.computing)
 		return short, nil
 	case "e2e-long":
-		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 75 * time.Minute}
+		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 90 * time.Minute}
 		// Package cluster checks that a cluster leaves nothing on the host, so no other may be up.
 		alone, _ := endToEnd([]string{"cluster"}, "", nil)
 		long.first = append(long.first, alone...)
@@ -63,7 +63,7 @@ func gateOf(name string, packages []string) (gate, error) {
 }
 
 // longest are the packages that start first, so that no lane is left with one of them at the end.
-var longest = []string{"suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/parity", "suite/experimental"}
+var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/parity", "suite/experimental"}
 
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.

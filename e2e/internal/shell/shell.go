@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/kubernetes"
 	"sigs.k8s.io/yaml"
@@ -22,6 +23,8 @@ type Rig struct {
 	*testing.T
 	Cluster *cluster.Cluster
 	Client  kubernetes.Interface
+	// Patience is how long Await tries.
+	Patience time.Duration
 }
 
 // Start starts a cluster that ends with the test. It has no driver yet.
@@ -32,7 +35,7 @@ func Start(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 	options := cluster.OptionsForTests(name, t.Output())
 	options.Nodes = nodes
 	c, err := cluster.Up(t.Context(), options)
-	r := Rig{T: t, Cluster: c}
+	r := Rig{T: t, Cluster: c, Patience: cluster.Patience}
 	r.Must(err)
 
 	t.Cleanup(func() {
@@ -53,7 +56,7 @@ func Start(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 
 // Step runs a subtest.
 func (r Rig) Step(name string, step func(Rig)) {
-	r.Run(name, func(t *testing.T) { step(Rig{t, r.Cluster, r.Client}) })
+	r.Run(name, func(t *testing.T) { step(Rig{t, r.Cluster, r.Client, r.Patience}) })
 }
 
 // Install applies the chart with values in YAML.
@@ -103,7 +106,7 @@ func (r Rig) Do(command string) string {
 func (r Rig) Await(pattern, command string) string {
 	r.Helper()
 	var match []string
-	r.Must(cluster.Eventually(r.Context(), command+" prints "+pattern, func(context.Context) (bool, error) {
+	r.Must(cluster.Within(r.Context(), r.Patience, command+" prints "+pattern, func(context.Context) (bool, error) {
 		output, err := r.Try(command)
 		if err != nil {
 			output += err.Error()

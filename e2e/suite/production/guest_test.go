@@ -1,0 +1,165 @@
+// Package production tests a node as users have it, in QEMU, with the chart's real mounts.
+package production
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
+)
+
+type rig struct {
+	shell.Rig
+	guest *cluster.Guest
+}
+
+var runtimes = []string{"runc", "crun"}
+
+func TestAProductionNode(t *testing.T) {
+	r := start(t)
+	step := func(name string, run func(rig)) { r.Step(name, func(s shell.Rig) { run(rig{s, r.guest}) }) }
+
+	r.Must(r.guest.Boot(t.Context(), cluster.LimitingDriver, "apparmor"))
+	r.Await("^Ready$", "kubectl get gpunode guest -o jsonpath={.status.stage}")
+	for _, runtime := range runtimes {
+		step("check with "+runtime, func(r rig) { r.check(runtime) })
+		step("a share on 615 with "+runtime, func(r rig) { r.limitedShare(runtime) })
+	}
+	step("devices survive a reload", rig.reload)
+	step("a missing controller is enabled", func(r rig) {
+		r.want("--- PASS", r.run(`cd /sys/fs/cgroup; echo +rdma >cgroup.subtree_control; mkdir test
+			APPORTION_TEST_CGROUP=$PWD/test memlimit.test -test.v -test.run=CrunLeftOut`))
+	})
+
+	r.run("sync")
+	r.Must(r.guest.Boot(t.Context(), "580.95.05", "selinux"))
+	for _, runtime := range runtimes {
+		step("the share returns on 580 with "+runtime, func(r rig) {
+			r.Await("MemoryOverrun", "kubectl events --for=pod/"+runtime)
+			r.Await("^False$", r.enforced(runtime))
+			r.Await(`apportion_share_memory_used_bytes\{.*[{,]pod="`+runtime+`".* 1.2884901888e\+10`, r.metrics())
+		})
+	}
+	step("MPS with SELinux and crun", rig.mps)
+}
+
+func start(t *testing.T) rig {
+	r := rig{Rig: shell.Start(t, "prod", cluster.NodeSpec{Name: "native"}, cluster.NodeSpec{Name: "guest", FakeGPUs: "h100-sxm5-80gb:4"})}
+	r.Patience = 15 * time.Minute
+	r.Must(r.Cluster.LoadDriver(t.Context()))
+
+	tests := filepath.Join(t.TempDir(), "memlimit.test")
+	output, err := exec.CommandContext(t.Context(), "go", "test", "-C", "../../..", "-vet=off", "-c", "-o", tests, "./pkg/node/memlimit").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	r.guest, err = r.Cluster.Node("guest").BecomeGuest(t.Context(), tests)
+	r.Must(err)
+
+	var values map[string]any
+	r.Must(yaml.Unmarshal([]byte(`{nodeSelector: {gpus: fake}, webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: native}}}`), &values))
+	r.Must(r.Cluster.ApplyChart(t.Context(), values))
+	r.mountMachine("kubelet-plugin", "plugin", "mps")
+	r.mountMachine("exporter", "exporter")
+	r.Do("kubectl label node guest gpus=fake")
+	return r
+}
+
+const (
+	machineVolume = `volumes: [{name: machine, hostPath: {path: ` + cluster.MachineDir + `}}]`
+	machineMount  = `volumeMounts: [{name: machine, mountPath: ` + cluster.MachineDir + `}]`
+)
+
+// mountMachine gives the fake NVML its hardware. The init container tells apportion check of that.
+func (r rig) mountMachine(daemonSet string, containers ...string) {
+	for _, name := range containers {
+		patch := fmt.Sprintf(`spec: {template: {spec: {%s, containers: [{name: %s, %s, livenessProbe: null}],
+			initContainers: [{name: fake-machine, image: %q, command: ["true"], args: [--machine=%s]}]}}}`, machineVolume, name, machineMount, cluster.BusyboxImage, cluster.MachineDir)
+		_, err := r.Cluster.RunKubectl(r.Context(), nil, "patch", "-n", cluster.DriverNamespace, "daemonset/apportion-"+daemonSet, "-p", patch)
+		r.Must(err)
+	}
+}
+
+func (r rig) run(script string) string {
+	r.Helper()
+	output, err := r.guest.Run(r.Context(), script)
+	r.Must(err)
+	return output
+}
+
+func (r rig) want(part, output string) {
+	r.Helper()
+	if !strings.Contains(output, part) {
+		r.Errorf("want %q in:\n%s", part, output)
+	}
+}
+
+func (r rig) check(runtime string) {
+	r.run(`sed -i "s/default_runtime_name.*/default_runtime_name = '` + runtime + `'/" /etc/kubernetes/containerd.toml; systemctl restart containerd`)
+	output := r.Do("apportion check guest --timeout 15m")
+	r.Log(output)
+	r.want("5 passed", output)
+}
+
+// limitedShare leaves a pod with 10Gi, which takes 12Gi if it can, and else 4Gi.
+func (r rig) limitedShare(runtime string) {
+	const take = "apportion fake allocate --machine " + cluster.MachineDir + " --gpu visible --sm-percent 40 --hold"
+	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: %s}, handler: %[1]s}`, runtime)
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {runtimeClassName: %[1]s, %s, containers: [{name: work, %s,
+		image: "apportion.dev/apportion:dev", command: [sh, -c, "cat /proc/self/attr/current; %s 12Gi || %[4]s 4Gi"],
+		resources: {limits: {apportion.dev/gpu-memory: 10Gi}}}]}}`, runtime, machineVolume, machineMount, take)
+
+	r.Do("kubectl wait --for=condition=Ready --timeout=15m pod/" + runtime)
+	r.Await(`(?s)apparmor.d \(enforce\).*limit`, "kubectl logs "+runtime)
+	r.Await("^True$", r.enforced(runtime))
+	r.Await(`apportion_share_memory_used_bytes\{.*[{,]pod="`+runtime+`".* 4.294967296e\+09`, r.metrics())
+	r.Await(`apportion_share_sm_utilization_ratio\{.*[{,]pod="`+runtime+`".* 0.4\n`, r.metrics())
+}
+
+// enforced is the command that prints whether a pod's memory is limited.
+func (r rig) enforced(pod string) string {
+	claim := r.Do("kubectl get pod " + pod + " -o jsonpath={..resourceClaimName}")
+	return "kubectl get resourceclaim " + claim + ` -o jsonpath={..conditions[?(@.type=="MemoryEnforced")].status}`
+}
+
+// metrics is the command that scrapes the exporter.
+func (r rig) metrics() string {
+	pod := r.Do("kubectl get pods -A -l app.kubernetes.io/component=exporter -o jsonpath={.items[0].metadata.name}")
+	return "kubectl get --raw /api/v1/namespaces/apportion-system/pods/" + pod + ":9400/proxy/metrics"
+}
+
+// A cgroup answers EPERM for a device that it denies. One that it allows has no module here.
+func (r rig) reload() {
+	r.run(`systemctl daemon-reload
+		for scope in /sys/fs/cgroup/kubepods.slice/*besteffort*/*/*.scope; do systemctl set-property --runtime "${scope##*/}" CPUWeight=7; done`)
+
+	for _, pod := range runtimes {
+		output, err := r.Cluster.RunKubectl(r.Context(), nil, "exec", pod, "--", "sh", "-c", "cd "+cluster.MachineDir+"/root/dev; ! cat nvidia[0-3] nvidiactl nvidia-uvm 2>&1")
+		r.Must(err)
+		if said := string(output); strings.Count(said, "No such device") != 3 || strings.Count(said, "not permitted") != 3 {
+			r.Errorf("%s should open one GPU of four, and both common devices:\n%s", pod, said)
+		}
+	}
+}
+
+// A container with two claims under MPS is refused, for which crun shows only the status.
+func (r rig) mps() {
+	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: mps, namespace: default}, spec: {spec: {devices: {requests: [
+		{name: gpu, exactly: {deviceClassName: gpu.apportion.dev, capacity: {requests: {memory: 1Gi, computePercent: "25"}}}}]}}}}`)
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: mps, namespace: default}, spec: {runtimeClassName: crun, restartPolicy: Never,
+		resourceClaims: [{name: a, resourceClaimTemplateName: mps}, {name: b, resourceClaimTemplateName: mps}], containers: [
+		{name: one, image: %q, command: [sleep, 1d], resources: {claims: [{name: a}]}},
+		{name: two, image: %[1]q, command: [sleep, 1d], resources: {claims: [{name: a}, {name: b}]}}]}}`, cluster.BusyboxImage)
+	r.Await(`apportion-mps-hook.*exit code: 3`, "kubectl events --for=pod/mps")
+
+	for _, directory := range []string{"pipe", "shm"} {
+		r.want("container_file_t", r.run("ls -dZ "+cluster.PluginDir+"/mps/GPU-*/"+directory))
+	}
+}
