@@ -143,7 +143,11 @@ func (o *options) Complete(context.Context) error {
 
 // Run wires the driver and serves until ctx ends.
 func (o *options) Run(ctx context.Context) error {
-	bootID, err := os.ReadFile(bootIDFile)
+	// A node that is itself a container shows its own boot only in its own /proc.
+	bootID, err := os.ReadFile("/proc/1/root" + bootIDFile)
+	if err != nil {
+		bootID, err = os.ReadFile(bootIDFile)
+	}
 	if err != nil {
 		return fmt.Errorf("identify this boot: %w", err)
 	}

@@ -84,6 +84,7 @@ var taintMeanings = [][2]string{
 	{"not-ready=RebindFailed", "the GPU could not be [returned from VFIO](passthrough.md)"},
 	{"cordoned=", "the GPU is healthy, and is being emptied; see [Cordoning GPUs](driver.md#cordoning-gpus)"},
 	{"missing=destroyed", "the partition was destroyed outside Apportion while a claim held it"},
+	{"missing=gone", "another device has taken its place [in a reboot](health.md#after-a-reboot)"},
 	{"device-plugin=active", "a device plugin may allocate the GPU; see [Migration](migration.md#the-fence)"},
 	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
 }
@@ -125,6 +126,10 @@ func manualDevices(t *testing.T) []Device {
 	last.MIG.Enabled = ptr(true)
 	last.MIG.Instances = []inventory.MIGInstance{foreignInstance(*last, "2g.12gb", 0, 1)}
 	policy.Missing = []inventory.Partition{{GPU: uuidD, Profile: "2g.12gb+me", Start: 2}}
+	for _, d := range Build(n, policy).Devices {
+		d.API.Taints = Build(n, policy).WithGone(nil, map[string]string{"old": d.API.Name}, testDriver)[0].Devices[0].Taints
+		devices = append(devices, d)
+	}
 	return append(devices, Build(faulty, policy).Devices...)
 }
 
