@@ -104,7 +104,7 @@ func (o *defragOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if o.pending, err = o.podName(cmd, o.pending); err != nil {
 		return err
 	}
-	if o.limits.DriverName = o.driverName; o.pending == "" && o.namespace != "" {
+	if o.pending == "" && o.namespace != "" {
 		o.limits.Namespaces = append(o.limits.Namespaces, o.namespace)
 	}
 	// Planning has nothing to clean up, and ends at once on Ctrl-C. Moving has.
@@ -144,6 +144,7 @@ func (o *defragOptions) plan(cmd *cobra.Command) (*defrag.Plan, error) {
 	if err := o.checkInput(in); err != nil {
 		return nil, err
 	}
+	o.limits.DriverName = o.driverName
 	o.progress.set("looking for moves")
 	plan, err := o.planFor(cmd.Context(), in)
 	o.progress.end()

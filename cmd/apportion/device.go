@@ -68,7 +68,7 @@ apportion device release --back`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.driver.Name, "driver-name", o.driver.Name, "Name of the DRA driver.")
+	flags.StringVar(&o.driver.Name, "driver-name", o.driver.Name, "Name of the DRA driver, if not the installed one.")
 	flags.StringVar(&o.driver.PluginsDir, "kubelet-plugins-directory-path", o.driver.PluginsDir, "The kubelet's directory for plugins' data.")
 	flags.DurationVar(&o.time, "for", o.time, "Maximum time for which the driver stays released.")
 	flags.BoolVar(&o.back, "back", false, "End the release now.")

@@ -22,6 +22,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/fleet/doctor"
 )
 
@@ -161,6 +162,11 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
 	}
 	if len(args) == 0 {
+		slips, err := o.slips(cmd.Context(), c)
+		if err != nil {
+			slips = append(slips, "Not all classes and claims were checked: "+err.Error())
+		}
+		warnings = append(warnings, slips...)
 		if o.schedulerCost, err = doctor.SchedulerCost(cmd.Context(), c.typed, o.driver.Name, gpuNodes); err != nil {
 			warnings = append(warnings, "What partitions cost kube-scheduler was not checked: "+err.Error())
 		}
@@ -175,6 +181,26 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		}
 	}
 	return gpuNodes, warn(cmd.ErrOrStderr(), warnings)
+}
+
+// slips are the warnings that the cluster's classes and claims would get at apply.
+func (o *doctorOptions) slips(ctx context.Context, c *clients) ([]string, error) {
+	api := c.typed.ResourceV1()
+	classes, err := api.DeviceClasses().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	installation, err := gpurequest.Find(o.driver.Name, pointers(classes.Items))
+	if installation == nil {
+		return nil, err
+	}
+
+	templates, templatesErr := api.ResourceClaimTemplates("").List(ctx, metav1.ListOptions{})
+	claims, claimsErr := api.ResourceClaims("").List(ctx, metav1.ListOptions{})
+	if err := cmp.Or(templatesErr, claimsErr); err != nil {
+		return installation.Review(pointers(classes.Items), nil, nil), err
+	}
+	return installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims.Items)), nil
 }
 
 func (o *doctorOptions) readNode(cmd *cobra.Command, args []string) ([]fleet.GPUNode, error) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -101,6 +106,14 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
+	if advice := kubescheduler.Needs(pod); advice != "" {
+		warnings = append(warnings, "This answer is kube-scheduler's. "+advice)
+	}
+	slips, err := slipsOf(pod, in.Input)
+	if err != nil {
+		return err
+	}
+	warnings = append(warnings, slices.DeleteFunc(slips, func(slip string) bool { return slices.Contains(warnings, slip) })...)
 	options := in.whyOptions(simulate.Options{Policy: allocator.Policy(o.policy.value), Now: time.Now(), Progress: o.showPlanning})
 	explanation, answer, err := why.Explain(cmd.Context(), in.Input, options, pod)
 	o.progress.end()
@@ -164,4 +177,21 @@ func (o *planFlags) pod(pods []*corev1.Pod, name string) (*corev1.Pod, error) {
 		return pod, nil
 	}
 	return nil, fmt.Errorf("there is no pod %q in namespace %s: specify its namespace with -n", name, o.namespace)
+}
+
+// slipsOf are the warnings that the classes, and a pod's claims and templates, get at apply.
+func slipsOf(pod *corev1.Pod, in *simulate.Input) ([]string, error) {
+	installation, err := gpurequest.Find("", in.Classes)
+	if installation == nil {
+		return nil, err
+	}
+
+	unnamed := func(object metav1.Object) bool {
+		return object.GetNamespace() != pod.Namespace || !slices.ContainsFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool {
+			return ptr.Deref(cmp.Or(c.ResourceClaimName, c.ResourceClaimTemplateName), "") == object.GetName()
+		})
+	}
+	return installation.Review(in.Classes,
+		slices.DeleteFunc(slices.Clone(in.ClaimTemplates), func(t *resourceapi.ResourceClaimTemplate) bool { return unnamed(t) }),
+		slices.DeleteFunc(slices.Clone(in.Claims), func(c *resourceapi.ResourceClaim) bool { return unnamed(c) })), nil
 }

@@ -18,7 +18,7 @@ type nodeDriver struct{ service.Driver }
 
 func (d *nodeDriver) addFlags(flags *pflag.FlagSet) {
 	d.Driver = service.DefaultDriver()
-	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver.")
+	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver, if not the installed one.")
 	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's directory for plugins' data.")
 }
 

@@ -64,7 +64,7 @@ apportion preflight -o objects > objects.yaml`,
 	}
 	flags := cmd.Flags()
 	cluster.addClusterFlags(flags, "Namespace in which Apportion is to be installed.")
-	flags.StringVar(&options.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
+	flags.StringVar(&options.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver, if not the installed one.")
 	flags.StringSliceVar(&options.Ignore, "ignore", nil, "Checks whose findings do not change the exit status.")
 	flags.VarP(output, "output", "o", "What to print: the report as text, JSON or YAML, a values file for Helm, or the objects to apply beside the chart.")
 	return cmd

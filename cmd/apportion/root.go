@@ -61,6 +61,8 @@ func displayName(program string) string {
 }
 
 func newRootCommand(name string, s surroundings) *cobra.Command {
+	finder := &nameFinder{}
+	s.connect = finder.connecting(s.connect)
 	cmd := &cobra.Command{
 		Use:   "apportion",
 		Short: "Inspect, plan and simulate GPU allocation",
@@ -78,6 +80,7 @@ apportion simulate -f manifests/
 # What would a node with eight H100 publish?
 apportion inventory --fake h100-sxm5-80gb:8`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: name},
+		PersistentPreRunE: finder.begin,
 		DisableAutoGenTag: true,
 	}
 	group := func(title string, commands ...*cobra.Command) {

@@ -92,7 +92,7 @@ func (o *planFlags) addInput(cmd *cobra.Command) {
 func (o *planFlags) addCluster(cmd *cobra.Command, namespaceUsage string) {
 	flags := cmd.Flags()
 	o.addClusterFlags(flags, namespaceUsage)
-	flags.StringVar(&o.driverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
+	flags.StringVar(&o.driverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver, if not the installed one.")
 }
 
 func (o *planFlags) addNewNodes(cmd *cobra.Command) {

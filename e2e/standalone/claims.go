@@ -16,7 +16,7 @@ import (
 // Allocate makes a claim that has one published device, as the scheduler gives it
 // to a claim that asks for no capacity, and a pod of the same name that uses it.
 func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceapi.ResourceClaim, error) {
-	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: DriverName, Pool: p.Node(), Device: device.Name}
+	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: p.driver(), Pool: p.Node(), Device: device.Name}
 	if ptr.Deref(device.AllowMultipleAllocations, false) {
 		result.ShareID = &uid
 		result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{}

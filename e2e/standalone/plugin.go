@@ -59,6 +59,8 @@ type Options struct {
 	DriverVersion string
 	// Environment is added to that of this process.
 	Environment []string
+	// Driver is the driver's name; [DriverName] if empty.
+	Driver string
 	// NoPods has [Plugin.Allocate] make claims that no pod uses.
 	NoPods bool
 	// API is a server that several plugins share, and Node this one's node in it. Without them the
@@ -158,7 +160,7 @@ func (p *Plugin) arguments() []string {
 		hardware = []string{"--nvidia-driver-root=" + root, "--container-driver-root=" + root}
 	}
 	return append(hardware,
-		"--node-name="+p.Node(), "--driver-name="+DriverName, "--cdi-root="+p.cdi,
+		"--node-name="+p.Node(), "--driver-name="+p.driver(), "--cdi-root="+p.cdi,
 		"--kubelet-plugins-directory-path="+p.path("plugins"), "--kubelet-registrar-directory-path="+p.path("registry"),
 		"--kubelet-device-plugins-directory-path="+p.path("device-plugins"), "--kubelet-pod-resources-socket="+p.path("kubelet.sock"),
 		"--cdi-hook-path=", "--limit-hook-path=", "--healthcheck-port=-1", "--metrics-address=", "--kubeconfig="+p.path("kubeconfig"),
@@ -184,7 +186,7 @@ func (p *Plugin) launch(ctx context.Context) (err error) {
 	case <-timeout.C:
 		return fmt.Errorf("the plugin published nothing within %s", startPatience)
 	}
-	socket := filepath.Join(p.path("plugins"), DriverName, "dra.sock")
+	socket := filepath.Join(p.path("plugins"), p.driver(), "dra.sock")
 	if p.conn, err = grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
 		return err
 	}
@@ -318,7 +320,7 @@ func processorTime(clock int32) (time.Duration, error) {
 
 // ClaimFiles are the records, specs and metadata of claims that are on the node.
 func (p *Plugin) ClaimFiles() ([]string, error) {
-	data := filepath.Join(p.path("plugins"), DriverName)
+	data := filepath.Join(p.path("plugins"), p.driver())
 	var files []string
 	for _, pattern := range []string{
 		filepath.Join(data, "claims", "*.json"), filepath.Join(data, "dra-device-metadata", "*"), filepath.Join(p.cdi, "*"),
@@ -334,8 +336,10 @@ func (p *Plugin) ClaimFiles() ([]string, error) {
 
 // Spec is the CDI spec of a claim.
 func (p *Plugin) Spec(claim *resourceapi.ResourceClaim) ([]byte, error) {
-	return os.ReadFile(filepath.Join(p.cdi, DriverName+"-claim_"+string(claim.UID)+".json"))
+	return os.ReadFile(filepath.Join(p.cdi, p.driver()+"-claim_"+string(claim.UID)+".json"))
 }
 
 // LogTail is the end of what the plugin logged.
 func (p *Plugin) LogTail() string { return child.Tail(p.path("log"), 40) }
+
+func (p *Plugin) driver() string { return cmp.Or(p.options.Driver, DriverName) }

@@ -141,7 +141,7 @@ func patching(request *admissionv1.AdmissionRequest, pod *corev1.Pod, result gpu
 	return response, err
 }
 
-// warn allows every claim and template, with warnings of its slips.
+// warn allows every claim, template and class, with warnings of its slips.
 func (t translator) warn(_ context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
 	in, err := t.installation()
 	if err != nil {
@@ -158,6 +158,10 @@ func (t translator) warn(_ context.Context, request *admissionv1.AdmissionReques
 		var template resourceapi.ResourceClaimTemplate
 		err = json.Unmarshal(request.Object.Raw, &template)
 		response.Warnings = in.Slips(template.Spec.Spec.Devices)
+	case deviceClasses:
+		var class resourceapi.DeviceClass
+		err = json.Unmarshal(request.Object.Raw, &class)
+		response.Warnings = in.ClassSlips(&class)
 	default:
 		err = fmt.Errorf("resource %q %w", request.Resource.Resource, errOtherResource)
 	}

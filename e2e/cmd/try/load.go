@@ -5,14 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	resourcehelper "k8s.io/component-helpers/resource"
 
-	"apportion.dev/apportion/e2e/standalone"
 	"apportion.dev/apportion/internal/plan/kustomize"
+	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -28,6 +33,7 @@ var machines = []struct{ name, gpus string }{{"node-a", "h100-sxm5-80gb:4"}, {"n
 type cluster struct {
 	simulate.Input
 	priorities []*schedulingv1.PriorityClass
+	driver     string
 }
 
 // load reads the files as "apportion simulate" does.
@@ -39,11 +45,11 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 	if err := check(files); err != nil {
 		return nil, err
 	}
-	c := &cluster{priorities: files.PriorityClasses}
+	c := &cluster{priorities: files.PriorityClasses, driver: driverOf(files)}
 	for _, machine := range machines {
 		c.Nodes = append(c.Nodes, newNode(machine.name))
 	}
-	files.AddClasses(manifests.DriverClasses(standalone.DriverName))
+	files.AddClasses(manifests.DriverClasses(c.driver))
 	if err := files.Admit(&c.Input); err != nil {
 		return nil, err
 	}
@@ -51,7 +57,10 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	warnings := files.Warnings()
+	warnings := append(files.Warnings(), c.dropVolumeClaims()...)
+	if c.driver != drivername.Default {
+		warnings = append(warnings, "The files are for NVIDIA's DRA driver, so this runs as if installed with driverName="+c.driver)
+	}
 	for _, unplanned := range files.Unplanned {
 		warnings = append(warnings, unplanned.String())
 	}
@@ -99,4 +108,48 @@ func newNode(name string) *corev1.Node {
 			Capacity: resources, Allocatable: resources, Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 		},
 	}
+}
+
+// driverOf is NVIDIA's name if the files ask for its classes or select its devices.
+func driverOf(files *manifests.Objects) string {
+	var requests []resourceapi.DeviceRequest
+	for _, claim := range files.Claims {
+		requests = append(requests, claim.Spec.Devices.Requests...)
+	}
+	for _, template := range files.ClaimTemplates {
+		requests = append(requests, template.Spec.Spec.Devices.Requests...)
+	}
+
+	var classes []string
+	for _, request := range requests {
+		for _, choice := range gpurequest.Choices(request) {
+			classes = append(classes, choice.DeviceClassName)
+		}
+	}
+	for _, pod := range files.Pods {
+		for name := range resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{}) {
+			classes = append(classes, path.Base(string(name)))
+		}
+	}
+
+	if slices.ContainsFunc(classes, func(class string) bool { return drivername.OfClass(class) == drivername.NVIDIA }) ||
+		slices.ContainsFunc(files.Classes, func(c *resourceapi.DeviceClass) bool { return drivername.Mentions(c.Spec.Selectors, drivername.NVIDIA) }) {
+		return drivername.NVIDIA
+	}
+	return drivername.Default
+}
+
+// dropVolumeClaims takes them from the pods, as the nodes here have no storage.
+func (c *cluster) dropVolumeClaims() (warnings []string) {
+	for _, pod := range c.Pods {
+		pod.Spec.Volumes = slices.DeleteFunc(slices.Clone(pod.Spec.Volumes), func(v corev1.Volume) bool {
+			if v.PersistentVolumeClaim != nil {
+				warnings = append(warnings, "Assumed to be usable on any node: PersistentVolumeClaim "+pod.Namespace+"/"+v.PersistentVolumeClaim.ClaimName)
+			}
+			return v.PersistentVolumeClaim != nil
+		})
+	}
+
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }

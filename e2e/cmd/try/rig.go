@@ -69,7 +69,7 @@ func start(ctx context.Context, c *cluster) (*rig, error) {
 
 func (r *rig) startNode(ctx context.Context, object *corev1.Node, gpus string) error {
 	plugin, err := standalone.Start(ctx, standalone.Options{
-		Program: filepath.Join(r.programs, "apportion-kubelet-plugin"), GPUs: gpus, API: r.api, Node: object, Parent: r.dir, Volatile: r.dir,
+		Program: filepath.Join(r.programs, "apportion-kubelet-plugin"), GPUs: gpus, Driver: r.driver, API: r.api, Node: object, Parent: r.dir, Volatile: r.dir,
 	})
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (r *rig) startNode(ctx context.Context, object *corev1.Node, gpus string) e
 		return err
 	}
 	n.exporter, err = child.Start(exec.Command(filepath.Join(r.programs, "apportion-exporter"),
-		"--node-name="+object.Name, "--driver-name="+standalone.DriverName, "--web.listen-address="+n.metrics,
+		"--node-name="+object.Name, "--driver-name="+r.driver, "--web.listen-address="+n.metrics,
 		"--container-driver-root="+plugin.Machine().DriverRoot(), "--kubelet-plugins-directory-path="+plugin.PluginsDir(),
 	), filepath.Join(r.dir, object.Name+"-exporter.log"))
 	return err

@@ -192,3 +192,13 @@ func TestTheREADMEAndTheQuickStartShowRealOutput(t *testing.T) {
 		}
 	}
 }
+
+func TestItTakesTheDriversNameFromTheFilesAndNeedsNoVolume(t *testing.T) {
+	manifest := strings.Replace(threeOnL4, "nvidia.com/gpu: 1", "deviceclass.resource.kubernetes.io/gpu.nvidia.com: 1", 1)
+	output, err := makeTry(t, manifest+"      volumes: [{name: v, persistentVolumeClaim: {claimName: weights}}]\n").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	// The last is from apportion owners, which is not told the name.
+	wantLines(t, output, `driverName=gpu.nvidia.com$`, `^Assumed .* team/weights`, `^node-b .* whole .* team .*Running`)
+}

@@ -18,6 +18,7 @@ func TestPods(t *testing.T) {
 
 	r.Install("{}")
 	step("Deployments with one line", deployments)
+	step("a class of all types gets a warning", ownClass)
 	step("an overrun spares the next share", overrun)
 	step("pods hear what MPS does", mpsEvents)
 
@@ -144,4 +145,17 @@ func limitedByMPS(r shell.Rig) {
 	if env := r.Do("kubectl exec three -c c2 -- env"); strings.Contains(env, "MPS") || strings.Contains(env, "APPORTION_GPU") {
 		r.Errorf("a whole GPU has %s", env)
 	}
+}
+
+func ownClass(r shell.Rig) {
+	const warning = "matches MIG partitions as well as GPUs"
+	_, err := r.Cluster.RunKubectl(r.Context(), []byte(`---
+{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: own}, spec: {selectors: [{cel: {expression: "device.driver == 'gpu.apportion.dev'"}}]}}`),
+		"apply", "--warnings-as-errors", "-f", "-")
+	if !strings.Contains(fmt.Sprint(err), warning) {
+		r.Errorf("kubectl apply says %v", err)
+	}
+
+	r.Await("^DeviceClass own: it "+warning+".*\nNAME", "apportion doctor")
+	r.Do("kubectl delete deviceclass own")
 }

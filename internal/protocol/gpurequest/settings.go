@@ -6,18 +6,19 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/deviceclass/extendedresourcecache"
 	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
 const (
 	// SettingsAnnotation has the [Settings] on the chart's class for GPUs, wherever the webhook runs.
-	SettingsAnnotation = "apportion.dev/requests"
+	SettingsAnnotation = drivername.SettingsAnnotation
 	// CountsLabel, with the value "true", marks a namespace for [CountsLabeled].
 	CountsLabel = "apportion.dev/translate-counts"
 )
@@ -80,9 +81,7 @@ func Find(driver string, classes []*resourceapi.DeviceClass) (*Installation, err
 
 // selectsDriver says whether a class names the driver in a selector, as each class for it must.
 func selectsDriver(class *resourceapi.DeviceClass, driver string) bool {
-	return class != nil && slices.ContainsFunc(class.Spec.Selectors, func(s resourceapi.DeviceSelector) bool {
-		return s.CEL != nil && strings.Contains(strings.ReplaceAll(s.CEL.Expression, "'", `"`), `"`+driver+`"`)
-	})
+	return class != nil && drivername.Mentions(class.Spec.Selectors, driver)
 }
 
 // classOfCount returns our class that serves a resource, empty for none. The names are those that the

@@ -20,17 +20,8 @@ func (o *Objects) Admit(cluster *simulate.Input) error {
 	if installation == nil {
 		return err
 	}
-	warn := func(kind string, object metav1.Object, warnings []string) {
-		for _, warning := range warnings {
-			o.note(fmt.Sprintf("%s %s: %s", kind, klog.KObj(object), warning))
-		}
-	}
-
-	for _, claim := range o.Claims {
-		warn("ResourceClaim", claim, installation.Slips(claim.Spec.Devices))
-	}
-	for _, template := range o.ClaimTemplates {
-		warn("ResourceClaimTemplate", template, installation.Slips(template.Spec.Spec.Devices))
+	for _, line := range installation.Review(o.Classes, o.ClaimTemplates, o.Claims) {
+		o.note(line)
 	}
 
 	labels := map[string]map[string]string{}
@@ -44,7 +35,9 @@ func (o *Objects) Admit(cluster *simulate.Input) error {
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", kind, klog.KObj(pod), err)
 		}
-		warn(kind, pod, result.Warnings)
+		for _, warning := range result.Warnings {
+			o.note(fmt.Sprintf("%s %s: %s", kind, klog.KObj(pod), warning))
+		}
 		*pod = *result.Pod
 		if t := result.Template; t != nil && !known[klog.KObj(t)] {
 			known[klog.KObj(t)] = true

@@ -14,6 +14,7 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -44,7 +45,8 @@ func (p *explainer) diagnose(ctx context.Context, q *pack.CurrentPod) (*diagnosi
 	}
 	d := &diagnoser{explainer: p, pod: q, result: &diagnosis.Pod{}, positions: map[requestName]position{}}
 	if class := d.readRequests(); class != "" {
-		return &diagnosis.Pod{Problem: fmt.Sprintf("DeviceClass %s does not exist: `kubectl get deviceclasses` lists those that do", class)}, nil
+		remedy := cmp.Or(drivername.MissingClass(class, p.Cluster.Input.Classes), "`kubectl get deviceclasses` lists those that do")
+		return &diagnosis.Pod{Problem: fmt.Sprintf("DeviceClass %s does not exist: %s", class, remedy)}, nil
 	}
 	if settings.Diagnose {
 		for _, t := range p.Nodes {

@@ -6,9 +6,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -227,6 +229,12 @@ func (f *Filter) offered(n *Site) Refusal {
 
 // unlisted explains a request for a resource that neither an instance type nor a DeviceClass names.
 func unlisted(name corev1.ResourceName) string {
+	if class, ofClass := strings.CutPrefix(string(name), resourceapi.ResourceDeviceClassPrefix); ofClass {
+		if written := drivername.OfClass(class); written != "" {
+			return fmt.Sprintf("DeviceClass %s does not exist: the chart has it only with driverName=%s", class, written)
+		}
+		return fmt.Sprintf("DeviceClass %s does not exist", class)
+	}
 	short, ofPlugin := strings.CutPrefix(string(name), "nvidia.com/")
 	if !ofPlugin {
 		return fmt.Sprintf("it is not known to have %s: if its nodes do, list that under allocatable in a file of instance types", name)

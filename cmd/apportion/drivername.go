@@ -1,0 +1,78 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/node/control"
+)
+
+// nameFinder gives --driver-name the installed name, unless the user has given one.
+type nameFinder struct {
+	// cmd is the command that runs; nil if it has no such flag to fill in.
+	cmd *cobra.Command
+}
+
+// begin looks at a node's directories, for the commands that run there.
+func (f *nameFinder) begin(cmd *cobra.Command, _ []string) error {
+	if flag := cmd.Flags().Lookup("driver-name"); flag == nil || flag.Changed {
+		return nil
+	}
+	f.cmd = cmd
+
+	plugins := cmd.Flags().Lookup("kubelet-plugins-directory-path")
+	if plugins == nil {
+		return nil
+	}
+	names, err := fs.Glob(os.DirFS(plugins.Value.String()), "*/"+control.SocketName)
+	for i := range names {
+		names[i] = path.Dir(names[i])
+	}
+	return errors.Join(err, f.choose(names))
+}
+
+// connecting has connect look at the cluster's classes too.
+func (f *nameFinder) connecting(connect func(kubeconfig, context string) (*clients, error)) func(string, string) (*clients, error) {
+	return func(kubeconfig, context string) (*clients, error) {
+		c, err := connect(kubeconfig, context)
+		if err != nil || f.cmd == nil {
+			return c, err
+		}
+
+		classes, err := c.typed.ResourceV1().DeviceClasses().List(f.cmd.Context(), metav1.ListOptions{})
+		switch {
+		case err == nil:
+			return c, f.choose(drivername.Installed(pointers(classes.Items)))
+		case apierrors.IsForbidden(err):
+			return c, warn(f.cmd.ErrOrStderr(), []string{"You may not list DeviceClasses, so the driver is assumed to be " + drivername.Default + ": specify --driver-name"})
+		}
+		return c, nil // The command's own requests fail likewise, and say more.
+	}
+}
+
+func (f *nameFinder) choose(names []string) error {
+	switch {
+	case len(names) == 0 || slices.Contains(names, drivername.Default):
+		return nil
+	case len(names) > 1:
+		return command.Usagef("Apportion is installed as %s: choose one with --driver-name", strings.Join(names, " and "))
+	}
+	return f.cmd.Flags().Lookup("driver-name").Value.Set(names[0])
+}
+
+func pointers[T any](items []T) (all []*T) {
+	for i := range items {
+		all = append(all, &items[i])
+	}
+	return all
+}
