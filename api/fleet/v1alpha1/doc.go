@@ -57,3 +57,10 @@ const (
 	// LabelDevicePlugin is how NVIDIA's GPU operator selects the nodes of its device plugin.
 	LabelDevicePlugin = "nvidia.com/gpu.deploy.device-plugin"
 )
+
+const (
+	// AnnotationNoScaleDown, with the value "true", keeps cluster-autoscaler from removing a Node.
+	AnnotationNoScaleDown = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+	// AnnotationProtected says that the operator has set that, and is to remove it.
+	AnnotationProtected = "apportion.dev/scale-down-disabled"
+)

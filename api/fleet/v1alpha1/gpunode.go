@@ -89,6 +89,8 @@ type GPUNodeStatus struct {
 	// True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Their work
 	// would end with the daemon, so the operator does not move the node.
 	HasMPSClients bool `json:"hasMPSClients,omitempty"`
+	// Whether pods hold GPUs without a claim, as those of a device plugin do.
+	HeldWithoutClaims bool `json:"heldWithoutClaims,omitempty"`
 	// The pods ("namespace/name") that hold GPUs without a claim, and those with
 	// claims if listsClaims is true. A holder whose pod is not known is named in other words.
 	// +listType=atomic

@@ -277,6 +277,8 @@ exporter:
     labels: {}
     # How often the exporter is scraped.
     interval: 15s
+    # Give DCGM's metrics the labels that dcgm-exporter's chart yields too: exported_namespace, exported_pod, exported_container and hostname.
+    dcgmLabels: false
     # Additional fields of the ServiceMonitor's endpoint, such as scheme, tlsConfig and basicAuth for an exporter with webConfigSecret.
     endpoint: {}
   # The PrometheusRule: recording rules for chargeback by namespace and workload, and alerts. The job in Prometheus must be the Service's name, as with the ServiceMonitor.

@@ -30,6 +30,7 @@ func (r *reconciler) observeNodes(ctx context.Context, plugins, exporters *progr
 		all = append(all, n)
 		if !plugins.belongsOn(node) {
 			n.CancelUpgrade()
+			n.Unprotect()
 			if gpuNode := gpuNodes[node.Name]; gpuNode != nil {
 				f.ok(r.delete(ctx, gpuNode), "delete GPUNode", node.Name)
 			}

@@ -54,6 +54,7 @@ func (r *reconciler) finalize(ctx context.Context, object *fleet.GPUFleet, s *sn
 	for i := range s.nodes.Items {
 		n := editable(&s.nodes.Items[i])
 		n.CancelUpgrade()
+		n.Unprotect()
 		delete(n.Object.Labels, fleet.LabelProfile)
 		delete(n.Object.Annotations, fleet.AnnotationProfileChange)
 		r.writeNode(ctx, &s.nodes.Items[i], n, f)

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 )
 
 // gkeDRALabel tells the autoscaler's provider for GCE that a node's GPUs are in ResourceSlices.
@@ -42,11 +43,39 @@ func (c *cluster) clusterAutoscaler() []Finding {
 	}
 	findings := c.aboutNodes(func(node *corev1.Node) bool { return AutoscalerLabel(node.Labels) != "" },
 		"cluster-autoscaler counts a node that has the cloud's accelerator label and no allocatable nvidia.com/gpu as not ready. It removes such nodes when they are unneeded, and halts if there are many.", remedy)
+	findings = append(findings, c.miscounted()...)
 	if c.options.DriverName == nvidiaDriver {
 		return findings
 	}
 	return append(findings, found(Warning, refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return node.Labels[gkeDRALabel] == "true" }),
 		"On nodes with the label "+gkeDRALabel+", cluster-autoscaler assumes that the DRA driver is named "+nvidiaDriver+".", "Install with that driverName.")...)
+}
+
+// miscounted is about what cluster-autoscaler makes of slices: it books devices only for pods with claims.
+func (c *cluster) miscounted() []Finding {
+	var exposed, counts []string
+	for i := range c.Pods {
+		pod := &c.Pods[i]
+		if len(largestRequests(pod)) == 0 {
+			continue
+		}
+		counts = append(counts, ref("Pod", pod))
+
+		// A pod that has its GPUs from DRA seems unable to move, which is safe.
+		if node := c.nodes[pod.Spec.NodeName]; node != nil && pod.Status.ExtendedResourceClaimStatus == nil && node.Annotations[fleet.AnnotationNoScaleDown] != "true" {
+			exposed = append(exposed, ref("Node", node))
+		}
+	}
+
+	const guide = " See docs/guides/cluster-autoscaler.md."
+	return slices.Concat(
+		found(MigrationBlocker, exposed, "Once one GPU is free under DRA, cluster-autoscaler believes that all pods of the device plugin fit there. It would remove these nodes, and their pods would stay Pending.",
+			"Install with these values, whose operator protects the nodes that have the plugin. Or annotate them "+fleet.AnnotationNoScaleDown+"=true."+guide),
+		found(Warning, counts, "Without a device plugin, cluster-autoscaler adds one node at a time for pods like these, and never moves them.",
+			"Once their nodes have moved, set requests.counts=labeled and label their namespaces "+gpurequest.CountsLabel+"=true."+guide),
+		found(Warning, refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return len(c.offers[node.Name]) == 0 }),
+			"Once a node of a group has ResourceSlices, cluster-autoscaler counts those without as not ready, also after an uninstall.",
+			"Install on whole node groups. After an uninstall, restart cluster-autoscaler or replace the groups."))
 }
 
 // launchesGPUs says whether a pool is meant for NVIDIA GPUs, and whether it allows them at all. The

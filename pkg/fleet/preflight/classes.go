@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
 // isOurs is true for a class that selects the devices of the installed driver.
@@ -18,9 +19,7 @@ func (c *cluster) isOurs(class *resourceapi.DeviceClass) bool {
 		// The classes that convert writes may be applied before the chart.
 		return strings.HasSuffix(class.Name, "."+name)
 	}
-	return class.Name == name || slices.ContainsFunc(class.Spec.Selectors, func(s resourceapi.DeviceSelector) bool {
-		return s.CEL != nil && (strings.Contains(s.CEL.Expression, `"`+name+`"`) || strings.Contains(s.CEL.Expression, `'`+name+`'`))
-	})
+	return class.Name == name || drivername.Mentions(class.Spec.Selectors, name)
 }
 
 // serving returns the classes that name an extended resource: this driver's, and the others.
@@ -103,7 +102,7 @@ func (c *cluster) nvidiaGPUDriver() []Finding {
 	publishes := func(node *corev1.Node) bool { return has[node.Name] }
 	if c.options.DriverName != nvidiaDriver {
 		return c.aboutNodes(publishes, "NVIDIA's DRA driver publishes the GPUs of these nodes. Apportion offers none of them while it is there, and a migration does not remove it.",
-			"Take its GPU plugin off these nodes (its compute domains can stay)")
+			"Take its GPU plugin off these nodes (its compute domains can stay). Its manifests need driverName="+nvidiaDriver+"; for that, uninstall it first")
 	}
 	objects := refs("Node", c.gpuNodes, publishes)
 	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == nvidiaDriver }) {

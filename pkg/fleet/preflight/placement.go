@@ -19,6 +19,13 @@ func (c *cluster) placement() []Finding {
 	findings := found(Note, piled, "Pods with replicas that are created at once fill one GPU before the next, where the device plugin spreads them. Pods that start one after the other are spread.",
 		"Give pods that need most of a GPU a claim for a share of its memory, or start them one after the other. See docs/guides/replicas.md.")
 
+	split := refs("Pod", c.affectedPods(), func(pod *corev1.Pod) bool {
+		count := largestRequests(pod)[gpuResource]
+		node := c.nodes[pod.Spec.NodeName]
+		return count.Value() > 1 && (node == nil || count.Value() < c.devices(node, gpuResource))
+	})
+	findings = append(findings, found(Warning, split, "These pods take several GPUs of a node. The device plugin chooses those that NVLink connects, on one NUMA node; kube-scheduler takes the first that are free.",
+		"Once their nodes have moved, have their counts translated (docs/guides/counts.md), or use a claim with a constraint on nvlinkDomain.")...)
 	// Packing chooses among nodes, and pays where pods take parts of GPUs, as those of MIG's resources do.
 	partitioned := refs("Node", c.moving, func(node *corev1.Node) bool {
 		return slices.ContainsFunc(advertised(node), func(resource corev1.ResourceName) bool {

@@ -98,14 +98,14 @@ var checks = []check{
 	{name: FewerPods, run: (*cluster).fewerPods, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, about: (*cluster).hasDevicePlugin},
 	{name: SeveralReplicas, run: (*cluster).severalReplicas, needs: []Source{Nodes, Pods, ResourceSlices, DaemonSets, ConfigMaps}, about: (*cluster).hasDevicePlugin},
 	{name: Karpenter, run: (*cluster).karpenter, needs: []Source{Nodes, NodePools}, about: (*cluster).hasGPUNodes},
-	{name: ClusterAutoscaler, run: (*cluster).clusterAutoscaler, needs: []Source{Nodes, AutoscalerStatus}, about: (*cluster).hasGPUNodes},
+	{name: ClusterAutoscaler, run: (*cluster).clusterAutoscaler, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices, AutoscalerStatus}, about: (*cluster).hasGPUNodes},
 	{name: Volcano, run: (*cluster).volcano, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: KAI, run: (*cluster).kai, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: Kueue, run: (*cluster).kueue, needs: []Source{Nodes, Pods, ClusterQueues, ResourceFlavors}, about: (*cluster).hasGPUNodes},
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
-	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
+	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, Pods, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }
 

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -8,13 +9,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
 // pruneNode drops the large fields that no check reads.
 func pruneNode(node *corev1.Node) bool {
-	node.ManagedFields, node.Annotations = nil, nil
+	node.ManagedFields = nil
+	maps.DeleteFunc(node.Annotations, func(key, _ string) bool { return key != fleet.AnnotationNoScaleDown })
 	node.Status = corev1.NodeStatus{Capacity: node.Status.Capacity, Allocatable: node.Status.Allocatable, NodeInfo: node.Status.NodeInfo}
 	return true
 }

@@ -17,10 +17,6 @@ const (
 	kaiImage = "kai-scheduler/scheduler:"
 )
 
-func ofVolcano(pod *corev1.Pod) bool { return strings.Contains(pod.Spec.SchedulerName, "volcano") }
-
-func ofKAI(pod *corev1.Pod) bool { return strings.Contains(pod.Spec.SchedulerName, "kai-scheduler") }
-
 func (c *cluster) ofKubeScheduler(pod *corev1.Pod) bool {
 	var names kubescheduler.Names
 	for i := range c.Classes {
@@ -31,7 +27,7 @@ func (c *cluster) ofKubeScheduler(pod *corev1.Pod) bool {
 
 // wantsFraction is true for a pod that asks KAI for a part of a GPU, which it does without a resource.
 func wantsFraction(pod *corev1.Pod) bool {
-	return ofKAI(pod) && (pod.Annotations["gpu-fraction"] != "" || pod.Annotations["gpu-memory"] != "")
+	return kubescheduler.OfKAI(pod) && (pod.Annotations["gpu-fraction"] != "" || pod.Annotations["gpu-memory"] != "")
 }
 
 // kaiVersion is the tag of the image of KAI's scheduler; empty for other pods.
@@ -45,20 +41,33 @@ func kaiVersion(pod *corev1.Pod) string {
 }
 
 func (c *cluster) volcano() []Finding {
-	return found(c.blocksMigration(), refs("Pod", c.affectedPods(), ofVolcano),
+	findings := found(c.blocksMigration(), refs("Pod", c.affectedPods(), kubescheduler.OfVolcano),
 		"Volcano compares nvidia.com/* requests with a node's allocatable resources, so pods like these stay Pending on nodes without a device plugin.",
-		"Give them claims, or "+keepTheirNodes)
+		"Give them claims, as the chart value requests.counts does, or "+keepTheirNodes)
+	return append(findings, c.schedulerGates(kubescheduler.OfVolcano, kubescheduler.VolcanoNeeds)...)
+}
+
+// schedulerGates cannot know that they are off: a scheduler has its own, whatever the API server's are.
+func (c *cluster) schedulerGates(places func(*corev1.Pod) bool, remedy string) []Finding {
+	var pods []string
+	for i := range c.Pods {
+		if pod := &c.Pods[i]; places(pod) && len(pod.Spec.ResourceClaims) > 0 {
+			pods = append(pods, ref("Pod", pod))
+		}
+	}
+	return found(Warning, append(pods, refs("Pod", c.affectedPods(), places)...),
+		"With its default feature gates, the scheduler of these pods skips all of Apportion's GPUs, or ignores that they are fenced or unhealthy.", remedy)
 }
 
 // kai is about the installation: KAI takes a node for a DRA node as soon as a driver with "gpu" in its
 // name publishes devices there, tainted or not.
 func (c *cluster) kai() []Finding {
-	// KAI serves extended resources from DRA since 0.17. An unknown version counts as older.
+	// KAI serves extended resources from DRA since 0.17, and heeds feature gates since 0.18. An unknown version counts as older.
 	var recent, old bool
 	for i := range c.Pods {
 		if tag := kaiVersion(&c.Pods[i]); tag != "" {
 			v, err := version.ParseGeneric(tag)
-			if err == nil && v.AtLeast(version.MajorMinor(0, 17)) {
+			if err == nil && v.AtLeast(version.MajorMinor(0, 18)) {
 				recent = true
 			} else {
 				old = true
@@ -69,7 +78,7 @@ func (c *cluster) kai() []Finding {
 	for i := range c.Pods {
 		pod := &c.Pods[i]
 		switch {
-		case !ofKAI(pod) || len(largestRequests(pod)) == 0 && !wantsFraction(pod):
+		case !kubescheduler.OfKAI(pod) || len(largestRequests(pod)) == 0 && !wantsFraction(pod):
 		case c.installed && pod.Spec.NodeName != "" && len(c.offers[pod.Spec.NodeName]) == 0:
 			// The plugin is kept off this node.
 		case wantsFraction(pod) || old || !recent:
@@ -78,13 +87,14 @@ func (c *cluster) kai() []Finding {
 			miscounted = append(miscounted, ref("Pod", pod))
 		}
 	}
-	return append(
+	return slices.Concat(
 		found(Blocker, refused,
-			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu. That starts with the installation, not with the move. These pods ask for a fraction, or KAI 0.17 was not found.",
+			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the fence. That starts with the installation, not with the move. These pods ask for a fraction, or KAI 0.18 was not found.",
 			"Upgrade KAI and ask for whole GPUs. Or keep Apportion off KAI's nodes with the chart value nodeSelector, and ignore this check (docs/guides/schedulers.md)."),
 		found(Warning, miscounted,
 			"KAI counts each published device as a GPU, also partitions that do not exist yet and GPUs that the device plugin still offers, so the fair shares of these pods' queues would be wrong.",
-			"Set the chart values partitions.enabled=false and sharing.enabled=false, and use no replicas (docs/guides/schedulers.md).")...)
+			"Set the chart values partitions.enabled=false and sharing.enabled=false, and use no replicas (docs/guides/schedulers.md)."),
+		c.schedulerGates(kubescheduler.OfKAI, kubescheduler.KAINeeds))
 }
 
 // usesTopology is true for a pod that Kueue's topology-aware scheduling places.
@@ -141,7 +151,9 @@ func namesItsNode(pod *corev1.Pod) bool {
 func (c *cluster) otherSchedulers() []Finding {
 	pods := c.affectedPods()
 	return append(
-		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool { return !c.ofKubeScheduler(pod) && !ofVolcano(pod) && !ofKAI(pod) }),
+		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool {
+			return !c.ofKubeScheduler(pod) && !kubescheduler.OfVolcano(pod) && !kubescheduler.OfKAI(pod)
+		}),
 			"These pods name a scheduler that is not known here. Unless it serves extended resources from DRA, as kube-scheduler does, they cannot run on nodes without a device plugin.",
 			"Try one on the first node that moves, or "+keepTheirNodes),
 		found(Warning, refs("Pod", pods, namesItsNode),

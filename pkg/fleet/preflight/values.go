@@ -10,7 +10,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/fleet/convert"
+	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
 )
 
 // chartValues are the converted values, and those that follow from the options and the platform.
@@ -19,10 +21,21 @@ type chartValues struct {
 	OpenShift     bool                   `json:"openshift,omitempty"`
 	DeviceClasses convert.ClassValues    `json:"deviceClasses,omitzero"`
 	Operator      convert.OperatorValues `json:"operator,omitzero"`
+	Partitions    struct {
+		WholeGPUsFirst     bool `json:"wholeGPUsFirst,omitempty"`
+		PublishUnavailable bool `json:"publishUnavailable,omitempty"`
+	} `json:"partitions,omitzero"`
+	Requests gpurequest.Settings `json:"requests,omitzero"`
 }
 
 func (c *cluster) chartValues() chartValues {
 	values := chartValues{DriverName: c.options.DriverName, OpenShift: c.platform.name == openShift, DeviceClasses: c.converted.Values.DeviceClasses}
+	// An installation keeps its order of devices.
+	values.Partitions.WholeGPUsFirst = !c.installed || slices.ContainsFunc(c.published.Nodes(), func(n schedulercost.Node) bool { return n.Partitions > 0 && !n.PartitionsFirst })
+	if c.Autoscaler {
+		values.Partitions.PublishUnavailable = true
+		values.Requests.Counts = gpurequest.CountsLabeled
+	}
 	spec := c.converted.Fleet.Spec
 	if len(c.moving) == 0 && len(c.Fleets) == 0 && reflect.ValueOf(spec).IsZero() {
 		return values

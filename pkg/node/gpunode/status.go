@@ -166,6 +166,7 @@ func (f Facts) migration(s *fleet.GPUNodeStatus) {
 			s.Migration = fleet.MigrationSwitching
 		}
 	}
+	s.HeldWithoutClaims = f.Fence != nil && len(f.Fence.Holders) > 0
 	upgrading := object.Annotations[fleet.AnnotationUpgrade] != ""
 	// The device plugin's pods block nothing on a node that belongs to the device plugin.
 	if f.Fence != nil && (upgrading || s.Migration == fleet.MigrationSwitching || s.Migration == fleet.MigrationDraining) {

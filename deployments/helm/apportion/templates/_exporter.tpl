@@ -38,4 +38,10 @@ relabelings:
     regex: namespace|pod|container
   - sourceLabels: [__meta_kubernetes_pod_node_name]
     targetLabel: node
+{{- if .Values.exporter.serviceMonitor.dcgmLabels }}
+metricRelabelings:
+  {{- range $from, $to := dict "namespace" "exported_namespace" "pod" "exported_pod" "container" "exported_container" "Hostname" "hostname" }}
+  - {sourceLabels: [__name__, {{ $from }}], regex: "DCGM_.+;(.+)", targetLabel: {{ $to }}}
+  {{- end }}
+{{- end }}
 {{- end }}
