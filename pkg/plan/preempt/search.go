@@ -10,11 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
-	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/reservation"
-	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -28,8 +26,6 @@ type search struct {
 	p    *Preemptor
 	now  time.Time
 	pods map[types.UID]*corev1.Pod
-	// tolerant are the claims that a cordon would not stop.
-	tolerant map[types.NamespacedName]bool
 	// asked is the question that the room's callbacks answer for.
 	asked question
 }
@@ -61,12 +57,7 @@ type choice struct {
 }
 
 func (p *Preemptor) newSearch(ctx context.Context, c *Cluster) (_ *search, err error) {
-	s := &search{p: p, now: c.Now, pods: byUID(c.Pods), tolerant: map[types.NamespacedName]bool{}}
-	for _, claim := range c.Claims {
-		if cordon.ToleratedBy(p.options.DriverName, claim) {
-			s.tolerant[types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name}] = true
-		}
-	}
+	s := &search{p: p, now: c.Now, pods: byUID(c.Pods)}
 	s.Search, err = room.New(ctx, &c.Input, room.Options{
 		AllPods: true, TimeLimit: p.searchTime, Cache: p.cache, Keep: s.keeps, Stays: s.stays,
 		Nodes: func(node *corev1.Node) bool { return !c.Now.Before(p.shunned[node.Name]) },
@@ -88,15 +79,7 @@ func (s *search) slowerThan(limit time.Duration, pod *corev1.Pod) bool {
 func (s *search) keeps(pod *corev1.Pod) bool {
 	q, owner := &s.asked, metav1.GetControllerOfNoCopy(pod)
 	replacement := owner != nil && slices.Contains(q.failure.Owners, owner.UID) && !pod.CreationTimestamp.Time.Before(q.failure.Since)
-	return replacement || s.now.Before(s.p.spared[pod.UID]) || q.victims != nil && !q.victims[pod.UID] || s.slowerThan(q.victimsWithin, pod) || s.returns(pod)
-}
-
-// returns says whether nothing would keep a pod's replacement out of the room. In a handover it would race
-// the urgent pod, and kube-scheduler tries pods by the end of their back-off before their priority.
-func (s *search) returns(pod *corev1.Pod) bool {
-	taint := reservation.Record{Value: reservation.Waiting}.Taint()
-	return metav1.GetControllerOfNoCopy(pod) != nil && (corehelpers.TolerationsTolerateTaint(klog.Logger{}, pod.Spec.Tolerations, &taint, false) ||
-		slices.ContainsFunc(simulate.ClaimNames(pod), func(name types.NamespacedName) bool { return s.tolerant[name] }))
+	return replacement || s.now.Before(s.p.spared[pod.UID]) || q.victims != nil && !q.victims[pod.UID] || s.slowerThan(q.victimsWithin, pod)
 }
 
 // stays says whether a terminating pod is not to be waited for. One that is stuck never is.
@@ -137,9 +120,6 @@ func (s *search) findOnce(ctx context.Context, q question) (*choice, *room.Reaso
 	switch {
 	case err != nil:
 		return nil, nil, fmt.Errorf("find room for pod %s/%s: %w", q.pod.Namespace, q.pod.Name, err)
-	case found == nil && reason.Kind == room.Kept && s.returns(s.pods[reason.Pod.UID]):
-		reason.Obstacle.Kind = simulate.ObstacleTolerates
-		return nil, reason, nil
 	case found == nil && reason.Room == nil:
 		return nil, reason, nil
 	}

@@ -100,7 +100,7 @@ const (
 	Budget ReasonKind = "Budget"
 	// Unmovable is for a Pod that may not be moved or, for a [simulate.EvictionObstacle], evicted.
 	Unmovable ReasonKind = "Unmovable"
-	// Kept is for a Pod that [Options.Keep] names.
+	// Kept is for a Pod that [Options.Keep] names, or whose replacement would tolerate the hold of its room.
 	Kept ReasonKind = "Kept"
 	// NoPlace is for a Pod that may be moved, but whose replacement does not fit, alone or with those of
 	// the others that must go.

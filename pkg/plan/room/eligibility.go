@@ -5,8 +5,15 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room/internal/cheapest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -52,6 +59,8 @@ func (a *attempt) eligibilityOf(pod *corev1.Pod, node *corev1.Node) eligibility 
 		return eligibility{stays: Unmovable, obstacle: lasting}
 	case a.way == evicting && corehelpers.PodPriority(pod) >= corehelpers.PodPriority(a.pod):
 		return eligibility{stays: Priority}
+	case a.way == evicting && a.returns(pod):
+		return eligibility{stays: Kept, obstacle: simulate.Obstacle{Kind: simulate.ObstacleTolerates}}
 	case a.way == moving:
 		rules := simulate.MoveRules{Jobs: a.options.Jobs, Critical: a.options.Critical, Groups: a.options.Groups, LocalData: a.options.LocalData}
 		if obstacle := a.evictions.MoveObstacle(rules, pod, node); obstacle.Kind != "" {
@@ -66,6 +75,26 @@ func (a *attempt) eligibilityOf(pod *corev1.Pod, node *corev1.Node) eligibility 
 		return eligibility{stays: Budget, obstacle: obstacle}
 	}
 	return eligibility{budget: budget}
+}
+
+// returns says whether nothing would keep a victim's replacement out of the room. In a handover it would race
+// the urgent pod, and kube-scheduler tries pods by the end of their back-off before their priority.
+func (s *Search) returns(pod *corev1.Pod) bool {
+	taint := reservation.Record{Value: reservation.Waiting}.Taint()
+	return metav1.GetControllerOfNoCopy(pod) != nil && (corehelpers.TolerationsTolerateTaint(klog.Logger{}, pod.Spec.Tolerations, &taint, false) ||
+		slices.ContainsFunc(simulate.ClaimNames(pod), func(name types.NamespacedName) bool { return s.tolerant[name] }))
+}
+
+func tolerantClaims(claims []*resourceapi.ResourceClaim) map[types.NamespacedName]bool {
+	tolerant := map[types.NamespacedName]bool{}
+	for _, claim := range claims {
+		for _, result := range ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results {
+			if cordon.ToleratedBy(result.Driver, claim) {
+				tolerant[types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name}] = true
+			}
+		}
+	}
+	return tolerant
 }
 
 // whyNot says why there is no room. It lets ever more pods go, until the pending pod fits on some node,

@@ -60,6 +60,8 @@ type Search struct {
 	// promises are those of preemption, of the options and of Take, and nominated are the pods with a nominated node.
 	promises  []promise
 	nominated []*corev1.Pod
+	// tolerant are the claims that a cordon would not stop.
+	tolerant map[types.NamespacedName]bool
 	// families are those of running pods' replacements.
 	families map[familyKey]*family
 }
@@ -79,7 +81,7 @@ func New(ctx context.Context, in *simulate.Input, options Options) (*Search, err
 	}
 	s := &Search{
 		options: options, trial: trial, reader: ledger.NewReader(trial), budgets: simulate.NewBudgets(in.DisruptionBudgets),
-		evictions: simulate.NewEvictions(in), nodes: trial.Nodes(), families: map[familyKey]*family{},
+		evictions: simulate.NewEvictions(in), nodes: trial.Nodes(), families: map[familyKey]*family{}, tolerant: tolerantClaims(in.Claims),
 	}
 	pending := map[types.UID]*corev1.Pod{}
 	for _, pod := range in.Pods {

@@ -185,7 +185,7 @@ func (x *Index) Doubt(pod *corev1.Pod, pods []*corev1.Pod) string {
 			continue
 		}
 		claim := x.claims[pod.Namespace+"/"+name]
-		if claim == nil || claim.Spec.VolumeName == "" {
+		if claim == nil || claim.Spec.VolumeName == "" && !x.followsPod(claim) {
 			return "its PersistentVolumeClaim " + name + " is not bound, and it is not known on which nodes it can be"
 		}
 		shared := slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) || slices.Contains(claim.Spec.AccessModes, corev1.ReadOnlyMany)
@@ -199,6 +199,14 @@ func (x *Index) Doubt(pod *corev1.Pod, pods []*corev1.Pod) string {
 		}
 	}
 	return ""
+}
+
+// followsPod says whether a claim's volume is created wherever its pod goes. Whether the storage has
+// room there is not known.
+func (x *Index) followsPod(claim *corev1.PersistentVolumeClaim) bool {
+	class := x.classes[ptr.Deref(claim.Spec.StorageClassName, "")]
+	return class != nil && ptr.Deref(class.VolumeBindingMode, "") == storagev1.VolumeBindingWaitForFirstConsumer &&
+		class.Provisioner != "" && class.Provisioner != "kubernetes.io/no-provisioner" && claim.Spec.Selector == nil
 }
 
 // claimName is empty for a volume without a claim.
