@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -146,4 +147,9 @@ func DeviceClass() *resourceapi.DeviceClass {
 	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: Class}, Spec: resourceapi.DeviceClassSpec{
 		Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "` + Driver + `"`}}},
 	}}
+}
+
+// SpansNodes says whether a product, by its name or its label, comes in racks with NVLink between nodes.
+func SpansNodes(product string) bool {
+	return strings.Contains(product, "GB200") || strings.Contains(product, "GB300")
 }

@@ -112,6 +112,7 @@ var keptAnnotations = []string{
 	kubescheduler.Annotation,
 	gpurequest.SettingsAnnotation,
 	batchv1.JobIndexFailureCountAnnotation,
+	"gpu-fraction", "gpu-memory", // KAI's
 }
 
 // prune drops fields that are large, secret or change often, and that affect neither plans nor who
@@ -125,7 +126,7 @@ func prune(o object) {
 		for i := range conditions {
 			conditions[i].LastHeartbeatTime = metav1.Time{}
 		}
-		o.Status = corev1.NodeStatus{Allocatable: o.Status.Allocatable, Conditions: conditions}
+		o.Status = corev1.NodeStatus{Allocatable: o.Status.Allocatable, Conditions: conditions, DeclaredFeatures: o.Status.DeclaredFeatures}
 	case *corev1.Pod:
 		prunePod(&o.Spec)
 		o.Status.Conditions = slices.DeleteFunc(o.Status.Conditions, func(c corev1.PodCondition) bool {
@@ -149,7 +150,10 @@ func prunePod(spec *corev1.PodSpec) {
 	spec.SecurityContext, spec.EphemeralContainers = nil, nil
 	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
 		for i, c := range containers {
-			containers[i] = corev1.Container{Name: c.Name, Resources: c.Resources, Ports: c.Ports, RestartPolicy: c.RestartPolicy}
+			containers[i] = corev1.Container{
+				Name: c.Name, Resources: c.Resources, Ports: c.Ports, RestartPolicy: c.RestartPolicy, RestartPolicyRules: c.RestartPolicyRules,
+				VolumeMounts: slices.DeleteFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return len(m.BindMountOptions) == 0 }),
+			}
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/plan/nodefeatures"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
@@ -93,7 +94,7 @@ func kindOf(pod *corev1.Pod) kind {
 		NodeSelector: spec.NodeSelector, Affinity: spec.Affinity, TopologySpreadConstraints: spec.TopologySpreadConstraints,
 		ResourceClaims: spec.ResourceClaims, Resources: spec.Resources, Overhead: spec.Overhead,
 		Tolerations: slices.DeleteFunc(slices.Clone(spec.Tolerations), func(t corev1.Toleration) bool { return t.Key == reservation.TaintKey }),
-		Volumes:     slices.DeleteFunc(slices.Clone(spec.Volumes), func(v corev1.Volume) bool { return v.PersistentVolumeClaim == nil }),
+		Volumes:     slices.DeleteFunc(slices.Clone(spec.Volumes), func(v corev1.Volume) bool { return v.PersistentVolumeClaim == nil && v.Ephemeral == nil }),
 	}
 	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 		asked.Containers = append(asked.Containers, corev1.Container{Resources: c.Resources, Ports: c.Ports})
@@ -102,6 +103,7 @@ func kindOf(pod *corev1.Pod) kind {
 	if err != nil {
 		data = []byte(pod.UID) // It is like no other.
 	}
+	data = fmt.Append(data, nodefeatures.Of(pod))
 	return kind{namespace: pod.Namespace, priority: corehelpers.PodPriority(pod), asks: sha256.Sum256(data)}
 }
 

@@ -57,7 +57,8 @@ func (s *Snapshot) familyOf(pod *PodInfo) *Family {
 		Selectors   []*corev1.NodeSelector
 		Tolerations []corev1.Toleration
 		Ports       []corev1.ContainerPort
-	}{nil, ExtendedRequests(pod), pod.Selectors, pod.Pod.Spec.Tolerations, pod.Load.Ports}
+		Features    []string
+	}{nil, ExtendedRequests(pod), pod.Selectors, pod.Pod.Spec.Tolerations, pod.Load.Ports, pod.features}
 	for _, own := range pod.Claims {
 		if own.Status.Allocation != nil || s.Claims.Users(own) > 1 {
 			alike.Claims = append(alike.Claims, claim{Name: podclaims.NameOf(own).String()})

@@ -35,6 +35,7 @@ const (
 	RulePorts
 	RuleDaemonPorts
 	RuleVolumeLimits
+	RuleDeclaredFeatures
 )
 
 // Refusal says how a pod breaks a rule on a node. The zero value is none.
@@ -53,7 +54,9 @@ type check struct {
 }
 
 // A new rule is a line in one of these lists. Plans, explanations, trials and the pods of DaemonSets all
-// follow them, on nodes that exist and on those that do not.
+// follow them, on nodes that exist and on those that do not. What it reads must also be in a pod's class
+// (class.go), in the cache (prune of package live) and in a pod's kind (package preempt). Its case in
+// internal/testing/noderules fails until it is.
 var (
 	// lasting are the rules that do not depend on the other pods of a node.
 	lasting = []check{
@@ -63,6 +66,7 @@ var (
 		{RuleLabels, (*Filter).labels},
 		{RuleVolumeZones, (*Filter).volumeZones},
 		{RuleAllocatable, (*Filter).allocatable},
+		{RuleDeclaredFeatures, (*Filter).declaredFeatures},
 	}
 	// ofRoom are those about what the pods of a node take together.
 	ofRoom = []check{
@@ -287,4 +291,14 @@ func (f *Filter) volumeLimits(n *Site) Refusal {
 		attached = append(slices.Clip(attached), d.Load.Volumes...)
 	}
 	return Refusal{Reason: volumes.Refusal(f.pod.Load.Volumes, attached, n.VolumeLimits)}
+}
+
+// declaredFeatures assumes that a new node has the control plane's features.
+func (f *Filter) declaredFeatures(n *Site) Refusal {
+	for _, feature := range f.pod.features {
+		if !n.isNew() && !slices.Contains(n.Node.Status.DeclaredFeatures, feature) {
+			return Refusal{Reason: "its kubelet does not declare the feature " + feature}
+		}
+	}
+	return Refusal{}
 }

@@ -11,9 +11,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/version"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
+	"apportion.dev/apportion/internal/plan/nodefeatures"
 	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
@@ -41,6 +43,8 @@ type PodInfo struct {
 	Selectors, ofVolumes []*corev1.NodeSelector
 	Topology             *topology.Pod
 	Affinity             nodeaffinity.RequiredNodeAffinity
+	// features are those that its node must declare.
+	features []string
 	// Problem says why the pod cannot go anywhere, empty if it may.
 	Problem string
 	Class   *Class
@@ -100,6 +104,12 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	if p.Extended = podclaims.Served(p.Load.Requests, s.Claims.Extended); len(p.Extended) > 0 {
 		p.ExtendedClaim = s.Claims.ExtendedClaim(pod, p.Extended)
 	}
+	// kube-scheduler has that filter by default since 1.36. No version stands for a later one.
+	if needed := nodefeatures.Of(pod); needed != nil {
+		if v, err := version.ParseGeneric(s.Input.KubernetesVersion); err != nil || v.Minor() >= 36 {
+			p.features = needed
+		}
+	}
 	var gates []string
 	for _, gate := range pod.Spec.SchedulingGates {
 		gates = append(gates, gate.Name)
@@ -107,7 +117,7 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	if len(gates) > 0 {
 		p.Problem = "it waits for its scheduling gates " + strings.Join(gates, ", ")
 	} else if word := s.foreignShare(pod, p.Load.Requests); word != "" {
-		p.Problem = "it asks for part of a GPU with " + word + ", which a DRA driver does not read: ask for a share with a claim, by `capacity.requests.memory`"
+		p.Problem = "it asks for part of a GPU with " + word + ", which a DRA driver does not read: ask for a share with the limit apportion.dev/gpu-memory"
 	} else if err := p.keepValidTerms(); err != nil {
 		p.Problem = fmt.Sprintf("its node selector or affinity is not valid: %v: correct it", err)
 	} else if p.Topology, err = s.parseTopology(pod); err != nil {
