@@ -19,12 +19,14 @@ func TestAnswersForUsersOwnFiles(t *testing.T) {
 		return "\n---\n{apiVersion: v1, kind: Pod, metadata: {name: head}, spec: {" + spec + " containers: [{name: c, image: i, resources: {requests: {cpu: 8}}}]}}"
 	}
 	const (
-		gpu    = "nvidia.com/gpu: 1, cpu: 2, memory: 12Gi"
-		spread = "topologySpreadConstraints: [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: web}}}],"
-		beside = "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}]}},"
-		other  = "{apiVersion: serving.example.com/v1, kind: ModelService, metadata: {name: chat}, "
-		roles  = other + `spec: {roles: [{replicas: 2, size: 3, template: {spec: {containers: [{name: c, image: i, resources: {limits: {nvidia.com/gpu: 1}}}]}}}]}}`
-		kinds  = "kinds: [{group: serving.example.com, kind: ModelService, podSets: [{template: spec.router}, {forEach: spec.roles, template: template, replicas: [replicas, size]}]}]"
+		gpu     = "nvidia.com/gpu: 1, cpu: 2, memory: 12Gi"
+		spread  = "topologySpreadConstraints: [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: web}}}],"
+		beside  = "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}]}},"
+		other   = "{apiVersion: serving.example.com/v1, kind: ModelService, metadata: {name: chat}, "
+		roles   = other + `spec: {roles: [{replicas: 2, size: 3, template: {spec: {containers: [{name: c, image: i, resources: {limits: {nvidia.com/gpu: 1}}}]}}}]}}`
+		channel = "resourceClaims: [{name: c, resourceClaimTemplateName: c}],"
+		domain  = "\n---\n{apiVersion: resource.nvidia.com/v1beta1, kind: ComputeDomain, metadata: {name: d}, spec: {channel: {resourceClaimTemplate: {name: c}}}}"
+		kinds   = "kinds: [{group: serving.example.com, kind: ModelService, podSets: [{template: spec.router}, {forEach: spec.roles, template: template, replicas: [replicas, size]}]}]"
 	)
 	for name, test := range map[string]struct {
 		manifest, kinds string
@@ -73,7 +75,20 @@ func TestAnswersForUsersOwnFiles(t *testing.T) {
 		"a described kind":          {manifest: roles, kinds: kinds, want: []string{"default/chat-0-5 ", "6 pods: "}},
 		"a description that misses": {manifest: other + "spec: {}}", kinds: kinds, status: 3, want: []string{"NOT PLANNED.* no pod template"}},
 		"a path to something else":  {manifest: roles, kinds: strings.Replace(kinds, "template: template", "podSpec: template", 1), status: 2, want: []string{"template has no containers"}},
-		"a misspelled description":  {manifest: roles, kinds: strings.Replace(kinds, "forEach", "each", 1), status: 2, want: []string{`workload kinds in .*"each"`}},
+		"a count that is nowhere":   {manifest: roles, kinds: strings.Replace(kinds, "size", "spec.size", 1), status: 3, want: []string{`(?s)NOT PLANNED.*spec.size\s+was\s+found`}},
+		"one of two sets is missed": {
+			manifest: strings.Replace(roles, "{roles:", "{rooter: {spec: {containers: [{name: c}]}}, roles:", 1), kinds: kinds, status: 3, want: []string{`(?s)NOT PLANNED.*spec.router`},
+		},
+		"a list within a list": {manifest: roles, kinds: strings.Replace(kinds, "spec.roles", "spec.roles.parts", 1), status: 2, want: []string{"cannot be described"}},
+		"a type outside the catalog": {
+			manifest: deployment(1, "nodeSelector: {node.kubernetes.io/instance-type: ml.g6.2xlarge},", gpu), status: 3, want: []string{`(?s)catalog\s+has\s+no.*ml.g6.2xlarge.*describe`},
+		},
+		"a job with a channel": {manifest: deployment(2, channel, "nvidia.com/gpu: 4") + domain, want: []string{`new-2 +(a4x|p6e-gb|Standard_ND128)`}},
+		"a job in one rack": {
+			manifest: deployment(2, channel+strings.Replace(beside, "kubernetes.io/hostname", "nvidia.com/gpu.clique", 1), "nvidia.com/gpu: 4") + domain,
+			want:     []string{`new-2 +(a4x|p6e-gb|Standard_ND128)`, "one rack"},
+		},
+		"a misspelled description": {manifest: roles, kinds: strings.Replace(kinds, "forEach", "each", 1), status: 2, want: []string{`workload kinds in .*"each"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"simulate"}

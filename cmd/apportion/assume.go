@@ -17,6 +17,7 @@ import (
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -102,6 +103,21 @@ func assumeChannels(in *simulate.Input, files *manifests.Objects, cluster bool) 
 	return true, []string{"New nodes are assumed to offer the channels of ComputeDomains, which needs the chart value computeDomains.enabled"}
 }
 
+// assumeRacks puts the new nodes of each type with NVLink between nodes into one clique, if pods are placed by that.
+func assumeRacks(in *simulate.Input) (warnings []string) {
+	if !slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return hasRuleBy(nodelabels.Clique, pod) }) {
+		return nil
+	}
+
+	for i, it := range in.InstanceTypes {
+		if len(it.Labels[nodelabels.Clique]) == 0 && slices.ContainsFunc(it.Labels["nvidia.com/gpu.product"], computedomain.SpansNodes) {
+			it.Labels[nodelabels.Clique] = []string{fmt.Sprint("assumed-rack-", i)}
+			warnings = []string{"New nodes of one type are assumed to be in one rack, which you must arrange with your cloud; an NVL72 has 18"}
+		}
+	}
+	return warnings
+}
+
 // assumeZones gives zones to the instance types without any, if pods are placed by zone relative to other
 // pods. They are those that nodes have or that pods and volumes name, and at least three.
 func assumeZones(in *simulate.Input) (warnings []string) {
@@ -109,7 +125,7 @@ func assumeZones(in *simulate.Input) (warnings []string) {
 	zoneless := slices.DeleteFunc(slices.Clone(in.InstanceTypes), func(it *simulate.InstanceType) bool {
 		return len(it.Labels[key]) > 0 || slices.ContainsFunc(it.Offerings, func(o simulate.Offering) bool { return o.Zone != "" })
 	})
-	if len(zoneless) == 0 || !slices.ContainsFunc(in.Pods, hasZoneRule) {
+	if len(zoneless) == 0 || !slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return hasRuleBy(key, pod) }) {
 		return nil
 	}
 	zones := sets.New[string]()
@@ -131,7 +147,7 @@ func assumeZones(in *simulate.Input) (warnings []string) {
 	return []string{"Pods have rules by zone, so new nodes are assumed to be available in " + display.Some(sets.List(zones), 5) + ": specify others with --zones"}
 }
 
-func hasZoneRule(pod *corev1.Pod) bool {
+func hasRuleBy(key string, pod *corev1.Pod) bool {
 	var terms []corev1.PodAffinityTerm
 	if a := pod.Spec.Affinity; a != nil {
 		terms = slices.Concat(
@@ -139,9 +155,9 @@ func hasZoneRule(pod *corev1.Pod) bool {
 			ptr.Deref(a.PodAntiAffinity, corev1.PodAntiAffinity{}).RequiredDuringSchedulingIgnoredDuringExecution,
 		)
 	}
-	return simulate.Pending(pod) && (slices.ContainsFunc(terms, func(t corev1.PodAffinityTerm) bool { return t.TopologyKey == corev1.LabelTopologyZone }) ||
+	return simulate.Pending(pod) && (slices.ContainsFunc(terms, func(t corev1.PodAffinityTerm) bool { return t.TopologyKey == key }) ||
 		slices.ContainsFunc(pod.Spec.TopologySpreadConstraints, func(c corev1.TopologySpreadConstraint) bool {
-			return c.TopologyKey == corev1.LabelTopologyZone && c.WhenUnsatisfiable == corev1.DoNotSchedule
+			return c.TopologyKey == key && c.WhenUnsatisfiable == corev1.DoNotSchedule
 		}))
 }
 

@@ -237,7 +237,7 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 	if !cluster {
 		warnings = assumeVolumeClaims(in)
 	}
-	warnings = slices.Concat(warnings, assumed, assumeZones(in))
+	warnings = slices.Concat(warnings, assumed, assumeZones(in), assumeRacks(in))
 	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
 	if err := in.Validate(); err != nil {
 		return nil, command.Usage(err)

@@ -90,7 +90,8 @@ func predict(t InstanceType, policy Policy) (prediction, error) {
 		template.Slices = append(template.Slices, slice)
 	}
 	templates := []allocator.Template{template}
-	if devices.ComputeDomains {
+	// Other nodes offer channels too, but a job would have no NVLink between them.
+	if devices.ComputeDomains && computedomain.SpansNodes(t.Product.ProductName) {
 		templates = append(templates, allocator.Template{Driver: computedomain.Driver, Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{computedomain.Device()}}}})
 	}
 	return prediction{templates, nodelabels.Planned(node, model, policy.Labels)}, nil

@@ -16,7 +16,9 @@ import (
 	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/plan/allocator"
+	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/pack"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
@@ -48,6 +50,9 @@ func (p *explainer) diagnose(ctx context.Context, q *pack.CurrentPod) (*diagnosi
 		remedy := cmp.Or(drivername.MissingClass(class, p.Cluster.Input.Classes), "`kubectl get deviceclasses` lists those that do")
 		return &diagnosis.Pod{Problem: fmt.Sprintf("DeviceClass %s does not exist: %s", class, remedy)}, nil
 	}
+	if name := d.unknownType(); name != "" {
+		return &diagnosis.Pod{Problem: "the catalog has no instance type " + name + ", and no node is of it: correct the name, or describe it in a file of instance types"}, nil
+	}
 	if settings.Diagnose {
 		for _, t := range p.Nodes {
 			obstacle, err := d.onNode(ctx, t)
@@ -58,6 +63,31 @@ func (p *explainer) diagnose(ctx context.Context, q *pack.CurrentPod) (*diagnosi
 		}
 	}
 	return d.result, d.onInstanceTypes(ctx)
+}
+
+// unknownType returns an instance type that the pod selects, if none of those that it selects is known.
+func (d *diagnoser) unknownType() string {
+	in := d.Cluster.Input
+	known := func(name string) bool {
+		_, err := catalog.Lookup(name)
+		return err == nil || slices.ContainsFunc(in.InstanceTypes, func(it *model.InstanceType) bool {
+			return slices.Contains(it.Labels[corev1.LabelInstanceTypeStable], name)
+		}) ||
+			slices.ContainsFunc(in.Nodes, func(n *corev1.Node) bool { return n.Labels[corev1.LabelInstanceTypeStable] == name })
+	}
+
+	for _, selector := range d.pod.Selectors {
+		if len(selector.NodeSelectorTerms) != 1 || len(in.InstanceTypes) == 0 {
+			continue
+		}
+		for _, r := range selector.NodeSelectorTerms[0].MatchExpressions {
+			ofType := r.Key == corev1.LabelInstanceTypeStable || r.Key == corev1.LabelInstanceType
+			if ofType && r.Operator == corev1.NodeSelectorOpIn && !slices.ContainsFunc(r.Values, known) {
+				return snapshot.Brief(strings.Join(r.Values, " or "))
+			}
+		}
+	}
+	return ""
 }
 
 // readRequests notes what the pod asks for, and returns the name of a class that is missing.

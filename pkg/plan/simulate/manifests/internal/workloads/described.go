@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +34,7 @@ type DescribedSet struct {
 	// Template is a pod template, or else PodSpec the spec of one; "." for the item itself.
 	Template string `json:"template,omitempty"`
 	PodSpec  string `json:"podSpec,omitempty"`
-	// Replicas are multiplied. One that an object lacks counts as 1.
+	// Replicas are multiplied. Each must be in the object, or in one of its items.
 	Replicas []string `json:"replicas,omitempty"`
 }
 
@@ -57,7 +58,7 @@ func ParseDescriptions(data []byte) ([]Description, error) {
 	for i, d := range file.Kinds {
 		_, builtIn := kinds[d.GroupKind()]
 		switch {
-		case d.Group == "" || strings.Contains(d.Group, "/") || d.Kind == "" || len(d.PodSets) == 0:
+		case d.Group == "" && d.Kind != "PodTemplate" || strings.Contains(d.Group, "/") || d.Kind == "" || len(d.PodSets) == 0:
 			return nil, fmt.Errorf("kind %d: specify its group without a version, its kind and its podSets", i+1)
 		case builtIn || seen[d.GroupKind()]:
 			return nil, fmt.Errorf("%s is known already: remove it", d.GroupKind())
@@ -71,8 +72,12 @@ func ParseDescriptions(data []byte) ([]Description, error) {
 
 // pods reads an object of the kind. A set that the object lacks is left out, but one must be there.
 func (d Description) pods(r *reading) (sets []podSet) {
+	missed := ""
 	for _, described := range d.PodSets {
 		items := r.itemsAt(described.ForEach)
+		if len(items) == 0 {
+			missed = described.ForEach
+		}
 		for _, name := range slices.SortedFunc(maps.Keys(items), natural.Compare) {
 			set := podSet{role: name, count: 1}
 			var found bool
@@ -82,6 +87,7 @@ func (d Description) pods(r *reading) (sets []podSet) {
 				found = r.valueAt(items[name], described.PodSpec, &set.template.Spec)
 			}
 			if !found {
+				missed = cmp.Or(described.Template, described.PodSpec)
 				continue
 			}
 			if len(set.template.Spec.Containers) == 0 {
@@ -89,7 +95,9 @@ func (d Description) pods(r *reading) (sets []podSet) {
 			}
 			for _, path := range described.Replicas {
 				var n *int32
-				r.valueAt(items[name], path, &n)
+				if !r.valueAt(items[name], path, &n) {
+					r.lacksCount(path, name, items)
+				}
 				set.count = min(set.count*r.count(path, n, 1), math.MaxInt32)
 			}
 			prefix := r.Name
@@ -102,9 +110,34 @@ func (d Description) pods(r *reading) (sets []podSet) {
 	}
 	if len(sets) == 0 {
 		r.unknown = "it has no pod template where the description of its kind says: correct that"
+	} else if missed != "" && r.podSpecs() > len(sets) {
+		r.unknown = "it has pods that are not described, and nothing at " + missed + ": correct the description of its kind"
+	}
+	if r.unknown != "" {
+		return nil
 	}
 	return sets
 }
+
+// lacksCount takes a path for an optional field only if another item shows that it is right.
+func (r *reading) lacksCount(path, item string, items map[string]json.RawMessage) {
+	for _, other := range items {
+		if r.valueAt(other, path, new(json.RawMessage)) {
+			r.warnings = append(r.warnings, "item "+item+" has no "+path+", which counts as 1")
+			return
+		}
+	}
+
+	r.unknown = "its count " + path + " was found nowhere: write it in the object, or correct the description of its kind"
+	if item != "" {
+		r.unknown += ", whose paths start at each item of forEach"
+	}
+}
+
+var containersField = regexp.MustCompile(`"containers"\s*:\s*\[`)
+
+// podSpecs counts the lists of containers in an object. In a string, the quotes would be escaped.
+func (o *Object) podSpecs() int { return len(containersField.FindAllIndex(o.JSON, -1)) }
 
 // itemsAt returns the items of a list or a map by their keys, and for no path the object itself.
 func (r *reading) itemsAt(path string) (items map[string]json.RawMessage) {
@@ -129,6 +162,10 @@ func (r *reading) itemsAt(path string) (items map[string]json.RawMessage) {
 func (r *reading) valueAt(raw json.RawMessage, path string, into any) bool {
 	for field := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '.' }) {
 		var fields map[string]json.RawMessage
+		if bytes.HasPrefix(raw, []byte("[")) {
+			r.fail("%s: a list comes before %s, and a list within a list cannot be described: specify the pods as Pods or Deployments", path, field)
+			return false
+		}
 		if err := json.Unmarshal(raw, &fields); err != nil {
 			r.fail("%s: what comes before %s is not an object: correct the description of its kind", path, field)
 			return false

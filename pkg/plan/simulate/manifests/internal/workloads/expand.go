@@ -219,7 +219,10 @@ func (e *expansion) noteSkipped(o *Object, r *reading) {
 	switch {
 	case !known && (e.active[o] || e.maker(e.owners(o)) != nil):
 	case !known:
-		skipped.Reason, skipped.Unknown = "the pods of this kind cannot be predicted: specify them as Pods, or describe the kind with --workload-kinds", true
+		skipped.Reason, skipped.Unknown = "the pods of this kind cannot be predicted: specify them as Pods", true
+		if o.podSpecs() > 0 {
+			skipped.Reason += ", or describe the kind with --workload-kinds"
+		}
 	case k.pods == nil && e.used[o]:
 		return
 	case k.pods == nil && o.UID == "":
