@@ -185,8 +185,9 @@ e2e-guest: linux ## Test a node with cgroup v2, systemd, runc and crun, in QEMU.
 
 # For example: make e2e-versions K8S="1.34.4 1.38.0-rc.0"
 .PHONY: e2e-versions
-e2e-versions: ## Test on another release of Kubernetes and note what it can do. Needs root.
-	cd e2e && go run ./cmd/versions $(or $(K8S),$(error name a release, such as make e2e-versions K8S=1.34.4))
+e2e-versions: ## Test on another release of Kubernetes, with E2E_FEATURE_GATES if set. Needs root.
+	cd e2e && for release in $(or $(K8S),$(error name a release, such as make e2e-versions K8S=1.34.4)); do \
+		E2E_KUBERNETES=$$release go test -vet=off -count=1 -timeout 90m -v ./suite || exit; done
 
 # For example: make e2e-upgrade K8S=1.36.5
 .PHONY: e2e-upgrade

@@ -64,8 +64,8 @@ func defaultOptions() *options {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, ", in which the driver's directory has the socket ownership/ownership.sock.")
-	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the driver says who holds which device; if empty, the one below --kubelet-plugins-directory-path.")
+	o.driver.AddFlags(flags, ", in which the plugin's directory has the socket ownership/ownership.sock.")
+	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the plugin says who holds which device; if empty, the one below --kubelet-plugins-directory-path.")
 	flags.StringVar(&o.nodeName, "node-name", "", "Name of this node, for the label Hostname; the host's own if empty.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
 	flags.StringVarP(&o.collectors, "collectors", "f", "", `File with the fields to export, as lines "NAME, type, help" in DCGM's format; those of DCGM's default list that NVML provides if empty.`)

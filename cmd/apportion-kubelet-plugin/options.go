@@ -70,7 +70,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.RegistrarDir, "kubelet-registrar-directory-path", c.RegistrarDir, "The kubelet's directory for plugin registration sockets.")
 	flags.StringVar(&c.HostDriverRoot, "nvidia-driver-root", c.HostDriverRoot, "Directory on the host under which the NVIDIA driver is installed.")
 	flags.StringVar(&c.DriverRoot, "container-driver-root", c.DriverRoot, "The directory of --nvidia-driver-root as this process sees it.")
-	flags.BoolVar(&c.FindDriverRoot, "find-driver-root", false, "Treat --nvidia-driver-root as the node's root directory and search for the driver below it, at startup and again later.")
+	flags.BoolVar(&c.FindDriverRoot, "find-driver-root", false, "Treat --nvidia-driver-root as the node's root directory and search for the NVIDIA driver below it, at startup and again later.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
 	flags.StringSliceVar(&o.exclude, "exclude-devices", nil, "GPUs that are not published: UUIDs, PCI addresses or product names, separated by commas.")
 	flags.StringVar(&c.HookPath, "cdi-hook-path", c.HookPath, "The nvidia-cdi-hook program to install on the host; empty to use the one that is installed.")

@@ -71,7 +71,7 @@ apportion defrag -f cluster.yaml`,
 	flags.StringVar(&o.pending, "pod", "", "Make room for this pending pod, and for nothing else: name or namespace/name.")
 	command.Alias(flags, "for", "pod")
 	flags.BoolVar(&o.all, "all", false, "List every step, and every GPU that stays partly used.")
-	flags.BoolVar(&o.apply, "apply", false, "Make the moves.")
+	flags.BoolVar(&o.apply, "apply", false, "Evict the pods of the plan.")
 	flags.DurationVar(&o.timeout, "timeout", 10*time.Minute, "How long each move may take, until the replacement is ready.")
 	flags.VarP(o.output, "output", "o", "Output format.")
 	return cmd
@@ -176,7 +176,7 @@ func (o *defragOptions) checkInput(in *planInput) error {
 		return command.Usagef("the files have no node with ResourceSlices of driver %s: save them with "+
 			`"kubectl get nodes,pods,resourceslices,resourceclaims,resourceclaimtemplates,deviceclasses,pdb,pvc,pv,quota,jobs,sts -A -o yaml"`, o.driverName)
 	}
-	return fmt.Errorf("no node has ResourceSlices of driver %s: install the driver, or specify its name with --driver-name", o.driverName)
+	return fmt.Errorf("no node has ResourceSlices of driver %s: install Apportion, or specify its name with --driver-name", o.driverName)
 }
 
 func (o *defragOptions) planFor(ctx context.Context, in *planInput) (*defrag.Plan, error) {

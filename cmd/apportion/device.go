@@ -70,7 +70,7 @@ apportion device release --back`,
 	flags := cmd.Flags()
 	flags.StringVar(&o.driver.Name, "driver-name", o.driver.Name, "Name of the DRA driver, if not the installed one.")
 	flags.StringVar(&o.driver.PluginsDir, "kubelet-plugins-directory-path", o.driver.PluginsDir, "The kubelet's directory for plugins' data.")
-	flags.DurationVar(&o.time, "for", o.time, "Maximum time for which the driver stays released.")
+	flags.DurationVar(&o.time, "for", o.time, "Maximum time for which the NVIDIA driver stays released.")
 	flags.BoolVar(&o.back, "back", false, "End the release now.")
 	return cmd
 }
@@ -87,7 +87,7 @@ func (o *releaseOptions) run(ctx context.Context, gpu string) (said string, err 
 	}
 	folder := release.In(o.driver.Folder())
 	if _, err := os.Stat(string(folder)); errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no directory %s: run this on a node with the driver, or in its pod", folder)
+		return "", fmt.Errorf("there is no directory %s: run this on a node with the plugin, or in its pod", folder)
 	}
 	if o.back {
 		return "The NVIDIA driver is used again.", folder.End()

@@ -146,7 +146,7 @@ func (o *fakeOptions) conditionCommand() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = o.onGPU(&cobra.Command{
 		Use:   "condition",
-		Short: "Set what the driver says about a GPU's health",
+		Short: "Set what the NVIDIA driver says about a GPU's health",
 		Long: `Sets what the driver says about a GPU's health; what no flag names stays as it is. Recovery
 actions are:
 ` + wrap(fakegpu.RecoveryActions()) + `
@@ -168,7 +168,7 @@ apportion fake condition --gpu 0 --fabric in-progress`,
 		})
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&said.RecoveryAction, "recovery-action", "", "What the driver asks for.")
+	flags.StringVar(&said.RecoveryAction, "recovery-action", "", "What the NVIDIA driver asks for.")
 	flags.StringVar(&said.MemoryRepair, "memory-repair", "", "Remapping of memory rows, or retirement of pages before Ampere: none, pending or failed.")
 	flags.BoolVar(&unitRepair, "unit-repair", false, "A channel or a TPC waits for a reset to be repaired.")
 	flags.StringVar(&said.Fabric, "fabric", "", "Registration with the NVSwitch fabric: complete, in-progress, not-started, failed or not-supported.")

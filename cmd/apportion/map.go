@@ -77,7 +77,7 @@ apportion map --instance-types types.yaml --prometheus http://localhost:9090`,
 	flags.BoolVar(&o.shared, "shared", false, "Listen on all addresses, and show each user of the cluster the names that they may see. The chart sets it.")
 	flags.StringSliceVar(&o.proxies, "trusted-proxies", nil, "With --shared: networks, such as 10.1.2.0/24, whose user and group headers are trusted.")
 	flags.StringVar(&o.proxy.UserHeader, "user-header", "X-Forwarded-User", "Header in which a trusted proxy names the user.")
-	flags.StringVar(&o.proxy.GroupHeader, "group-header", "X-Forwarded-Groups", "Header in which it names the user's groups.")
+	flags.StringVar(&o.proxy.GroupHeader, "group-header", "X-Forwarded-Groups", "Header in which a trusted proxy names the user's groups.")
 	flags.StringVar(&o.feed.ExporterNamespace, "exporter-namespace", "", "Scrape the exporters of this namespace at their own addresses, not through the API server.")
 	return cmd
 }

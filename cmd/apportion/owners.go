@@ -63,7 +63,7 @@ apportion owners --socket /var/lib/kubelet/plugins/gpu.apportion.dev/ownership/o
 	o.addClusterFlags(flags, "Only claims in this namespace; all namespaces by default.")
 	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Claims in all namespaces, even with --namespace.")
 	flags.StringVar(&o.shown.Driver, "driver-name", "gpu.apportion.dev", "Name of the DRA driver, if not the installed one.")
-	flags.StringVar(&o.socket, "socket", "", "Socket of the node driver's ownership service, in place of the API server.")
+	flags.StringVar(&o.socket, "socket", "", "Socket of the plugin's ownership service, in place of the API server.")
 	flags.StringVar(&o.shown.Node, "node", "", "Only the GPUs of this node.")
 	flags.StringVar(&o.shown.Pod, "pod", "", "Only what this pod uses, as name or namespace/name.")
 	flags.StringVar(&o.shown.GPU, "gpu", "", "Only this GPU with its partitions and shares, or only this partition: UUID or device name.")

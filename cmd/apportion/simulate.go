@@ -102,9 +102,9 @@ func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	command.Alias(flags, "types", "instance-types")
 	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes are available, for instance types whose zones no file lists.")
 	flags.StringVar(&o.driverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
-	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of that driver, such as 13.0.")
+	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
 	flags.StringSliceVar(&o.hostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
-	flags.BoolVar(&o.migMode, "mig-mode", false, "GPUs that need a reset to change their MIG mode (Ampere) are in the mode on new nodes.")
+	flags.BoolVar(&o.migMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
 	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
 	o.sharing.Add(flags)
 }

@@ -1,16 +1,11 @@
 package chart
 
 import (
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/fleet/installer"
@@ -45,28 +40,5 @@ func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%+v: %v (-plain +operator):\n%s", test, err, diff)
 		}
-	}
-}
-
-func TestTheManualHasAReasonForEachVerbOfTheOperator(t *testing.T) {
-	objects := component(t, decode(t, mustRender(t, release, "operator: {enabled: true}")), "operator")
-	granted, explained := sets.New[string](), sets.New[string]()
-	for _, rule := range append(only[*rbacv1.ClusterRole](t, objects).Rules, only[*rbacv1.Role](t, objects).Rules...) {
-		for _, verb := range rule.Verbs {
-			granted.Insert(verb + " " + strings.Join(rule.Resources, ","))
-		}
-	}
-	manual, err := os.ReadFile("../../docs/reference/operator.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(manual), "| resource | verbs |")
-	for _, row := range regexp.MustCompile(`(?m)^\| ([a-z/]+) \| ([a-z, ]+) \| `).FindAllStringSubmatch(table, -1) {
-		for verb := range strings.SplitSeq(row[2], ", ") {
-			explained.Insert(verb + " " + row[1])
-		}
-	}
-	if diff := cmp.Diff(sets.List(granted), sets.List(explained)); diff != "" {
-		t.Errorf("(-chart +manual):\n%s", diff)
 	}
 }

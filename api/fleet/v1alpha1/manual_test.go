@@ -1,9 +1,11 @@
 package v1alpha1
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -19,6 +21,9 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 			t.Fatalf("%s: no files, %v", glob, err)
 		}
 		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
 			text, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
@@ -32,22 +37,35 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 }
 
 func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
-	inCode := found(t, `Reason = "(\w+)"`, "api/fleet/v1alpha1/reasons.go")
-	if diff := cmp.Diff(inCode, found(t, "(?m)^\\| `([A-Z]\\w+)` \\|", "docs/reference/operator.md")); diff != "" {
-		t.Errorf("(-code +manual):\n%s", diff)
-	}
-}
+	inCode := found(t, `(?:Reason|reasonMoved) = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go", "internal/plan/defragment/move.go")
+	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.warn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go"))
+	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "internal/node/notice/notice.go"))
+	maps.Copy(inCode, map[string]bool{MigrationFenced: true, MigrationDraining: true, MigrationMigrated: true})
 
-func TestTheManualHasEveryEventOfThePlugin(t *testing.T) {
-	inCode := found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.warn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go")
-	inCode[MigrationFenced], inCode[MigrationDraining], inCode[MigrationMigrated] = true, true, true
 	inManual := map[string]bool{}
-	for cell := range found(t, "(?m)^\\| (`[^|]+`) \\| (?:Node|ResourceClaim)", "docs/reference/driver.md") {
+	for cell := range found(t, "(?m)^\\| (`[A-Z][^|]+`) \\|", "docs/reference/events.md", "docs/reference/operator.md") {
 		for _, reason := range regexp.MustCompile(`\w+`).FindAllString(cell, -1) {
 			inManual[reason] = true
 		}
 	}
 	if diff := cmp.Diff(inCode, inManual); diff != "" {
 		t.Errorf("(-code +manual):\n%s", diff)
+	}
+}
+
+func TestTheManualHasEveryKeyAndNoOther(t *testing.T) {
+	// A key has no second slash, as the path of a package does.
+	const key = `((?:fleet\.|resource\.)?apportion\.dev/[a-z-]+)`
+	inCode := found(t, `"`+key+`"`, "[acip]*/*/*.go", "[acip]*/*/*/*.go", "[acip]*/*/*/*/*.go", "[acip]*/*/*/*/*/*.go")
+	maps.Copy(inCode, found(t, `(?m)^ *`+key+`:`, "deployments/helm/apportion/templates/*.yaml"))
+	delete(inCode, "apportion.dev/apportion")
+	if diff := cmp.Diff(inCode, found(t, "`"+key+"`", "docs/reference/labels.md")); diff != "" {
+		t.Errorf("(-code +manual):\n%s", diff)
+	}
+
+	// That page is generated from the device model.
+	taints := found(t, "(?m)^\\| `(gpu.apportion.dev/[a-z-]+)`", "docs/reference/attributes.md")
+	if diff := cmp.Diff(taints, found(t, "`(gpu.apportion.dev/[a-z-]+)`", "docs/reference/labels.md")); diff != "" {
+		t.Errorf("taints of devices (-code +manual):\n%s", diff)
 	}
 }

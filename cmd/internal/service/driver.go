@@ -33,7 +33,7 @@ func (d *Driver) AddFlags(flags *pflag.FlagSet, use string) {
 	flags.StringVar(&d.Name, "driver-name", d.Name, "Name of the DRA driver, the same as for apportion-kubelet-plugin.")
 	flags.StringVar(&d.PluginsDir, "kubelet-plugins-directory-path", d.PluginsDir, "The kubelet's directory for plugin data"+use)
 	flags.StringVar(&d.Root, "container-driver-root", d.Root, "Directory under which this process sees the NVIDIA driver's installation.")
-	flags.BoolVar(&d.FindRoot, "find-driver-root", false, "Treat --container-driver-root as the node's root directory and search for the driver below it, at startup and again later.")
+	flags.BoolVar(&d.FindRoot, "find-driver-root", false, "Treat --container-driver-root as the node's root directory and search for the NVIDIA driver below it, at startup and again later.")
 	d.fakeMachine.AddFlag(flags, "--container-driver-root")
 }
 

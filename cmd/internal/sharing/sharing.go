@@ -49,7 +49,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.IntVar(&o.replicas, "sharing-replicas", 0, "How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU; 0 for one each.")
 	flags.StringVar(&o.strategy, "sharing-strategy", "", "How replicas share a GPU: time-slicing or mps; time-slicing if empty.")
 	flags.BoolVar(&o.rename, "sharing-rename", false, "Replicas serve nvidia.com/gpu.shared in place of nvidia.com/gpu.")
-	flags.StringVar(&o.products, "sharing-products", "", `Other settings for some products, as JSON: [{"product": "NVIDIA L4*", "maxShares": 4, "minMemory": "4Gi", "reservedMemory": "512Mi", "disabled": false, "replicas": 4, "strategy": "mps", "rename": false}].`)
+	flags.StringVar(&o.products, "sharing-products", "", `Sharing settings by GPU product, as JSON: [{"product": "NVIDIA L4*", "maxShares": 4, "minMemory": "4Gi", "reservedMemory": "512Mi", "disabled": false, "replicas": 4, "strategy": "mps", "rename": false}].`)
 }
 
 // Apply adds what the flags say to the policy.

@@ -28,6 +28,7 @@ func TestAProductionNode(t *testing.T) {
 
 	r.Must(r.guest.Boot(t.Context(), cluster.LimitingDriver, "apparmor"))
 	r.Await("^Ready$", "kubectl get gpunode guest -o jsonpath={.status.stage}")
+	r.Do("kubectl rollout status daemonsets -n apportion-system --timeout=15m")
 	for _, runtime := range runtimes {
 		step("check with "+runtime, func(r rig) { r.check(runtime) })
 		step("a share on 615 with "+runtime, func(r rig) { r.limitedShare(runtime) })

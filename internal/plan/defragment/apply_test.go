@@ -200,7 +200,7 @@ func TestGPUsOpenByThemselvesIfARunCannotCleanUp(t *testing.T) {
 			return len(w.evictions) > 0, nil, errors.New("no connection")
 		})
 		_, _, err := w.apply(t.Context(), nil)
-		wantError(t, err, "open by themselves within 2m0s")
+		wantError(t, err, "are uncordoned automatically within 2m0s")
 		time.Sleep(closeFor)
 		if w.act(); len(w.closed["a"])+len(w.closed["b"]) > 0 {
 			t.Errorf("still closed: %v", w.closed)

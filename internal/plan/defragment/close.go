@@ -70,7 +70,7 @@ func (c *cluster) closeOnly(ctx context.Context, gpus []defrag.GPU) error {
 		}
 	}
 	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
-		return fmt.Errorf("%w; the GPUs of %s open by themselves within %s", errs[0], count(len(errs), "node"), closeFor)
+		return fmt.Errorf("%w; the GPUs of %s are uncordoned automatically within %s", errs[0], count(len(errs), "node"), closeFor)
 	}
 	return nil
 }

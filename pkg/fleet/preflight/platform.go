@@ -88,7 +88,7 @@ func (c *cluster) platformLimits() []Finding {
 		return isGKEPlugin(set) && slices.ContainsFunc(c.moving, runsOn(set))
 	}),
 		"GKE's device plugin also installs the NVIDIA driver, and mounts it into pods at /usr/local/nvidia. Apportion does neither.",
-		"Before a node moves, install the driver with Google's installer DaemonSet, and remove that path from the commands of pods.")...)
+		"Before a node moves, install the NVIDIA driver with Google's installer DaemonSet, and remove that path from the commands of pods.")...)
 	if c.platform.preset == eksOverlay {
 		findings = append(findings, Finding{Severity: Note, Message: "This EKS cluster has no Amazon VPC CNI, so its API server probably cannot reach pods. The values put the webhook into the host's network."})
 	}

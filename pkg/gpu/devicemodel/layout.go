@@ -139,5 +139,5 @@ func nothingReason(gpu inventory.GPU, policy Policy, needsReset bool) string {
 	} else if len(policy.Profiles) > 0 {
 		why = fmt.Sprintf("it has none of the profiles that this node offers (%s)", strings.Join(policy.Profiles, ", "))
 	}
-	return fmt.Sprintf("it is in MIG mode, so it cannot be used whole, and %s: release the driver (apportion device release), disable the mode (nvidia-smi -i %s -mig 0) and reset the GPU", why, device)
+	return fmt.Sprintf("it is in MIG mode, so it cannot be used whole, and %s: release the NVIDIA driver (apportion device release), disable the mode (nvidia-smi -i %s -mig 0) and reset the GPU", why, device)
 }

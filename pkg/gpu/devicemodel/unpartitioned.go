@@ -19,7 +19,7 @@ func unpartitionedReason(gpu inventory.GPU, policy Policy) string {
 	case gpu.VGPU:
 		return guestReason + ": create them there, or set partitions.enabled=false"
 	case !*mig.Enabled && !mig.ModeNeedsReset && len(mig.Profiles) == 0:
-		return fmt.Sprintf("NVML lists no MIG profiles while the MIG mode is off, as it does before NVIDIA driver %d: upgrade the driver, or enable the mode (nvidia-smi -i %s -mig 1)",
+		return fmt.Sprintf("NVML lists no MIG profiles while the MIG mode is off, as it does before NVIDIA driver %d: upgrade the NVIDIA driver, or enable the mode (nvidia-smi -i %s -mig 1)",
 			inventory.ProfilesWithoutModeSince, cmp.Or(gpu.PCIBusID, gpu.UUID))
 	}
 	return ""

@@ -39,7 +39,7 @@ var actions = []struct {
 	{Degraded, "Degraded", "it can be used; reset it when its users have ended"},
 	{Probation, "Probation", "wait a minute: new claims get it again if it stays well"},
 	{Fabric, "Fabric", "wait until the fabric manager has registered it; if that takes minutes, see the fabric manager's log"},
-	{DrainP2P, "DrainP2P", "end the pods that use it together with other GPUs; then the driver says what else it needs"},
+	{DrainP2P, "DrainP2P", "end the pods that use it together with other GPUs; then the NVIDIA driver says what else it needs"},
 	{RecoverIMEX, "IMEXRecovery", "restart the IMEX domain that it belongs to"},
 	{DrainReset, "ResetRequired", "reset it when its users have ended (nvidia-smi --gpu-reset)"},
 	{Reset, "ResetRequired", "end its users and reset it (nvidia-smi --gpu-reset), or reboot the node"},

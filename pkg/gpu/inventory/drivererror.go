@@ -49,9 +49,9 @@ func InitError(lib nvml.Interface, ret nvml.Return) *DriverError {
 			e.Problem, e.Unloaded = l.notFound()
 		}
 	case nvml.ERROR_DRIVER_NOT_LOADED:
-		e.Problem = "the NVIDIA kernel driver is not loaded: load it (modprobe nvidia) or install the driver"
+		e.Problem = "the NVIDIA kernel driver is not loaded: load it (modprobe nvidia) or install the NVIDIA driver"
 	case nvml.ERROR_LIB_RM_VERSION_MISMATCH:
-		e.Problem = "the NVIDIA library and the loaded kernel driver have different versions: finish the driver's upgrade (reload its kernel modules, or reboot the node)"
+		e.Problem = "the NVIDIA library and the loaded kernel driver have different versions: finish the NVIDIA driver's upgrade (reload its kernel modules, or reboot the node)"
 		if problem := Halves(lib).Problem(); problem != "" {
 			e.Problem = problem
 		}
@@ -78,5 +78,5 @@ func (l *Library) notFound() (problem string, unloaded bool) {
 		return fmt.Sprintf("there is no file %s: specify the path of %s, or none to have it searched for", l.explicit, nvmlSoname), unloaded
 	}
 	return fmt.Sprintf("no NVIDIA driver was found in %s: %s is neither in a usual library directory nor in ld.so.cache; "+
-		"install the driver on the node, or specify its root directory (chart value nvidiaDriverRoot)", l.search(), nvmlSoname), unloaded
+		"install the NVIDIA driver on the node, or specify its root directory (chart value nvidiaDriverRoot)", l.search(), nvmlSoname), unloaded
 }

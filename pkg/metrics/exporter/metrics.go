@@ -41,8 +41,8 @@ var (
 	workloadEnergy  = metric{"apportion_workload_energy_joules_total", dto.MetricType_COUNTER, "Energy that GPUs of the node have drawn for the workload's claims, in joules; without a namespace, the rest of their energy."}
 
 	ownershipAge        = metric{"apportion_ownership_age_seconds", dto.MetricType_GAUGE, "Time since the owners were last known to be right, in seconds; since the start if they never were."}
-	ownershipErrors     = metric{"apportion_ownership_errors_total", dto.MetricType_COUNTER, "How often the driver's ownership service could not be followed."}
-	ownershipGeneration = metric{"apportion_ownership_generation", dto.MetricType_GAUGE, "Generation of the owners that the series are made of; it resets when the driver restarts. 0 before the driver has answered."}
+	ownershipErrors     = metric{"apportion_ownership_errors_total", dto.MetricType_COUNTER, "How often the plugin's ownership service could not be followed."}
+	ownershipGeneration = metric{"apportion_ownership_generation", dto.MetricType_GAUGE, "Generation of the owners that the series are made of; it resets when the plugin restarts. 0 before the plugin has answered."}
 	nvmlProblem         = metric{"apportion_nvml_problem", dto.MetricType_GAUGE, "1 while NVML cannot be used, with the reason; else absent."}
 	sampleAge           = metric{"apportion_exporter_sample_age_seconds", dto.MetricType_GAUGE, "Time since the values were read, in seconds; since the start if they never were."}
 )

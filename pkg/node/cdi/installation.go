@@ -74,7 +74,7 @@ func newInstallation(ctx context.Context, o Options, version string) (*installat
 	}
 	common, err := lib.GetCommonEdits()
 	if err != nil {
-		return nil, fmt.Errorf("find the driver's files under %s: %w", i.root, err)
+		return nil, fmt.Errorf("find the NVIDIA driver's files under %s: %w", i.root, err)
 	}
 	edits := *common.ContainerEdits
 	withoutHostMPS(&edits)
@@ -131,7 +131,7 @@ func (i *installation) nvcdi(ctx context.Context, overrides ...nvcdi.Option) (nv
 		nvcdi.WithFeatureFlags(nvcdi.FeatureDisableNvsandboxUtils),
 	}, overrides...)...)
 	if err != nil {
-		return nil, fmt.Errorf("look at the driver under %s: %w", i.root, err)
+		return nil, fmt.Errorf("look at the NVIDIA driver under %s: %w", i.root, err)
 	}
 	return lib, nil
 }
@@ -221,7 +221,7 @@ func (i *installation) ask(ctx context.Context, uuid string, minor int) (*gpuEdi
 	answer := &gpuEdits{minor: minor}
 	answer.node = slices.IndexFunc(edits.DeviceNodes, func(n *specs.DeviceNode) bool { return n.Path == path })
 	if answer.node < 0 {
-		return nil, fmt.Errorf("GPU %s has no device node %s; is the driver loaded there?", uuid, filepath.Join(i.devRoot, path))
+		return nil, fmt.Errorf("GPU %s has no device node %s; is the NVIDIA driver loaded there?", uuid, filepath.Join(i.devRoot, path))
 	}
 	if answer.folders, err = foldersOf(&edits, asked, i.folders); err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ func get[T any](ctx context.Context, c Client, path string) (value T, err error)
 		return value, err
 	}
 	if err := json.Unmarshal(body, &value); err != nil {
-		return value, fmt.Errorf("answer of the driver: %w", err)
+		return value, fmt.Errorf("answer of the plugin: %w", err)
 	}
 	return value, nil
 }
@@ -91,7 +91,7 @@ func (c Client) call(ctx context.Context, method, path string) ([]byte, error) {
 	}
 	response, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("the driver does not answer at %s; run this as root on a node where it runs: %w", c.Socket, err)
+		return nil, fmt.Errorf("the plugin does not answer at %s; run this as root on a node where it runs: %w", c.Socket, err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)

@@ -150,7 +150,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		return err
 	}
 	if needsRestart(err) {
-		klog.FromContext(ctx).Info("The driver is exiting so that it is restarted", "reason", err)
+		klog.FromContext(ctx).Info("The plugin is exiting so that it is restarted", "reason", err)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func (d *Driver) learnGates(ctx context.Context) {
 		return true, nil
 	})
 	if err != nil {
-		logger.V(3).Info("The driver stops before it published its devices", "reason", err)
+		logger.V(3).Info("The plugin stops before it published its devices", "reason", err)
 	}
 }
 

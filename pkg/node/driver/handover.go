@@ -47,7 +47,7 @@ func (c Config) lockFile() string { return filepath.Join(c.Dir(), "active.lock")
 // If it has to wait, it first asks preflight whether it could take over, and calls listen.
 func (h *handover) takeOver(ctx context.Context, preflight func(context.Context) error, listen func() error) (*os.File, error) {
 	lock, err := atomicfile.Lock(ctx, h.config.lockFile(), func() error {
-		klog.FromContext(ctx).Info("Another driver is active on this node; this one takes over when it ends")
+		klog.FromContext(ctx).Info("Another plugin is active on this node; this one takes over when it ends")
 		if h.config.PodUID == "" {
 			return nil // Its sockets may have the same names as the other driver's.
 		}
@@ -65,7 +65,7 @@ func (h *handover) takeOver(ctx context.Context, preflight func(context.Context)
 	_, err = lock.WriteAt([]byte(h.config.pluginSocket()+"\n"), 0)
 	if err = errors.Join(err, h.removeDeadSockets()); err != nil {
 		// A full disk must not keep pods from ending.
-		klog.FromContext(ctx).Error(err, "The next update of the driver may delay pods")
+		klog.FromContext(ctx).Error(err, "The next update of the plugin may delay pods")
 	}
 	return lock, nil
 }
@@ -109,7 +109,7 @@ func (h *handover) whileServing(ctx context.Context, request any, info *grpc.Una
 		}
 	}
 	if !h.calls.TryRLock() {
-		return nil, status.Error(codes.Unavailable, "the driver is stopping; the kubelet asks again when it is back")
+		return nil, status.Error(codes.Unavailable, "the plugin is stopping; the kubelet asks again when it is back")
 	}
 	defer h.calls.RUnlock()
 	return handler(ctx, request)

@@ -139,7 +139,7 @@ func (h *healthService) Check(ctx context.Context, r *healthpb.HealthCheckReques
 		return nil, status.Errorf(codes.NotFound, `unknown service %q; valid values: "", "liveness", "readiness"`, r.Service)
 	}
 	if err := h.probe(ctx); err != nil {
-		klog.FromContext(ctx).Error(err, "The driver does not answer on its own sockets")
+		klog.FromContext(ctx).Error(err, "The plugin does not answer on its own sockets")
 		return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
 	}
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil

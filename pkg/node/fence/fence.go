@@ -167,7 +167,7 @@ func (s State) Contested() bool {
 	return s.By == fleet.FencedByDevicePlugin || s.By == fleet.FencedByDRADriver
 }
 
-// closed is also true for a phase that a newer version of the driver has saved.
+// closed is also true for a phase that a newer version of the plugin has saved.
 func (s State) closed() bool { return s.Phase != Draining && s.Phase != Migrated }
 
 func (s State) equal(o State) bool {

@@ -100,7 +100,7 @@ func (w *Watcher) keepReminding(ctx context.Context) {
 	}
 	logger := klog.FromContext(ctx)
 	if err := removeReminderSockets(w.o.RegistrarDir); err != nil {
-		logger.Error(err, "The socket of a driver that was killed could not be removed")
+		logger.Error(err, "The socket of a plugin that was killed could not be removed")
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -216,5 +216,5 @@ func (g Gates) without(off []string) Gates {
 }
 
 func warnOff(reason, what, gate string) Warn {
-	return Warn{Reason: reason, Message: fmt.Sprintf("%s: the API server does not keep the fields of the feature gate %s; turn it on and restart the driver", what, gate)}
+	return Warn{Reason: reason, Message: fmt.Sprintf("%s: the API server does not keep the fields of the feature gate %s; turn it on and restart the plugin", what, gate)}
 }

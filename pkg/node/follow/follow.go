@@ -318,7 +318,7 @@ func (s State) setGates(found Gates) (State, []Effect) {
 		const what = "MIG partitions, which need Kubernetes 1.36.2 or newer, are not offered"
 		warning := warnOff("PartitionsNotOffered", what, PartitionsGate)
 		if found.UnsafeCounters {
-			warning.Message = what + ": an older kube-scheduler can crash on them, or allocate their GPU twice; upgrade Kubernetes and restart the driver"
+			warning.Message = what + ": an older kube-scheduler can crash on them, or allocate their GPU twice; upgrade Kubernetes and restart the plugin"
 		}
 		effects = append(effects, warning)
 	}

@@ -118,7 +118,7 @@ func (g *gpu) whyNot(place nvml.GpuInstancePlacement, ret nvml.Return) error {
 		return !placement(i.info.Placement).Overlaps(placement(place))
 	})
 	if len(overlapping) > 0 {
-		return fmt.Errorf("%w: its place is taken by %s, which the driver did not create; %s", err, names(overlapping), g.destroyThem(overlapping))
+		return fmt.Errorf("%w: its place is taken by %s, which the plugin did not create; %s", err, names(overlapping), g.destroyThem(overlapping))
 	}
 	if len(instances) == 0 {
 		return fmt.Errorf("%w: no other instance is there, so the GPU may need a reset (apportion device release, then nvidia-smi -i %s --gpu-reset)", err, g.uuid)

@@ -134,7 +134,7 @@ func (m *Manager) EnsureWhole(ctx context.Context, uuid string) error {
 			return err
 		}
 		if len(instances) > 0 {
-			return fmt.Errorf("it is in MIG mode with instances that the driver did not create: %s; %s", names(instances), g.destroyThem(instances))
+			return fmt.Errorf("it is in MIG mode with instances that the plugin did not create: %s; %s", names(instances), g.destroyThem(instances))
 		}
 		reset, err := inventory.ModeNeedsReset(g.lib, g.device)
 		if err != nil {

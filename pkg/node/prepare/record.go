@@ -231,7 +231,7 @@ func decodeRecord(uid types.UID, state State, data []byte) (*Record, error) {
 	switch {
 	case r.Version > recordVersion:
 		// Whatever else is wrong with it.
-		return nil, fmt.Errorf("format version %d, this driver knows %d: written by a newer version of the driver", r.Version, recordVersion)
+		return nil, fmt.Errorf("format version %d, this driver knows %d: written by a newer version of the plugin", r.Version, recordVersion)
 	case err != nil:
 		return nil, err
 	case r.Version < 1:

@@ -72,7 +72,7 @@ func apply(known ownership.Snapshot, event *ownershipv1.WatchResponse) (ownershi
 		return wire.ApplyChange(known, e.Change)
 	case *ownershipv1.WatchResponse_Verified:
 		if known.Generation == 0 {
-			return known, errors.New("it said that a snapshot is true before it sent one")
+			return known, errors.New("the plugin confirmed a snapshot that it had not sent")
 		}
 		return wire.ApplyVerified(known, e.Verified)
 	default:

@@ -172,7 +172,7 @@ func TestProtocol(t *testing.T) {
 				{events: []*ownershipv1.WatchResponse{verified(noon, "")}},
 				{events: []*ownershipv1.WatchResponse{snapshot("i", 1, b)}},
 			},
-			wantChanges: []string{"1 b=2/q"}, wantRequests: []string{"/0", "/0"}, wantErr: "before it sent one",
+			wantChanges: []string{"1 b=2/q"}, wantRequests: []string{"/0", "/0"}, wantErr: "that it had not sent",
 		}, {
 			name: "a snapshot that is not one",
 			watches: []watch{

@@ -133,7 +133,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("GET /ownership", func(w http.ResponseWriter, r *http.Request) {
 		snapshot := s.Snapshot()
 		if snapshot.Generation == 0 {
-			http.Error(w, "who holds what is not known yet: the driver is starting; ask again", http.StatusServiceUnavailable)
+			http.Error(w, "who holds what is not known yet: the plugin is starting; ask again", http.StatusServiceUnavailable)
 			return
 		}
 		data, err := json.Marshal(snapshot)

@@ -21,7 +21,7 @@ const (
 	patience = 5 * time.Second
 )
 
-var errUnknown = status.Error(codes.Unavailable, "who holds what is not known yet: the driver is starting; ask again")
+var errUnknown = status.Error(codes.Unavailable, "who holds what is not known yet: the plugin is starting; ask again")
 
 // List implements the service.
 func (s *Server) List(context.Context, *ownershipv1.ListRequest) (*ownershipv1.ListResponse, error) {

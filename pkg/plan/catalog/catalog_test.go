@@ -257,15 +257,15 @@ func TestNodeIsWhatTheInventorySays(t *testing.T) {
 }
 
 func TestTheManualsExampleLoads(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/simulate.md")
+	manual, err := os.ReadFile("../../../docs/reference/instance-types.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(manual), "### Custom instance types\n")
+	_, section, _ := strings.Cut(string(manual), "## Custom instance types\n")
 	_, after, _ := strings.Cut(section, "```yaml\n")
 	example, _, found := strings.Cut(after, "```")
 	if !found {
-		t.Fatal("docs/reference/simulate.md has no example")
+		t.Fatal("docs/reference/instance-types.md has no example")
 	}
 	types, err := Load(strings.NewReader(example))
 	if err != nil {

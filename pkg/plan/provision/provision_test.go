@@ -350,7 +350,7 @@ func TestABatchEndsAfterAQuietSecondOrTenBusyOnes(t *testing.T) {
 }
 
 func TestTheManualExplainsEveryReason(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/provisioner.md")
+	manual, err := os.ReadFile("../../../docs/reference/events.md")
 	for _, reason := range slices.Concat(provision.NormalReasons, provision.WarningReasons) {
 		if !strings.Contains(string(manual), "| `"+string(reason)+"` |") {
 			t.Errorf("%s is missing (%v)", reason, err)

@@ -24,4 +24,46 @@
 //
 // Pods are untrusted. Their sizes are limited, and so is their time if the caller asks for it; only then
 // does a plan depend on the clock.
+//
+// # Order of pods
+//
+// Pods are taken by priority, the highest first, then by age, then by namespace and name. Each goes to the
+// first node that exists, else to the first node claim that can still become something on which all its
+// pods fit, else to a new node claim. That is first fit.
+//
+// Further plans are computed where they can help. The best one leaves the fewest pods unplaced, priority by
+// priority from the highest; then it has the fewest nodes of unknown price, then the lowest price, then the
+// fewest nodes.
+//
+// Prices differ: New nodes go to the costliest pods of each priority first. Each node claim is opened at
+// the price of the type that holds the most remaining pods for the money.
+//
+// A reservation or a pool's limit is used up, or a pod that fits on a new node has no place: New nodes go
+// to the pods with the fewest choices first. Such a pod goes before one of higher priority only if that one
+// is placed all the same.
+//
+// A pod did not get an existing node that suits it: Pods fill those nodes first that others depend on
+// least. With predict their order stays kube-scheduler's, so an earlier pod still takes the only node that
+// a later one could use. With best-fit it leaves that node.
+//
+// Prices differ, last: The pods of a few node claims at a time get the cheapest nodes that hold them, in
+// the same zones. This splits large nodes that spread or anti-affinity left half used. With up to 200
+// pending pods, single pods are also moved to other zones.
+//
+// best-fit compares 20,000 places, and one more for each pod. While these are used up, it only tries nodes
+// that are fuller than the best so far. Of nodes with the same devices and load, it always tries only the
+// first that fits.
+//
+// # The lower bound
+//
+// The lower bound holds for any plan that has the same pods on new nodes. It is worked out group by group:
+// pods that have an instance type in common, directly or through other pods, form a group. No node can have
+// pods of two groups, so the bounds of groups add up. Within a group, each pod takes at least some part of
+// a node, for each resource and each kind of device: the smallest such part over the instance types on
+// which it fits and the devices that its selectors allow. These parts are summed up and rounded up to whole
+// nodes; the scarcest kind decides. Counters that differ only in their number, such as those of a GPU's
+// memory slices, count together. A share counts as the fraction of its device's memory that it takes.
+// Requests that a device outside the node could satisfy are not counted. So the bound can be too low, but
+// never too high. The bound on price is the same sum, with each part at the lowest price that is known for
+// it.
 package simulate
