@@ -20,7 +20,8 @@ import (
 // nameFinder gives --driver-name the installed name, unless the user has given one.
 type nameFinder struct {
 	// cmd is the command that runs; nil if it has no such flag to fill in.
-	cmd *cobra.Command
+	cmd      *cobra.Command
+	warnings []string
 }
 
 // begin looks at a node's directories, for the commands that run there.
@@ -54,10 +55,15 @@ func (f *nameFinder) connecting(connect func(kubeconfig, context string) (*clien
 		case err == nil:
 			return c, f.choose(drivername.Installed(pointers(classes.Items)))
 		case apierrors.IsForbidden(err):
-			return c, warn(f.cmd.ErrOrStderr(), []string{"You may not list DeviceClasses, so the driver is assumed to be " + drivername.Default + ": specify --driver-name"})
+			f.warnings = []string{"You may not list DeviceClasses, so the driver is assumed to be " + drivername.Default + ": specify --driver-name"}
 		}
-		return c, nil // The command's own requests fail likewise, and say more.
+		return c, nil // After any other error, the command's own requests fail too, and say more.
 	}
+}
+
+// end runs only after a success, so that a failure has one message.
+func (f *nameFinder) end(cmd *cobra.Command, _ []string) error {
+	return warn(cmd.ErrOrStderr(), f.warnings)
 }
 
 func (f *nameFinder) choose(names []string) error {

@@ -52,7 +52,7 @@ func TestTheDoctorOnANodeWithoutAPluginOrADriver(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"0 - - Driver 0 - DriverUnusable", "Plugin: PluginNotRunning: the driver does not answer"} {
+	for _, want := range []string{"0 - - Driver 0 - DriverUnusable", "Plugin: PluginNotRunning: the plugin does not answer"} {
 		wantDoctor(t, want, "--driver-root="+root, "--kubelet-plugins-directory-path="+root)
 	}
 }

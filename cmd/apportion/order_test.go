@@ -45,7 +45,7 @@ func TestSimulateFollowsTheOrderOfPublishing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := ok(t, append([]string{"simulate", "-f", pods, "--instance-types", types}, strings.Fields(test.flags)...)...)
+		_, got, _ := call(t, append([]string{"simulate", "-f", pods, "--instance-types", types}, strings.Fields(test.flags)...)...)
 		if !strings.Contains(got, test.want) {
 			t.Errorf("config %s, flags %q: want %q in\n%s", test.config, test.flags, test.want, got)
 		}

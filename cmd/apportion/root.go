@@ -79,9 +79,10 @@ apportion explain train-0
 apportion simulate -f manifests/
 # What would a node with eight H100 publish?
 apportion inventory --fake h100-sxm5-80gb:8`,
-		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: name},
-		PersistentPreRunE: finder.begin,
-		DisableAutoGenTag: true,
+		Annotations:        map[string]string{cobra.CommandDisplayNameAnnotation: name},
+		PersistentPreRunE:  finder.begin,
+		PersistentPostRunE: finder.end,
+		DisableAutoGenTag:  true,
 	}
 	group := func(title string, commands ...*cobra.Command) {
 		cmd.AddGroup(&cobra.Group{ID: title, Title: title})

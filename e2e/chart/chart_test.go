@@ -449,6 +449,7 @@ func TestRefusedValues(t *testing.T) {
 	for _, test := range []struct{ name, values, want string }{
 		{"unknown", "driverNmae: x.example.com", "driverNmae"},
 		{"unknown inside", "fake: {gpu: t4:1}", "'gpu' not allowed"},
+		{"a version as a number", "operator: {fleet: {driver: {version: 550.120}}}", "/driver/version"},
 		{"wrong type", "fake: {enabled: 'yes'}", "/fake/enabled"},
 		{"driver name without a dot", "driverName: gpu", "/driverName"},
 		{"driver name of the other class", "driverName: mig.example.com", "/driverName"},

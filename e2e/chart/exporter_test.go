@@ -187,12 +187,20 @@ exporter: {fields: "DCGM_FI_DEV_GPU_UTIL, gauge, a", webConfigSecret: web}
 // TestPrometheusShowsOwnersNotTheExporter: a series keeps the labels of who holds the
 // device, and one of a device that nobody holds does not get the exporter's pod.
 func TestPrometheusShowsOwnersNotTheExporter(t *testing.T) {
+	copied := func(from, to string) relabeling {
+		return relabeling{SourceLabels: []string{"__name__", from}, Regex: "DCGM_.+;(.+)", TargetLabel: to}
+	}
 	keep := []relabeling{
 		{Action: "labeldrop", Regex: "namespace|pod|container"},
 		{SourceLabels: []string{"__meta_kubernetes_pod_node_name"}, TargetLabel: "node"},
 	}
 	for values, want := range map[string]scrapeEndpoint{
 		"exporter: {serviceMonitor: {enabled: true}}": {Port: "metrics", Interval: "15s", HonorLabels: true, Relabelings: keep},
+		"exporter: {serviceMonitor: {enabled: true, dcgmLabels: true}}": {
+			Port: "metrics", Interval: "15s", HonorLabels: true, Relabelings: keep, MetricRelabelings: []relabeling{
+				copied("Hostname", "hostname"), copied("container", "exported_container"), copied("namespace", "exported_namespace"), copied("pod", "exported_pod"),
+			},
+		},
 		"exporter: {serviceMonitor: {enabled: true, interval: 1m, endpoint: {scheme: https, scrapeTimeout: 5s}}}": {
 			Port: "metrics", Interval: "1m", ScrapeTimeout: "5s", Scheme: "https", HonorLabels: true, Relabelings: keep,
 		},

@@ -36,14 +36,15 @@ type podMonitor struct {
 func (m *podMonitor) DeepCopyObject() runtime.Object { c := *m; return &c }
 
 type scrapeEndpoint struct {
-	Port          string         `json:"port"`
-	Interval      string         `json:"interval,omitempty"`
-	ScrapeTimeout string         `json:"scrapeTimeout,omitempty"`
-	Scheme        string         `json:"scheme,omitempty"`
-	HonorLabels   bool           `json:"honorLabels,omitempty"`
-	Relabelings   []relabeling   `json:"relabelings,omitempty"`
-	TLSConfig     map[string]any `json:"tlsConfig,omitempty"`
-	BasicAuth     map[string]any `json:"basicAuth,omitempty"`
+	Port              string         `json:"port"`
+	Interval          string         `json:"interval,omitempty"`
+	ScrapeTimeout     string         `json:"scrapeTimeout,omitempty"`
+	Scheme            string         `json:"scheme,omitempty"`
+	HonorLabels       bool           `json:"honorLabels,omitempty"`
+	Relabelings       []relabeling   `json:"relabelings,omitempty"`
+	MetricRelabelings []relabeling   `json:"metricRelabelings,omitempty"`
+	TLSConfig         map[string]any `json:"tlsConfig,omitempty"`
+	BasicAuth         map[string]any `json:"basicAuth,omitempty"`
 }
 
 type relabeling struct {

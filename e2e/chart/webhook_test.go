@@ -77,7 +77,7 @@ func TestWebhookIsOne(t *testing.T) {
 				t.Errorf("who has the rights (-want +got):\n%s", diff)
 			}
 			for _, webhook := range configuration.Webhooks {
-				if s := webhook.ClientConfig.Service; s.Namespace != test.release.Namespace || s.Name != test.name || *s.Path != "/validate" {
+				if s := webhook.ClientConfig.Service; s.Namespace != test.release.Namespace || s.Name != test.name || *s.Path != "/validate" && *s.Path != "/warn" {
 					t.Errorf("webhook %s calls %+v", webhook.Name, s)
 				}
 			}
@@ -172,11 +172,12 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 				t.Errorf("webhook %s: other versions are %s, side effects %s", w.Name, *w.MatchPolicy, *w.SideEffects)
 			}
 		}
+		classes := rule("deviceclasses", admissionv1.ClusterScope, admissionv1.Create, admissionv1.Update)
 		want := map[string]webhookRule{
-			"warnings.gpu.apportion.dev":               {rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
+			"warnings.gpu.apportion.dev":               {append(rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), classes...), admissionv1.Ignore, 5},
 			"resourceclaims.gpu.apportion.dev":         {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
 			"resourceclaimtemplates.gpu.apportion.dev": {rule("resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
-			"deviceclasses.gpu.apportion.dev":          {rule("deviceclasses", admissionv1.ClusterScope, admissionv1.Create, admissionv1.Update), admissionv1.Ignore, 5},
+			"deviceclasses.gpu.apportion.dev":          {classes, admissionv1.Ignore, 5},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("values %q (-want +got):\n%s", values, diff)

@@ -103,8 +103,7 @@ func slow(t *testing.T) {
 	}
 }
 
-// TestFeaturesOfTheCluster reports the cluster's version and features, for the document that
-// is made from the tests' output.
+// TestFeaturesOfTheCluster reports the cluster's version and features.
 func TestFeaturesOfTheCluster(t *testing.T) {
 	version, err := client.Discovery().ServerVersion()
 	if err != nil {

@@ -256,6 +256,7 @@ rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-channels, apportion-imex-slots], verbs: [get, update]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
   - {apiGroups: [apps], resources: [daemonsets], verbs: [list, watch]}
+  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}
 
 ---
 # Source: apportion/templates/computedomains.yaml
@@ -649,7 +650,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/component":"imex","app.kubernetes.io/instance":"apportion","app.kubernetes.io/name":"apportion"}
       annotations:
-        checksum/spec: "352ef3a826d32d4f2cd8d53a24e4a1dceaabb0e6e43152a397df0ff1854f4bc9"
+        checksum/spec: "819709c253e4d5c76a4a433acad7d450a3d11e102ad629ce99713ac112db8bb4"
     spec:
       serviceAccountName: apportion-imex
       automountServiceAccountToken: false
@@ -660,11 +661,8 @@ spec:
       imagePullSecrets: []
       nodeSelector:
         kubernetes.io/os: linux
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-              - matchExpressions: [{key: nvidia.com/gpu.clique, operator: Exists}]
+      # Not by the label of cliques, which can vanish for a moment. Without a slot the supervisor idles.
+      affinity: {"nodeAffinity":{"requiredDuringSchedulingIgnoredDuringExecution":{"nodeSelectorTerms":[{"matchExpressions":[{"key":"eks.amazonaws.com/compute-type","operator":"NotIn","values":["fargate"]},{"key":"type","operator":"NotIn","values":["virtual-kubelet"]}]}]}}}
       tolerations:
         - operator: Exists
         - key: apportion.dev/slices-pending
@@ -1125,7 +1123,9 @@ spec:
   validations:
     - expression: >-
         request.resource.resource == "pods" && request.namespace == "apportion-system" && oldObject.metadata.?labels[?"app.kubernetes.io/component"].orValue("") == "imex" && (request.operation == "DELETE" || object.spec == oldObject.spec &&
-        ["labels", "finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]))
+        [object.metadata.labels, oldObject.metadata.labels].all(labels, labels.all(key,
+        key == "controller-revision-hash" || object.metadata.labels[?key] == oldObject.metadata.labels[?key])) &&
+        ["finalizers", "ownerReferences"].all(field, dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field]))
       reason: Forbidden
       message: the operator may only annotate and delete the pods of apportion-imex
 

@@ -1117,12 +1117,16 @@ webhooks:
         path: /validate
   - name: warnings.gpu.apportion.dev
     rules:
-      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], operations: [CREATE]}
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims, resourceclaimtemplates], scope: Namespaced, operations: [CREATE]}
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [deviceclasses], scope: Cluster, operations: [CREATE, UPDATE]}
     matchPolicy: Equivalent
     matchConditions:
       # Nobody reads the warnings that a controller gets.
       - name: has-no-owner
         expression: '!has(object.metadata.ownerReferences)'
+      # The chart's own classes must not wait for a webhook that is down.
+      - name: is-not-of-the-chart
+        expression: '!object.metadata.?labels[?"helm.sh/chart"].orValue("").startsWith("apportion-")'
     failurePolicy: Ignore
     sideEffects: None
     timeoutSeconds: 5

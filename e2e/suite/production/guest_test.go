@@ -161,6 +161,6 @@ func (r rig) mps() {
 	r.Await(`apportion-mps-hook.*exit code: 3`, "kubectl events --for=pod/mps")
 
 	for _, directory := range []string{"pipe", "shm"} {
-		r.want("container_file_t", r.run("ls -dZ "+cluster.PluginDir+"/mps/GPU-*/"+directory))
+		r.want("container_file_t", r.run("stat -c %C "+cluster.PluginDir+"/mps/GPU-*/"+directory))
 	}
 }

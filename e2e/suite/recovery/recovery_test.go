@@ -73,18 +73,19 @@ func otherGPUs(r shell.Rig, node *cluster.Node) {
 	r.Await("^$", "kubectl get resourceslices --field-selector=spec.nodeName=uuids -o jsonpath={..taints[?(@.value==\"gone\")]}")
 }
 
-// One partition was an administrator's, and one was made on demand.
+// The administrator's first layout leaves room for one partition on demand.
 func otherLayout(r shell.Rig, node *cluster.Node) {
 	machine := r.Machine(node.Name)
-	partition := func(gpu, profile string) {
+	partition := func(gpu, profile string, start int) {
 		r.Must(machine.SetMIGMode(gpu, true))
-		_, err := machine.CreateMIG(gpu, profile, 0)
+		_, err := machine.CreateMIG(gpu, profile, start)
 		r.Must(err)
 	}
-	partition("0", "4g.20gb")
-	r.Must(machine.SetMIGMode("1", true))
+	partition("0", "4g.20gb", 0)
+	partition("0", "2g.10gb", 4)
+	r.Await("2g-10gb-4", "kubectl get resourceslices --field-selector=spec.nodeName=layout -o jsonpath={..devices[*].name}")
 	for _, name := range []string{"first", "second"} {
-		deploy(r, name, spec(node, "apportion.dev/partition-memory: 20Gi"))
+		deploy(r, name, spec(node, "deviceclass.resource.kubernetes.io/mig.apportion.dev: 1"))
 	}
 
 	r.Must(node.PowerOff(r.Context()))
@@ -94,7 +95,7 @@ func otherLayout(r shell.Rig, node *cluster.Node) {
 		for _, old := range gpu.MIG {
 			r.Must(machine.DestroyMIG(gpu.UUID, old.UUID))
 		}
-		partition(gpu.UUID, "7g.40gb")
+		partition(gpu.UUID, "7g.40gb", 0)
 	}
 
 	if devices := reboot(r, node, "first") + devicesOf(r, "second"); strings.Count(devices, "7g.40gb") != 2 {

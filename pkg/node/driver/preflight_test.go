@@ -46,7 +46,7 @@ func TestABadUpdateNeverReplacesTheWorkingPlugin(t *testing.T) {
 			c.DriverRoot = r.t.TempDir()
 			p.Library = inventory.OpenLibrary("", c.DriverRoot)
 		}},
-		{"right library in the wrong driver root", "find the driver's files", func(r *rig, c *Config, _ *Providers) { c.DriverRoot = r.t.TempDir() }},
+		{"right library in the wrong driver root", "find the NVIDIA driver's files", func(r *rig, c *Config, _ *Providers) { c.DriverRoot = r.t.TempDir() }},
 		{"corrupt library", "cannot be loaded", func(r *rig, c *Config, p *Providers) {
 			file := filepath.Join(r.t.TempDir(), "libnvidia-ml.so.1")
 			r.must(os.WriteFile(file, []byte("text"), 0o600))

@@ -167,7 +167,7 @@ func TestAProbeThatHangsDoesNotHoldUpPublishing(t *testing.T) {
 		r.must(err)
 		// The first part may be late too, on a busy machine.
 		answered := false
-		p := prober{config: r.config, library: r.machine.NVML(), used: func() map[string]bool { return nil }, patience: 10 * time.Millisecond, answer: func(_ context.Context, _ *follow.Probed, now *probed) {
+		p := prober{config: r.config, checkMode: func(context.Context, string) error { return nil }, used: func() map[string]bool { return nil }, patience: 10 * time.Millisecond, answer: func(_ context.Context, _ *follow.Probed, now *probed) {
 			if !answered && now.taints.Node == want {
 				answered = true
 				close(library.over)

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/noderules"
+	"apportion.dev/apportion/pkg/plan/internal/noderules"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )

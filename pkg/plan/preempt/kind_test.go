@@ -3,7 +3,7 @@ package preempt
 import (
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/noderules"
+	"apportion.dev/apportion/pkg/plan/internal/noderules"
 )
 
 func TestPodsThatARuleTellsApartAreOfTwoKinds(t *testing.T) {

@@ -45,6 +45,7 @@ var structVersions = map[reflect.Type]uint32{
 	reflect.TypeFor[nvml.Memory_v2]():            nvml.STRUCT_VERSION(nvml.Memory_v2{}, 2),
 	reflect.TypeFor[nvml.RepairStatus]():         nvml.STRUCT_VERSION(nvml.RepairStatus{}, 1),
 	reflect.TypeFor[nvml.DeviceAddressingMode](): nvml.STRUCT_VERSION(nvml.DeviceAddressingMode{}, 1),
+	reflect.TypeFor[nvml.UUID]():                 nvml.STRUCT_VERSION(nvml.UUID{}, 1),
 	reflect.TypeFor[nvml.GpmSupport]():           nvml.GPM_SUPPORT_VERSION,
 }
 
