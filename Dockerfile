@@ -6,7 +6,7 @@ ARG GO_IMAGE=golang:1.26-bookworm
 # have its own, with a glibc that is no older than that of GO_IMAGE.
 ARG BASE_IMAGE=scratch
 
-FROM --platform=${BUILDPLATFORM:-linux} ${GO_IMAGE} AS build
+FROM --platform=$BUILDPLATFORM ${GO_IMAGE} AS build
 ARG TARGETARCH
 RUN if [ -n "$TARGETARCH" ] && [ "$TARGETARCH" != "$(go env GOHOSTARCH)" ]; then \
       apt-get update && apt-get install -y --no-install-recommends "crossbuild-essential-$TARGETARCH"; \
