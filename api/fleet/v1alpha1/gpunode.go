@@ -17,7 +17,7 @@ import (
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
-// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=4"
+// +kubebuilder:metadata:annotations="apportion.dev/crd-revision=5"
 // +kubebuilder:printcolumn:name=GPUs,type=integer,JSONPath=.status.gpus
 // +kubebuilder:printcolumn:name=Product,type=string,JSONPath=.status.product
 // +kubebuilder:printcolumn:name=Driver,type=string,JSONPath=.status.driverVersion

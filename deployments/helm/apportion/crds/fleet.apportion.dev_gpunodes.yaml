@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    apportion.dev/crd-revision: "4"
+    apportion.dev/crd-revision: "5"
     controller-gen.kubebuilder.io/version: v0.23.0
   name: gpunodes.fleet.apportion.dev
 spec:
@@ -230,6 +230,10 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              heldWithoutClaims:
+                description: Whether pods hold GPUs without a claim, as those of a
+                  device plugin do.
+                type: boolean
               installedDriverVersion:
                 description: |-
                   The version of both the loaded kernel module and the installed

@@ -99,15 +99,15 @@ parts:
     metadata: {name: research}
     spec: {resourceGroups: [{coveredResources: [nvidia.com/gpu], flavors: [{name: h100}]}]}
   - &flavor {apiVersion: kueue.x-k8s.io/v1beta2, kind: ResourceFlavor, metadata: {name: h100}, spec: {nodeLabels: *labels}}
-  - &kai {<<: *pod, metadata: {namespace: default, name: kai}, spec: {containers: [{name: main, image: "example.com/kai-scheduler/scheduler:v0.17.0"}]}}
+  - &kai {<<: *pod, metadata: {namespace: default, name: kai}, spec: {containers: [{name: main, image: "example.com/kai-scheduler/scheduler:v0.18.0"}]}}
   - &quota {apiVersion: v1, kind: ResourceQuota, metadata: {namespace: default, name: team}}
 
 clusters:
   - name: empty
-    values: {driverName: gpu.apportion.dev}
+    values: {partitions: &first {wholeGPUsFirst: true}, driverName: gpu.apportion.dev}
   - name: clean with a device plugin
     objects: [*node, *plugin, *pod]
-    values: {driverName: gpu.apportion.dev, operator: {enabled: true}}
+    values: {partitions: *first, driverName: gpu.apportion.dev, operator: {enabled: true}}
   - name: clean and installed
     objects: [*node, *plugin, *pod, *class, *slice]
 
@@ -152,6 +152,7 @@ clusters:
                     nodeSelectorTerms: [{matchExpressions: [{key: gke-no-default-nvidia-gpu-device-plugin, operator: NotIn, values: ["true"]}]}]
     want: ["Warning platform: DaemonSet kube-system/nvidia-gpu-device-plugin-small-cos"]
     values:
+      partitions: *first
       driverName: gpu.apportion.dev
       webhook: {port: 10250}
       operator:
@@ -165,6 +166,7 @@ clusters:
   - name: GKE with NVIDIA's plugin, which GKE's label does not remove
     objects: [*plugin, {<<: *node, metadata: {name: a, labels: {cloud.google.com/gke-nodepool: pool}}}]
     values:
+      partitions: *first
       driverName: gpu.apportion.dev
       webhook: {port: 10250}
       operator: {enabled: true, fleet: {migration: {devicePluginOffLabel: {key: nvidia.com/gpu.deploy.device-plugin, value: "false"}}}}
@@ -176,21 +178,21 @@ clusters:
     want: ["MigrationBlocker platform: Node a"]
   - name: EKS without the VPC CNI
     objects: [&eksNode {<<: *node, status: {nodeInfo: {kubeletVersion: v1.37.1-eks-3abbec1}}}]
-    values: {driverName: gpu.apportion.dev, webhook: {hostNetwork: true, port: 10270, metricsPort: 10271}}
+    values: {partitions: *first, driverName: gpu.apportion.dev, webhook: {hostNetwork: true, port: 10270, metricsPort: 10271}}
   - name: EKS with the VPC CNI
     objects:
       - *eksNode
       - {<<: *plugin, metadata: {namespace: kube-system, name: aws-node}, spec: {selector: *selector, template: {metadata: *template, spec: {containers: [{name: cni, image: example.com/cni}]}}}}
-    values: {driverName: gpu.apportion.dev}
+    values: {partitions: *first, driverName: gpu.apportion.dev}
   - name: k0s
     objects: [{<<: *node, status: {nodeInfo: {kubeletVersion: v1.37.1+k0s}}}]
-    values: {driverName: gpu.apportion.dev, kubeletRootDir: /var/lib/k0s/kubelet}
+    values: {partitions: *first, driverName: gpu.apportion.dev, kubeletRootDir: /var/lib/k0s/kubelet}
   - name: MicroK8s
     objects: [{apiVersion: v1, kind: Node, metadata: {name: a, labels: {microk8s.io/cluster: "true"}}}]
-    values: {driverName: gpu.apportion.dev, kubeletRootDir: /var/snap/microk8s/common/var/lib/kubelet}
+    values: {partitions: *first, driverName: gpu.apportion.dev, kubeletRootDir: /var/snap/microk8s/common/var/lib/kubelet}
   - name: OpenShift
     apis: [security.openshift.io/v1]
-    values: {driverName: gpu.apportion.dev, openshift: true}
+    values: {partitions: *first, driverName: gpu.apportion.dev, openshift: true}
   - name: Pod Security baseline
     namespace: baseline
     objects: [{apiVersion: v1, kind: Namespace, metadata: {name: baseline, labels: {pod-security.kubernetes.io/enforce: baseline}}}]
@@ -258,6 +260,7 @@ clusters:
       - {<<: *node, status: {capacity: &mig {nvidia.com/mig-1g.10gb: 7}, allocatable: *mig}}
     classes: [mig-1g.10gb.gpu.apportion.dev]
     values:
+      partitions: *first
       driverName: gpu.apportion.dev
       operator:
         enabled: true
@@ -329,7 +332,20 @@ clusters:
     want: ["MigrationBlocker karpenter: NodePool gpu", "Warning karpenter: NodePool any"]
   - name: cluster-autoscaler
     objects: [*aksNode, *plugin, *autoscaler]
-    want: ["MigrationBlocker cluster-autoscaler: Node a"]
+    want: ["MigrationBlocker cluster-autoscaler: Node a", "Warning cluster-autoscaler: Node a"]
+    values: {driverName: gpu.apportion.dev, operator: {enabled: true}, partitions: {wholeGPUsFirst: true, publishUnavailable: true}, requests: {counts: labeled}}
+  - name: cluster-autoscaler would remove a busy node
+    objects: [*node, *plugin, *autoscaler, *pod]
+    want: ["MigrationBlocker cluster-autoscaler: Node a", "Warning cluster-autoscaler: Pod default/train", "Warning cluster-autoscaler: Node a"]
+  - name: that node is protected
+    objects: [{<<: *node, metadata: {name: a, labels: *labels, annotations: {cluster-autoscaler.kubernetes.io/scale-down-disabled: "true"}}}, *plugin, *autoscaler, *pod]
+    want: ["Warning cluster-autoscaler: Pod default/train", "Warning cluster-autoscaler: Node a"]
+  - name: two GPUs of four
+    objects:
+      - {<<: *node, status: {allocatable: {nvidia.com/gpu: 4}}}
+      - *plugin
+      - {<<: *pod, spec: {nodeName: a, containers: [{name: main, image: example.com/train, resources: {limits: *two}}]}}
+    want: ["Warning placement: Pod default/train"]
   - name: the cloud's label without cluster-autoscaler
     objects: [*aksNode, *plugin]
 
@@ -357,17 +373,23 @@ clusters:
     want: ["Warning nvidia-mps: Pod default/train"]
   - name: Volcano
     objects: [*node, *plugin, &volcano {<<: *pod, spec: {<<: *podSpec, schedulerName: volcano}}]
-    want: ["MigrationBlocker volcano: Pod default/train"]
+    want: ["MigrationBlocker volcano: Pod default/train", "Warning volcano: Pod default/train"]
+  - name: Volcano with a claim
+    objects:
+      - *node
+      - *plugin
+      - {<<: *pod, spec: {schedulerName: volcano, resourceClaims: [{name: gpu, resourceClaimName: gpu}], containers: [{name: main, image: example.com/train}]}}
+    want: ["Warning volcano: Pod default/train"]
   - name: Volcano on a node that is kept
     objects: [*kept, {<<: *node, metadata: {name: b}}, *plugin, *volcano]
-  - name: KAI before 0.17
+  - name: KAI before 0.18
     objects:
       - *node
       - *plugin
       - &kaiPod {<<: *pod, spec: {<<: *podSpec, schedulerName: kai-scheduler}}
-      - {<<: *kai, spec: {containers: [{name: main, image: "example.com/kai-scheduler/scheduler:v0.14.1"}]}}
-    want: ["Blocker kai: Pod default/train"]
-  - name: KAI 0.17
+      - {<<: *kai, spec: {containers: [{name: main, image: "example.com/kai-scheduler/scheduler:v0.17.0"}]}}
+    want: ["Blocker kai: Pod default/train", "Warning kai: Pod default/train"]
+  - name: KAI 0.18
     objects:
       - *node
       - *plugin
@@ -376,7 +398,7 @@ clusters:
       - <<: *pod
         metadata: {namespace: default, name: half, annotations: {gpu-fraction: "0.5"}}
         spec: {nodeName: a, schedulerName: kai-scheduler, containers: [{name: main, image: example.com/train}]}
-    want: ["Blocker kai: Pod default/half", "Warning kai: Pod default/train"]
+    want: ["Blocker kai: Pod default/half", "Warning kai: Pod default/train", "Warning kai: Pod default/train"]
   - name: Kueue with a topology
     objects:
       - *node
