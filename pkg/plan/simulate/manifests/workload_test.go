@@ -289,7 +289,7 @@ func TestAMissingReplicaHasTheHashOfTheOthers(t *testing.T) {
 }
 
 func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
-	const unknown = ", but the pods of this kind cannot be predicted: specify them as Pods, or describe the kind with --workload-kinds"
+	const unknown = ", but the pods of this kind cannot be predicted: specify them as Pods"
 	class := object("resource.k8s.io/v1 DeviceClass", "c", "spec: {extendedResourceName: example.com/card}")
 	for text, want := range map[string]string{
 		object("Workflow", "w", "spec: {templates: [{container: {resources: ASK1}}]}"):                                                 "it asks for nvidia.com/gpu" + unknown,
