@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
+	"k8s.io/component-base/logs"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
@@ -189,7 +190,7 @@ func standBy(ctx context.Context) error {
 	}
 
 	klog.FromContext(ctx).Info("Another plugin takes the node over; this one stands by")
-	klog.Flush()
+	logs.FlushLogs()
 	args := slices.Concat(os.Args, []string{"--update-role=" + string(driver.RoleStandBy)})
 	return fmt.Errorf("stand by: %w", syscall.Exec(program, args, os.Environ()))
 }
