@@ -176,7 +176,7 @@ func (r Rig) startKarpenter() {
 		cpu, memory := it.Allocatable.Cpu(), it.Allocatable.Memory()
 		cpu.Add(resource.MustParse("100m")) // what kwok sets aside
 		memory.Add(resource.MustParse("10Mi"))
-		all = append(all, object{"name": it.Name, "architecture": "amd64", "operatingSystems": []string{"linux"}, "offerings": offerings, "resources": object{"cpu": cpu, "memory": memory, "nvidia.com/gpu": it.Capacity[simulate.ResourceGPUs]}})
+		all = append(all, object{"name": it.Name, "architecture": it.Labels[corev1.LabelArchStable][0], "operatingSystems": []string{"linux"}, "offerings": offerings, "resources": object{"cpu": cpu, "memory": memory, "nvidia.com/gpu": it.Capacity[simulate.ResourceGPUs]}})
 	}
 	data, err := json.Marshal(append(all, unlistedTypes()...))
 	file := filepath.Join(r.dir, "kwok.json")

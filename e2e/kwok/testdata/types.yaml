@@ -19,3 +19,7 @@ instanceTypes:
   allocatable: {cpu: "191", memory: 1990Gi, pods: "110"}
   offerings:
   - {zone: zone-b, capacityType: on-demand, price: 55}
+- name: p6e-gb200.36xlarge
+  allocatable: {cpu: "143", memory: 900Gi, pods: "110"}
+  offerings:
+  - {zone: zone-b, capacityType: on-demand, price: 200}

@@ -13,6 +13,7 @@ import (
 )
 
 // computeDomain gets one node for two pods that have a small share and a channel each.
+// Only the most expensive type has NVLink between nodes.
 func computeDomain(r kwok.Rig) {
 	s := r.NewSpace("domain")
 	_, err := r.Client.ResourceV1().DeviceClasses().Create(r.Context(), computedomain.DeviceClass(), metav1.CreateOptions{})
@@ -32,4 +33,5 @@ func computeDomain(r kwok.Rig) {
 	r.Must(workload.PublishChannel(r.Context(), r.Client, nodes.Items[0].Name))
 	r.Cleanup(func() { r.Kubectl("", "delete", "resourceslice/"+nodes.Items[0].Name+"-channel") })
 	s.UntilPods(2)
+	s.WantNodes("p6e-gb200.36xlarge zone-b on-demand")
 }
