@@ -234,6 +234,11 @@ func (r *release) updateCrashes(t *testing.T, value string, awaitHalt func()) {
 	}
 	r.hold(t)
 	before := r.awaitPlugins(t, current)
+	// The update has the default minReadySeconds. Younger pods are unavailable by it, and all replaced at once.
+	ready := time.Now()
+	eventually(t, "the plugins are a minute old", func(context.Context) (bool, error) {
+		return value == withOperator || time.Since(ready) > time.Minute, nil
+	})
 	_, err := r.upgrade(t, current, value, crashesLate)
 	must(t, err)
 	crashed, other := r.awaitCrashLoop(t)
