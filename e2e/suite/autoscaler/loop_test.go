@@ -58,7 +58,11 @@ func (l loop) removes(node string) bool {
 	info, err := l.snapshot.GetNodeInfo(node)
 	l.Must(err)
 	used, err := utilization.Calculate(l.Context(), info, false, false, true, nil, time.Now())
-	l.Must(err)
+	if err != nil {
+		// The autoscaler keeps such a node. A pool is incomplete while its slices are written.
+		l.Log(err)
+		return false
+	}
 
 	removal := simulator.NewRemovalSimulator(nil, l.snapshot, options.NodeDeleteOptions{}, nil, false)
 	_, stays := removal.SimulateNodeRemoval(l.Context(), node, map[string]bool{"a": true, "b": true}, time.Now(), nil)
