@@ -109,15 +109,14 @@ func (g *Guest) Run(ctx context.Context, script string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer conn.Close()
 
 	_, err = fmt.Fprintf(conn, "(set -e\n%s\n) </dev/null; echo status $?; exit\n", script)
 	said, readErr := io.ReadAll(conn)
 	text, succeeded := strings.CutSuffix(string(said), "status 0\n")
 	if !succeeded {
-		return text, errors.Join(fmt.Errorf("%s: %s", script, text), err, readErr)
+		return text, errors.Join(fmt.Errorf("%s: %s", script, text), err, readErr, conn.Close())
 	}
-	return text, nil
+	return text, conn.Close()
 }
 
 // ApplyChart applies the chart for the image of [Cluster.LoadDriver], with no other values than these.

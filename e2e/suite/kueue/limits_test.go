@@ -54,7 +54,7 @@ func oneQuotaOfMemory(r rig) {
 
 	r.apply(fmt.Appendf(nil, deployment, 2))
 	says("^40Gi$", used)
-	says("insufficient unused quota for "+shareMemory, "get workloads -o yaml")
+	says("insufficient unused quota for "+shareMemory, "get workloads -o jsonpath={..message}")
 	says("^node-a$", serving)
 	r.finish("line")
 	says("^node-a node-a$", serving)

@@ -128,7 +128,7 @@ func start(t *testing.T) platform {
 	return p
 }
 
-// installCommands are those of the install page after the push, for the chart in the checkout.
+// installCommands are those of the install page after the push, for the chart in the checkout and GKE's values.
 // Package install tests the push and the registry.
 func installCommands(t *testing.T) string {
 	t.Helper()
@@ -136,7 +136,7 @@ func installCommands(t *testing.T) string {
 	if block == nil {
 		t.Fatal("docs/install.md has no block that goes from make push to helm install")
 	}
-	return strings.Replace(block[1], "oci://$REGISTRY/charts/apportion", chartDir, 1)
+	return strings.NewReplacer("oci://$REGISTRY/charts/apportion", chartDir, "values.yaml", chartDir+"/platforms/gke.yaml").Replace(block[1])
 }
 
 func TestTheDocumentedStepsGiveAPodItsGPU(t *testing.T) {
@@ -149,7 +149,7 @@ func TestTheDocumentedStepsGiveAPodItsGPU(t *testing.T) {
 	p.awaitRefusal(t, "insufficient quota to match these scopes", append(pod, `--overrides={"spec": {"priorityClassName": "system-node-critical"}}`)...)
 	p.awaitRefusal(t, `violates PodSecurity "baseline`, append(pod, "--privileged")...)
 
-	p.shell(t, installCommands(t)+" --values "+chartDir+"/platforms/gke.yaml --set fake.enabled=true,fake.gpus=t4:2,fake.layout="+fromChart)
+	p.shell(t, installCommands(t)+" --set fake.enabled=true,fake.gpus=t4:2,fake.layout="+fromChart)
 	for _, node := range nodes {
 		p.applyFor(t, node.name, "testdata/workload.yaml")
 	}

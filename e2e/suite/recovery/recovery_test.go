@@ -109,10 +109,16 @@ func unusable(r shell.Rig, node *cluster.Node) {
 	deploy(r, "share", spec(node, "apportion.dev/gpu-memory: 1Gi"))
 
 	library := r.Machine(node.Name).NVML()
-	library.Init()
-	defer library.Shutdown()
-	gpu, _ := library.DeviceGetHandleByIndex(0)
-	gpu.SetComputeMode(nvml.COMPUTEMODE_PROHIBITED)
+	succeeds := func(result nvml.Return) {
+		if result != nvml.SUCCESS {
+			r.Fatal(result)
+		}
+	}
+	succeeds(library.Init())
+	gpu, result := library.DeviceGetHandleByIndex(0)
+	succeeds(result)
+	succeeds(gpu.SetComputeMode(nvml.COMPUTEMODE_PROHIBITED))
+	succeeds(library.Shutdown())
 	r.Await("ComputeProhibited", taints)
 
 	_, err := node.Exec(r.Context(), "mount", "-o", "remount,bind,noexec", "/var/lib/kubelet")

@@ -38,11 +38,11 @@ func spec(node string, limits ...string) string {
 		volumes: [{name: fake, hostPath: {path: %s}}, {name: shm, emptyDir: {medium: Memory}}]}`, node, strings.Join(containers, ", "), machine)
 }
 
-const machine = "/var/lib/apportion/fake"
+const machine = cluster.MachineDir
 
 // allocating has a pod take memory of a GPU.
 func allocating(spec, gpu, memory string) string {
-	return strings.Replace(spec, "sleep, 1d", fmt.Sprintf("/usr/bin/apportion, fake, allocate, --machine, %s, --gpu, %s, --device-check=false, --hold, %s", machine, gpu, memory), 1)
+	return strings.Replace(spec, "sleep, 1d", fmt.Sprintf("/usr/bin/apportion, fake, allocate, --machine, %s, --gpu, %s, --device-check=%t, --hold, %s", machine, gpu, gpu == "visible", memory), 1)
 }
 
 // run returns the UUID of the pod's first GPU.
