@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"golang.org/x/sync/singleflight"
 	"k8s.io/apimachinery/pkg/util/validation"
 	resourceinformers "k8s.io/client-go/informers/resource/v1"
 	"k8s.io/client-go/kubernetes"
@@ -153,7 +154,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	if s.classes != nil {
 		wg.Go(func() { s.classes.RunWithContext(ctx) })
-		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer())}
+		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer()), ensuring: new(singleflight.Group)}
 		serve(warnPath, t.warn)
 		serve(translatePath, t.answer)
 		t.counts = true
