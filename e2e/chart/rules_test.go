@@ -51,7 +51,9 @@ func knownMetrics(t *testing.T) map[string][]string {
 		t.Fatal(err)
 	}
 	known := map[string][]string{"up": targetLabels}
-	for line := range strings.Lines(string(text)) {
+	_, owner, _ := strings.Cut(string(text), "The owner labels are ")
+	owner, _, _ = strings.Cut(owner, ".")
+	for line := range strings.Lines(strings.ReplaceAll(string(text), "| owner labels", "| "+owner)) {
 		// | metric | type | is | of partitions | by default |, or
 		// | metric | type | is | labels |
 		cells := strings.Split(strings.TrimSuffix(strings.TrimSpace(line), "|"), "|")

@@ -79,6 +79,7 @@ func quoted(names []string) string {
 
 // own lists this package's metrics.
 func own(t *testing.T, families []*dto.MetricFamily) string {
+	owner := strings.Fields("Hostname gpu UUID modelName GPU_I_PROFILE GPU_I_ID device uuid share_id claim claim_uid request namespace pod pod_uid workload_kind workload")
 	var rows strings.Builder
 	rows.WriteString("| Metric | Type | Meaning | Labels |\n|---|---|---|---|\n")
 	for _, m := range []metric{
@@ -91,9 +92,15 @@ func own(t *testing.T, families []*dto.MetricFamily) string {
 			t.Errorf("no scrape has %s", m.name)
 			continue
 		}
-		fmt.Fprintf(&rows, "| `%s` | %s | %s | %s |\n", m.name, typeOf(m.kind), m.help, quoted(labelsOf(families[i])))
+		labels := labelsOf(families[i])
+		others := slices.DeleteFunc(slices.Clone(labels), func(name string) bool { return slices.Contains(owner, name) })
+		cell := quoted(labels)
+		if len(labels) == len(others)+len(owner) {
+			cell = strings.TrimSuffix("owner labels, "+quoted(others), ", ")
+		}
+		fmt.Fprintf(&rows, "| `%s` | %s | %s | %s |\n", m.name, typeOf(m.kind), m.help, cell)
 	}
-	return rows.String()
+	return rows.String() + "\nThe owner labels are " + quoted(owner) + ".\n"
 }
 
 func fieldsTable() string {
