@@ -40,7 +40,7 @@ func (p programs) help(ctx context.Context, command []string, args ...string) (s
 // hasCommand says whether the help is the command's own: for an unknown one it is its parent's.
 func (p programs) hasCommand(ctx context.Context, command []string) bool {
 	out, err := p.help(ctx, command)
-	return err == nil && regexp.MustCompile(`Usage:\n\s+`+regexp.QuoteMeta(strings.Join(command, " "))+`\s`).MatchString(out)
+	return err == nil && regexp.MustCompile(`Usage:\s+`+regexp.QuoteMeta(strings.Join(command, " "))+`\s`).MatchString(out)
 }
 
 // hasFlag says whether a command parses a flag, hidden or not. A flag that ends in "=" takes a value.
