@@ -81,7 +81,7 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 	return tool{
 		name: kubeProgram(version), what: "Kubernetes " + version + " (from nothing about 8 minutes on two processors)",
 		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"}, env: env,
-		// -mod=mod writes go.sum. No figure in the manual is from this build, and it compiles sooner
+		// -mod=mod writes go.sum. This build is compared only with itself, and compiles sooner
 		// without inlining and debug information.
 		flags: append([]string{"-mod=mod", "-gcflags=all=-l -dwarf=false"}, versionFlags(version)...),
 		prepare: func(ctx context.Context, dir string) error {
