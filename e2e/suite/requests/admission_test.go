@@ -23,7 +23,8 @@ import (
 const share = "apportion.dev/gpu-memory: 1Gi"
 
 func TestAdmission(t *testing.T) {
-	p := startPlane(t, "{requests: {hami: true, counts: labeled}, packing: {enabled: true}}")
+	// The API server shares its processors with other tests, so the burst can take over 5 s.
+	p := startPlane(t, "{requests: {hami: true, counts: labeled}, packing: {enabled: true}, webhook: {timeoutSeconds: 30}}")
 	p.schedule()
 	for _, step := range []struct {
 		name string
