@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
-	"golang.org/x/sync/singleflight"
 	"gomodules.xyz/jsonpatch/v2"
 	admissionv1 "k8s.io/api/admission/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -33,16 +31,12 @@ const (
 	warnPath      = "/warn"
 )
 
-// templateTimeout is the default of Kubernetes for a review.
-const templateTimeout = 10 * time.Second
-
 // translator turns the requests in new pods' limits into claims, and creates their templates.
 type translator struct {
-	driver   string
-	client   typedresource.ResourceV1Interface
-	classes  resourcelisters.DeviceClassLister
-	counts   bool
-	ensuring *singleflight.Group
+	driver  string
+	client  typedresource.ResourceV1Interface
+	classes resourcelisters.DeviceClassLister
+	counts  bool
 }
 
 func (t translator) installation() (*gpurequest.Installation, error) {
@@ -99,18 +93,10 @@ func (t translator) translate(ctx context.Context, pod *corev1.Pod, dryRun bool)
 	if err != nil || result.Template == nil {
 		return result, err
 	}
-
-	// The pods of a burst share the requests for their template, whose name is a hash of its content.
-	// Others wait for them, so they do not end with the review that began them.
-	_, err, _ = t.ensuring.Do(fmt.Sprint(pod.Namespace, "/", result.Template.Name, "/", dryRun), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), templateTimeout)
-		defer cancel()
-		return nil, t.ensure(ctx, result.Template, dryRun)
-	})
-	return result, err
+	return result, t.ensure(ctx, result.Template, dryRun)
 }
 
-// ensure has no cache: a pod that names a deleted template would wait for ever.
+// ensure reads the template for each pod: one that names a deleted template would wait for ever.
 func (t translator) ensure(ctx context.Context, want *resourceapi.ResourceClaimTemplate, dryRun bool) error {
 	templates := t.client.ResourceClaimTemplates(want.Namespace)
 	got, err := templates.Get(ctx, want.Name, metav1.GetOptions{})

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
-	"golang.org/x/sync/singleflight"
 	"k8s.io/apimachinery/pkg/util/validation"
 	resourceinformers "k8s.io/client-go/informers/resource/v1"
 	"k8s.io/client-go/kubernetes"
@@ -154,7 +153,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	if s.classes != nil {
 		wg.Go(func() { s.classes.RunWithContext(ctx) })
-		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer()), ensuring: new(singleflight.Group)}
+		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer())}
 		serve(warnPath, t.warn)
 		serve(translatePath, t.answer)
 		t.counts = true
