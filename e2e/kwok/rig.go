@@ -24,6 +24,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -280,7 +281,10 @@ spec:
       taints: [{key: apportion.dev/dra-only, effect: NoSchedule}]
       expireAfter: Never`, name)).Do(r.Context()).Error())
 	r.Cleanup(func() {
-		r.Must(r.Client.Discovery().RESTClient().Delete().AbsPath("/apis/karpenter.sh/v1/nodepools", name).Do(context.WithoutCancel(r.Context())).Error())
+		err := r.Client.Discovery().RESTClient().Delete().AbsPath("/apis/karpenter.sh/v1/nodepools", name).Do(context.WithoutCancel(r.Context())).Error()
+		if !apierrors.IsNotFound(err) {
+			r.Must(err)
+		}
 	})
 	return s
 }

@@ -38,7 +38,7 @@ func (r *release) followGit(t *testing.T, git tool) {
 		{[]string{replicas, withOperator}, "4 4", "default"},
 		{[]string{"sharing.maxShares=8", withOperator}, "1 1", "default"},
 		{[]string{"sharing.maxShares=8"}, "1 1", ""},
-		{nil, "1 1", ""},
+		{[]string{replicas}, "4 4", ""}, // A revert to the first commit.
 		{[]string{withOperator}, "1 1", "default"},
 	} {
 		git.sync(t, commit.values...)

@@ -183,3 +183,20 @@ func limitOnGPUs(r kwok.Rig) {
 	s.DeletePods()
 	r.Kubectl("", "delete", "nodeclaims", "-l", "case=capped")
 }
+
+// poolDeleted takes the guide's step to undo, while a pod has a node of the pool.
+func poolDeleted(r kwok.Rig) {
+	s := r.NewSpace("undone")
+	r.StartProvisioner(kwok.Direct)
+	s.Create(s.Pod("pod", "one"))
+	s.UntilPods(1)
+	node := s.Pods()[0].Spec.NodeName
+
+	r.Kubectl("", "delete", "nodepool", s.Name)
+
+	r.Kubectl("", "wait", "--for=delete", "--timeout=3m", "node/"+node)
+	r.Until("no NodeClaim is left", func() (bool, any) {
+		left := s.NodeClaims("case=" + s.Name)
+		return len(left) == 0, left
+	})
+}

@@ -63,6 +63,7 @@ func TestProvisioner(t *testing.T) {
 		{"limits", limits}, {"killed", killed}, {"as kube-scheduler", asKubeScheduler}, {"consolidation", consolidation}, {"workloads", workloads},
 		{"an ordinary NodePool", ordinaryPool}, {"no machine is left", noMachineLeft}, {"a limit on GPUs", limitOnGPUs},
 		{"the layout of a node", layoutOfANode}, {"a ComputeDomain", computeDomain}, {"beside preemption", besidePreemption},
+		{"the NodePool is deleted", poolDeleted},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			own := r
