@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/csaupgrade"
 	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -79,9 +81,9 @@ func (r Release) handToOperator(ctx context.Context, now installation, next daem
 		if isOperators(set) || successor(set, next) == nil {
 			continue
 		}
-		err := r.edit(ctx, set, func() {
+		err := r.edit(ctx, set, func() error {
 			set.Annotations = labels.Merge(set.Annotations, installer.Keep())
-			renameManager(set, installerOf(set), managerOperator)
+			return renameManager(set, installerOf(set), managerOperator)
 		})
 		if err != nil {
 			return err
@@ -92,10 +94,14 @@ func (r Release) handToOperator(ctx context.Context, now installation, next daem
 
 // handToInstaller takes the DaemonSets from the operator, which need not be running.
 func (r Release) handToInstaller(ctx context.Context, now installation, next daemonsets.Templates) error {
-	sets := slices.DeleteFunc(slices.Clone(now.sets), func(set *appsv1.DaemonSet) bool { return !isOperators(set) })
-	for _, set := range sets {
+	operated := slices.DeleteFunc(slices.Clone(now.sets), func(set *appsv1.DaemonSet) bool { return !isOperators(set) })
+	for _, set := range operated {
 		// Older operators make the GPUFleet their owner, and they would be collected with it.
-		if err := r.edit(ctx, set, func() { set.OwnerReferences = nil }); err != nil {
+		err := r.edit(ctx, set, func() error {
+			set.OwnerReferences = nil
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -107,7 +113,7 @@ func (r Release) handToInstaller(ctx context.Context, now installation, next dae
 		}
 	}
 	var others []*appsv1.DaemonSet
-	for _, set := range sets {
+	for _, set := range operated {
 		if wanted := successor(set, next); wanted == nil {
 			others = append(others, set)
 		} else if err := r.applyAs(ctx, manager, set, wanted); err != nil {
@@ -132,9 +138,9 @@ func (r Release) handToInstaller(ctx context.Context, now installation, next dae
 // would conflict with the operator's fields, or with client-side apply leave them in place.
 func (r Release) applyAs(ctx context.Context, manager string, set, wanted *appsv1.DaemonSet) error {
 	keeps := func(key, _ string) bool { return installer.Keep()[key] != "" }
-	err := r.edit(ctx, set, func() {
+	err := r.edit(ctx, set, func() error {
 		maps.DeleteFunc(set.Annotations, keeps)
-		renameManager(set, managerOperator, manager)
+		return renameManager(set, managerOperator, manager)
 	})
 	if err != nil {
 		return err
@@ -153,7 +159,7 @@ func (r Release) applyAs(ctx context.Context, manager string, set, wanted *appsv
 }
 
 // edit reads a DaemonSet again, lets change modify it, and writes the difference.
-func (r Release) edit(ctx context.Context, set *appsv1.DaemonSet, change func()) error {
+func (r Release) edit(ctx context.Context, set *appsv1.DaemonSet, change func() error) error {
 	key := client.ObjectKeyFromObject(set)
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		*set = appsv1.DaemonSet{}
@@ -161,7 +167,9 @@ func (r Release) edit(ctx context.Context, set *appsv1.DaemonSet, change func())
 			return err
 		}
 		patch := client.MergeFromWithOptions(set.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		change()
+		if err := change(); err != nil {
+			return err
+		}
 		return r.API.Patch(ctx, set, patch)
 	})
 	if err != nil {
@@ -172,21 +180,18 @@ func (r Release) edit(ctx context.Context, set *appsv1.DaemonSet, change func())
 
 // renameManager gives one manager's fields to another, whose next apply then removes those that it
 // does not want.
-func renameManager(set *appsv1.DaemonSet, from, to string) {
+func renameManager(set *appsv1.DaemonSet, from, to string) error {
 	if !slices.ContainsFunc(set.ManagedFields, func(entry metav1.ManagedFieldsEntry) bool { return entry.Manager == from }) {
-		return
+		return nil
 	}
+
 	set.ManagedFields = slices.DeleteFunc(set.ManagedFields, func(entry metav1.ManagedFieldsEntry) bool { return entry.Manager == to })
-	// An apply is what describes the whole object, where a manager has also patched it.
-	applied := slices.ContainsFunc(set.ManagedFields, func(entry metav1.ManagedFieldsEntry) bool {
-		return entry.Manager == from && entry.Operation == metav1.ManagedFieldsOperationApply
-	})
 	for i := range set.ManagedFields {
 		if entry := &set.ManagedFields[i]; entry.Manager == from {
 			entry.Manager = to
-			if !applied {
-				entry.Operation = metav1.ManagedFieldsOperationApply
-			}
 		}
 	}
+
+	// An apply removes only fields that were applied, so those that were patched must join them.
+	return csaupgrade.UpgradeManagedFields(set, sets.New(to), to)
 }

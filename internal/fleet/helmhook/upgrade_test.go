@@ -9,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 	"sigs.k8s.io/yaml"
 
@@ -85,6 +86,28 @@ func TestTurningTheOperatorOnKeepsTheDaemonSet(t *testing.T) {
 	}
 	if selector := set.Spec.Template.Spec.NodeSelector; len(selector) > 0 {
 		t.Errorf("the operator could not remove Flux's selector %v", selector)
+	}
+}
+
+// Argo CD and Helm 3 patch. Once the operator was turned off, they have applied fields too.
+func TestTheOperatorCanRemoveWhatAnInstallerPatchedIn(t *testing.T) {
+	const argo = "argocd-controller"
+	for name, install := range map[string]func(*testing.T, Release){
+		"created": func(t *testing.T, r Release) { must(t, r.API.Create(t.Context(), plugin(), client.FieldOwner(argo))) },
+		"applied": func(t *testing.T, r Release) { apply(t, r, argo, plugin()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRelease(t, interceptor.Funcs{})
+			install(t, r)
+			must(t, r.API.Patch(t.Context(), plugin(selects("name", "a")), client.MergeFrom(plugin()), client.FieldOwner(argo)))
+
+			must(t, r.PreUpgrade(t.Context(), withFleet(fleet.GPUFleetSpec{}), fstest.MapFS{}))
+			apply(t, r, managerOperator, plugin())
+
+			if set := plugin(); !exists(t, r, set) || len(set.Spec.Template.Spec.NodeSelector) > 0 {
+				t.Errorf("the DaemonSet is gone, or still has the selector %v", set.Spec.Template.Spec.NodeSelector)
+			}
+		})
 	}
 }
 
