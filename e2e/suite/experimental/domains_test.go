@@ -65,6 +65,8 @@ func computeDomains(r rig) {
 	idle := strings.TrimSpace(r.Do(daemonOn("b")))
 	r.helm("upgrade", "../../../deployments/helm/apportion", "--reuse-values", "--set=computeDomains.hostSocket=/etc/nvidia-imex/c.sock")
 	r.Await("NotFound", ours+" get "+idle)
+	// Helm and Flux wait for these counts.
+	r.Await("^333$", ours+" get daemonset apportion-imex -o jsonpath={..desiredNumberScheduled}{..updatedNumberScheduled}{..numberAvailable}")
 	r.Await(`^[\d.]+ [\d.]+\n$`, connected)
 
 	r.Do("kubectl delete pod/later pod/two-a computedomain/two")
