@@ -77,12 +77,22 @@ var shortParts = map[string][]string{"suite": {disruptions}}
 
 const disruptions = "^Test(NothingLeaks|ForceDeleted|DeletedPod|AfterAReboot|UnreadableRecords|BesideADevice)"
 
+// timeoutOf is how long a package's tests may run before they count as hung.
+func timeoutOf(pkg string) time.Duration {
+	if pkg == "suite/install" {
+		// It compiles a release for every platform: with a cold cache, over an hour beside the other lanes.
+		return 3 * time.Hour
+	}
+
+	return time.Hour
+}
+
 // endToEnd has a step for each package of the module e2e, or for each of its parts.
 func endToEnd(packages []string, flags string, parts map[string][]string) (computing, clusters []step) {
 	rank := func(pkg string) uint { return uint(slices.Index(longest, pkg)) } // -1 becomes the last
 	for _, pkg := range slices.SortedStableFunc(slices.Values(packages), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) }) {
 		test := func(name, selection string) step {
-			return step{"e2e/" + name, strings.Join([]string{"go test -C e2e -vet=off -count=1 -timeout=60m -v", flags, selection, "./" + pkg}, " ")}
+			return step{"e2e/" + name, strings.Join([]string{"go test -C e2e -vet=off -count=1", "-timeout=" + timeoutOf(pkg).String(), "-v", flags, selection, "./" + pkg}, " ")}
 		}
 		var steps []step
 		for i, pattern := range parts[pkg] {
