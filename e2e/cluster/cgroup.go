@@ -31,15 +31,34 @@ func group(path ...string) (cgroups.Manager, error) {
 // kubelet makes its own.
 func (c *Cluster) makeGroups() error {
 	for _, node := range c.nodes {
-		group, err := group(groupName(c.dir), node.Name)
-		if err != nil {
+		if err := node.makeEmptyGroup(); err != nil {
 			return err
 		}
-		const noProcess = -1 // only makes the group
-		if err := group.Apply(noProcess); err != nil {
-			return fmt.Errorf("make the control group of %s: %w", node.Name, err)
-		}
 	}
+	return nil
+}
+
+// makeEmptyGroup gives a node that is off its control group, without those of an earlier boot.
+// A kubelet that finds the group of a dead container waits seconds for it before it starts any pod.
+func (n *Node) makeEmptyGroup() error {
+	old, err := group(groupName(n.cluster.dir), n.Name)
+	if err != nil {
+		return err
+	}
+	if err := old.Destroy(); err != nil {
+		return fmt.Errorf("remove the control group of %s: %w", n.Name, err)
+	}
+
+	// Destroy makes a manager forget its paths.
+	empty, err := group(groupName(n.cluster.dir), n.Name)
+	if err != nil {
+		return err
+	}
+	const noProcess = -1 // only makes the group
+	if err := empty.Apply(noProcess); err != nil {
+		return fmt.Errorf("make the control group of %s: %w", n.Name, err)
+	}
+
 	return nil
 }
 

@@ -84,8 +84,18 @@ func TestLifecycle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	dead, err := group(groupName(c.dir), node.Name, "dead-container")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := dead.Apply(-1); err != nil || !dead.Exists() {
+		t.Fatalf("no control group was made: %v", err)
+	}
 	if err := node.Reboot(ctx); err != nil {
 		t.Fatal(err)
+	}
+	if dead.Exists() {
+		t.Error("a control group outlasts a reboot")
 	}
 	if newBoot, err := node.Exec(ctx, "cat", bootIDFile); err != nil || string(newBoot) == string(oldBoot) {
 		t.Errorf("the boot id after a reboot is %q as before, %v", newBoot, err)

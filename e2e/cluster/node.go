@@ -207,6 +207,9 @@ func (n *Node) Reboot(ctx context.Context) error {
 			return fmt.Errorf("empty %s of %s: %w", folder, n.Name, err)
 		}
 	}
+	if err := n.makeEmptyGroup(); err != nil {
+		return err
+	}
 	if err := n.boot(); err != nil {
 		return err
 	}
