@@ -87,16 +87,19 @@ test: linux ## Run all unit and integration tests; RACE=1 with the race detector
 test-fast: ## Test one tree: make test-fast PKG=./pkg/gpu/...
 	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
 
+# In a gate, tests that compute get only the processor time that the clusters leave.
+LONG_TIMEOUT := -timeout 2h
+
 .PHONY: test-scheduler
 test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38 on CASES cases.
 	cd bench/kube138 && $(GO_138) build -o ../../$(BIN)/allocate-1.38 ./cmd/allocate
-	go test -count=1 -timeout 30m -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases $(or $(CASES),200000) -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
+	go test -count=1 $(LONG_TIMEOUT) -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases $(or $(CASES),200000) -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
 
 .PHONY: test-bruteforce
 test-bruteforce: ## Compare the allocator, the search for room and defrag with brute force, and run random tenants against preemption, on more cases than make test.
-	go test -count=1 -v -run BruteForce ./pkg/plan/allocator -games 1500
-	go test -count=1 -timeout 30m -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
-	go test -count=1 -v -run RandomTenants ./pkg/plan/preempt/controller -runs 500
+	go test -count=1 $(LONG_TIMEOUT) -v -run BruteForce ./pkg/plan/allocator -games 1500
+	go test -count=1 $(LONG_TIMEOUT) -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
+	go test -count=1 $(LONG_TIMEOUT) -v -run RandomTenants ./pkg/plan/preempt/controller -runs 500
 
 .PHONY: test-nvml-errors
 test-nvml-errors: ## Have each NVML call of the inventory and the exporter fail with each error code.
@@ -107,12 +110,12 @@ test-nvml-errors: ## Have each NVML call of the inventory and the exporter fail 
 .PHONY: test-arm64
 test-arm64: ## Test what containers get on an arm64 machine, with qemu.
 	GOARCH=arm64 CGO_ENABLED=1 CC=aarch64-linux-gnu-gcc \
-		go test -vet=off -trimpath -exec 'qemu-aarch64-static -L /usr/aarch64-linux-gnu' ./pkg/node/cdi ./pkg/fake/internal/clibrary
+		go test -vet=off $(LONG_TIMEOUT) -trimpath -exec 'qemu-aarch64-static -L /usr/aarch64-linux-gnu' ./pkg/node/cdi ./pkg/fake/internal/clibrary
 
 .PHONY: test-arm64-image
 test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 	$(MAKE) image ARCH=arm64
-	cd build && go test -count=1 -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
+	cd build && go test -count=1 $(LONG_TIMEOUT) -v -run TestProgramsRunOnArm64 ./image -arm64-image "$(CURDIR)/$(BIN)/apportion-arm64.tar"
 
 # Of the platforms of a release, this one has the least in common with a node.
 .PHONY: test-portable

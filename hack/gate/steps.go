@@ -79,12 +79,16 @@ const disruptions = "^Test(NothingLeaks|ForceDeleted|DeletedPod|AfterAReboot|Unr
 
 // timeoutOf is how long a package's tests may run before they count as hung.
 func timeoutOf(pkg string) time.Duration {
-	if pkg == "suite/install" {
+	switch pkg {
+	case "suite/install":
 		// It compiles a release for every platform: with a cold cache, over an hour beside the other lanes.
 		return 3 * time.Hour
+	case "suite/production":
+		// Without KVM, its guest takes most of an hour beside the other lanes.
+		return 2 * time.Hour
+	default:
+		return time.Hour
 	}
-
-	return time.Hour
 }
 
 // endToEnd has a step for each package of the module e2e, or for each of its parts.
