@@ -41,15 +41,10 @@ func (c *Cluster) makeGroups() error {
 // makeEmptyGroup gives a node that is off its control group, without those of an earlier boot.
 // A kubelet that finds the group of a dead container waits seconds for it before it starts any pod.
 func (n *Node) makeEmptyGroup() error {
-	old, err := group(groupName(n.cluster.dir), n.Name)
-	if err != nil {
+	if err := removeGroups(groupName(n.cluster.dir), n.Name); err != nil {
 		return err
 	}
-	if err := old.Destroy(); err != nil {
-		return fmt.Errorf("remove the control group of %s: %w", n.Name, err)
-	}
 
-	// Destroy makes a manager forget its paths.
 	empty, err := group(groupName(n.cluster.dir), n.Name)
 	if err != nil {
 		return err
@@ -62,15 +57,15 @@ func (n *Node) makeEmptyGroup() error {
 	return nil
 }
 
-// removeGroups removes the cluster's control group with all below it. The processes in
+// removeGroups removes a control group with all below it. The processes in
 // it must have ended.
-func removeGroups(dir string) error {
-	group, err := group(groupName(dir))
+func removeGroups(path ...string) error {
+	group, err := group(path...)
 	if err != nil {
 		return err
 	}
 	if err := group.Destroy(); err != nil {
-		return fmt.Errorf("remove the cluster's control group: %w", err)
+		return fmt.Errorf("remove the control group %s: %w", filepath.Join(path...), err)
 	}
 	return nil
 }

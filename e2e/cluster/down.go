@@ -123,7 +123,7 @@ func (c *Cluster) stop(ctx context.Context) error {
 	if err := c.kill(ctx); err != nil {
 		return err
 	}
-	if err := removeGroups(c.dir); err != nil {
+	if err := removeGroups(groupName(c.dir)); err != nil {
 		return err
 	}
 	if c.state.Network >= 0 {
