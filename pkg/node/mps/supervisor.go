@@ -301,9 +301,9 @@ func (s *Supervisor) Release(ctx context.Context, gpu string, claim types.UID) e
 	if d.held[claim] {
 		delete(d.held, claim)
 		if err := s.users().save(s.Dir); err != nil {
-			d.held[claim] = true
-			s.mu.Unlock()
-			return err
+			// A full disk must not keep the pod from terminating. If a restart reads the outdated
+			// file, the plugin releases the users that have no claim.
+			klog.FromContext(ctx).Error(err, "The list of MPS users could not be saved", "claim", claim)
 		}
 	}
 	s.stopUnused(d)

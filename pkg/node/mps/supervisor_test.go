@@ -412,6 +412,20 @@ func TestADamagedFileOfUsersIsSetAside(t *testing.T) {
 	}
 }
 
+func TestAPodCanTerminateWhileTheUsersCannotBeSaved(t *testing.T) {
+	root, gpus := newMachine(t, t.TempDir(), 1)
+	dir := shortDir(t)
+	r := start(t, Options{Dir: dir, DriverRoot: root})
+	r.acquire(gpus[0], "claim-a")
+
+	file := filepath.Join(dir, "users.json")
+	must(t, os.Remove(file))
+	must(t, os.MkdirAll(filepath.Join(file, "in-the-way"), 0o700))
+
+	r.release(gpus[0], "claim-a")
+	r.wantUsers()
+}
+
 func TestOptionsThatCannotWork(t *testing.T) {
 	for _, test := range []struct {
 		options Options
