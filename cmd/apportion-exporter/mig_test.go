@@ -92,3 +92,21 @@ func TestTheExporterLetsGoForAChangeOfPartitions(t *testing.T) {
 	}
 	exporter.until(t, "a whole GPU again", func(line string) bool { return strings.HasPrefix(line, "DCGM_FI_DEV_GPU_UTIL{") })
 }
+
+func TestAReleaseOfTheNVIDIADriverHasItsOwnProblem(t *testing.T) {
+	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	library := inventory.OpenLibrary("", m.DriverRoot())
+	library.Release = release.Folder(t.TempDir())
+	library.Load = func(string) (nvml.Interface, error) { return m.NVML(), nil }
+	o := optionsFor(m)
+	o.library = library
+	exporter := start(t, o)
+
+	if err := library.Release.Ask(release.Request{Until: time.Now().Add(time.Hour)}); err != nil {
+		t.Fatal(err)
+	}
+	exporter.until(t, "the release", func(line string) bool { return strings.HasPrefix(line, `apportion_nvml_problem{problem="released"} 1`) })
+}

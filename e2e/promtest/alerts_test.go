@@ -1,6 +1,7 @@
 package promtest
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"testing"
@@ -54,6 +55,22 @@ func TestTheAlertsOfALostGPUStayUntilItIsBack(t *testing.T) {
 			}
 			if want := after >= 10*time.Minute && after < 50*time.Minute; len(firing) == 1 != want {
 				t.Errorf("%s after %s: %v, want that it fires: %t", name, after, firing, want)
+			}
+		}
+	}
+}
+
+func TestAPlannedUpgradeOfTheNVIDIADriverRaisesNoAlert(t *testing.T) {
+	for problem, fires := range map[string]bool{"released": false, "the NVIDIA kernel driver is not loaded": true} {
+		at := time.Now().Add(-time.Minute)
+		exporter := &scraped{}
+		fmt.Fprintf(&exporter.text, "apportion_device_up{gpu=\"0\"} 0 %d\napportion_exporter_sample_age_seconds 600 %[1]d\napportion_nvml_problem{problem=%q} 1 %[1]d\n", at.UnixMilli(), problem)
+		s := store(t, []*scraped{exporter})
+
+		for _, name := range []string{"ApportionGPULost", "ApportionSamplesStale", "ApportionNVMLUnusable"} {
+			firing, err := s.Query(t.Context(), expressionsOfAlerts(t)[name], at.Add(time.Second))
+			if err != nil || (len(firing) == 1) != fires {
+				t.Errorf("%s: %s is %v, %v", problem, name, firing, err)
 			}
 		}
 	}

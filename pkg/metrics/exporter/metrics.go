@@ -43,7 +43,7 @@ var (
 	ownershipAge        = metric{"apportion_ownership_age_seconds", dto.MetricType_GAUGE, "Time since the owners were last known to be right, in seconds; since the start if they never were."}
 	ownershipErrors     = metric{"apportion_ownership_errors_total", dto.MetricType_COUNTER, "How often the plugin's ownership service could not be followed."}
 	ownershipGeneration = metric{"apportion_ownership_generation", dto.MetricType_GAUGE, "Generation of the owners that the series are made of; it resets when the plugin restarts. 0 before the plugin has answered."}
-	nvmlProblem         = metric{"apportion_nvml_problem", dto.MetricType_GAUGE, "1 while NVML cannot be used, with the reason; else absent."}
+	nvmlProblem         = metric{"apportion_nvml_problem", dto.MetricType_GAUGE, "1 while NVML cannot be used, and otherwise absent. The problem is the reason, or the word released during planned work on the NVIDIA driver."}
 	sampleAge           = metric{"apportion_exporter_sample_age_seconds", dto.MetricType_GAUGE, "Time since the values were read, in seconds; since the start if they never were."}
 )
 

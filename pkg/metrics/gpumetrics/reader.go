@@ -163,6 +163,10 @@ func (r *Reader) start(logger klog.Logger) (problem string) {
 		logger.V(2).Info("NVML was initialized to read metrics", "result", ret.Error(), "before", r.initialized.Error())
 		r.initialized = ret
 	}
+	// Only [inventory.Library] returns this code, during a release. The chart's alerts match the word.
+	if ret == nvml.ERROR_IN_USE {
+		return "released"
+	}
 	if ret != nvml.SUCCESS {
 		return "NVML cannot be initialized: " + ret.Error()
 	}

@@ -41,7 +41,7 @@ groups:
             No target has the job {{ $labels.job }}. See whether the exporter's DaemonSet has
             pods, and whether Prometheus selects the ServiceMonitor.
       - alert: ApportionSamplesStale
-        expr: apportion_exporter_sample_age_seconds > 60
+        expr: apportion_exporter_sample_age_seconds > 60 unless on (instance) apportion_nvml_problem{problem="released"}
         for: 1m
         labels:
           severity: warning
@@ -51,7 +51,7 @@ groups:
             The GPUs were last read {{ $value | humanizeDuration }} ago. Reading them hangs or
             fails; see the log of the exporter on {{ or $labels.node $labels.instance }}.
       - alert: ApportionNVMLUnusable
-        expr: apportion_nvml_problem > 0
+        expr: apportion_nvml_problem{problem!="released"} > 0
         for: 5m
         labels:
           severity: warning
@@ -80,9 +80,9 @@ groups:
             See the logs of the exporter and of the plugin on
             {{ or $labels.node $labels.instance }}.
       # A GPU that is lost is still served, so the alert stays until it answers again. Where
-      # none answers, ApportionNVMLUnusable says why.
+      # none answers, ApportionNVMLUnusable says why. A released NVIDIA driver is planned work.
       - alert: ApportionGPULost
-        expr: apportion_device_up == 0
+        expr: apportion_device_up == 0 unless on (instance) apportion_nvml_problem{problem="released"}
         for: 1m
         labels:
           severity: critical
