@@ -16,10 +16,13 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
-const gpus = "a100-sxm4-40gb:2"
+const (
+	gpus         = "a100-sxm4-40gb:2"
+	replacedGPUs = "t4:4"
+)
 
 func TestRecovery(t *testing.T) {
-	r := shell.Start(t, "rec", cluster.NodeSpec{Name: "noexec", FakeGPUs: "t4:1"}, cluster.NodeSpec{Name: "uuids", FakeGPUs: gpus}, cluster.NodeSpec{Name: "layout", FakeGPUs: gpus})
+	r := shell.Start(t, "rec", cluster.NodeSpec{Name: "noexec", FakeGPUs: "t4:1"}, cluster.NodeSpec{Name: "uuids", FakeGPUs: replacedGPUs}, cluster.NodeSpec{Name: "layout", FakeGPUs: gpus})
 	r.Install("webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: noexec}}")
 	for node, scenario := range map[string]func(shell.Rig, *cluster.Node){"uuids": otherGPUs, "layout": otherLayout, "noexec": unusable} {
 		r.Step(node, func(r shell.Rig) {
@@ -46,31 +49,65 @@ func devicesOf(r shell.Rig, deployment string) string {
 }
 
 // reboot fails unless the Deployment runs within the rig's patience, which is three minutes.
-func reboot(r shell.Rig, node *cluster.Node, deployment string) string {
+func reboot(r shell.Rig, node *cluster.Node, deployment string) {
 	started := time.Now()
 	r.Must(node.Reboot(r.Context()))
-	devices := devicesOf(r, deployment)
+	devicesOf(r, deployment)
 	r.Logf("%s runs again after %s", deployment, time.Since(started).Round(time.Second))
-	return devices
 }
 
 func otherGPUs(r shell.Rig, node *cluster.Node) {
 	before := deploy(r, "whole", spec(node, "nvidia.com/gpu: 1"))
 	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: bare, namespace: default}, spec: %s}`, spec(node, "nvidia.com/gpu: 1"))
 	r.Await("GPU 0", "kubectl exec bare -- nvidia-smi -L")
+	deploy(r, "in-limits", spec(node, "apportion.dev/gpu-memory: 1500Mi"))
+	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: named, namespace: default},
+		spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev}}]}}}`)
+	withClaim := strings.NewReplacer("limits: {}", "claims: [{name: gpu}]", "containers:", "resourceClaims: [{name: gpu, resourceClaimName: named}], containers:")
+	deploy(r, "named", withClaim.Replace(spec(node, "")))
+	const podsOfNamed = "kubectl get pods -l app=named -o name"
+	named := r.Do(podsOfNamed)
 
 	r.Must(node.PowerOff(r.Context()))
 	machine := r.Machine(node.Name).Dir()
 	cli, err := cluster.Program(r.Context(), "apportion")
 	r.Must(errors.Join(err, os.RemoveAll(machine)))
-	r.Must(exec.CommandContext(r.Context(), cli, "fake", "create", "--machine", machine, "--node=another", "--gpus", gpus).Run())
+	r.Must(exec.CommandContext(r.Context(), cli, "fake", "create", "--machine", machine, "--node=another", "--gpus", replacedGPUs).Run())
 
-	if after := reboot(r, node, "whole"); after == before {
+	reboot(r, node, "in-limits")
+	followAdviceForCounts(r, node, "whole")
+	if after := devicesOf(r, "whole"); after == before {
 		r.Errorf("the GPU is the same: %s", after)
 	}
 	r.Await("(?s)default/bare.*exit status 3", "apportion doctor "+node.Name)
 	r.Await("^$", "kubectl get pod bare -o jsonpath={.metadata.deletionTimestamp}")
 	r.Await("^$", "kubectl get resourceslices --field-selector=spec.nodeName=uuids -o jsonpath={..taints[?(@.value==\"gone\")]}")
+
+	r.Await("(?s)default/named-.*to zero.*exit status 3", "apportion doctor "+node.Name)
+	r.Await("stop all of its pods together", "kubectl events --for "+named)
+	if now := r.Do(podsOfNamed); now != named {
+		r.Errorf("%s was replaced in vain by %s", named, now)
+	}
+	r.Do("kubectl scale deployment/named --replicas=0")
+	r.Await("^$", podsOfNamed)
+	r.Do("kubectl scale deployment/named --replicas=1")
+	devicesOf(r, "named")
+}
+
+// followAdviceForCounts deletes a Deployment's pod on Kubernetes 1.36, where the user is told to.
+func followAdviceForCounts(r shell.Rig, node *cluster.Node, deployment string) {
+	const advice = "Delete those pods yourself"
+	event := r.Await("DeviceGone.*", "kubectl events --for node/"+node.Name)
+	affected := strings.Contains(r.Do("kubectl version"), "Server Version: v1.36.")
+	if strings.Contains(event, advice) != affected {
+		r.Fatalf("the Event is %s", event)
+	}
+
+	if affected {
+		r.Await("kubernetes#142492", "apportion preflight")
+		r.Await("default/"+deployment, "apportion doctor "+node.Name)
+		r.Do("kubectl delete pods -l app=" + deployment)
+	}
 }
 
 // The administrator's first layout leaves room for one partition on demand.
@@ -98,7 +135,10 @@ func otherLayout(r shell.Rig, node *cluster.Node) {
 		partition(gpu.UUID, "7g.40gb", 0)
 	}
 
-	if devices := reboot(r, node, "first") + devicesOf(r, "second"); strings.Count(devices, "7g.40gb") != 2 {
+	r.Must(node.Reboot(r.Context()))
+	followAdviceForCounts(r, node, "first")
+	followAdviceForCounts(r, node, "second")
+	if devices := devicesOf(r, "first") + devicesOf(r, "second"); strings.Count(devices, "7g.40gb") != 2 {
 		r.Errorf("the pods have %s", devices)
 	}
 }

@@ -1,13 +1,10 @@
-// Package recovery decides which devices are gone for good after a reboot, and whether Kubernetes may
+// Package recovery decides which devices are gone for good after a reboot, so that Kubernetes may
 // delete their pods. That ignores disruption budgets, so it takes proof, and not only an absence. It is
 // pure.
 package recovery
 
 import (
 	"slices"
-
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -36,10 +33,4 @@ func Successor(held prepare.Device, node inventory.Node, model *devicemodel.Mode
 // overlaps takes nil for the whole GPU.
 func overlaps(held *prepare.Placement, other devicemodel.Device) bool {
 	return held == nil || held.Start < other.Partition.Start+other.Size && other.Partition.Start < held.Start+held.Size
-}
-
-// Replaceable says whether deleting a pod loses nothing: it has a controller, and none of it runs.
-func Replaceable(pod *corev1.Pod) bool {
-	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-	return metav1.GetControllerOfNoCopy(pod) != nil && !slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return s.State.Running != nil })
 }

@@ -3,9 +3,6 @@ package recovery
 import (
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/prepare"
@@ -38,17 +35,5 @@ func TestOnlyAnotherDeviceInItsPlaceIsProof(t *testing.T) {
 		if got := Successor(test.held, node, &devicemodel.Model{Devices: []devicemodel.Device{test.now}}); (got == "other") != test.gone {
 			t.Errorf("%s: the successor is %q", name, got)
 		}
-	}
-}
-
-func TestAPodThatIsBareOrRunsStays(t *testing.T) {
-	var pod corev1.Pod
-	bare := Replaceable(&pod)
-	pod.OwnerReferences = []metav1.OwnerReference{{Controller: new(true)}}
-	waiting := Replaceable(&pod)
-	pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
-
-	if running := Replaceable(&pod); bare || !waiting || running {
-		t.Errorf("replaceable: bare %t, waiting %t, running %t", bare, waiting, running)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Ended says whether all containers of a pod have terminated for good.
@@ -25,4 +26,14 @@ func Unready(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
 	})
+}
+
+// Replaceable reports whether deleting a pod loses no work, and yields a new pod with other devices.
+// A claim that the pod names keeps its devices, since the new pod reserves it before the old pod is gone.
+func Replaceable(pod *corev1.Pod) bool {
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	runs := slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return s.State.Running != nil })
+	namesClaim := slices.ContainsFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool { return c.ResourceClaimName != nil })
+
+	return metav1.GetControllerOfNoCopy(pod) != nil && !runs && !namesClaim
 }

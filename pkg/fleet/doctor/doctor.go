@@ -84,6 +84,9 @@ func findings(s fleet.GPUNodeStatus) []string {
 	for _, pod := range s.StuckPods {
 		lines = append(lines, fmt.Sprintf("Stuck: pod %s/%s cannot start with its GPU; delete it so that it is scheduled again", pod.Namespace, pod.Name))
 	}
+	if len(s.StuckPods) > 0 {
+		lines = append(lines, "If a stuck pod has a resourceClaimName, its replacement gets the same GPU. Scale all workloads that use that claim to zero, wait for their pods to terminate, and scale them up again")
+	}
 	for _, c := range s.Channels {
 		channel := fmt.Sprint("Channel ", c.Number)
 		if c.All {

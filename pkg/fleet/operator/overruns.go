@@ -49,13 +49,16 @@ type overrunEvictor struct {
 	events     events.EventRecorder
 	// pauses are by the UID of a pod's controller. They start again with the operator.
 	pauses *flowcontrol.Backoff
+	// rounds are kept likewise, for stuck pods. They need no lock, as the controller has one worker.
+	rounds map[types.UID]round
 }
 
 func addOverrunController(m manager.Manager, api client.Reader, evictions rest.Interface, driver string) error {
 	c, err := controller.New("overrun", m, controller.Options{
 		Reconciler: &overrunEvictor{
 			driver: driver, cache: m.GetCache(), api: api, events: m.GetEventRecorder(name), pauses: flowcontrol.NewBackOff(firstPause, longestPause),
-			evict: func(ctx context.Context, pod *corev1.Pod) error { return eviction.Evict(ctx, evictions, pod) },
+			rounds: map[types.UID]round{},
+			evict:  func(ctx context.Context, pod *corev1.Pod) error { return eviction.Evict(ctx, evictions, pod) },
 		},
 		RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](time.Second, evictAgain),
 	})

@@ -393,9 +393,9 @@ func TestTheGuideListsTheChecksAndEachBlockerHasACluster(t *testing.T) {
 // The patches are those of Kubernetes' changelogs.
 func TestKnownBugsGoByThePatchRelease(t *testing.T) {
 	for release, want := range map[string]string{
-		"v1.36.1-gke.1200": "Blocker 1.36.2, Warning 1.36.5", "v1.36.2": "Warning 1.36.5", "v1.36.5+k3s1": "",
-		"v1.37.0": "Warning 1.37.1", "v1.37.1": "", "v1.38.0": "", "v1.35.0": "Warning 1.35.9, Warning 1.35.1",
-		"v1.34.1": "Warning 1.34.12, Warning 1.34.4, Warning 1.34.2",
+		"v1.36.1-gke.1200": "Blocker 1.36.2, Warning 1.36.5, Warning 1.37.2", "v1.36.2": "Warning 1.36.5, Warning 1.37.2", "v1.36.5+k3s1": "Warning 1.37.2",
+		"v1.37.0": "Warning 1.37.1, Warning 1.37.2", "v1.37.1": "Warning 1.37.2", "v1.37.2": "", "v1.38.0": "", "v1.35.0": "Warning 1.35.9, Warning 1.35.1, Warning 1.37.2",
+		"v1.34.1": "Warning 1.34.12, Warning 1.34.4, Warning 1.34.2, Warning 1.37.2",
 	} {
 		c := &cluster{Snapshot: Snapshot{Version: version.Info{GitVersion: release}}}
 		var got []string

@@ -98,9 +98,13 @@ func (c *cluster) knownBugs() (findings []Finding) {
 	}
 	report := func(bug kubebugs.Bug, severity Severity, more string) {
 		if fixed := bug.FixedIn(release); fixed != "" {
+			remedy := "Upgrade to Kubernetes " + fixed + " or a later patch."
+			if bug.Workaround != "" {
+				remedy += " Until then: " + bug.Workaround + "."
+			}
 			findings = append(findings, Finding{
 				Severity: severity, Message: fmt.Sprintf("In Kubernetes %s, %s (kubernetes#%d).%s", release, bug.Effect, bug.Pull, more),
-				Remedy: "Upgrade to Kubernetes " + fixed + " or a later patch.",
+				Remedy: remedy,
 			})
 		}
 	}

@@ -48,7 +48,7 @@ func (d *Driver) prepareClaim(ctx context.Context, claim *resourceapi.ResourceCl
 		logger.Error(err, "Claim could not be prepared")
 		d.prober.wake()
 		d.holders.noteWaiting(claim)
-		return kubeletplugin.PrepareResult{Err: fmt.Errorf("prepare claim %s: %w", klog.KObj(claim), err)}
+		return kubeletplugin.PrepareResult{Err: fmt.Errorf("prepare claim %s: %w", klog.KObj(claim), withNamedClaimAdvice(claim, err))}
 	}
 	model := d.seen.Load().Model
 	result := kubeletplugin.PrepareResult{}

@@ -42,19 +42,28 @@ func untilAnswered(ctx context.Context, ask wait.ConditionWithContextFunc) error
 	return backoff.DelayWithReset(clock.RealClock{}, time.Hour).Until(ctx, true, false, ask)
 }
 
-// askGates sends the API server a slice as a dry run, and looks at which of its fields
-// come back.
-func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
+// kubernetesRelease is the API server's version.
+func (d *Driver) kubernetesRelease() (*version.Version, error) {
 	info, err := d.Client.Discovery().ServerVersion()
 	if err != nil {
-		return follow.Gates{}, err
+		return nil, err
 	}
 	release, err := version.ParseGeneric(info.GitVersion)
 	if err != nil {
 		// Without its patch number, a release counts as the first of its minor version.
 		if release, err = version.ParseGeneric(info.Major + "." + info.Minor); err != nil {
-			return follow.Gates{}, fmt.Errorf("read the API server's version %q: %w", info.GitVersion, err)
+			return nil, fmt.Errorf("read the API server's version %q: %w", info.GitVersion, err)
 		}
+	}
+	return release, nil
+}
+
+// askGates sends the API server a slice as a dry run, and looks at which of its fields
+// come back.
+func (d *Driver) askGates(ctx context.Context) (follow.Gates, error) {
+	release, err := d.kubernetesRelease()
+	if err != nil {
+		return follow.Gates{}, err
 	}
 	probe := d.gateProbe()
 	unsafeCounters := !kubebugs.CountersAreSafe(release)

@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/node/recovery"
+	"apportion.dev/apportion/internal/util/kubebugs"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 
@@ -42,7 +45,7 @@ func (d *Driver) followReboot(ctx context.Context) {
 		if before := ptr.Deref(d.gone.Swap(&now), gone{}); !maps.Equal(before.evict, now.evict) {
 			d.holders.wake()
 			if len(now.evict) > 0 {
-				d.events.node("DeviceGone", "Since the reboot another device has the place of %s, so Kubernetes replaces its pods", strings.Join(slices.Sorted(maps.Keys(now.evict)), ", "))
+				d.events.node("DeviceGone", "These devices were replaced during the reboot: %s. %s", strings.Join(slices.Sorted(maps.Keys(now.evict)), ", "), d.recoveryOutlook())
 			}
 		}
 		if err == nil && len(records) == 0 {
@@ -55,6 +58,21 @@ func (d *Driver) followReboot(ctx context.Context) {
 		case <-time.After(recoveryInterval):
 		}
 	}
+}
+
+// recoveryOutlook says what this release of Kubernetes does with the pods of a device that is gone.
+func (d *Driver) recoveryOutlook() string {
+	const deleted = "Kubernetes deletes their pods, and controllers recreate them"
+	release, err := d.kubernetesRelease()
+	if err != nil {
+		return fmt.Sprintf("%s. Delete any pod that remains; the version of Kubernetes could not be checked: %v", deleted, err)
+	}
+
+	bug := kubebugs.TaintEviction
+	if fixed := bug.FixedIn(release); fixed != "" {
+		return fmt.Sprintf("%s. However, before Kubernetes %s, %s. %s", deleted, fixed, bug.Effect, bug.Workaround)
+	}
+	return deleted
 }
 
 // findGone judges the devices of records from an earlier boot. since has when each was first seen gone.
@@ -86,7 +104,7 @@ func (d *Driver) findGone(records []*prepare.Record, since map[string]time.Time)
 		for _, user := range users {
 			if i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == user.UID }); i >= 0 {
 				found = true
-				all = all && recovery.Replaceable(pods[i])
+				all = all && podstatus.Replaceable(pods[i])
 				result.stuck = append(result.stuck, user)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
@@ -29,6 +30,16 @@ func checkUsers(claim *resourceapi.ResourceClaim, pods []*corev1.Pod) error {
 		return nil
 	}
 	return fmt.Errorf("pod %s has hostUsers: false, and the hooks that set up the NVIDIA driver in a container cannot run in a user namespace; remove that field", pods[0].Name)
+}
+
+// withNamedClaimAdvice completes the advice to delete the pod, for a claim that outlives its pods.
+func withNamedClaimAdvice(claim *resourceapi.ResourceClaim, err error) error {
+	_, needsOtherDevice := errors.AsType[prepare.RescheduleError](err)
+	owner := metav1.GetControllerOfNoCopy(claim)
+	if !needsOtherDevice || owner != nil && owner.Kind == "Pod" {
+		return err
+	}
+	return fmt.Errorf("%w. This claim keeps its device while any pod uses it, so stop all of its pods together, for example by scaling them to zero", err)
 }
 
 const (
