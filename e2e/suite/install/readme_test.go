@@ -40,14 +40,29 @@ func installCommands(t *testing.T, page, prefix string) string {
 	text, err := os.ReadFile(filepath.Join(repository, page))
 	must(t, err)
 	const fake = "fake: {enabled: true}"
-	block := regexp.MustCompile("(?s)<!-- install -->\n```sh\nREGISTRY=\\S+([^`]*\nhelm install [^\n#]*)\n```").FindSubmatch(text)
+	block := regexp.MustCompile("(?s)<!-- install -->\n```sh\nREGISTRY=\\S+([^`]*\nhelm upgrade --install [^`#]*)\n```").FindSubmatch(text)
 	if block == nil || !strings.Contains(string(text), "`"+fake+"`") {
-		t.Fatalf("%s must have, after <!-- install -->, a block that sets REGISTRY first and ends with helm install, and must name `%s`", page, fake)
+		t.Fatalf("%s must have, after <!-- install -->, a block that sets REGISTRY first and ends with helm upgrade --install, and must name `%s`", page, fake)
 	}
 
 	values := filepath.Join(t.TempDir(), "values.yaml")
 	must(t, os.WriteFile(values, []byte(fake+"\n"), 0o644))
-	return "REGISTRY=" + prefix + strings.ReplaceAll(string(block[1]), "values.yaml", values)
+	return "REGISTRY=" + prefix + strings.NewReplacer("values.yaml", values, "linux/amd64", "linux/"+runtime.GOARCH).Replace(string(block[1]))
+}
+
+// upgradeCommands are those of the manual, for a user who has no file of values. To save minutes, the
+// new image is the installed one under another tag.
+func upgradeCommands(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, "docs/upgrade.md"))
+	must(t, err)
+	block := regexp.MustCompile("<!-- upgrade -->\n```sh\nREGISTRY=\\S+([^`]*)```").FindSubmatch(text)
+	if block == nil {
+		t.Fatal("docs/upgrade.md must have, after <!-- upgrade -->, a block that sets REGISTRY first")
+	}
+
+	commands := regexp.MustCompile(`docker build .*--tag (\S+).*`).ReplaceAllString(string(block[1]), "docker tag $$INSTALLED $1")
+	return "INSTALLED=$REGISTRY/apportion:$TAG" + strings.ReplaceAll(commands, "values.yaml", filepath.Join(t.TempDir(), "values.yaml"))
 }
 
 // startRegistry serves a registry with TLS in the cluster's network. The nodes trust it, and
@@ -128,7 +143,9 @@ func install(t *testing.T, page string) {
 	if page == readme {
 		docker, err := c.Podman(ctx)
 		must(t, err)
-		commands = fmt.Sprintf("PATH=%q:$PATH\n%s", filepath.Dir(docker), commands)
+		// In a first attempt the nodes find no image, so Helm times out.
+		failing := "docker() { :; }\n" + commands + " --timeout 5s"
+		commands = fmt.Sprintf("PATH=%q:$PATH\nif (%s); then exit 1; fi\n%s\n%s", filepath.Dir(docker), failing, commands, upgradeCommands(t))
 	}
 	kubectl(t, "taint", "nodes", "--all", "nvidia.com/gpu=present:NoSchedule")
 	shell := exec.CommandContext(ctx, "bash", "-euxc", commands)
@@ -141,7 +158,7 @@ func install(t *testing.T, page string) {
 	must(t, shell.Run())
 	kubectl(t, "taint", "nodes", "--all", "nvidia.com/gpu-")
 
-	images := strings.Fields(kubectl(t, "get", "pods", "--namespace", cluster.DriverNamespace, "-o", "jsonpath={..spec..image}"))
+	images := strings.Fields(kubectl(t, "get", "daemonsets,deployments", "--namespace", cluster.DriverNamespace, "-o", "jsonpath={..spec..image}"))
 	if images = slices.Compact(images); len(images) != 1 || !strings.HasPrefix(images[0], prefix+"/apportion:") {
 		t.Fatalf("the driver's pods have the images %q, want one from %s", images, prefix)
 	}
