@@ -16,8 +16,8 @@ import (
 )
 
 // AddHaltedUpdates adds a warning for each node whose plugin of the newest template crashes while
-// pods of an older one remain, and says whether there is one. It goes by the pods, so it needs no
-// operator. pods are those that [PluginSelector] selects.
+// pods of an older one remain, or is overdue to replace the old pod. It says whether there is such a node.
+// It goes by the pods, so it needs no operator. pods are those that [PluginSelector] selects.
 func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted bool) {
 	revision := func(pod *corev1.Pod) string { return pod.Labels[appsv1.DefaultDaemonSetUniqueLabelKey] }
 	ofSet := map[types.UID][]*corev1.Pod{}
@@ -29,14 +29,62 @@ func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted boo
 	}
 	for _, set := range slices.Sorted(maps.Keys(ofSet)) {
 		newest := slices.MaxFunc(ofSet[set], func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
-		updated := slices.DeleteFunc(slices.Clone(ofSet[set]), func(pod *corev1.Pod) bool { return revision(pod) != revision(newest) })
-		for _, pod := range updated {
-			if len(updated) < len(ofSet[set]) && daemon.Crashing(pod, now) {
+		outdatedNodes := map[string]bool{}
+		for _, pod := range ofSet[set] {
+			if revision(pod) != revision(newest) {
+				outdatedNodes[intendedNode(pod)] = true
+			}
+		}
+
+		for _, pod := range ofSet[set] {
+			node := intendedNode(pod)
+			var problem string
+			switch {
+			case len(outdatedNodes) == 0 || revision(pod) != revision(newest):
+			case daemon.Crashing(pod, now):
+				problem = fmt.Sprintf("the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", pod.Namespace, pod.Name)
+			case outdatedNodes[node]:
+				problem = whyOverdue(pod, now)
+			}
+			if problem != "" {
 				halted = true
-				w[pod.Spec.NodeName] = append(w[pod.Spec.NodeName], fmt.Sprintf(
-					"%s: the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", fleet.UpdateHalted, pod.Namespace, pod.Name))
+				w[node] = append(w[node], fmt.Sprintf("%s: %s", fleet.UpdateHalted, problem))
 			}
 		}
 	}
 	return halted
+}
+
+const (
+	// startTime allows for a slow pull of the image.
+	startTime = 5 * time.Minute
+	// replaceTime is twice the default minReadySeconds, which the DaemonSets of old releases have.
+	replaceTime = 2 * time.Minute
+)
+
+// whyOverdue explains why a new plugin still runs beside the old one. It is empty while that is normal.
+func whyOverdue(pod *corev1.Pod, now time.Time) string {
+	if !podReady(pod) && now.Sub(pod.CreationTimestamp.Time) > startTime+daemon.Trial(&pod.Spec) {
+		return fmt.Sprintf("the new plugin has not become ready; see kubectl describe pod -n %s %s", pod.Namespace, pod.Name)
+	}
+
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue && now.Sub(c.LastTransitionTime.Time) > replaceTime {
+			return fmt.Sprintf("the new plugin is ready, but Kubernetes has not deleted the old pod; if minReadySeconds has passed, resume the update with "+
+				"kubectl annotate daemonset -n %s %s --overwrite apportion.dev/resumed=%d", pod.Namespace, metav1.GetControllerOfNoCopy(pod).Name, now.Unix())
+		}
+	}
+	return ""
+}
+
+// intendedNode also knows the node of a DaemonSet's pod that is not scheduled: its affinity names the node.
+func intendedNode(pod *corev1.Pod) string {
+	if a := pod.Spec.Affinity; a != nil && a.NodeAffinity != nil && a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution != nil {
+		for _, term := range a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms {
+			if len(term.MatchFields) == 1 && len(term.MatchFields[0].Values) == 1 {
+				return term.MatchFields[0].Values[0]
+			}
+		}
+	}
+	return pod.Spec.NodeName
 }

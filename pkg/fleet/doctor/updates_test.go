@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 )
 
 // It showed two Ready nodes, and no word of the halt.
@@ -21,10 +22,25 @@ func TestAHaltedUpdateIsReported(t *testing.T) {
 			Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{RestartCount: restarts}}},
 		}
 	}
+	besideOld := func(created int64, yamlFields string) []corev1.Pod {
+		next := pod("a", "new", created, 0)
+		if err := yaml.UnmarshalStrict([]byte(yamlFields), &next); err != nil {
+			t.Fatal(err)
+		}
+		return []corev1.Pod{pod("a", "old", 1, 0), next}
+	}
+	const unscheduled = `spec: {nodeName: "", affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchFields: [{values: [a]}]}]}}}}`
+
 	for name, test := range map[string]struct {
 		pods []corev1.Pod
 		want bool
 	}{
+		"a lost timer":            {besideOld(400, `status: {conditions: [{type: Ready, status: "True", lastTransitionTime: "1970-01-01T00:07:00Z"}]}`), true},
+		"ready for a minute":      {besideOld(2, `status: {conditions: [{type: Ready, status: "True", lastTransitionTime: "1970-01-01T00:09:00Z"}]}`), false},
+		"never ready":             {besideOld(2, ""), true},
+		"never scheduled":         {besideOld(2, unscheduled), true},
+		"starting":                {besideOld(400, ""), false},
+		"a long trial":            {besideOld(2, "spec: {containers: [{name: plugin, env: [{name: UPDATE_TRIAL, value: 600s}]}]}"), false},
 		"before the takeover":     {[]corev1.Pod{pod("a", "old", 1, 0), pod("a", "new", 2, 3)}, true},
 		"after the takeover":      {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "new", 2, 3)}, true},
 		"an update that goes on":  {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "new", 2, 0)}, false},
@@ -32,7 +48,7 @@ func TestAHaltedUpdateIsReported(t *testing.T) {
 		"a crash outside updates": {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "old", 2, 3)}, false},
 	} {
 		w := Warnings{}
-		if got := w.AddHaltedUpdates(test.pods, time.Now()); got != test.want || strings.HasPrefix(strings.Join(w["a"], ""), "UpdateHalted") != test.want {
+		if got := w.AddHaltedUpdates(test.pods, time.Unix(600, 0)); got != test.want || strings.HasPrefix(strings.Join(w["a"], ""), "UpdateHalted") != test.want {
 			t.Errorf("%s: halted: %t, with %q", name, got, w)
 		}
 	}

@@ -62,3 +62,14 @@ func Stable(pod *corev1.Pod, atLeast time.Duration, now time.Time) bool {
 func readyFor(c corev1.ContainerStatus, atLeast time.Duration, now time.Time) bool {
 	return c.Ready && c.State.Running != nil && now.Sub(c.State.Running.StartedAt.Time) >= atLeast
 }
+
+// Trial is how long the chart lets a plugin stay unready after a takeover. It is zero for other pods.
+func Trial(pod *corev1.PodSpec) (length time.Duration) {
+	for _, variable := range pod.Containers[0].Env {
+		// A plugin whose variable is invalid exits with an error, so it has no trial.
+		if parsed, err := time.ParseDuration(variable.Value); variable.Name == "UPDATE_TRIAL" && err == nil {
+			length = parsed
+		}
+	}
+	return length
+}
