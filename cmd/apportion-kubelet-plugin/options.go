@@ -84,6 +84,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.ExtendedResource, "extended-resource-name", "", `Extended resource of the driver's DeviceClasses, such as "nvidia.com/gpu"; an Event says so if no DeviceClass serves it, or several do.`)
 	flags.StringVar(&c.PodUID, "pod-uid", "", "UID of the plugin's pod. With it, the kubelet is served while the pod that is being replaced still runs.")
 	flags.StringVar((*string)(&c.Role), "update-role", string(driver.RoleWait), "What the plugin does while another is active on its node: wait until that ends, take-over at once, or stand-by unknown to the kubelet.")
+	flags.DurationVar(&c.Trial, "update-trial", 0, "With --update-role=take-over, how long the plugin stays unready after it has replaced another, so that Kubernetes keeps the old pod.")
 	flags.BoolVar(&c.Fence, "fence", c.Fence, "Withhold all GPUs from claims while a device plugin is on the node, and any GPU that a pod holds without a claim.")
 	flags.StringVar(&c.FenceUntilLabel, "fence-until-label", "", "Keep the fence closed while the Node lacks this label, KEY=VALUE, which keeps the device plugin away. The operator sets it.")
 	flags.StringVar(&c.DevicePluginPod, "device-plugin-pod", "", "Part of the name of the device plugin's pods, if it is neither nvidia-device-plugin nor nvidia-gpu-device-plugin.")

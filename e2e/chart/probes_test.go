@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -13,9 +14,6 @@ func TestEveryContainerIsProbed(t *testing.T) {
 	var containers []corev1.Container
 	for _, set := range every[*appsv1.DaemonSet](decode(t, mustRender(t, release, ""))) {
 		containers = append(containers, set.Spec.Template.Spec.Containers...)
-		if set.Spec.MinReadySeconds == 0 {
-			t.Errorf("an update of %s goes on as soon as a pod is ready", set.Name)
-		}
 	}
 	for _, deployment := range every[*appsv1.Deployment](decode(t, mustRender(t, release, allDeployments))) {
 		containers = append(containers, deployment.Spec.Template.Spec.Containers...)
@@ -35,6 +33,28 @@ func TestEveryContainerIsProbed(t *testing.T) {
 					t.Errorf("the %s probe of %s names the port %s, which it lacks", kind, c.Name, probe.HTTPGet.Port.StrVal)
 				}
 			}
+		}
+	}
+}
+
+func TestOnlyASurgingPluginWithAProbeRunsItsOwnTrial(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                                 "field 0, trial 60s",
+		"minReadySeconds: 5":               "field 0, trial 5s",
+		"seamlessUpdates: false":           "field 60",
+		"healthcheckPort: -1":              "field 60",
+		"updateStrategy: {type: OnDelete}": "field 60",
+	} {
+		set := ofPlugin[*appsv1.DaemonSet](t, values)
+		got := fmt.Sprint("field ", set.Spec.MinReadySeconds)
+		for _, variable := range set.Spec.Template.Spec.Containers[0].Env {
+			if variable.Name == "UPDATE_TRIAL" {
+				got += ", trial " + variable.Value
+			}
+		}
+
+		if got != want {
+			t.Errorf("%s: got %s, want %s", values, got, want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (s *space) runToEnd(pod *corev1.Pod) error {
 func TestTenUpdatesOfTheDriverFailNoPrepareAndWithdrawNoSlice(t *testing.T) {
 	slow(t)
 	needs(t, partitionsGate, sharesGate)
-	// The chart's default: for so long the old plugin runs beside the new one.
+	// For this trial the old plugin runs beside the new one.
 	must(t, theCluster.InstallDriver(t.Context(), map[string]any{"minReadySeconds": 10}))
 	t.Cleanup(func() { must(t, theCluster.InstallDriver(context.Background(), nil)) })
 	s := newSpace(t)

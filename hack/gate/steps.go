@@ -52,6 +52,8 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.clusters = append(long.clusters,
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
 		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short", nil)
+		_, recovery := endToEnd([]string{"suite/recovery"}, "", nil)
+		oldest = append(oldest, recovery...)
 		for i, s := range oldest {
 			oldest[i] = step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command}
 		}
@@ -69,7 +71,7 @@ var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/pr
 // make one more part, so none is left out.
 var parts = map[string][]string{
 	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
-	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$"},
+	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$", "^TestRolloutWithDefaults$"},
 }
 
 // shortParts are those of a run with -short.

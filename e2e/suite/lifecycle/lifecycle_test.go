@@ -25,6 +25,8 @@ const (
 	onlyNodeA    = `nodeSelector.kubernetes\.io/hostname=` + nodeA
 	// failsEarly names a file that the plugin checks before it takes over.
 	failsEarly = "extraEnv[0].name=LIMIT_HOOK_PATH,extraEnv[0].value=/missing"
+	// withoutAPI sends the requests for the API server to a port of the pod at which nothing listens.
+	withoutAPI = "extraEnv[0].name=HTTPS_PROXY,extraEnv[0].value=http://127.0.0.1:3128"
 	// crashesLate asks for the port of the metrics, which the plugin finds taken after it has taken over.
 	crashesLate = "extraEnv[0].name=OWNERSHIP_HTTP_ADDRESS,extraEnv[0].value=:8080"
 )
@@ -32,7 +34,7 @@ const (
 // broken says whether a plugin's pod has one of the bad values.
 func broken(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Containers[0].Env, func(v corev1.EnvVar) bool {
-		return v.Name == "LIMIT_HOOK_PATH" || v.Name == "OWNERSHIP_HTTP_ADDRESS"
+		return v.Name == "LIMIT_HOOK_PATH" || v.Name == "HTTPS_PROXY" || v.Name == "OWNERSHIP_HTTP_ADDRESS"
 	})
 }
 
@@ -47,7 +49,8 @@ func TestLifecycle(t *testing.T) {
 		{name: "previous", run: r.upgradeFromPreviousAndBack},
 		{name: "refusals", run: r.refusals, quick: true},
 		{name: "no-image", run: r.imageIsMissing},
-		{name: "fails-early", run: r.updateFailsBeforeTakeover},
+		{name: "fails-early", run: func(t *testing.T) { r.updateFailsBeforeTakeover(t, failsEarly) }},
+		{name: "no-api", run: func(t *testing.T) { r.updateFailsBeforeTakeover(t, withoutAPI) }},
 		{name: "crashes-alone", run: r.updateCrashesWithoutOperator},
 		{name: "crashes-by-default", run: r.updateCrashesWithDefaults},
 		{name: "operator", run: r.operatorOnAndOff},
@@ -71,8 +74,8 @@ const crdRevisions = `jsonpath={.items[*].metadata.annotations.apportion\.dev/cr
 func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
 	previous := releases.Commits()[0]
 	r.loadPrevious(t, previous)
-	old := r.deploy(t, previous)
-	r.hold(t)
+	old := r.deploy(t, previous, withVMs)
+	r.holdEachKind(t, previous, []string{withVMs})
 	r.start(t, "of-the-old", nodeA)
 
 	// The values of the previous chart lack all that were added since.
@@ -88,6 +91,10 @@ func (r *release) upgradeFromPreviousAndBack(t *testing.T) {
 	r.stop(t, "of-the-new")
 	r.serves(t, nodeA, nodeB)
 	r.awaitOutput(t, upgraded, "get", "crds", "--output", crdRevisions)
+
+	r.holdersKeptRunning(t)
+	r.stop(t, "--all")
+	r.holders = nil
 
 	// As if a later release had been here.
 	ours := strings.Fields(r.kubectl(t, "get", "crds", "--output", crdRevisions))
@@ -184,11 +191,11 @@ func (r *release) survivors(t *testing.T, before map[string]string, want ...stri
 	}
 }
 
-func (r *release) updateFailsBeforeTakeover(t *testing.T) {
+func (r *release) updateFailsBeforeTakeover(t *testing.T, value string) {
 	good := r.deploy(t, current)
 	r.hold(t)
 	before := r.awaitPlugins(t, current)
-	_, err := r.upgrade(t, current, failsEarly)
+	_, err := r.upgrade(t, current, value)
 	must(t, err)
 	r.awaitCrashLoop(t)
 	cli, err := cluster.Program(t.Context(), "apportion")
@@ -234,10 +241,10 @@ func (r *release) updateCrashes(t *testing.T, value string, awaitHalt func()) {
 	}
 	r.hold(t)
 	before := r.awaitPlugins(t, current)
-	// The update has the default minReadySeconds. Younger pods are unavailable by it, and all replaced at once.
+	// Without a surge, the update has the default minReadySeconds. Younger pods are unavailable by it, and all replaced at once.
 	ready := time.Now()
 	eventually(t, "the plugins are a minute old", func(context.Context) (bool, error) {
-		return value == withOperator || time.Since(ready) > time.Minute, nil
+		return value != notSeamless || time.Since(ready) > time.Minute, nil
 	})
 	_, err := r.upgrade(t, current, value, crashesLate)
 	must(t, err)

@@ -127,7 +127,7 @@ func (r *release) upgrade(t *testing.T, tag string, values ...string) (string, e
 // deploy upgrades, waits for the new plugins, and returns the revision.
 func (r *release) deploy(t *testing.T, tag string, values ...string) string {
 	t.Helper()
-	// Only to save time: the bad updates have the default.
+	// Only to save time: the bad updates and TestRolloutWithDefaults have the default.
 	values = append([]string{"minReadySeconds=0"}, values...)
 	_, err := r.upgrade(t, tag, values...)
 	must(t, err)
@@ -177,14 +177,7 @@ func (r *release) plugins(ctx context.Context) ([]corev1.Pod, error) {
 // the pods' names by node.
 func (r *release) awaitPlugins(t *testing.T, tag string) (names map[string]string) {
 	t.Helper()
-	woken := time.Now()
 	eventually(t, "each node has one ready plugin of "+tag, func(ctx context.Context) (bool, error) {
-		// The DaemonSet controller can miss the end of minReadySeconds; docs/reference/lifecycle.md has this remedy.
-		if time.Since(woken) > time.Minute {
-			woken = time.Now()
-			t.Log("waking the DaemonSet controller")
-			r.kubectl(t, "annotate", "daemonsets", "--all", "--namespace", namespace, "--overwrite", fmt.Sprint("wake=", woken.Unix()))
-		}
 		pods, err := r.plugins(ctx)
 		if err != nil {
 			return false, err

@@ -54,7 +54,7 @@ spec:
 `
 
 // holdEachKind replaces the holders by pods on node-a, which the plugin that runs now prepares.
-func (r *release) holdEachKind(t *testing.T, values []string) {
+func (r *release) holdEachKind(t *testing.T, tag string, values []string) {
 	kinds := map[string]struct{ request, limits string }{
 		"whole":     {"gpu.apportion.dev", "nvidia.com/gpu: 1"},
 		"share":     {request: "gpu.apportion.dev, capacity: {requests: {memory: 50Gi}}"},
@@ -69,6 +69,10 @@ func (r *release) holdEachKind(t *testing.T, values []string) {
 	} else {
 		delete(kinds, "vm")
 	}
+	if tag != "853ff05" { // 0.4.0 has no requests in limits.
+		kinds["in-limits"] = struct{ request, limits string }{"mig.apportion.dev", "apportion.dev/gpu-memory: 4500Mi"}
+		r.kubectl(t, "rollout", "status", "--namespace", namespace, "deployment/apportion-webhook")
+	}
 
 	r.stop(t, "--all")
 	r.holders = map[string]types.UID{}
@@ -80,7 +84,7 @@ func (r *release) holdEachKind(t *testing.T, values []string) {
 
 func (r *release) thereAndBack(t *testing.T, previous string, values ...string) {
 	old := r.deploy(t, previous, append(values, withOperator)...)
-	r.holdEachKind(t, values)
+	r.holdEachKind(t, previous, values)
 
 	r.change(t, values...)
 	r.awaitPlugins(t, current)

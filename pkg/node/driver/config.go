@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -29,6 +30,8 @@ type Config struct {
 	PodUID string
 	// Role has an effect only with a PodUID.
 	Role Role
+	// Trial is how long a driver with [RoleTakeOver] stays unready if it found another one active.
+	Trial time.Duration
 	// MPSLimitsShares puts the shares of GPUs that NVML cannot limit under MPS.
 	MPSLimitsShares bool
 	// Version is the program's version.
@@ -203,6 +206,9 @@ func (c Config) Validate() error {
 	}
 	if !slices.Contains([]Role{"", RoleWait, RoleTakeOver, RoleStandBy}, c.Role) {
 		errs = append(errs, fmt.Errorf("--update-role %q: valid values are %s, %s and %s", c.Role, RoleWait, RoleTakeOver, RoleStandBy))
+	}
+	if c.Trial < 0 {
+		errs = append(errs, fmt.Errorf("--update-trial %s: specify zero or a positive duration, such as 60s", c.Trial))
 	}
 	if c.Packing && !c.NodeLabels {
 		errs = append(errs, errors.New("--packing needs --node-labels"))

@@ -116,7 +116,7 @@ func New(c Config, p Providers) *Driver {
 	d := &Driver{
 		config: c, Providers: p, state: follow.New(policy, c.BootID), due: time.NewTimer(0),
 		found: make(chan inventory.Node), happened: make(chan follow.Event), now: time.Now,
-		handover: handover{config: c, active: make(chan struct{})}, claimsSettled: make(chan struct{}, 1),
+		handover: handover{config: c, active: make(chan struct{}), trial: trial{length: c.Trial}}, claimsSettled: make(chan struct{}, 1),
 		node: nodeObject{changed: make(chan struct{}, 1), read: make(chan struct{}, 1)},
 	}
 	d.due.Stop()
@@ -333,7 +333,7 @@ func (d *Driver) listen(ctx context.Context) (stop func(), err error) {
 		return nil, fmt.Errorf("serve the kubelet: %w", err)
 	}
 	d.publisher.helper = helper
-	stopServers, err := startServers(ctx, d.podServers(&healthService{liveness: liveness{d.config}, ready: &d.handover.ready}))
+	stopServers, err := startServers(ctx, d.podServers(&healthService{liveness: liveness{d.config}, ready: d.handover.passesReadiness}))
 	if err != nil {
 		helper.Stop()
 		return nil, err
@@ -407,6 +407,7 @@ func (d *Driver) serve(ctx context.Context, specs *cdi.Writer) error {
 		workers.Go(func() { w.run(ctx) })
 	}
 	workers.Go(func() { d.Source.Watch(ctx, func(node inventory.Node) { send(ctx, d.found, node) }) })
+	d.handover.trial.restart(time.Now())
 	d.handover.ready.Store(true)
 	defer d.handover.ready.Store(false)
 	return d.loop(ctx)

@@ -38,7 +38,12 @@ type handover struct {
 	active chan struct{}
 	// ready is true while the driver stands by to take over, and while it serves.
 	ready atomic.Bool
+	trial trial
 }
+
+// passesReadiness is the answer to the kubelet's readiness probe. It must not depend on the API
+// server: during an outage, Kubernetes would replace all unready plugins at once.
+func (h *handover) passesReadiness(now time.Time) bool { return h.ready.Load() && h.trial.passed(now) }
 
 // lockFile contains the path of its holder's socket.
 func (c Config) lockFile() string { return filepath.Join(c.Dir(), "active.lock") }

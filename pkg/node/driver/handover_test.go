@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/grpc"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
-	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
 // successor starts a second driver on the rig's node.
@@ -54,21 +53,19 @@ func TestAnOldDriverYieldsOnceTheKubeletKnowsTheNewOneAndServesIfThatEnds(t *tes
 	old := newRigConfigured(t, nil, func(c *Config) { c.PodUID = "11111111" }, "t4")
 	claim := old.claimOf("c", old.published(1)[0].Name, "15Gi")
 	old.config.Role = RoleTakeOver
+	old.config.Trial = time.Hour
 	next := old.successor("22222222")
 	if got := next.prepare(claim)["c"]; got.Error != "" || next.driver.handover.isActive() {
 		t.Fatalf("before its registration: %v, active %t", got, next.driver.handover.isActive())
 	}
 
-	registration := registerapi.NewRegistrationClient(next.connect(next.config.registrationSocket()))
-	_, err := registration.NotifyRegistrationStatus(t.Context(), &registerapi.RegistrationStatus{PluginRegistered: true}, grpc.WaitForReady(true))
-	if err != nil {
-		t.Fatal(err)
-	}
+	next.register()
 	next.eventually("the new driver is active", next.driver.handover.isActive)
 	if err := <-old.ended; !errors.Is(err, ErrYielded) {
 		t.Errorf("the old driver ends with %v", err)
 	}
 	old.ended <- nil
+	next.wantTrial()
 
 	old.config.Role = RoleStandBy
 	spare := old.successor("11111111")
@@ -81,6 +78,7 @@ func TestAnOldDriverYieldsOnceTheKubeletKnowsTheNewOneAndServesIfThatEnds(t *tes
 	if err := spare.unprepare(claim)["c"].Error; err != "" || len(spare.specs()) > 0 {
 		t.Errorf("the claim ends with %q and leaves %v", err, spare.specs())
 	}
+	spare.wantReady()
 }
 
 func TestADriverThatNeverTookOverEndsAndLeavesTheOtherAlone(t *testing.T) {

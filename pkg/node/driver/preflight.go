@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/klog/v2"
@@ -33,7 +34,24 @@ func (d *Driver) preflight(ctx context.Context) error {
 	if err := prepare.CheckRecords(d.config.Dir(), specs); err != nil {
 		return err
 	}
+	if err := d.checkAPIServer(ctx); err != nil {
+		return err
+	}
 	return d.checkNVIDIADriver(ctx, specs)
+}
+
+// apiServerTimeout is well below the two minutes that the chart's startup probe allows.
+const apiServerTimeout = 30 * time.Second
+
+// checkAPIServer tries only once. After a brief outage, the kubelet's restart of the container tries again.
+func (d *Driver) checkAPIServer(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, apiServerTimeout)
+	defer cancel()
+
+	if _, err := d.askGates(ctx); err != nil {
+		return fmt.Errorf("this plugin cannot publish devices to the API server (check its proxy variables, NetworkPolicies and permissions): %w", err)
+	}
+	return nil
 }
 
 // checkNVIDIADriver fails if the active driver can use the NVIDIA driver and this one cannot. Only

@@ -2,6 +2,8 @@ package driver
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -24,7 +28,7 @@ func (r *rig) must(err error) {
 // passes is the answer of the driver's gRPC health service.
 func (r *rig) passes(service string) bool {
 	r.t.Helper()
-	health := &healthService{liveness: liveness{r.config}, ready: &r.driver.handover.ready}
+	health := &healthService{liveness: liveness{r.config}, ready: r.driver.handover.passesReadiness}
 	answer, err := health.Check(r.t.Context(), &healthpb.HealthCheckRequest{Service: service})
 	r.must(err)
 	return answer.Status == healthpb.HealthCheckResponse_SERVING
@@ -42,6 +46,11 @@ func TestABadUpdateNeverReplacesTheWorkingPlugin(t *testing.T) {
 	}{
 		{"no CDI hook", "--cdi-hook-path", func(_ *rig, c *Config, _ *Providers) { c.HookPath = filepath.Join(c.CDIRoot, "missing") }},
 		{"no limit hook", "--limit-hook-path", func(_ *rig, c *Config, _ *Providers) { c.LimitHookPath = filepath.Join(c.CDIRoot, "missing") }},
+		{"no access to the API server", "API server", func(r *rig, _ *Config, p *Providers) {
+			proxy := httptest.NewServer(http.NotFoundHandler())
+			r.t.Cleanup(proxy.Close)
+			p.Client = kubernetes.NewForConfigOrDie(&rest.Config{Host: proxy.URL})
+		}},
 		{"wrong driver root", "no NVIDIA driver was found", func(r *rig, c *Config, p *Providers) {
 			c.DriverRoot = r.t.TempDir()
 			p.Library = inventory.OpenLibrary("", c.DriverRoot)

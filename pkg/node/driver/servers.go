@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -117,11 +116,11 @@ func httpHandler(c Config, m *Metrics) http.Handler {
 // kubelet does.
 type liveness struct{ config Config }
 
-// healthService is the gRPC health service. A driver is ready if it is alive and [Driver.ready].
+// healthService is the gRPC health service. A driver is ready if it is alive and [handover.passesReadiness].
 type healthService struct {
 	healthpb.UnimplementedHealthServer
 	liveness
-	ready *atomic.Bool
+	ready func(now time.Time) bool
 }
 
 // probeTimeout is below timeoutSeconds of the chart's probes, so that the probe
@@ -132,7 +131,7 @@ func (h *healthService) Check(ctx context.Context, r *healthpb.HealthCheckReques
 	switch r.Service {
 	case "", "liveness":
 	case "readiness":
-		if !h.ready.Load() {
+		if !h.ready(time.Now()) {
 			return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
 		}
 	default:

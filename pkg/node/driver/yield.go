@@ -19,7 +19,7 @@ import (
 
 // With a surge, the DaemonSet controller stops counting a node once its old pod is gone
 // (rollingUpdate in pkg/controller/daemon/update.go). A plugin that first worked then could crash
-// on every node. So it takes over at once, and minReadySeconds is its trial. The old plugin stands by
+// on every node. So it takes over at once, and stays unready for a [trial]. The old plugin stands by
 // meanwhile, and gets the node's lock back whenever the new one ends.
 
 // Role is what a driver does while another one is active on its node.
@@ -65,10 +65,15 @@ func (d *Driver) serveYield(ctx context.Context) {
 // askToYield asks again and again, as the active driver may be starting. It waits until the kubelet
 // knows this driver, or calls would find none.
 func (d *Driver) askToYield(ctx context.Context) {
+	// The trial must also end beside a driver that cannot yield, because it hangs or is too old.
+	startTrial := sync.OnceFunc(func() { d.handover.trial.restart(time.Now()) })
+
 	wait.UntilWithContext(ctx, func(context.Context) {
 		if !d.registered.Load() {
 			return
 		}
+
+		startTrial()
 		if conn, err := net.Dial("unix", d.config.yieldSocket()); err == nil {
 			_ = conn.Close() // Nothing was written.
 		}
@@ -95,11 +100,11 @@ func (d *Driver) becomeActive(ctx context.Context, kubelet *listener) (*os.File,
 	defer stop()
 
 	return d.handover.takeOver(ctx, d.preflight, func() error {
-		err := kubelet.start()
-		if err == nil && d.config.Role == RoleTakeOver {
+		if d.config.Role == RoleTakeOver {
+			d.handover.trial.require()
 			asking.Go(func() { d.askToYield(ctx) })
 		}
-		return err
+		return kubelet.start()
 	})
 }
 

@@ -2,6 +2,10 @@
 {{- $data := include "apportion.dataFolder" . }}
 {{- $registry := include "apportion.registryFolder" . }}
 {{- $mps := printf "%s/mps" $data }}
+{{- $strategy := include "apportion.updateStrategy" . | fromYaml }}
+{{- $surges := and .Values.seamlessUpdates (eq $strategy.type "RollingUpdate") }}
+{{- /* With a surge, Kubernetes can miss the end of minReadySeconds, so the plugin's readiness waits instead. */}}
+{{- $trial := and $surges (gt (int .Values.healthcheckPort) 0) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -13,10 +17,9 @@ spec:
   selector:
     matchLabels:
       {{- include "apportion.selectorLabels" . | nindent 6 }}
-  minReadySeconds: {{ include "apportion.minReadySeconds" . }}
+  minReadySeconds: {{ if $trial }}0{{ else }}{{ include "apportion.minReadySeconds" . }}{{ end }}
   updateStrategy:
-    {{- $strategy := include "apportion.updateStrategy" . | fromYaml }}
-    {{- if and .Values.seamlessUpdates (eq $strategy.type "RollingUpdate") }}
+    {{- if $surges }}
     {{- $_ := set $strategy "rollingUpdate" (dict "maxUnavailable" 0 "maxSurge" (dig "rollingUpdate" "maxUnavailable" 1 $strategy)) }}
     {{- end }}
     {{- toYaml $strategy | nindent 4 }}
@@ -129,6 +132,10 @@ spec:
             {{- if .Values.seamlessUpdates }}
             - name: UPDATE_ROLE
               value: take-over
+            {{- end }}
+            {{- if $trial }}
+            - name: UPDATE_TRIAL
+              value: {{ include "apportion.minReadySeconds" . }}s
             {{- end }}
             {{- if .Values.mps.enabled }}
             - name: MPS_DEPLOYED

@@ -23,9 +23,8 @@ plugin:
   metadata: {name: plugin}
   spec:
     selector: {matchLabels: {app: plugin}}
-    minReadySeconds: 10
     updateStrategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
-    template: {spec: {containers: [{name: plugin, image: good}]}}
+    template: {spec: {containers: [{name: plugin, image: good, env: [{name: UPDATE_TRIAL, value: 10s}]}]}}
 `
 
 // world has the nodes a, b and c with a plugin each. The tests play the DaemonSet controller.

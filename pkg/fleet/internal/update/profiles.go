@@ -115,7 +115,9 @@ func (p profiles) prepare(nodes []Node, c *changes) {
 // await ends a node's change when its new plugin is stable, and reports whether that crashes.
 func (p profiles) await(n Node, c *changes, now time.Time) bool {
 	pods := n.podsOf(profileIn(n.Object.Labels))
-	if anyStable(pods, time.Duration(p.Template.Spec.MinReadySeconds)*time.Second, now) {
+	// The old profile's plugin has usually ended before the new one starts, which then has no trial of its own.
+	trial := max(time.Duration(p.Template.Spec.MinReadySeconds)*time.Second, daemon.Trial(&p.Template.Spec.Template.Spec))
+	if anyStable(pods, trial, now) {
 		delete(n.Object.Annotations, fleet.AnnotationProfileChange)
 		return false
 	}

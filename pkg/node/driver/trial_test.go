@@ -1,0 +1,58 @@
+package driver
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+)
+
+// register tells the driver that the kubelet knows it.
+func (r *rig) register() {
+	registration := registerapi.NewRegistrationClient(r.connect(r.config.registrationSocket()))
+	_, err := registration.NotifyRegistrationStatus(r.t.Context(), &registerapi.RegistrationStatus{PluginRegistered: true}, grpc.WaitForReady(true))
+	r.must(err)
+}
+
+// wantTrial checks that the driver is alive and unready now, and will be ready in an hour.
+func (r *rig) wantTrial() {
+	r.t.Helper()
+	r.eventually("the trial will end", func() bool { return r.driver.handover.passesReadiness(time.Now().Add(time.Hour)) })
+	if r.passes("readiness") || !r.passes("liveness") {
+		r.t.Error("during its trial, the plugin is ready or fails its liveness probe")
+	}
+}
+
+func TestATrialEndsBesideAPluginThatCannotYield(t *testing.T) {
+	old := newRigConfigured(t, nil, func(c *Config) {
+		c.PodUID = "11111111"
+		c.Role = RoleTakeOver
+		c.Trial = time.Hour
+	}, "t4")
+	old.wantReady() // A lone plugin has no trial.
+	old.eventually("it cannot yield", func() bool { return os.Remove(old.config.yieldSocket()) == nil })
+
+	next := old.successor("22222222")
+	next.prepare()
+	if next.driver.handover.passesReadiness(time.Now().Add(2 * time.Hour)) {
+		t.Error("a plugin that the kubelet does not know would replace the working one")
+	}
+
+	next.register()
+	next.wantTrial()
+}
+
+func TestATakeoverRestartsOnlyAnUnfinishedTrial(t *testing.T) {
+	for takeover, ready := range map[int64]int64{20: 80, 59: 119, 70: 60} {
+		minute := trial{length: time.Minute}
+		minute.require()
+		minute.restart(time.Unix(0, 0))
+		minute.restart(time.Unix(takeover, 0))
+
+		if minute.passed(time.Unix(ready-1, 0)) || !minute.passed(time.Unix(ready, 0)) {
+			t.Errorf("after a takeover at second %d, the trial does not end at second %d", takeover, ready)
+		}
+	}
+}
