@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -59,5 +60,39 @@ func TestFreeGPUsIsAcceptedAndChangesNothing(t *testing.T) {
 	with := mustRender(t, release, "partitions: {publishUnavailable: true, freeGPUs: 1}")
 	if !slices.Equal(with, mustRender(t, release, "partitions: {publishUnavailable: true}")) {
 		t.Error("the manifests differ")
+	}
+}
+
+func TestEveryDeploymentTakesTheSamePodSettings(t *testing.T) {
+	const values = `
+webhook: &settings
+  enabled: true
+  podAnnotations: {prometheus.io/scrape: "true"}
+  podLabels: {team: a}
+  affinity: {podAffinity: {}}
+  nodeSelector: {pool: system}
+  tolerations: [{key: dedicated, operator: Exists}]
+  priorityClassName: high
+operator: *settings
+provisioner: *settings
+map: *settings`
+	deployments := every[*appsv1.Deployment](decode(t, mustRender(t, release, values)))
+	if len(deployments) != 4 {
+		t.Errorf("%d Deployments, want 4", len(deployments))
+	}
+
+	for _, deployment := range deployments {
+		pod := deployment.Spec.Template
+		if pod.Annotations["prometheus.io/scrape"] != "true" || pod.Labels["team"] != "a" || pod.Spec.Affinity.PodAffinity == nil ||
+			pod.Spec.NodeSelector["pool"] != "system" || pod.Spec.Tolerations[0].Key != "dedicated" || pod.Spec.PriorityClassName != "high" {
+			t.Errorf("%s lacks a setting: %v", deployment.Name, pod)
+		}
+	}
+}
+
+func TestAKSLeavesTheNamespaceSelectorToHelm(t *testing.T) {
+	configuration := only[*admissionv1.MutatingWebhookConfiguration](t, decode(t, mustRender(t, release, "requests: {counts: labeled}")))
+	if configuration.Annotations["admissions.enforcer/disabled"] != "true" {
+		t.Errorf("the annotations are %v", configuration.Annotations)
 	}
 }

@@ -113,11 +113,11 @@ mps:
   sharedMemory: ""
   # Port of the mps container's /metrics and probes. 0 is the first port from 8082 that the plugin does not use.
   port: 0
-  # Resources of the mps container. The MPS servers of all GPUs run in it.
+  # Resources of the mps container. The MPS servers of all GPUs run in it. As with the plugin's resources, requests above 0 can make an update preempt pods.
   resources:
     requests:
-      cpu: 10m
-      memory: 32Mi
+      cpu: "0"
+      memory: "0"
   # Additional environment variables of the mps container, such as GOMAXPROCS, which is otherwise 2.
   extraEnv: []
 # Xid errors after which a GPU is still used, in addition to those that are an application's own fault.
@@ -226,15 +226,15 @@ updateStrategy:
     maxUnavailable: 10%
 # Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update. The old plugin stands by for minReadySeconds, and serves again if the new one crashes. See docs/upgrade.md.
 seamlessUpdates: true
-# Seconds for which a new plugin or exporter pod must be ready before an update goes on.
+# Seconds for which a new plugin or exporter must work before an update continues. With seamlessUpdates, the new plugin serves during this trial, but its pod is not Ready yet.
 minReadySeconds: 60
 # Seconds that a stopping plugin has to finish calls in progress; the kubelet waits 45 for one.
 terminationGracePeriodSeconds: 60
-# Resources of the plugin's container.
+# Resources of the plugin's container. An update runs a second plugin pod on each node, so requests above 0 can preempt pods on a full node. The zeros are explicit, because missing requests would default to your limits.
 resources:
   requests:
-    cpu: 50m
-    memory: 64Mi
+    cpu: "0"
+    memory: "0"
 # Additional annotations of the plugin's pods.
 podAnnotations: {}
 # Additional labels of the plugin's pods.
@@ -354,6 +354,12 @@ operator:
       memory: 64Mi
   # Labels of the nodes on which the operator may run; empty means all Linux nodes.
   nodeSelector: {}
+  # Additional annotations of the operator's pods.
+  podAnnotations: {}
+  # Additional labels of the operator's pods.
+  podLabels: {}
+  # Affinity of the operator's pods; if empty, they prefer nodes without GPUs.
+  affinity: {}
   # Taints that the operator's pod tolerates, in addition to nvidia.com/gpu.
   tolerations: []
   # Priority class of the operator's pod; empty means none.
@@ -416,6 +422,12 @@ provisioner:
       memory: 512Mi
   # Labels of the nodes on which the provisioner may run; empty means all Linux nodes.
   nodeSelector: {}
+  # Additional annotations of the provisioner's pods.
+  podAnnotations: {}
+  # Additional labels of the provisioner's pods.
+  podLabels: {}
+  # Affinity of the provisioner's pods; if empty, they prefer nodes without GPUs.
+  affinity: {}
   # Taints that the provisioner's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
   # Priority class of the provisioner's pods; empty means none.
@@ -464,6 +476,12 @@ map:
   priorityClassName: ""
   # Labels of the nodes on which the map may run; empty means all Linux nodes.
   nodeSelector: {}
+  # Additional annotations of the map's pods.
+  podAnnotations: {}
+  # Additional labels of the map's pods.
+  podLabels: {}
+  # Affinity of the map's pods; if empty, they prefer nodes without GPUs.
+  affinity: {}
   # Taints that the map's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
 

@@ -69,36 +69,10 @@ spec:
       {{- include "apportion.selectorLabelsOf" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "apportion.podLabelsOf" . | nindent 8 }}
-      annotations:
-        # The file is read at start.
-        checksum/types: {{ sha256sum $types }}
+      {{- /* The file is read at start. */}}
+      {{- include "apportion.deploymentPodMetadata" (list (first .) (last .) dict (dict "checksum/types" (sha256sum $types))) | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "apportion.nameOf" . }}
-      automountServiceAccountToken: true
-      enableServiceLinks: false
-      imagePullSecrets: {{ toJson $all.imagePullSecrets }}
-      nodeSelector:
-        {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 8 }}
-      affinity:
-        {{- include "apportion.avoidGPUNodes" . | nindent 8 }}
-      tolerations:
-        {{- include "apportion.tolerationsOf" (list (first .) $own.tolerations) | nindent 8 }}
-      {{- with $own.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- if gt (int $own.replicas) 1 }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "apportion.selectorLabelsOf" . | nindent 14 }}
-      {{- end }}
-      securityContext:
-        {{- include "apportion.nonRootPod" (first .) | nindent 8 }}
+      {{- include "apportion.deploymentPodSpec" . | nindent 6 }}
       volumes:
         - name: types
           configMap:

@@ -47,3 +47,49 @@ nodeAffinity:
       preference:
         matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
 {{- end }}
+
+{{/* The labels and annotations of a Deployment's pods: a list of the context, the component, and the
+labels and the annotations that the chart adds to the user's. */}}
+{{- define "apportion.deploymentPodMetadata" -}}
+{{- $own := get (first .).Values (index . 1) -}}
+labels:
+  {{- include "apportion.podLabelsOf" (list (first .) (index . 1) $own.podLabels (index . 2)) | nindent 2 }}
+{{- with merge (index . 3) ($own.podAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that the pods of all Deployments have: a list of the context and the component. It ends
+in the list of tolerations. */}}
+{{- define "apportion.deploymentPodSpec" -}}
+{{- $root := first . }}
+{{- $own := get $root.Values (last .) -}}
+serviceAccountName: {{ include "apportion.nameOf" . }}
+automountServiceAccountToken: true
+enableServiceLinks: false
+{{- with $root.Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $own.priorityClassName }}
+priorityClassName: {{ . }}
+{{- end }}
+securityContext:
+  {{- include "apportion.nonRootPod" $root | nindent 2 }}
+{{- if hasKey $own "replicas" }}
+topologySpreadConstraints:
+  - maxSkew: 1
+    topologyKey: kubernetes.io/hostname
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels:
+        {{- include "apportion.selectorLabelsOf" . | nindent 8 }}
+{{- end }}
+nodeSelector:
+  {{- include "apportion.linuxSelector" $own.nodeSelector | nindent 2 }}
+affinity:
+  {{- $own.affinity | default (include "apportion.avoidGPUNodes" . | fromYaml) | toYaml | nindent 2 }}
+tolerations:
+  {{- include "apportion.tolerationsOf" (list $root $own.tolerations) | nindent 2 }}
+{{- end }}

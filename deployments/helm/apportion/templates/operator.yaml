@@ -36,39 +36,16 @@ spec:
       {{- include "apportion.selectorLabelsOf" (list . "operator") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "apportion.podLabelsOf" (list . "operator") | nindent 8 }}
-        {{- with $preemption }}
-        apportion.dev/preemption: {{ . }}
-        {{- end }}
-      {{- if .Values.operator.enabled }}
-      annotations:
-        # The file is read at start.
-        checksum/templates: {{ sha256sum $templates }}
-      {{- end }}
+      {{- $labels := empty $preemption | ternary dict (dict "apportion.dev/preemption" $preemption) }}
+      {{- /* The file is read at start. */}}
+      {{- $annotations := empty .Values.operator.enabled | ternary dict (dict "checksum/templates" (sha256sum $templates)) }}
+      {{- include "apportion.deploymentPodMetadata" (list . "operator" $labels $annotations) | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "apportion.operator" . }}
-      automountServiceAccountToken: true
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.operator.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      nodeSelector:
-        {{- include "apportion.linuxSelector" .Values.operator.nodeSelector | nindent 8 }}
-      affinity:
-        {{- include "apportion.avoidGPUNodes" . | nindent 8 }}
-      tolerations:
+      {{- include "apportion.deploymentPodSpec" (list . "operator") | nindent 6 }}
         # It has to come back even if the only node for it is one that it has cordoned.
         - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
         # Or one that it has reserved, also after preemption was turned off.
         - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
-        {{- include "apportion.tolerationsOf" (list . .Values.operator.tolerations) | nindent 8 }}
-      securityContext:
-        {{- include "apportion.nonRootPod" . | nindent 8 }}
       containers:
         - name: operator
           image: {{ include "apportion.image" . | quote }}

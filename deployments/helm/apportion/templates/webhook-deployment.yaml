@@ -28,41 +28,12 @@ spec:
       {{- include "apportion.webhookSelectorLabels" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "apportion.podLabelsOf" (list . "webhook" .Values.webhook.podLabels) | nindent 8 }}
-      {{- with .Values.webhook.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "apportion.deploymentPodMetadata" (list . "webhook" dict dict) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: true
-      enableServiceLinks: false
+      {{- include "apportion.deploymentPodSpec" (list . "webhook") | nindent 6 }}
       {{- if .Values.webhook.hostNetwork }}
       hostNetwork: true
       {{- end }}
-      {{- with .Values.webhook.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      nodeSelector:
-        {{- include "apportion.linuxSelector" .Values.webhook.nodeSelector | nindent 8 }}
-      affinity:
-        {{- .Values.webhook.affinity | default (include "apportion.avoidGPUNodes" . | fromYaml) | toYaml | nindent 8 }}
-      tolerations:
-        {{- include "apportion.tolerationsOf" (list . .Values.webhook.tolerations) | nindent 8 }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "apportion.webhookSelectorLabels" . | nindent 14 }}
-      securityContext:
-        {{- include "apportion.nonRootPod" . | nindent 8 }}
       containers:
         - name: webhook
           image: {{ include "apportion.image" . | quote }}

@@ -14,10 +14,12 @@ metadata:
   name: {{ $name }}
   labels:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
-  {{- if .Values.webhook.certManager.enabled }}
   annotations:
+    # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
+    admissions.enforcer/disabled: "true"
+    {{- if .Values.webhook.certManager.enabled }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}
-  {{- end }}
+    {{- end }}
 webhooks:
   {{- $sized := `name.startsWith("apportion.dev/")` }}
   {{- if (.Values.requests).hami }}
