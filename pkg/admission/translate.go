@@ -89,12 +89,49 @@ func (t translator) translate(ctx context.Context, pod *corev1.Pod, dryRun bool)
 		return gpurequest.Result{}, err
 	}
 
+	pod, err = t.restoreTemplates(ctx, in, pod, dryRun)
+	if err != nil {
+		return gpurequest.Result{}, err
+	}
+
 	result, err := in.Translate(pod, t.counts)
 	if err != nil || result.Template == nil {
 		return result, err
 	}
 	return result, t.ensure(ctx, result.Template, dryRun)
 }
+
+// restoreTemplates makes sure that the generated templates which a pod already names exist. A backup
+// cannot restore them, because their names are reserved.
+func (t translator) restoreTemplates(ctx context.Context, in *gpurequest.Installation, pod *corev1.Pod, dryRun bool) (*corev1.Pod, error) {
+	pod = pod.DeepCopy()
+	generated := 0
+	for i, claim := range pod.Spec.ResourceClaims {
+		if !in.Generated(claim) {
+			continue
+		}
+		generated++
+		if generated > mostGenerated {
+			return nil, fmt.Errorf("the pod names more than %d generated ResourceClaimTemplates: create it from its original manifest", mostGenerated)
+		}
+
+		template, err := in.Rebuild(pod, claim, t.counts)
+		switch {
+		case template != nil:
+			pod.Spec.ResourceClaims[i].ResourceClaimTemplateName = &template.Name
+			err = t.ensure(ctx, template, dryRun)
+		case err == nil && !dryRun: // In a dry run, an earlier call for this pod has not stored its template.
+			_, err = t.client.ResourceClaimTemplates(pod.Namespace).Get(ctx, *claim.ResourceClaimTemplateName, metav1.GetOptions{})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the pod's GPU request cannot be restored; create the pod from its original manifest, or let its controller replace it: %w", err)
+		}
+	}
+	return pod, nil
+}
+
+// mostGenerated bounds the work for one pod. Each of two webhooks is called at most twice, and adds one claim.
+const mostGenerated = 4
 
 // ensure reads the template for each pod: one that names a deleted template would wait for ever.
 func (t translator) ensure(ctx context.Context, want *resourceapi.ResourceClaimTemplate, dryRun bool) error {
@@ -119,7 +156,7 @@ func (t translator) ensure(ctx context.Context, want *resourceapi.ResourceClaimT
 	case err != nil:
 		return fmt.Errorf("create the ResourceClaimTemplate for the GPU request: %w", err)
 	case !equality.Semantic.DeepEqual(got.Spec, want.Spec):
-		return fmt.Errorf("ResourceClaimTemplate %s is not the one that Apportion gives this name: delete it", want.Name)
+		return fmt.Errorf("ResourceClaimTemplate %s has a reserved name but an unexpected spec: delete it, and Apportion recreates it", want.Name)
 	}
 	return nil
 }
@@ -141,7 +178,7 @@ func patching(request *admissionv1.AdmissionRequest, pod *corev1.Pod, result gpu
 	return response, err
 }
 
-// warn allows every claim, template and class, with warnings of its slips.
+// warn allows every object, with warnings about likely mistakes.
 func (t translator) warn(_ context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
 	in, err := t.installation()
 	if err != nil {
@@ -162,6 +199,18 @@ func (t translator) warn(_ context.Context, request *admissionv1.AdmissionReques
 		var class resourceapi.DeviceClass
 		err = json.Unmarshal(request.Object.Raw, &class)
 		response.Warnings = in.ClassSlips(&class)
+	case "pods":
+		var pod metav1.PartialObjectMetadata
+		err = json.Unmarshal(request.Object.Raw, &pod)
+		response.Warnings = gpurequest.IgnoredAnnotations(pod.Annotations)
+	case "resourcequotas":
+		var quota corev1.ResourceQuota
+		err = json.Unmarshal(request.Object.Raw, &quota)
+		response.Warnings = in.IneffectiveKeys([]corev1.ResourceQuota{quota}, nil)
+	case "limitranges":
+		var limitRange corev1.LimitRange
+		err = json.Unmarshal(request.Object.Raw, &limitRange)
+		response.Warnings = in.IneffectiveKeys(nil, []corev1.LimitRange{limitRange})
 	default:
 		err = fmt.Errorf("resource %q %w", request.Resource.Resource, errOtherResource)
 	}

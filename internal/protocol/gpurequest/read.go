@@ -15,10 +15,11 @@ import (
 // prefix begins our names in resources.limits.
 const prefix = "apportion.dev/"
 
+// The names in resources.limits.
 const (
-	shareMemory     corev1.ResourceName = prefix + "gpu-memory"
+	ShareMemory     corev1.ResourceName = prefix + "gpu-memory"
 	shareCompute    corev1.ResourceName = prefix + "gpu-compute-percent"
-	partitionMemory corev1.ResourceName = prefix + "partition-memory"
+	PartitionMemory corev1.ResourceName = prefix + "partition-memory"
 	gpuCount        corev1.ResourceName = "nvidia.com/gpu"
 
 	hamiMemory     corev1.ResourceName = "nvidia.com/gpumem"
@@ -65,25 +66,27 @@ func IsSize(name corev1.ResourceName) bool {
 	return strings.HasPrefix(string(name), prefix) || isHAMi(name)
 }
 
-// read finds the requests of a container, whose resources are at path.
-func (in *Installation) read(c *corev1.Container, path *field.Path, counts bool) (reading, *field.Error) {
+// read finds the requests of one of a pod's containers.
+func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading, *field.Error) {
 	r := reading{taken: corev1.ResourceList{}}
-	entries := entriesOf(c)
+	entries := entriesOf(c.Container)
 	names := slices.Sorted(maps.Keys(entries))
 	invalid := func(name corev1.ResourceName, problem string) *field.Error {
 		amount := entries[name]
-		return field.Invalid(path.Child("limits").Key(string(name)), amount.String(), problem)
+		return field.Invalid(c.path.Child("limits").Key(string(name)), amount.String(), problem)
 	}
 
 	var sized want
 	var last corev1.ResourceName
 	for _, name := range names {
-		// An administrator's class may serve a name of our domain.
-		if !IsSize(name) || isHAMi(name) && !in.HAMi || in.extended.GetDeviceClass(name) != nil {
+		if !in.translatesSize(name) {
 			continue
 		}
 		if problem := sized.set(name, entries[name]); problem != "" {
 			return r, invalid(name, problem)
+		}
+		if sized.percent > 0 && in.NoMPS {
+			return r, invalid(name, "this cluster has no MPS to limit compute (chart value mps.enabled): remove the percentage")
 		}
 		r.taken[name] = entries[name]
 		last = name
@@ -91,6 +94,9 @@ func (in *Installation) read(c *corev1.Container, path *field.Path, counts bool)
 
 	if sized != (want{}) {
 		count, counted := entries[gpuCount]
+		if !count.IsZero() && setByLimitRange(pod, c, gpuCount) {
+			count = oneDevice()
+		}
 		if !within(count, 0, maxDevices) {
 			return r, invalid(gpuCount, fmt.Sprintf("specify a whole number up to %d", maxDevices))
 		}
@@ -98,6 +104,9 @@ func (in *Installation) read(c *corev1.Container, path *field.Path, counts bool)
 			r.taken[gpuCount] = count
 		}
 		sized.count = max(1, count.Value())
+		if sized.percent > 0 && sized.count > 1 {
+			return r, invalid(gpuCount, fmt.Sprintf("MPS, which limits compute, serves one GPU: remove the percentage, or set %s to 1", gpuCount))
+		}
 		if problem := in.check(sized); problem != "" {
 			return r, invalid(last, problem)
 		}
@@ -131,12 +140,12 @@ func (w *want) set(name corev1.ResourceName, amount resource.Quantity) (problem 
 	target := &w.shareBytes
 	value := amount.Value()
 	switch name {
-	case shareMemory, partitionMemory:
+	case ShareMemory, PartitionMemory:
 		// The API server rewrites 8000 as 8k, so only its size shows that an amount had no unit.
 		if amount.CmpInt64(mebibyte) < 0 || amount.CmpInt64(maxMemory) > 0 {
 			return "specify 1Mi to 16Ti, with a unit, such as 20Gi; a plain number is bytes"
 		}
-		if name == partitionMemory {
+		if name == PartitionMemory {
 			target = &w.partitionBytes
 		}
 	case hamiMemory:
@@ -150,13 +159,13 @@ func (w *want) set(name corev1.ResourceName, amount resource.Quantity) (problem 
 		}
 		target = &w.percent
 	case hamiPercentage:
-		return fmt.Sprintf("a claim cannot ask for a percentage of memory: specify %s, such as 20Gi", shareMemory)
+		return fmt.Sprintf("a claim cannot ask for a percentage of memory: specify %s, such as 20Gi", ShareMemory)
 	default:
-		return fmt.Sprintf("unknown name; valid names are %s, %s and %s", shareMemory, shareCompute, partitionMemory)
+		return fmt.Sprintf("unknown name; valid names are %s, %s and %s", ShareMemory, shareCompute, PartitionMemory)
 	}
 
 	if *target != 0 {
-		return "the container has this amount under a name of " + prefix + " too: remove one"
+		return fmt.Sprintf("%s and its counterpart under %s are both set: remove one", name, prefix)
 	}
 	*target = value
 	return ""
@@ -168,13 +177,9 @@ func (in *Installation) check(w want) (problem string) {
 	case w.partitionBytes > 0 && w.shareBytes+w.percent > 0:
 		return "a container gets a share or a partition: remove one"
 	case w.percent > 0 && w.shareBytes == 0:
-		return fmt.Sprintf("compute without memory would hold a whole GPU: add %s", shareMemory)
-	case w.percent > 0 && w.count > 1:
-		return fmt.Sprintf("MPS, which limits compute, serves one GPU: remove the percentage, or set %s to 1", gpuCount)
+		return fmt.Sprintf("compute without memory would hold a whole GPU: add %s", ShareMemory)
 	case w.shareBytes > 0 && in.NoShares:
 		return fmt.Sprintf("this cluster shares no GPU by memory (chart values sharing.enabled and sharing.replicas): ask for %s alone", gpuCount)
-	case w.percent > 0 && in.NoMPS:
-		return "this cluster has no MPS to limit compute (chart value mps.enabled): remove the percentage"
 	}
 	return ""
 }

@@ -45,21 +45,35 @@ func (r record) annotate(pod *corev1.Pod) error {
 	return nil
 }
 
-func (r record) applyTo(pod *corev1.Pod) {
-	for _, c := range containersOf(pod) {
-		translated := func(name corev1.ResourceName, amount resource.Quantity) bool {
-			asked, found := r[c.Name].Limits[name]
-			return found && asked.Equal(amount)
-		}
-		maps.DeleteFunc(c.Resources.Limits, translated)
-		maps.DeleteFunc(c.Resources.Requests, translated)
-
-		for _, claim := range r[c.Name].Claims {
-			if !slices.Contains(c.Resources.Claims, claim) {
-				c.Resources.Claims = append(c.Resources.Claims, claim)
-			}
+// addClaims gives a container the claims that it lacks.
+func (c change) addClaims(to container) {
+	for _, claim := range c.Claims {
+		if !slices.Contains(to.Resources.Claims, claim) {
+			to.Resources.Claims = append(to.Resources.Claims, claim)
 		}
 	}
+}
+
+// undoApply removes the translated entries from a list, and restores those that the stored list has,
+// such as the zeros beside a LimitRange.
+func (c change) undoApply(list *corev1.ResourceList, stored corev1.ResourceList) {
+	for name, asked := range c.Limits {
+		if amount, found := (*list)[name]; found && !amount.Equal(asked) {
+			continue
+		}
+
+		delete(*list, name)
+		if amount, found := stored[name]; found {
+			setAmount(list, name, amount)
+		}
+	}
+}
+
+func setAmount(list *corev1.ResourceList, name corev1.ResourceName, amount resource.Quantity) {
+	if *list == nil {
+		*list = corev1.ResourceList{}
+	}
+	(*list)[name] = amount
 }
 
 // toleration is what the admission plugin ExtendedResourceToleration adds for nvidia.com/gpu.
@@ -76,7 +90,17 @@ func tolerate(pod *corev1.Pod) {
 // refuses any change that remains, so a forged record gains nothing.
 func Reapply(stored, update *corev1.Pod) *corev1.Pod {
 	update = update.DeepCopy()
-	recordOf(stored).applyTo(update)
+	r := recordOf(stored)
+	before := map[string]corev1.ResourceRequirements{}
+	for _, c := range containersOf(stored) {
+		before[c.Name] = c.Resources
+	}
+
+	for _, c := range containersOf(update) {
+		r[c.Name].undoApply(&c.Resources.Limits, before[c.Name].Limits)
+		r[c.Name].undoApply(&c.Resources.Requests, before[c.Name].Requests)
+		r[c.Name].addClaims(c)
+	}
 	if slices.Contains(stored.Spec.Tolerations, toleration) {
 		tolerate(update)
 	}

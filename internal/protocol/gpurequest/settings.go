@@ -97,3 +97,20 @@ func (in *Installation) classOfCount(name corev1.ResourceName) string {
 	}
 	return ""
 }
+
+// classOf is the class from which a translated resource is allocated.
+func (in *Installation) classOf(name corev1.ResourceName) string {
+	_, domain, _ := strings.Cut(in.Class.Name, ".")
+	switch shares := "share." + in.Class.Name; {
+	case name == PartitionMemory:
+		return "mig." + domain
+	case IsSize(name) && in.classes[shares] != nil:
+		return shares
+	}
+	return cmp.Or(in.classOfCount(name), in.Class.Name)
+}
+
+// translatesSize is false for a name of our domain that an administrator's class serves.
+func (in *Installation) translatesSize(name corev1.ResourceName) bool {
+	return IsSize(name) && (in.HAMi || !isHAMi(name)) && in.extended.GetDeviceClass(name) == nil
+}

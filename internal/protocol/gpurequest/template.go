@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"strings"
+	"regexp"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -28,6 +28,17 @@ const (
 		`gb >= %d && (gb < %d || a.?memorySlices.orValue(0) == 1) && a.?replicas.orValue(0) == 0))`
 )
 
+// PartitionAmount returns the entry in limits that a selector was generated from, with the amount
+// rounded up to whole GiB. It is empty for any other selector.
+func PartitionAmount(selector string) string {
+	var driver string
+	var least, below int64
+	if _, err := fmt.Sscanf(selector, partitionSelector, &driver, &least, &below); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%s: %dGi", PartitionMemory, least)
+}
+
 func selecting(expression string) []resourceapi.DeviceSelector {
 	return []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}}
 }
@@ -38,16 +49,14 @@ func (in *Installation) exactly(w want) *resourceapi.ExactDeviceRequest {
 	r := &resourceapi.ExactDeviceRequest{DeviceClassName: w.class, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: w.count}
 
 	if w.partitionBytes > 0 {
-		_, domain, _ := strings.Cut(driver, ".")
 		size := (w.partitionBytes + gibibyte - 1) / gibibyte
-		r.DeviceClassName = "mig." + domain
+		r.DeviceClassName = in.classOf(PartitionMemory)
 		r.Selectors = selecting(fmt.Sprintf(partitionSelector, driver, size, 2*size))
 	}
 
 	if w.shareBytes > 0 {
-		r.DeviceClassName = "share." + driver
-		if in.classes[r.DeviceClassName] == nil {
-			r.DeviceClassName = driver
+		r.DeviceClassName = in.classOf(ShareMemory)
+		if r.DeviceClassName == driver {
 			r.Selectors = selecting(fmt.Sprintf(shareSelector, driver))
 		}
 		r.Capacity = &resourceapi.CapacityRequirements{Requests: map[resourceapi.QualifiedName]resource.Quantity{
@@ -80,6 +89,11 @@ func (in *Installation) preferLinked(claim *resourceapi.DeviceClaim) {
 	}
 	r.Exactly = nil
 }
+
+var generatedName = regexp.MustCompile(`^[0-9a-f]{20}\.limits\.`)
+
+// LooksGenerated reports whether a template has a name like those of the webhook, under any driver name.
+func LooksGenerated(name string) bool { return generatedName.MatchString(name) }
 
 // template is named after its content. The chart's admission policy reserves such names.
 func (in *Installation) template(namespace string, devices resourceapi.DeviceClaim) (*resourceapi.ResourceClaimTemplate, error) {

@@ -31,11 +31,16 @@ type Result struct {
 // Translate gives a new pod one claim for the requests in its containers' limits, with counts also
 // for plain counts. It changes no argument. A refusal is a [field.Error].
 func (in *Installation) Translate(pod *corev1.Pod, counts bool) (Result, error) {
+	pod, refusal := in.withoutRepeats(pod)
+	if refusal != nil {
+		return Result{}, refusal
+	}
+
 	// Only the scheduler allocates claims.
 	counts = counts && pod.Spec.NodeName == ""
-	l, refusal := in.layOut(pod, counts)
+	l, refusal := in.layOut(pod, counts, linkedUpTo(pod))
 	if refusal == nil && counts && (l.devices > maxDevices || l.wastes(pod)) {
-		l, refusal = in.layOut(pod, false)
+		l, refusal = in.layOut(pod, false, 0)
 	}
 	if refusal == nil {
 		refusal = l.check(pod)
@@ -64,8 +69,12 @@ func (in *Installation) Translate(pod *corev1.Pod, counts bool) (Result, error) 
 		if slices.Contains(l.shares, c.Name) {
 			allocateOnDemand(c.Container)
 		}
+		for name := range l.record[c.Name].Limits {
+			delete(c.Resources.Limits, name)
+			delete(c.Resources.Requests, name)
+		}
+		l.record[c.Name].addClaims(c)
 	}
-	l.record.applyTo(result.Pod)
 	return result, l.record.annotate(result.Pod)
 }
 
@@ -100,15 +109,30 @@ type layout struct {
 	held    map[corev1.ResourceName]int64
 }
 
-func (in *Installation) layOut(pod *corev1.Pod, counts bool) (*layout, *field.Error) {
+// mostLinked is the largest count that prefers linked GPUs. A node with eight GPUs offers no choice of
+// eight, and the alternatives would double kube-scheduler's work.
+const mostLinked = 7
+
+// linkedUpTo is 0 for a pod of Kueue, which refuses alternatives.
+func linkedUpTo(pod *corev1.Pod) int64 {
+	if pod.Labels[kueueQueue] != "" || pod.Labels[kueueManaged] != "" {
+		return 0
+	}
+	return mostLinked
+}
+
+// layOut covers the containers that are not translated yet. Counts up to linked prefer linked GPUs.
+func (in *Installation) layOut(pod *corev1.Pod, counts bool, linked int64) (*layout, *field.Error) {
 	l := &layout{name: freeClaimName(pod), record: record{}, held: map[corev1.ResourceName]int64{}}
-	// Kueue refuses firstAvailable.
-	exact := pod.Labels[kueueQueue] != "" || pod.Labels[kueueManaged] != ""
+	translated := in.translatedIn(pod)
 	// lent has the requests that no other container uses while an init container runs.
 	lent := map[string][]corev1.ResourceClaim{}
 
 	for i, c := range containersOf(pod) {
-		r, err := in.read(c.Container, c.path, counts)
+		if _, done := translated[c.Name]; done {
+			continue
+		}
+		r, err := in.read(pod, c, counts)
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +155,7 @@ func (in *Installation) layOut(pod *corev1.Pod, counts bool) (*layout, *field.Er
 			name := fmt.Sprintf("container-%d-request-%d", i, j)
 			claims = append(claims, corev1.ResourceClaim{Name: l.name, Request: name})
 			l.claim.Requests = append(l.claim.Requests, resourceapi.DeviceRequest{Name: name, Exactly: in.exactly(w)})
-			if w.class != "" && w.count > 1 && !exact && !strings.HasPrefix(w.class, "mig") {
+			if w.class != "" && w.count > 1 && w.count <= linked && !strings.HasPrefix(w.class, "mig") {
 				in.preferLinked(&l.claim)
 			}
 			l.devices += w.count
@@ -208,11 +232,20 @@ var hamiChoices = []string{
 	"nvidia.com/numa-bind", "nvidia.com/vgpu-mode", "hami.io/gpu-scheduler-policy", "hami.io/node-scheduler-policy",
 }
 
-func (in *Installation) warnings(pod *corev1.Pod, l *layout) (all []string) {
+// IgnoredAnnotations has a warning for each of those annotations on a pod.
+func IgnoredAnnotations(annotations map[string]string) (all []string) {
 	for _, key := range hamiChoices {
-		if l.devices > 0 && pod.Annotations[key] != "" {
+		if annotations[key] != "" {
 			all = append(all, "the annotation "+key+" has no effect: use a nodeSelector, or a claim with a selector")
 		}
+	}
+	return all
+}
+
+func (in *Installation) warnings(pod *corev1.Pod, l *layout) (all []string) {
+	// Otherwise HAMi itself may still serve the pod.
+	if l.devices > 0 || in.HAMi {
+		all = IgnoredAnnotations(pod.Annotations)
 	}
 	if l.partitions && in.NoPartitions {
 		all = append(all, "this cluster creates no partitions (chart value partitions.enabled), so only one that an administrator created will do")

@@ -56,7 +56,9 @@ the key "name" of a container's "entries" is to be translated. */}}
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
   matchConditions:
     - name: asks-in-its-limits
+      # A translated pod comes back after other admission has changed it, and from a backup.
       expression: >-
+        object.metadata.?annotations[?"apportion.dev/requested"].hasValue() ||
         [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
         [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
         {{ last . }}))))

@@ -31,4 +31,28 @@ webhooks:
     failurePolicy: Ignore
     sideEffects: None
     {{- include "apportion.webhookCall" (list . "warn") | nindent 4 }}
+  {{- if (.Values.requests).hami }}
+  # A pod with a plain count may never be translated, so it needs a call of its own.
+  - name: hami-warnings.{{ .Values.driverName }}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
+    matchConditions:
+      - name: may-choose-gpus
+        expression: '!has(object.metadata.ownerReferences) && object.metadata.?annotations.orValue({}).exists(key, key.matches("^(nvidia.com|hami.io)/"))'
+    failurePolicy: Ignore
+    sideEffects: None
+    {{- include "apportion.webhookCall" (list . "warn") | nindent 4 }}
+  {{- end }}
+  - name: quota-warnings.{{ .Values.driverName }}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchConditions:
+      - name: names-gpus
+        expression: >-
+          [object.spec.?limits.orValue([]), dyn([object.spec])].exists(items, items != null && items.exists(item,
+          ["hard", "max", "min", "default", "maxLimitRequestRatio"].exists(field,
+          item[?field].orValue({}).exists(name, name.matches("apportion.dev/|nvidia.com/|gpu|deviceclass")))))
+    failurePolicy: Ignore
+    sideEffects: None
+    {{- include "apportion.webhookCall" (list . "warn") | nindent 4 }}
 {{- end }}

@@ -1,0 +1,48 @@
+package gpurequest
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+)
+
+func TestIneffectiveKeys(t *testing.T) {
+	const (
+		shares  = "share.gpu.apportion.dev"
+		devices = ".deviceclass.resource.k8s.io/devices"
+	)
+	for _, test := range []struct{ settings, class, spec, want string }{
+		{spec: "hard: {requests.GPU: 1, limits.cpu: 1, limits.GPUmem: 1, gpu.apportion.dev" + devices + ": 1}"},
+		{spec: "hard: {requests.MEMORY: 1Gi}", want: "requests.MEMORY limits nothing.* gpu.apportion.dev" + devices + ".*Kueue"},
+		{spec: "hard: {requests.PARTITION: 1Gi}", want: "mig.apportion.dev" + devices},
+		{spec: "hard: {limits.GPUmem: 1}", settings: hami, want: "limits nothing"},
+		{spec: "hard: {limits.GPU: 1}", want: "only requests.GPU"},
+		{spec: "hard: {requests.GPU: 1}, scopeSelector: {}", want: "no scope"},
+		{spec: "hard: {gpu.apportion.dev" + devices + ": 1, nic" + devices + ": 1}, scopes: [Terminating]", want: "no scope"},
+		{spec: "hard: {requests.nvidia.com/mig-1g.10gb: 1}, scopeSelector: {}"},
+		{spec: "hard: {requests.nvidia.com/mig-1g.10gb: 1, requests.cpu: 1}, scopeSelector: {}", settings: counts, want: "mig-1g.10gb.gpu.apportion.dev" + devices},
+		{spec: "hard: {requests.GPU: 0}", class: shares, want: shares + devices},
+		{spec: "hard: {requests.GPU: 0, " + shares + devices + ": 0}", class: shares},
+		{spec: "limits: [{max: {GPU: 0, cpu: 1}, default: {GPU: 0}, min: {GPU: 0}}]", want: "max of GPU does not limit"},
+		{spec: "limits: [{type: Pod, max: {GPU: 1}}]", want: "max of GPU rejects"},
+		{spec: "limits: [{min: {MEMORY: 1Gi}}]", want: "min of MEMORY rejects"},
+		{spec: "limits: [{default: {GPU: 2}}]", want: "every container"},
+	} {
+		text := []byte(short.Replace("[{spec: {" + test.spec + "}}]"))
+		var quotas []corev1.ResourceQuota
+		var ranges []corev1.LimitRange
+		if err := errors.Join(yaml.Unmarshal(text, &quotas), yaml.Unmarshal(text, &ranges)); err != nil {
+			t.Fatal(err)
+		}
+
+		got := installed(t, cmp.Or(test.settings, "{}"), test.class).IneffectiveKeys(quotas, ranges)
+		if len(got) != min(1, len(test.want)) || !regexp.MustCompile(short.Replace(test.want)).MatchString(strings.Join(got, "")) {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

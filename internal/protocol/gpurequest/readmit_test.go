@@ -1,0 +1,119 @@
+package gpurequest
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"sigs.k8s.io/yaml"
+)
+
+func limitRanger(clauses string) string {
+	return `annotations: {kubernetes.io/limit-ranger: "LimitRanger plugin set: ` + clauses + `"}`
+}
+
+func translated(t *testing.T, in *Installation, pod *corev1.Pod) Result {
+	t.Helper()
+	result, err := in.Translate(pod, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+func TestAContainerIsNeverTranslatedTwice(t *testing.T) {
+	in := installed(t, "{}")
+	for _, test := range []struct {
+		asked, added, byLimitRange, remains string
+		rejected                            bool
+	}{
+		{asked: "MEMORY: 5Gi", added: "MEMORY: 5120Mi, cpu: 1", remains: "cpu: 1"},
+		{asked: "MEMORY: 5Gi", added: "GPU: 1"},
+		{asked: "MEMORY: 5Gi", added: "GPU: 0", remains: "GPU: 0"},
+		{asked: "PARTITION: 5Gi, GPU: 2", added: "GPU: 2"},
+		{asked: "nvidia.com/mig-1g.10gb: 1", added: "GPU: 1", remains: "GPU: 1"},
+		{asked: "MEMORY: 5Gi, GPU: 1", added: "GPU: 2", byLimitRange: "GPU", remains: "GPU: 0"},
+		{asked: "MEMORY: 5Gi", added: "MEMORY: 2Gi", byLimitRange: "MEMORY", remains: "MEMORY: 0"},
+		{asked: "MEMORY: 5Gi", added: "MEMORY: 2Gi", byLimitRange: "GPU", rejected: true},
+		{asked: "MEMORY: 5Gi", added: "MEMORY: 0", rejected: true},
+		{asked: "MEMORY: 5Gi", added: "GPU: 2", rejected: true},
+		{asked: "GPU: 1", added: "MEMORY: 1Gi", rejected: true},
+	} {
+		manifest := podOf(t, "", "", test.asked)
+		pod := translated(t, in, manifest).Pod
+		claims := pod.Spec.Containers[0].Resources.Claims
+		other := podOf(t, limitRanger(test.byLimitRange+" request for container main"), "", test.added+"}, requests: {"+test.added)
+		pod.Spec.Containers[0].Resources = other.Spec.Containers[0].Resources
+		maps.Copy(pod.Annotations, other.Annotations)
+
+		again, err := in.Translate(pod, true)
+		if (err != nil) != test.rejected {
+			t.Errorf("%+v: %v", test, err)
+		}
+		if err != nil {
+			continue
+		}
+
+		want := podOf(t, "", "", test.remains+"}, requests: {"+test.remains).Spec.Containers[0].Resources
+		want.Claims = claims
+		if got := again.Pod.Spec.Containers[0].Resources; again.Template != nil || !equality.Semantic.DeepEqual(got, want) {
+			t.Errorf("%+v: the container has %v", test, got)
+		}
+		if got := Reapply(again.Pod, manifest).Spec.Containers[0].Resources; test.byLimitRange != "" && !equality.Semantic.DeepEqual(got, want) {
+			t.Errorf("%+v: after a second apply, the container has %v", test, got)
+		}
+	}
+}
+
+func TestACopiedAnnotationDoesNotStopTheTranslation(t *testing.T) {
+	in := installed(t, "{}")
+	pod := podOf(t, "", "resourceClaims: [{name: gpu, resourceClaimTemplateName: own}]", "MEMORY: 2500Mi")
+	pod.Annotations = translated(t, in, podOf(t, "", "", "MEMORY: 5Gi")).Pod.Annotations
+
+	if got := outline(translated(t, in, pod)); got != "1xgpu 2500Mi" {
+		t.Errorf("the pod gets %s", got)
+	}
+}
+
+func TestRebuild(t *testing.T) {
+	in := installed(t, "{}")
+	for name, test := range map[string]struct {
+		limits, later, want string
+		noCounts            bool
+	}{
+		"a share":                  {limits: "MEMORY: 1500Mi", noCounts: true, want: "1xgpu 1500Mi"},
+		"a count":                  {limits: "GPU: 2", want: "linked2xgpu numa2xgpu any2xgpu"},
+		"Kueue's label came later": {limits: "GPU: 2", later: "metadata: {labels: {kueue.x-k8s.io/managed: 'true'}}", want: "2xgpu"},
+		"counts are off":           {limits: "GPU: 2", noCounts: true},
+		"bound to a node":          {limits: "MEMORY: 1Gi", later: "spec: {nodeName: a}"},
+		"a forged amount":          {limits: "MEMORY: 1Gi", later: `metadata: {annotations: {apportion.dev/requested: '{"main": {"limits": {"MEMORY": "9Gi"}, "claims": [{"name": "gpu"}]}}'}}`},
+		"a spoiled annotation":     {limits: "MEMORY: 1Gi", later: "metadata: {annotations: {apportion.dev/requested: x}}"},
+	} {
+		pod := translated(t, in, podOf(t, "", "", test.limits)).Pod
+		if err := yaml.UnmarshalStrict([]byte(short.Replace(test.later)), pod); err != nil {
+			t.Fatal(err)
+		}
+
+		template, err := in.Rebuild(pod, pod.Spec.ResourceClaims[0], !test.noCounts)
+		if got := outline(Result{Pod: pod, Template: template}); err != nil || got != test.want {
+			t.Errorf("%s: got %q, %v", name, got, err)
+		}
+	}
+}
+
+func TestLeftover(t *testing.T) {
+	const claim = "resourceClaims: [{name: gpu, resourceClaimTemplateName: a.limits.gpu.apportion.dev}]"
+	for _, test := range []struct{ spec, limits, want string }{
+		{"", "MEMORY: 1Gi", "never translated"},
+		{"nodeName: of-hami", "GPUmem: 1000", ""},
+		{claim, "GPU: 1", ""},
+		{claim, "GPU: 0, MEMORY: 0}, claims: [{name: gpu}], requests: {", ""},
+		{claim, "GPU: 1}, claims: [{name: gpu}], requests: {", "in addition"},
+	} {
+		if got := installed(t, hami).Leftover(podOf(t, "", test.spec, test.limits)); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
