@@ -22,7 +22,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/internal/protocol/computedomain"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/doctor"
 )
 
@@ -39,6 +39,8 @@ type doctorOptions struct {
 	neighbours doctor.Warnings
 	// halted is true if an update of the plugin has halted.
 	halted bool
+	// problems are those of admission, which belong to no node.
+	problems []string
 	// schedulerCost follows the report of a large cluster.
 	schedulerCost string
 }
@@ -54,7 +56,8 @@ because a plugin that has died cannot update its GPUNode. With --local it asks t
 this node, or reads the hardware if the plugin does not answer, and needs no API server.
 A large cluster is also told what its partitions cost kube-scheduler, and what to set.
 
-The exit status is 3 if a node with GPUs is not ready, a pod is stuck, or an update of the plugin has halted.`,
+The exit status is 3 if a node with GPUs is not ready, a pod is stuck, an update of the plugin
+has halted, the webhook is down, or a pod has a GPU request that the webhook did not convert.`,
 		Example: `# All nodes
 apportion doctor
 # For a script
@@ -71,7 +74,10 @@ apportion doctor --local`,
 				return err
 			}
 			table, ready := o.neighbours.Report(nodes)
-			ready = ready && !o.halted
+			ready = ready && !o.halted && len(o.problems) == 0
+			for _, problem := range o.problems {
+				table += "\n" + display.Line(problem) + "\n"
+			}
 			text, err := output.text(o.report(nodes, ready), table+o.schedulerCost)
 			if err != nil {
 				return err
@@ -95,6 +101,7 @@ apportion doctor --local`,
 type doctorReport struct {
 	Ready         bool         `json:"ready"`
 	Nodes         []doctorNode `json:"nodes"`
+	Problems      []string     `json:"problems,omitempty"`
 	SchedulerCost string       `json:"schedulerCost,omitempty"`
 }
 
@@ -107,7 +114,7 @@ type doctorNode struct {
 }
 
 func (o *doctorOptions) report(nodes []fleet.GPUNode, ready bool) doctorReport {
-	report := doctorReport{Ready: ready, SchedulerCost: strings.TrimSpace(o.schedulerCost)}
+	report := doctorReport{Ready: ready, Problems: o.problems, SchedulerCost: strings.TrimSpace(o.schedulerCost)}
 	for i, node := range nodes {
 		_, ready := doctor.Report(nodes[i : i+1])
 		report.Nodes = append(report.Nodes, doctorNode{node.Name, ready, node.Status, o.neighbours[node.Name]})
@@ -162,9 +169,9 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
 	}
 	if len(args) == 0 {
-		slips, err := o.slips(cmd.Context(), c)
+		slips, err := o.checkAdmission(cmd.Context(), c)
 		if err != nil {
-			slips = append(slips, "Not all classes and claims were checked: "+err.Error())
+			slips = append(slips, "Not all claims, quotas and pods were checked: "+err.Error())
 		}
 		warnings = append(warnings, slips...)
 		if o.schedulerCost, err = doctor.SchedulerCost(cmd.Context(), c.typed, o.driver.Name, gpuNodes); err != nil {
@@ -181,26 +188,6 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		}
 	}
 	return gpuNodes, warn(cmd.ErrOrStderr(), warnings)
-}
-
-// slips are the warnings that the cluster's classes and claims would get at apply.
-func (o *doctorOptions) slips(ctx context.Context, c *clients) ([]string, error) {
-	api := c.typed.ResourceV1()
-	classes, err := api.DeviceClasses().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	installation, err := gpurequest.Find(o.driver.Name, pointers(classes.Items))
-	if installation == nil {
-		return nil, err
-	}
-
-	templates, templatesErr := api.ResourceClaimTemplates("").List(ctx, metav1.ListOptions{})
-	claims, claimsErr := api.ResourceClaims("").List(ctx, metav1.ListOptions{})
-	if err := cmp.Or(templatesErr, claimsErr); err != nil {
-		return installation.Review(pointers(classes.Items), nil, nil), err
-	}
-	return installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims.Items)), nil
 }
 
 func (o *doctorOptions) readNode(cmd *cobra.Command, args []string) ([]fleet.GPUNode, error) {

@@ -232,7 +232,7 @@ func TestInstallOrder(t *testing.T) {
 		kinds = append(kinds, object.GetObjectKind().GroupVersionKind().Kind)
 	}
 	want := []string{
-		"PriorityClass", "ResourceQuota", "PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
+		"PriorityClass", "PriorityClass", "ResourceQuota", "PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
 		"ClusterRole", "ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
 		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration",
 		"DeviceClass", "DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",

@@ -50,7 +50,11 @@ func knownMetrics(t *testing.T) map[string][]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := map[string][]string{"up": targetLabels}
+	known := map[string][]string{
+		"up": targetLabels,
+		"kube_deployment_status_replicas_available":   {"namespace", "deployment"},
+		"apiserver_admission_webhook_rejection_count": {"name", "error_type"},
+	}
 	_, owner, _ := strings.Cut(string(text), "The owner labels are ")
 	owner, _, _ = strings.Cut(owner, ".")
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "| owner labels", "| "+owner)) {
@@ -140,7 +144,7 @@ func TestRulesAreOfMetricsThatExist(t *testing.T) {
 		"ApportionExporterDown", "ApportionExporterMissing", "ApportionSamplesStale", "ApportionNVMLUnusable",
 		"ApportionOwnershipStale", "ApportionOwnershipErrors", "ApportionGPULost", "ApportionGPUXid", "ApportionGPUMemoryDefect",
 		"ApportionGPUIdle",
-		"ApportionMemoryOverrun", "ApportionSharesNotMeasured",
+		"ApportionMemoryOverrun", "ApportionSharesNotMeasured", "ApportionWebhookDown", "ApportionWebhookUnreachable",
 	}
 	if diff := cmp.Diff(want, alerts); diff != "" {
 		t.Errorf("alerts (-want +got):\n%s", diff)

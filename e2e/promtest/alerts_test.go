@@ -75,3 +75,25 @@ func TestAPlannedUpgradeOfTheNVIDIADriverRaisesNoAlert(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAlertsAboutTheWebhook(t *testing.T) {
+	start := time.Now().Add(-observed)
+	cluster := &scraped{}
+	// It is down from minute 30 on. Rejections of invalid pods go on all the time.
+	for minute := range 60 {
+		at := start.Add(time.Duration(minute) * time.Minute).UnixMilli()
+		const rejections = "apiserver_admission_webhook_rejection_count{name=\"translate.gpu.apportion.dev\",error_type=%q} %d %d\n"
+		fmt.Fprintf(&cluster.text, rejections, "no_error", minute, at)
+		fmt.Fprintf(&cluster.text, rejections, "calling_webhook_error", max(0, minute-30), at)
+		fmt.Fprintf(&cluster.text, "kube_deployment_status_replicas_available{deployment=\"apportion-webhook\"} %d %d\n", 1-minute/30, at)
+	}
+	s := store(t, []*scraped{cluster})
+
+	for _, name := range []string{"ApportionWebhookDown", "ApportionWebhookUnreachable"} {
+		for after, fires := range map[time.Duration]bool{25 * time.Minute: false, 35 * time.Minute: true} {
+			if firing, err := s.Query(t.Context(), expressionsOfAlerts(t)[name], start.Add(after)); err != nil || (len(firing) == 1) != fires {
+				t.Errorf("%s after %s: %v, %v", name, after, firing, err)
+			}
+		}
+	}
+}

@@ -72,7 +72,7 @@ func (c checker) want(t *testing.T, statuses string, texts ...string) {
 	if strings.Contains(statuses, "fail") || !strings.Contains(statuses, "pass") {
 		wantExit = 3
 	}
-	if strings.Join(features, " ") != "gpu partition share mps metrics channel vfio" || strings.Join(got, " ") != statuses+" skipped skipped" || exit != wantExit {
+	if strings.Join(features, " ") != "gpu partition share mps metrics channel vfio limits" || strings.Join(got, " ") != statuses+" skipped skipped pass" || exit != wantExit {
 		t.Errorf("the rows %v are %v and the exit status is %d, want %s and %d", features, got, exit, statuses, wantExit)
 	}
 	for _, text := range texts {

@@ -334,7 +334,7 @@ webhook:
   affinity: {}
   # Taints that the webhook's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
-  # Priority class of the webhook's pods; empty means none.
+  # Priority class of the webhook's pods. If empty, the chart creates a high class that never preempts other pods.
   priorityClassName: ""
   # Additional annotations of the webhook's pods.
   podAnnotations: {}

@@ -7,6 +7,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"apportion.dev/apportion/internal/gpu/measure"
@@ -25,6 +26,7 @@ const (
 	Metrics   Feature = "metrics"
 	Channel   Feature = "channel"
 	VFIO      Feature = "vfio"
+	Limits    Feature = "limits"
 )
 
 // Status is the outcome of a row.
@@ -54,7 +56,7 @@ type Row struct {
 
 // Result is what "apportion check -o json" prints.
 type Result struct {
-	// Passed is true if no row failed and at least one passed.
+	// Passed is true if no row failed and at least one passed on a GPU.
 	Passed bool  `json:"passed"`
 	Rows   []Row `json:"rows"`
 	// Notes say which nodes the rows leave out.
@@ -63,7 +65,7 @@ type Result struct {
 
 func newResult(rows []Row, notes []string) Result {
 	r := Result{Rows: rows, Notes: notes}
-	r.Passed = r.count(Fail) == 0 && r.count(Pass) > 0
+	r.Passed = r.count(Fail) == 0 && slices.ContainsFunc(rows, func(row Row) bool { return row.Status == Pass && row.Feature != Limits })
 	return r
 }
 

@@ -84,7 +84,7 @@ func (c *checker) run(ctx context.Context) (Result, error) {
 		}
 	}
 	var rows []Row
-	for _, feature := range []Feature{WholeGPU, Partition, Share, MPS, Metrics, Channel, VFIO} {
+	for _, feature := range []Feature{WholeGPU, Partition, Share, MPS, Metrics, Channel, VFIO, Limits} {
 		row, err := c.row(ctx, feature)
 		if err != nil {
 			return Result{}, err
@@ -102,6 +102,9 @@ func (c *checker) say(format string, args ...any) {
 }
 
 func (c *checker) row(ctx context.Context, feature Feature) (Row, error) {
+	if feature == Limits {
+		return c.limits(ctx)
+	}
 	used, err := c.readClaims(ctx)
 	if err != nil {
 		return Row{}, err

@@ -34,6 +34,8 @@ type rig struct {
 	device string
 	// waiting keeps pods from starting, with these Events.
 	waiting []corev1.Event
+	// webhookErr is the answer to a dry run.
+	webhookErr error
 	// scrape answers for the exporter.
 	scrape func(scheme string) (string, error)
 }
@@ -63,6 +65,10 @@ func newRig(exporterArgs ...string) *rig {
 			object.Status.Allowed = true
 			return true, object, nil
 		case *corev1.Pod:
+			if len(action.(clienttesting.CreateActionImpl).CreateOptions.DryRun) > 0 {
+				object.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu"}}
+				return true, object, r.webhookErr
+			}
 			r.pod, r.device = object, "gpu-00000001"
 			if strings.Contains(object.Name, "partition") {
 				r.device += "-mig-1g-10gb-0"
@@ -271,4 +277,16 @@ func TestARefusedClaimLeavesNoPod(t *testing.T) {
 			t.Error("no pod was created")
 		}
 	})
+}
+
+func TestAnUnreachableWebhookFailsTheCheck(t *testing.T) {
+	r := newRig()
+	r.webhookErr = errors.New("failed calling webhook")
+
+	if row, err := (&checker{Options: Options{Client: r.Clientset}, nodes: []*node{{plugin: &daemonPods("a")[0]}}}).limits(t.Context()); err != nil || row.Status != Fail {
+		t.Errorf("the row is %+v, %v", row, err)
+	}
+	if newResult([]Row{{Feature: Limits, Status: Pass}, {Feature: WholeGPU, Status: Skipped}}, nil).Passed {
+		t.Error("a check that used no GPU has passed")
+	}
 }

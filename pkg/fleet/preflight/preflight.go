@@ -62,6 +62,7 @@ const (
 	OtherSchedulers   Name = "other-schedulers"
 	Preemption        Name = "preemption"
 	Quotas            Name = "quotas"
+	QuotaKeys         Name = "quota-keys"
 	SchedulerCost     Name = "scheduler-cost"
 )
 
@@ -105,6 +106,7 @@ var checks = []check{
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
+	{name: QuotaKeys, run: (*cluster).quotaKeys, needs: []Source{DeviceClasses, ResourceQuotas, LimitRanges}, beforeInstall: true},
 	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, Pods, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }

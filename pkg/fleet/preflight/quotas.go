@@ -5,6 +5,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 )
 
 // claimCount is the quota on the number of a namespace's claims.
@@ -38,7 +42,8 @@ func (c *cluster) quotas() []Finding {
 			tooFew = append(tooFew, fmt.Sprintf("%s: allows %d, needs %d", ref("ResourceQuota", quota), hard.Value(), used.Value()+needed))
 		}
 		for name := range quota.Spec.Hard {
-			if isGPUResource(corev1.ResourceName(strings.TrimPrefix(string(name), corev1.DefaultResourceRequestsPrefix))) {
+			resource := corev1.ResourceName(strings.TrimPrefix(string(name), corev1.DefaultResourceRequestsPrefix))
+			if isGPUResource(resource) && !gpurequest.IsSize(resource) && len(quota.Spec.Scopes) == 0 && quota.Spec.ScopeSelector == nil {
 				onGPUs = append(onGPUs, ref("ResourceQuota", quota))
 			}
 			if quota.Namespace == c.options.Namespace && (name == corev1.ResourceLimitsCPU || name == corev1.ResourceLimitsMemory) {
@@ -53,4 +58,20 @@ func (c *cluster) quotas() []Finding {
 		"Apply the quotas of apportion preflight -o objects, and limit the other classes too.")...)
 	return append(findings, found(Warning, onOwnPods,
 		"This quota admits only pods with limits to Apportion's namespace, and the chart's pods have none by default.", "Set limits in the chart's resources values, or add a LimitRange.")...)
+}
+
+// quotaKeys goes by the installed settings, or by the chart's defaults.
+func (c *cluster) quotaKeys() (findings []Finding) {
+	// Of two classes with one name, the later one counts.
+	classes := []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: c.options.DriverName, Annotations: map[string]string{gpurequest.SettingsAnnotation: "{}"}}}}
+	for i := range c.Classes {
+		classes = append(classes, &c.Classes[i])
+	}
+	installation, err := gpurequest.Find(c.options.DriverName, classes)
+	if err != nil {
+		return []Finding{{Severity: Warning, Message: "Quotas were not checked: " + err.Error() + ".", Remedy: "Run preflight again afterwards."}}
+	}
+
+	return found(Warning, installation.IneffectiveKeys(c.Quotas, c.LimitRanges),
+		"Kubernetes checks ResourceQuotas and LimitRanges after GPU requests have become claims, so these keys do not work as intended.", "Replace each key as its line says.")
 }

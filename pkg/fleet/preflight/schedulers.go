@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	keepTheirNodes = "leave the nodes that they use to the device plugin with the label " + keepNodes + " (docs/guides/schedulers.md)."
+	keepTheirNodes = "leave the nodes that they use to the device plugin with the label " + keepNodes + " (docs/reference/schedulers.md)."
 	// kaiImage precedes the version in the image of KAI's scheduler.
 	kaiImage = "kai-scheduler/scheduler:"
 )
@@ -90,10 +90,10 @@ func (c *cluster) kai() []Finding {
 	return slices.Concat(
 		found(Blocker, refused,
 			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the fence. That starts with the installation, not with the move. These pods ask for a fraction, or KAI 0.18 was not found.",
-			"Upgrade KAI and ask for whole GPUs. Or keep Apportion off KAI's nodes with the chart value nodeSelector, and ignore this check (docs/guides/schedulers.md)."),
+			"Upgrade KAI and ask for whole GPUs. Or keep Apportion off KAI's nodes with the chart value nodeSelector, and ignore this check (docs/reference/schedulers.md)."),
 		found(Warning, miscounted,
 			"KAI counts each published device as a GPU, also partitions that do not exist yet and GPUs that the device plugin still offers, so the fair shares of these pods' queues would be wrong.",
-			"Set the chart values partitions.enabled=false and sharing.enabled=false, and use no replicas (docs/guides/schedulers.md)."),
+			"Set the chart values partitions.enabled=false and sharing.enabled=false, and use no replicas (docs/reference/schedulers.md)."),
 		c.schedulerGates(kubescheduler.OfKAI, kubescheduler.KAINeeds))
 }
 

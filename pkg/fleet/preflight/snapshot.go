@@ -25,6 +25,7 @@ const (
 	ConfigMaps       Source = "configmaps"
 	AutoscalerStatus Source = "configmaps/cluster-autoscaler-status"
 	ResourceQuotas   Source = "resourcequotas"
+	LimitRanges      Source = "limitranges"
 	DaemonSets       Source = "daemonsets.apps"
 	DeviceClasses    Source = "deviceclasses.resource.k8s.io"
 	ResourceSlices   Source = "resourceslices.resource.k8s.io"
@@ -51,9 +52,10 @@ type Snapshot struct {
 	// DaemonSets include the device plugins', their MPS daemons' and that of the Amazon VPC CNI.
 	DaemonSets []appsv1.DaemonSet
 	// ConfigMaps are those with the device plugins' configs and the MIG Manager's layouts.
-	ConfigMaps []corev1.ConfigMap
-	Quotas     []corev1.ResourceQuota
-	Classes    []resourceapi.DeviceClass
+	ConfigMaps  []corev1.ConfigMap
+	Quotas      []corev1.ResourceQuota
+	LimitRanges []corev1.LimitRange
+	Classes     []resourceapi.DeviceClass
 	// Pools are those of this driver and of NVIDIA's DRA driver.
 	Pools []Pool
 	// published is what the slices under the name of this driver cost kube-scheduler.

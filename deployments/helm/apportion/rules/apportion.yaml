@@ -143,3 +143,26 @@ groups:
           description: >-
             The plugin cannot measure their containers, so an overrun would go unnoticed. The
             condition MemoryOverrun of their claims says why.
+      # These two need the metrics of kube-state-metrics and of the API server, because a webhook
+      # cannot report that it is missing, or behind a firewall.
+      - alert: ApportionWebhookDown
+        expr: kube_deployment_status_replicas_available{deployment="apportion-webhook"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: No pod of Apportion's webhook is ready.
+          description: >-
+            Pods that request a share or a partition in their limits cannot be created. See the
+            Deployment {{ $labels.namespace }}/{{ $labels.deployment }}.
+      # A ReplicaSet waits up to 17 minutes between its attempts. One failure alone does not fire the alert.
+      - alert: ApportionWebhookUnreachable
+        expr: sum by (name) (increase(apiserver_admission_webhook_rejection_count{name=~"translate(-counts)?.gpu.apportion.dev", error_type="calling_webhook_error"}[20m])) > 0
+        for: 25m
+        labels:
+          severity: critical
+        annotations:
+          summary: The API server keeps failing to call the webhook {{ $labels.name }}.
+          description: >-
+            Pods with GPU requests in their limits are being rejected. Run apportion check, and
+            look for a firewall or a NetworkPolicy between the API server and the webhook.

@@ -37,7 +37,8 @@ metadata:
 spec:
   {{- $job := printf "job=%q" (include "apportion.exporter" $) }}
   {{- $idle := printf "> %v * 3600" (.prometheusRule.idleHours | default 2) }}
-  {{- $.Files.Get "rules/apportion.yaml" | trim | replace "job=\"apportion-exporter\"" $job | replace "> 2 * 3600" $idle | nindent 2 }}
+  {{- $.Files.Get "rules/apportion.yaml" | trim | replace "job=\"apportion-exporter\"" $job | replace "> 2 * 3600" $idle
+    | replace `"apportion-webhook"` (include "apportion.webhook" $ | quote) | replace "gpu.apportion.dev" $.Values.driverName | nindent 2 }}
 {{- end }}
 {{- if and .enabled .dashboard.enabled }}
 ---

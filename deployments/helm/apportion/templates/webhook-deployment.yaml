@@ -31,6 +31,9 @@ spec:
       {{- include "apportion.deploymentPodMetadata" (list . "webhook" dict dict) | nindent 6 }}
     spec:
       {{- include "apportion.deploymentPodSpec" (list . "webhook") | nindent 6 }}
+      {{- if not .Values.webhook.priorityClassName }}
+      priorityClassName: {{ $name }}
+      {{- end }}
       {{- if .Values.webhook.hostNetwork }}
       hostNetwork: true
       {{- end }}
@@ -101,6 +104,15 @@ spec:
           secret:
             secretName: {{ $name }}-tls
           {{- end }}
+{{- if not .Values.webhook.priorityClassName }}
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+{{ include "apportion.clusterMetadataOf" (list . "webhook") }}
+value: 1000000000
+preemptionPolicy: Never
+description: Apportion's webhook, which workloads cannot preempt, and which never preempts them.
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/util/podstatus"
+)
+
+// checkAdmission notes a webhook that is down and the pods that it missed as problems. It returns the
+// warnings that the cluster's objects would get at apply. The error has what could not be read.
+func (o *doctorOptions) checkAdmission(ctx context.Context, c *clients) (warnings []string, _ error) {
+	api := c.typed.ResourceV1()
+	classes, err := api.DeviceClasses().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	installation, err := gpurequest.Find(o.driver.Name, pointers(classes.Items))
+	if installation == nil {
+		return nil, err
+	}
+
+	// A list that fails is empty, so the others are still checked.
+	templates, templatesErr := api.ResourceClaimTemplates("").List(ctx, metav1.ListOptions{})
+	claims, claimsErr := api.ResourceClaims("").List(ctx, metav1.ListOptions{})
+	quotas, quotasErr := c.typed.CoreV1().ResourceQuotas("").List(ctx, metav1.ListOptions{})
+	ranges, rangesErr := c.typed.CoreV1().LimitRanges("").List(ctx, metav1.ListOptions{})
+	warnings = slices.Concat(
+		installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims.Items)),
+		installation.IneffectiveKeys(quotas.Items, ranges.Items))
+
+	return warnings, errors.Join(templatesErr, claimsErr, quotasErr, rangesErr, o.checkWebhook(ctx, c, installation), o.checkPods(ctx, c, installation))
+}
+
+func (o *doctorOptions) checkWebhook(ctx context.Context, c *clients, in *gpurequest.Installation) error {
+	selector := "app.kubernetes.io/component=webhook"
+	for _, key := range []string{"app.kubernetes.io/name", "app.kubernetes.io/instance"} {
+		selector += "," + key + "=" + in.Class.Labels[key]
+	}
+	pods, err := c.typed.CoreV1().Pods(o.namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
+	if err != nil {
+		return err
+	}
+
+	if !slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool { return pod.DeletionTimestamp == nil && podstatus.Ready(&pod) }) {
+		o.problems = append(o.problems, "The webhook has no ready pod, so pods with GPU requests in their limits cannot be created; see kubectl describe deployments,pods -A -l "+selector)
+	}
+	return nil
+}
+
+func (o *doctorOptions) checkPods(ctx context.Context, c *clients, in *gpurequest.Installation) error {
+	options := metav1.ListOptions{FieldSelector: "status.phase!=Succeeded,status.phase!=Failed", Limit: 500}
+	for more := true; more; more = options.Continue != "" {
+		page, err := c.typed.CoreV1().Pods("").List(ctx, options)
+		if err != nil {
+			return err
+		}
+
+		for _, pod := range page.Items {
+			if problem := in.Leftover(&pod); problem != "" {
+				o.problems = append(o.problems, fmt.Sprintf("Pod %s/%s: %s", pod.Namespace, pod.Name, problem))
+			}
+		}
+		options.Continue = page.Continue
+	}
+	return nil
+}
