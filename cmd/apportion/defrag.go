@@ -186,7 +186,7 @@ func (o *defragOptions) planFor(ctx context.Context, in *planInput) (*defrag.Pla
 	if o.namespace == "" {
 		o.namespace = corev1.NamespaceDefault
 	}
-	pod, err := o.pod(in.Pods, o.pending)
+	pod, err := o.pod(in.Input, o.pending)
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 		warnings = append(warnings, fmt.Sprintf("Namespace %s has no pod %q; this is the one in namespace default.", o.namespace, name))
 		o.namespace = metav1.NamespaceDefault
 	}
-	pod, err := o.pod(in.Pods, name)
+	pod, err := o.pod(in.Input, name)
 	if err != nil {
 		return err
 	}
@@ -126,6 +126,13 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	// Why the types of all clouds would not do says nothing to a cluster that is in none.
 	if len(o.instanceTypes) == 0 && in.ofCluster && len(in.Nodes) > 0 && !slices.ContainsFunc(in.Nodes, func(n *corev1.Node) bool { return catalog.CloudOfNode(n) != "" }) {
 		answer.InstanceTypes.Groups = nil
+	}
+	if answer.Doubt == "" && explanation.Reason == "" {
+		answer.Doubt = awaitedRetry(pod, time.Now())
+	}
+	// Volcano and KAI have their own advice among the warnings.
+	if answer.Doubt == "" && explanation.Fits() && kubescheduler.Needs(pod) == "" {
+		answer.Doubt = ownScheduler(pod, in.Input)
 	}
 	refused := answer.Doubt != "" && explanation.SchedulerMessage != ""
 	if err := o.print(cmd.OutOrStdout(), explanation, answer); err != nil || explanation.Fits() && !refused {
@@ -163,13 +170,17 @@ func (o *planFlags) podName(cmd *cobra.Command, text string) (string, error) {
 }
 
 // pod finds the pod, which must wait for a node.
-func (o *planFlags) pod(pods []*corev1.Pod, name string) (*corev1.Pod, error) {
-	for _, pod := range pods {
+func (o *planFlags) pod(in *simulate.Input, name string) (*corev1.Pod, error) {
+	for _, pod := range in.Pods {
 		if pod.Namespace != o.namespace || pod.Name != name {
 			continue
 		}
 		switch {
 		case pod.Spec.NodeName != "":
+			problem, err := boundPodProblem(pod, in)
+			if problem != "" || err != nil {
+				return nil, cmp.Or(err, fmt.Errorf("pod %s/%s is on node %s, but %s", o.namespace, name, pod.Spec.NodeName, problem))
+			}
 			return nil, fmt.Errorf("pod %s/%s is not pending: it is on node %s", o.namespace, name, pod.Spec.NodeName)
 		case !simulate.Pending(pod):
 			return nil, fmt.Errorf("pod %s/%s is not pending: it is finished or being deleted", o.namespace, name)
@@ -191,7 +202,12 @@ func slipsOf(pod *corev1.Pod, in *simulate.Input) ([]string, error) {
 			return ptr.Deref(cmp.Or(c.ResourceClaimName, c.ResourceClaimTemplateName), "") == object.GetName()
 		})
 	}
-	return installation.Review(in.Classes,
+	var leftover []string
+	// The planner itself explains a pod without any claim.
+	if problem := installation.Leftover(pod); problem != "" && len(pod.Spec.ResourceClaims) > 0 {
+		leftover = []string{"Pod " + pod.Name + ": " + problem}
+	}
+	return append(leftover, installation.Review(in.Classes,
 		slices.DeleteFunc(slices.Clone(in.ClaimTemplates), func(t *resourceapi.ResourceClaimTemplate) bool { return unnamed(t) }),
-		slices.DeleteFunc(slices.Clone(in.Claims), func(c *resourceapi.ResourceClaim) bool { return unnamed(c) })), nil
+		slices.DeleteFunc(slices.Clone(in.Claims), func(c *resourceapi.ResourceClaim) bool { return unnamed(c) }))...), nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -56,6 +57,14 @@ func TestSimulateAdmitsAsTheWebhookDoes(t *testing.T) {
 	}{
 		{share, "", 0, "memory 2554Mi"}, // An L4 has 23034Mi.
 		{share, "--sharing-replicas=2", 3, ""},
+		{podWithLimits("nvidia.com/gpumem: 2000"), "", 3, "requests.hami (for files, --translate hami)"},
+		{podWithLimits("nvidia.com/gpu: 0.5"), "", 2, "apportion.dev/gpu-memory: 7500Mi"},
+		{podWithLimits("aliyun.com/gpu-mem: 4"), "", 3, "apportion.dev/gpu-memory"},
+		{podWithLimits("apportion.dev/gpu-memory: 24Gi"), "", 3, "23034Mi at most"},
+		{podWithLimits("apportion.dev/partition-memory: 20Gi"), "", 3, "(apportion.dev/partition-memory: 20Gi)"},
+		{strings.Replace(share, "spec: {", "spec: {nodeSelector: {cloud.google.com/gke-gpu-sharing-strategy: time-sharing}, ", 1), "--instance-types=g2-standard-4", 3, "--sharing-replicas"},
+		{`{apiVersion: serving.kserve.io/v1beta1, kind: InferenceService, metadata: {name: a},
+		  spec: {predictor: {model: {modelFormat: {name: huggingface}, resources: {limits: {apportion.dev/gpu-memory: 12Gi}}}}}}`, "", 0, "CPU image"},
 		{share, "--no-shares", 2, "shares no GPU by memory"},
 		{podWithLimits("nvidia.com/gpumem: 20480"), "--translate=hami", 0, "memory 2554Mi"},
 		{podWithLimits("apportion.dev/gpu-memory: 8000"), "", 2, "pod default/p: spec.containers[0].resources.limits[apportion.dev/gpu-memory]"},
@@ -65,6 +74,34 @@ func TestSimulateAdmitsAsTheWebhookDoes(t *testing.T) {
 		code, said := simulated(t, test.manifests, strings.Fields("--instance-types=g6.xlarge "+test.flags)...)
 		if code != test.code || !strings.Contains(said, test.want) {
 			t.Errorf("%+v: status %d: %s", test, code, said)
+		}
+	}
+}
+
+func TestTheGuidesHalvesAndQuartersFit(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/guides/share.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, product := range map[string]string{
+		"T4": "t4", "L4": "l4", "A10G": "a10g", "L40S": "l40s", "A100 40GB": "a100-sxm4-40gb", "A100 80GB": "a100-sxm4-80gb", "H100 80GB": "h100-sxm5-80gb", "H200": "h200-sxm5-141gb",
+	} {
+		row := regexp.MustCompile(`(?m)^\|.*\b` + name + "\\b.*`(\\w+)` \\| `(\\w+)`").FindStringSubmatch(string(guide))
+		if row == nil {
+			t.Fatalf("the guide has no row for %s", name)
+		}
+		c := plantest.New(t)
+		c.AddNode(plantest.Node{Name: "a", GPUs: 1, Product: product})
+
+		for replicas, amount := range map[int]string{2: row[1], 4: row[2]} {
+			var pods []string
+			for i := range replicas {
+				pods = append(pods, strings.Replace(podWithLimits("apportion.dev/gpu-memory: "+amount), "p}, spec: {", fmt.Sprintf("p%d}, spec: {nodeSelector: {kubernetes.io/hostname: a}, ", i), 1))
+			}
+			if code, said := simulated(t, strings.Join(pods, "---\n"), "-f", savedAsFile(t, c), "--instance-types=g6.xlarge"); code != 0 {
+				t.Errorf("%d shares of %s on one %s: %s", replicas, amount, name, said)
+			}
 		}
 	}
 }

@@ -49,7 +49,13 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 	for _, machine := range machines {
 		c.Nodes = append(c.Nodes, newNode(machine.name))
 	}
-	files.AddClasses(manifests.DriverClasses(c.driver))
+	classes := manifests.DriverClasses(c.driver)
+	classes[0].Annotations[gpurequest.SettingsAnnotation] = `{"hami": true}`
+	files.AddClasses(classes)
+	usesHAMi := slices.ContainsFunc(files.Pods, func(pod *corev1.Pod) bool {
+		_, found := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})["nvidia.com/gpumem"]
+		return found
+	})
 	if err := files.Admit(&c.Input); err != nil {
 		return nil, err
 	}
@@ -58,6 +64,9 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 		return nil, err
 	}
 	warnings := append(files.Warnings(), c.dropVolumeClaims()...)
+	if usesHAMi {
+		warnings = append(warnings, "The files use HAMi's resources, so this runs as if installed with requests.hami=true")
+	}
 	if c.driver != drivername.Default {
 		warnings = append(warnings, "The files are for NVIDIA's DRA driver, so this runs as if installed with driverName="+c.driver)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -75,8 +76,16 @@ func (p plane) schedule() {
 	}
 }
 
-// kubectl returns the output, and the error's text after it.
+// kubectl returns the output, and the error's text after it. A command that begins with "apportion" goes
+// to the CLI, whose lines are joined.
 func (p plane) kubectl(input, command string) string {
+	if words := strings.Fields(command); words[0] == "apportion" {
+		program, err := cluster.Program(p.Context(), words[0])
+		p.must(err)
+		output, err := exec.CommandContext(p.Context(), program, append(words[1:], "--kubeconfig", p.central.Kubeconfig())...).CombinedOutput()
+		return fmt.Sprint(strings.Join(strings.Fields(string(output)), " "), " ", err)
+	}
+
 	output, err := p.central.RunKubectl(p.Context(), []byte("---\n"+input), strings.Fields(command)...)
 	if err != nil {
 		return fmt.Sprintf("%s%v", output, err)

@@ -107,7 +107,7 @@ func checkEntry(key string, value any, t reflect.Type) *fault {
 	case t == resourceListType:
 		q, err := quantity(value)
 		if whole := q.DeepCopy(); err == nil && isCounted(key) && !whole.RoundUp(0) {
-			err = fmt.Errorf("%v is a fraction: specify a whole number; a part of a GPU is requested in a claim", value)
+			err = fmt.Errorf("%v is a fraction: specify a whole number; request part of a GPU in whole Gi or Mi, as in apportion.dev/gpu-memory: 7500Mi", value)
 		}
 		if err != nil {
 			return &fault{err: err}

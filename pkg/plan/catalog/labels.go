@@ -102,6 +102,13 @@ func LabelOf(cloud string, listed map[string][]string, key string) Label {
 }
 
 func undecided(key string) string {
+	switch key {
+	case "cloud.google.com/gke-gpu-sharing-strategy", "cloud.google.com/gke-max-shared-clients-per-gpu":
+		return "label " + key + " is GKE's way to share a GPU: remove the selector, and pass --sharing-replicas or use the limit apportion.dev/gpu-memory"
+	case "cloud.google.com/gke-gpu-partition-size":
+		return "label " + key + " is GKE's way to partition a GPU: remove the selector, and pass --partition-strategy single with --partition-profiles, or use the limit apportion.dev/partition-memory"
+	}
+
 	wayOut := "list it under labels in a file of instance types"
 	if strings.HasPrefix(key, "nvidia.com/cuda.driver") {
 		wayOut = "pass --driver-version, or " + wayOut

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
@@ -102,7 +103,9 @@ func (c Choice) text() string {
 	if amounts := c.amountsText(); amounts != "" {
 		text += " with " + amounts
 	}
-	if len(c.Selectors) > 0 {
+	if len(c.Selectors) == 1 && gpurequest.PartitionAmount(c.Selectors[0]) != "" {
+		text += " (" + gpurequest.PartitionAmount(c.Selectors[0]) + ")"
+	} else if len(c.Selectors) > 0 {
 		text += " matching `" + abbreviated(strings.Join(c.Selectors, " && "), mostSelectorLength) + "`"
 	}
 	if c.AdminAccess {

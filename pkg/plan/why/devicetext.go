@@ -55,7 +55,7 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 	partitions := !slices.ContainsFunc(choices, func(c Choice) bool { return c.Type != diagnosis.Partition })
 	switch {
 	case only(diagnosis.TooSmall) && asked && d.Memory > 0 && memory.CmpInt64(d.Memory) > 0:
-		return what + ", which are too small: they give " + memoryText(d.Memory) + " at most"
+		return what + ", which are too small: they give " + requestText(d.Memory) + " at most"
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
 	case d.States[diagnosis.SelectorFails] > 0:
@@ -177,7 +177,7 @@ func largestTexts(d *diagnosis.Devices, choices []Choice) (texts []string) {
 	if i := slices.IndexFunc(choices, func(c Choice) bool { return c.Part == Share }); i >= 0 && d.Left.Share > 0 {
 		memory, _ := choices[i].memory()
 		if memory.CmpInt64(d.Left.Share) > 0 {
-			texts = append(texts, "The largest share left is "+memoryText(d.Left.Share)+".")
+			texts = append(texts, "The largest share left is "+requestText(d.Left.Share)+".")
 		} else if len(choices) == 1 && len(choices[i].Capacity) > 1 {
 			texts = append(texts, "None with enough memory left also has "+choices[i].amountsText()+" left.")
 		}

@@ -66,7 +66,7 @@ func (a *Answer) help() []Sentence {
 		all = append(all, Sentence{Kind: HelpChange, Text: a.reducedText()})
 	}
 	if len(all) == 0 && a.noDevicesSuit() {
-		all = append(all, Sentence{Kind: HelpNone, Text: "Only a change of its request, or a node with other devices."})
+		all = append(all, Sentence{Kind: HelpNone, Text: "Change the request to one that these devices can serve, or add a node with other devices."})
 	}
 	for _, text := range noRoomTexts(found) {
 		all = append(all, Sentence{Kind: HelpNone, Text: text})
@@ -266,7 +266,7 @@ func (a *Answer) smallerText() string {
 		texts = append(texts, choice.things()+" on "+s.Count.Node)
 	}
 	if s.Share.Amount > 0 {
-		text := "a share of up to " + memoryText(s.Share.Amount)
+		text := "a share of up to " + requestText(s.Share.Amount)
 		if s.Share.Node != s.Partition.Node {
 			text += " on " + s.Share.Node
 		}

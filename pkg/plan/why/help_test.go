@@ -142,7 +142,7 @@ func TestWhatWouldHelp(t *testing.T) {
 		{name: "no such GPU", cluster: func(c *cluster) {
 			c.node("a", l4, "free")
 			c.asks(whole(1, `gpu.productName == "H100"`))
-		}, want: []string{"Only a change of its request, or a node with other devices."}},
+		}, want: []string{"Change the request to one that these devices can serve, or add a node with other devices."}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newCluster(t)

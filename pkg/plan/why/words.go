@@ -71,6 +71,14 @@ func memoryText(bytes int64) string {
 	return tenths(float64(bytes)/(1<<30)) + "Gi"
 }
 
+// requestText rounds bytes down to an amount that is valid in limits, which accept no fraction of a byte.
+func requestText(bytes int64) string {
+	if mebibytes := bytes >> 20; mebibytes%1024 != 0 {
+		return fmt.Sprintf("%dMi", mebibytes)
+	}
+	return memoryText(bytes)
+}
+
 func tenths(x float64) string {
 	return strconv.FormatFloat(math.Floor(x*10+1e-9)/10, 'f', -1, 64)
 }

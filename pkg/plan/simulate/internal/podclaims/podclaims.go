@@ -14,6 +14,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/deviceclass/extendedresourcecache"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 )
 
 // ExtendedResources tells which class serves an extended resource.
@@ -105,6 +107,9 @@ func (index *Index) podClaim(pod *corev1.Pod, podClaim *corev1.PodResourceClaim)
 func (index *Index) fromTemplate(pod *corev1.Pod, podClaim *corev1.PodResourceClaim) (*resourceapi.ResourceClaim, error) {
 	name := types.NamespacedName{Namespace: pod.Namespace, Name: *podClaim.ResourceClaimTemplateName}
 	template := index.templates[name]
+	if template == nil && gpurequest.LooksGenerated(name.Name) {
+		return nil, fmt.Errorf("ResourceClaimTemplate %s is missing, and only Apportion's webhook can create it: delete the pod and create it again", name.Name)
+	}
 	if template == nil {
 		return nil, fmt.Errorf("ResourceClaimTemplate %s is missing: create it in namespace %s", name.Name, name.Namespace)
 	}

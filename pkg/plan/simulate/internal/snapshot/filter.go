@@ -240,6 +240,10 @@ func unlisted(name corev1.ResourceName) string {
 		return fmt.Sprintf("DeviceClass %s does not exist", class)
 	}
 	short, ofPlugin := strings.CutPrefix(string(name), "nvidia.com/")
+	// A plain count, such as amd.com/gpu, is another vendor's device.
+	if !ofPlugin && strings.Contains(short, "gpu") && (!strings.HasSuffix(short, "/gpu") || strings.HasPrefix(short, "koordinator.sh/")) {
+		return fmt.Sprintf("Apportion does not serve %s: to request part of an NVIDIA GPU, use a limit such as apportion.dev/gpu-memory: 8Gi", name)
+	}
 	if !ofPlugin {
 		return fmt.Sprintf("it is not known to have %s: if its nodes do, list that under allocatable in a file of instance types", name)
 	}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"apportion.dev/apportion/internal/plan/nodefeatures"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
@@ -116,8 +117,8 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	}
 	if len(gates) > 0 {
 		p.Problem = "it waits for its scheduling gates " + strings.Join(gates, ", ")
-	} else if word := s.foreignShare(pod, p.Load.Requests); word != "" {
-		p.Problem = "it asks for part of a GPU with " + word + ", which a DRA driver does not read: ask for a share with the limit apportion.dev/gpu-memory"
+	} else if problem := s.unservedShare(p); problem != "" {
+		p.Problem = problem
 	} else if err := p.keepValidTerms(); err != nil {
 		p.Problem = fmt.Sprintf("its node selector or affinity is not valid: %v: correct it", err)
 	} else if p.Topology, err = s.parseTopology(pod); err != nil {
@@ -135,18 +136,24 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 	return p
 }
 
-// foreignShare names the way in which a pod asks another scheduler for part of a GPU, empty if it does
-// not, or if a node's device plugin may serve it.
-func (s *Snapshot) foreignShare(pod *corev1.Pod, requests corev1.ResourceList) string {
+// unservedShare explains a request for part of a GPU that is no claim. It is empty if the pod has
+// none, or if a DeviceClass or a node's device plugin may serve it.
+func (s *Snapshot) unservedShare(p *PodInfo) string {
+	const ourLine = "ask for a share with the limit " + string(gpurequest.ShareMemory)
 	for _, key := range []string{"gpu-fraction", "gpu-memory"} {
-		if pod.Annotations[key] != "" && len(pod.Spec.ResourceClaims) == 0 {
-			return "KAI Scheduler's annotation " + key
+		if p.Pod.Annotations[key] != "" && len(p.Pod.Spec.ResourceClaims) == 0 {
+			return "it asks for part of a GPU with KAI Scheduler's annotation " + key + ", which a DRA driver does not read: " + ourLine
 		}
 	}
-	for _, name := range []corev1.ResourceName{"nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"} {
+
+	for _, name := range []corev1.ResourceName{gpurequest.ShareMemory, gpurequest.PartitionMemory, "nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"} {
 		offers := func(t *NodeInfo) bool { return !new(t.Node.Status.Allocatable[name]).IsZero() }
-		if _, asked := requests[name]; asked && !slices.ContainsFunc(s.Nodes, offers) {
-			return "HAMi's resource " + string(name)
+		switch amount := p.Load.Requests[name]; {
+		case amount.IsZero() || slices.Contains(p.Extended, name) || slices.ContainsFunc(s.Nodes, offers):
+		case name == gpurequest.ShareMemory || name == gpurequest.PartitionMemory:
+			return fmt.Sprintf("its request for %s %s", name, gpurequest.NeverTranslated)
+		default:
+			return fmt.Sprintf("it asks for part of a GPU with HAMi's resource %s: set the chart value requests.hami (for files, --translate hami) and create the pod again, or %s", name, ourLine)
 		}
 	}
 	return ""

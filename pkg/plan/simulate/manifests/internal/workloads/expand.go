@@ -138,6 +138,7 @@ func (e *expansion) read(o *Object) (*reading, []podSet) {
 	if r.finished {
 		return r, nil
 	}
+	r.warnOfMisreadSizes(sets)
 	return r, sets
 }
 
