@@ -54,7 +54,7 @@ func Start(t testing.TB, central *cluster.Central, text string) (stop func()) {
 	must(err)
 	manifests = service.ReplaceAll(manifests, fmt.Appendf(nil, `{url: "https://%s$1", caBundle: %s}`, address, base64.StdEncoding.EncodeToString(certificate)))
 	manifests = fmt.Appendf(nil, "apiVersion: v1\nkind: Namespace\nmetadata: {name: %s}\n%s", cluster.DriverNamespace, manifests)
-	_, err = central.RunKubectl(t.Context(), manifests, "apply", "--server-side", "--validate=false", "--filename=-")
+	_, err = central.RunKubectl(t.Context(), manifests, "apply", "--server-side", "--force-conflicts", "--validate=false", "--filename=-")
 	must(errors.Join(err, free.Close()))
 
 	account := rest.CopyConfig(central.Config)

@@ -35,6 +35,8 @@ func TestKueue(t *testing.T) {
 		{"where partitions are withdrawn only a profile's class queues", withdrawnPartitions},
 		{"a quota on memory holds back a share", quotaOnShares},
 		{"requests in limits have one quota of memory", oneQuotaOfMemory},
+		{"a job beside a LimitRange gets one share", besideALimitRange},
+		{"a pod of the default queue gets its translated count", countInDefaultQueue},
 		{"an urgent pod preempts a job's, and the job goes on afterwards", besidePreemption},
 		{"a job with a channel of a ComputeDomain is admitted", channel},
 		{"some claims are refused", refusedClaims},

@@ -66,7 +66,7 @@ func start(t *testing.T) rig {
 	must(t, err)
 	must(t, central.StartScheduler(t.Context()))
 	must(t, central.StartControllers("job-controller", "deployment-controller", "replicaset-controller", "resourceclaim-controller"))
-	webhook.Start(t, central, string(documented(t, "kueue-values.yaml")))
+	webhook.Start(t, central, string(documented(t, "kueue-values.yaml"))+"\nrequests: {counts: labeled}")
 	must(t, central.StartKueue(t.Context(), options, documented(t, "kueue-configuration.yaml")))
 
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: nodeName}}
