@@ -174,13 +174,13 @@ func TestChargebackAddsUp(t *testing.T) {
 	}
 }
 
-// TestPrometheusRuleIsTheFile: the chart changes nothing but the name of the job.
+// TestPrometheusRuleIsTheFile: the chart changes nothing but the names of the job and the webhook.
 func TestPrometheusRuleIsTheFile(t *testing.T) {
 	want := readRules(t)
 	for i := range want.Groups {
 		for j := range want.Groups[i].Rules {
 			rule := &want.Groups[i].Rules[j]
-			rule.Expr = strings.ReplaceAll(rule.Expr, `"apportion-exporter"`, `"prod-apportion-exporter"`)
+			rule.Expr = strings.ReplaceAll(rule.Expr, `"apportion-`, `"prod-apportion-`)
 		}
 	}
 	got := only[*prometheusRule](t, exporterObjects(t, Release{Name: "prod", Namespace: "gpus"}, monitored)).Spec

@@ -58,7 +58,7 @@ func TestPolicyReachesThePlugin(t *testing.T) {
 	} {
 		got := map[string]string{}
 		for _, variable := range container(t, test.values, "plugin").Env {
-			if slices.Contains([]string{"NODE_NAME", "POD_UID", "UPDATE_ROLE", "GOMAXPROCS", "MPS_DEPLOYED"}, variable.Name) {
+			if slices.Contains([]string{"NODE_NAME", "POD_UID", "UPDATE_ROLE", "UPDATE_TRIAL", "GOMAXPROCS", "MPS_DEPLOYED"}, variable.Name) {
 				continue
 			}
 			got[variable.Name] = variable.Value

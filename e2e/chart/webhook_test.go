@@ -173,7 +173,10 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 			}
 		}
 		classes := rule("deviceclasses", admissionv1.ClusterScope, admissionv1.Create, admissionv1.Update)
+		quotas := rule("resourcequotas limitranges", admissionv1.NamespacedScope, admissionv1.Create, admissionv1.Update)
+		quotas[0].APIGroups = []string{""}
 		want := map[string]webhookRule{
+			"quota-warnings.gpu.apportion.dev":         {quotas, admissionv1.Ignore, 5},
 			"warnings.gpu.apportion.dev":               {append(rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), classes...), admissionv1.Ignore, 5},
 			"resourceclaims.gpu.apportion.dev":         {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
 			"resourceclaimtemplates.gpu.apportion.dev": {rule("resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
@@ -200,6 +203,12 @@ func TestWebhookIsOffThePathOfOthers(t *testing.T) {
 		}
 	}
 	objects := map[string]map[string]bool{
+		"quota-warnings.gpu.apportion.dev": {
+			`{spec: {hard: {pods: "1"}}}`:                                      false,
+			`{spec: {limits: [{max: {cpu: "1"}}]}}`:                            false,
+			`{spec: {hard: {requests.nvidia.com/gpu: "1"}}}`:                   true,
+			`{spec: {limits: [{min: {apportion.dev/partition-memory: 1Gi}}]}}`: true,
+		},
 		"resourceclaims.gpu.apportion.dev":         claims(`{spec: `, `}`),
 		"resourceclaimtemplates.gpu.apportion.dev": claims(`{spec: {spec: `, `}}`),
 		"deviceclasses.gpu.apportion.dev": {

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -90,7 +90,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 type: Opaque
 
 ---
@@ -106,7 +106,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 data:
   fields.csv: |
     # The least
@@ -125,7 +125,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -188,7 +188,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # The settings, and which class serves a resource.
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
@@ -212,7 +212,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -232,7 +232,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -254,7 +254,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: gpu-driver-webhook-pods}
 subjects:
   - {kind: ServiceAccount, name: gpu-driver-webhook, namespace: apportion-system}
@@ -271,7 +271,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -294,7 +294,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -315,7 +315,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -338,7 +338,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -364,7 +364,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     app.kubernetes.io/name: gpus
@@ -388,7 +388,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
@@ -515,8 +515,8 @@ spec:
             limits:
               memory: 256Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.
             privileged: true
@@ -585,8 +585,8 @@ spec:
             limits:
               memory: 1Gi
             requests:
-              cpu: 10m
-              memory: 32Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # It mounts folders for the daemons, which open the GPUs' device nodes.
             privileged: true
@@ -665,7 +665,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
@@ -848,7 +848,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 1
   selector:
@@ -869,9 +869,24 @@ spec:
       serviceAccountName: gpu-driver-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
-      priorityClassName: system-cluster-critical
       imagePullSecrets:
         - name: registry
+      priorityClassName: system-cluster-critical
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: gpus
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: webhook
       nodeSelector:
         kubernetes.io/os: linux
         node-role.kubernetes.io/control-plane: ""
@@ -882,21 +897,6 @@ spec:
         - effect: NoSchedule
           key: nvidia.com/gpu
           operator: Exists
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: gpus
-              app.kubernetes.io/instance: apportion
-              app.kubernetes.io/component: webhook
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
       containers:
         - name: webhook
           image: "registry.example.com/apportion:v1.2.3"
@@ -962,14 +962,19 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
+  annotations:
+    # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
+    admissions.enforcer/disabled: "true"
 webhooks:
   - name: translate.gpu.apportion.dev
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
     matchConditions:
       - name: asks-in-its-limits
+        # A translated pod comes back after other admission has changed it, and from a backup.
         expression: >-
+          object.metadata.?annotations[?"apportion.dev/requested"].hasValue() ||
           [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
           [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
           name.startsWith("apportion.dev/")))))
@@ -1007,7 +1012,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1093,6 +1098,21 @@ webhooks:
     admissionReviewVersions: [v1]
     clientConfig:
       service: {namespace: apportion-system, name: gpu-driver-webhook, path: /warn}
+  - name: quota-warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchConditions:
+      - name: names-gpus
+        expression: >-
+          [object.spec.?limits.orValue([]), dyn([object.spec])].exists(items, items != null && items.exists(item,
+          ["hard", "max", "min", "default", "maxLimitRequestRatio"].exists(field,
+          item[?field].orValue({}).exists(name, name.matches("apportion.dev/|nvidia.com/|gpu|deviceclass")))))
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: gpu-driver-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -1106,7 +1126,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1126,7 +1146,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1154,7 +1174,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1182,7 +1202,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
     prometheus: main
 spec:
   # Rules for Prometheus. A Prometheus without the operator reads this file as it is, if it
@@ -1228,7 +1248,7 @@ spec:
               No target has the job {{ $labels.job }}. See whether the exporter's DaemonSet has
               pods, and whether Prometheus selects the ServiceMonitor.
         - alert: ApportionSamplesStale
-          expr: apportion_exporter_sample_age_seconds > 60
+          expr: apportion_exporter_sample_age_seconds > 60 unless on (instance) apportion_nvml_problem{problem="released"}
           for: 1m
           labels:
             severity: warning
@@ -1238,7 +1258,7 @@ spec:
               The GPUs were last read {{ $value | humanizeDuration }} ago. Reading them hangs or
               fails; see the log of the exporter on {{ or $labels.node $labels.instance }}.
         - alert: ApportionNVMLUnusable
-          expr: apportion_nvml_problem > 0
+          expr: apportion_nvml_problem{problem!="released"} > 0
           for: 5m
           labels:
             severity: warning
@@ -1267,9 +1287,9 @@ spec:
               See the logs of the exporter and of the plugin on
               {{ or $labels.node $labels.instance }}.
         # A GPU that is lost is still served, so the alert stays until it answers again. Where
-        # none answers, ApportionNVMLUnusable says why.
+        # none answers, ApportionNVMLUnusable says why. A released NVIDIA driver is planned work.
         - alert: ApportionGPULost
-          expr: apportion_device_up == 0
+          expr: apportion_device_up == 0 unless on (instance) apportion_nvml_problem{problem="released"}
           for: 1m
           labels:
             severity: critical
@@ -1330,6 +1350,29 @@ spec:
             description: >-
               The plugin cannot measure their containers, so an overrun would go unnoticed. The
               condition MemoryOverrun of their claims says why.
+        # These two need the metrics of kube-state-metrics and of the API server, because a webhook
+        # cannot report that it is missing, or behind a firewall.
+        - alert: ApportionWebhookDown
+          expr: kube_deployment_status_replicas_available{deployment="gpu-driver-webhook"} == 0
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: No pod of Apportion's webhook is ready.
+            description: >-
+              Pods that request a share or a partition in their limits cannot be created. See the
+              Deployment {{ $labels.namespace }}/{{ $labels.deployment }}.
+        # A ReplicaSet waits up to 17 minutes between its attempts. One failure alone does not fire the alert.
+        - alert: ApportionWebhookUnreachable
+          expr: sum by (name) (increase(apiserver_admission_webhook_rejection_count{name=~"translate(-counts)?.gpu.apportion.dev", error_type="calling_webhook_error"}[20m])) > 0
+          for: 25m
+          labels:
+            severity: critical
+          annotations:
+            summary: The API server keeps failing to call the webhook {{ $labels.name }}.
+            description: >-
+              Pods with GPU requests in their limits are being rejected. Run apportion check, and
+              look for a firewall or a NetworkPolicy between the API server and the webhook.
 
 ---
 # Source: apportion/templates/exporter-monitoring.yaml
@@ -1344,7 +1387,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
     prometheus: main
 spec:
   selector:
@@ -1385,7 +1428,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1438,7 +1481,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1506,7 +1549,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1557,7 +1600,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1600,7 +1643,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1626,7 +1669,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: gpu-driver-own-devices
   validationActions: [Deny]
@@ -1643,7 +1686,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: gpu-driver-own-node
   validationActions: [Deny]
@@ -1660,7 +1703,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: gpu-driver-kubelet-plugin
   validationActions: [Deny]
@@ -1677,7 +1720,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: gpu-driver-webhook
   validationActions: [Deny]
@@ -1694,7 +1737,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: gpu-driver-templates
   validationActions: [Deny]

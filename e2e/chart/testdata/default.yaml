@@ -12,10 +12,27 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.6.0-dev
+value: 1000000000
+preemptionPolicy: Never
+description: Apportion's webhook, which workloads cannot preempt, and which never preempts them.
 
 ---
 # Source: apportion/templates/resourcequota.yaml
@@ -31,7 +48,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -54,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -77,7 +94,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -93,7 +110,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -110,7 +127,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -129,7 +146,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 type: Opaque
 
 ---
@@ -144,7 +161,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -203,7 +220,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # The settings, and which class serves a resource.
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
@@ -227,7 +244,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -247,7 +264,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -269,7 +286,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
 subjects:
   - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
@@ -286,7 +303,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -309,7 +326,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -330,7 +347,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -353,7 +370,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -379,7 +396,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -403,14 +420,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 60
+  minReadySeconds: 0
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -494,6 +511,8 @@ spec:
                   fieldPath: metadata.uid
             - name: UPDATE_ROLE
               value: take-over
+            - name: UPDATE_TRIAL
+              value: 60s
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -523,8 +542,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.
             privileged: true
@@ -589,8 +608,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 10m
-              memory: 32Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # It mounts folders for the daemons, which open the GPUs' device nodes.
             privileged: true
@@ -665,7 +684,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
@@ -827,7 +846,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 2
   selector:
@@ -845,6 +864,21 @@ spec:
       serviceAccountName: apportion-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: webhook
       nodeSelector:
         kubernetes.io/os: linux
       affinity:
@@ -861,21 +895,7 @@ spec:
         - effect: NoSchedule
           key: nvidia.com/gpu
           operator: Exists
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: apportion
-              app.kubernetes.io/instance: apportion
-              app.kubernetes.io/component: webhook
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      priorityClassName: apportion-webhook
       containers:
         - name: webhook
           image: "apportion.dev/apportion:dev"
@@ -939,14 +959,19 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
+  annotations:
+    # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
+    admissions.enforcer/disabled: "true"
 webhooks:
   - name: translate.gpu.apportion.dev
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
     matchConditions:
       - name: asks-in-its-limits
+        # A translated pod comes back after other admission has changed it, and from a backup.
         expression: >-
+          object.metadata.?annotations[?"apportion.dev/requested"].hasValue() ||
           [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
           [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
           name.startsWith("apportion.dev/")))))
@@ -984,7 +1009,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1070,6 +1095,21 @@ webhooks:
     admissionReviewVersions: [v1]
     clientConfig:
       service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
+  - name: quota-warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchConditions:
+      - name: names-gpus
+        expression: >-
+          [object.spec.?limits.orValue([]), dyn([object.spec])].exists(items, items != null && items.exists(item,
+          ["hard", "max", "min", "default", "maxLimitRequestRatio"].exists(field,
+          item[?field].orValue({}).exists(name, name.matches("apportion.dev/|nvidia.com/|gpu|deviceclass")))))
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -1083,7 +1123,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1103,7 +1143,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1122,7 +1162,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1142,7 +1182,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1195,7 +1235,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1263,7 +1303,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1314,7 +1354,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1357,7 +1397,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1383,7 +1423,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1400,7 +1440,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1417,7 +1457,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1434,7 +1474,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-webhook
   validationActions: [Deny]
@@ -1451,7 +1491,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-templates
   validationActions: [Deny]

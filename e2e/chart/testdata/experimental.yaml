@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -30,7 +30,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 spec:
   podSelector:
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -77,7 +77,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 automountServiceAccountToken: false
 
@@ -95,7 +95,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -111,7 +111,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [computedomains.resource.nvidia.com], verbs: [get, create, patch]}
   - {apiGroups: [resource.nvidia.com], resources: [computedomains], verbs: [list, watch]}
@@ -151,7 +151,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -210,7 +210,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-domains}
 subjects:
   - {kind: ServiceAccount, name: apportion-operator, namespace: apportion-system}
@@ -227,7 +227,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
@@ -270,7 +270,7 @@ metadata:
     app.kubernetes.io/component: channels
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [apportion-channels], verbs: [get]}
@@ -288,7 +288,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -313,7 +313,7 @@ metadata:
     app.kubernetes.io/component: channels
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-channels}
 subjects:
@@ -331,7 +331,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: apportion-domains}
 subjects:
@@ -350,7 +350,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -373,14 +373,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 60
+  minReadySeconds: 0
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -465,6 +465,8 @@ spec:
                   fieldPath: metadata.uid
             - name: UPDATE_ROLE
               value: take-over
+            - name: UPDATE_TRIAL
+              value: 60s
             - name: MPS_DEPLOYED
               value: "true"
             - name: PASSTHROUGH
@@ -498,8 +500,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.
             privileged: true
@@ -564,8 +566,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 10m
-              memory: 32Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # It mounts folders for the daemons, which open the GPUs' device nodes.
             privileged: true
@@ -639,7 +641,7 @@ metadata:
     app.kubernetes.io/component: imex
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 spec:
   selector:
@@ -750,7 +752,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 1
   # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
@@ -772,28 +774,32 @@ spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
-      nodeSelector:
-        kubernetes.io/os: linux
-      affinity:
-        nodeAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              preference:
-                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
-      tolerations:
-        # It has to come back even if the only node for it is one that it has cordoned.
-        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
-        # Or one that it has reserved, also after preemption was turned off.
-        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
-        - effect: NoSchedule
-          key: nvidia.com/gpu
-          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
+        # It has to come back even if the only node for it is one that it has cordoned.
+        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        # Or one that it has reserved, also after preemption was turned off.
+        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
       containers:
         - name: operator
           image: "apportion.dev/apportion:dev"
@@ -847,7 +853,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -865,7 +871,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -883,7 +889,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -902,7 +908,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -920,7 +926,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -940,7 +946,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -993,7 +999,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1061,7 +1067,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1111,7 +1117,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1141,7 +1147,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1158,7 +1164,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1175,7 +1181,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1192,7 +1198,7 @@ metadata:
     app.kubernetes.io/component: domains
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-domains
   validationActions: [Deny]

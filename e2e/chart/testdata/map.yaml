@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 spec:
   podSelector:
@@ -58,7 +58,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -80,7 +80,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 automountServiceAccountToken: false
 
@@ -97,7 +97,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -113,7 +113,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 data:
   types.yaml: |
@@ -131,7 +131,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes, resourcequotas], verbs: [list, watch]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates, resourceslices, deviceclasses, devicetaintrules], verbs: [list, watch]}
@@ -156,7 +156,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -215,7 +215,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-map}
 subjects:
   - {kind: ServiceAccount, name: apportion-map, namespace: apportion-system}
@@ -232,7 +232,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -254,7 +254,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 spec:
   selector:
@@ -277,14 +277,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 60
+  minReadySeconds: 0
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -368,6 +368,8 @@ spec:
                   fieldPath: metadata.uid
             - name: UPDATE_ROLE
               value: take-over
+            - name: UPDATE_TRIAL
+              value: 60s
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -397,8 +399,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.
             privileged: true
@@ -463,8 +465,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 10m
-              memory: 32Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # It mounts folders for the daemons, which open the GPUs' device nodes.
             privileged: true
@@ -538,7 +540,7 @@ metadata:
     app.kubernetes.io/component: map
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   namespace: apportion-system
 spec:
   replicas: 1
@@ -554,31 +556,42 @@ spec:
         app.kubernetes.io/instance: apportion
         app.kubernetes.io/component: map
       annotations:
-        # The file is read at start.
         checksum/types: 1311ec9085ce9d49bf438de448d29b091d566e22890cc4bf938d39398001a104
     spec:
       serviceAccountName: apportion-map
       automountServiceAccountToken: true
       enableServiceLinks: false
-      imagePullSecrets: []
-      nodeSelector:
-        kubernetes.io/os: linux
-      affinity:
-        nodeAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              preference:
-                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
-      tolerations:
-        - effect: NoSchedule
-          key: nvidia.com/gpu
-          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: map
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
       volumes:
         - name: types
           configMap:
@@ -647,7 +660,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -665,7 +678,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -684,7 +697,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -704,7 +717,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -757,7 +770,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -825,7 +838,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -874,7 +887,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -891,7 +904,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -908,7 +921,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]

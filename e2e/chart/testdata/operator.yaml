@@ -12,10 +12,27 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
+
+---
+# Source: apportion/templates/webhook-deployment.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: apportion-webhook
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.6.0-dev
+value: 1000000000
+preemptionPolicy: Never
+description: Apportion's webhook, which workloads cannot preempt, and which never preempts them.
 
 ---
 # Source: apportion/templates/resourcequota.yaml
@@ -31,7 +48,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -54,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -77,7 +94,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -94,7 +111,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -110,7 +127,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +144,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -146,7 +163,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 type: Opaque
 
 ---
@@ -162,7 +179,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 data:
   templates.yaml: |
     exporter:
@@ -181,7 +198,7 @@ data:
           app.kubernetes.io/managed-by: Helm
           app.kubernetes.io/name: apportion
           app.kubernetes.io/version: dev
-          helm.sh/chart: apportion-0.5.0-dev
+          helm.sh/chart: apportion-0.6.0-dev
         name: apportion-exporter
         namespace: apportion-system
       spec:
@@ -339,11 +356,11 @@ data:
           app.kubernetes.io/managed-by: Helm
           app.kubernetes.io/name: apportion
           app.kubernetes.io/version: dev
-          helm.sh/chart: apportion-0.5.0-dev
+          helm.sh/chart: apportion-0.6.0-dev
         name: apportion-kubelet-plugin
         namespace: apportion-system
       spec:
-        minReadySeconds: 60
+        minReadySeconds: 0
         selector:
           matchLabels:
             app.kubernetes.io/component: kubelet-plugin
@@ -397,6 +414,8 @@ data:
                     fieldPath: metadata.uid
               - name: UPDATE_ROLE
                 value: take-over
+              - name: UPDATE_TRIAL
+                value: 60s
               - name: MPS_DEPLOYED
                 value: "true"
               - name: GOMAXPROCS
@@ -422,8 +441,8 @@ data:
                 timeoutSeconds: 5
               resources:
                 requests:
-                  cpu: 50m
-                  memory: 64Mi
+                  cpu: "0"
+                  memory: "0"
               securityContext:
                 privileged: true
                 readOnlyRootFilesystem: true
@@ -490,8 +509,8 @@ data:
                 timeoutSeconds: 5
               resources:
                 requests:
-                  cpu: 10m
-                  memory: 32Mi
+                  cpu: "0"
+                  memory: "0"
               securityContext:
                 privileged: true
                 readOnlyRootFilesystem: true
@@ -589,7 +608,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - apiGroups: [fleet.apportion.dev]
     resources: [gpufleets]
@@ -664,7 +683,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -723,7 +742,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # The settings, and which class serves a resource.
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
@@ -747,7 +766,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -767,7 +786,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -789,7 +808,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -811,7 +830,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
 subjects:
   - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
@@ -828,7 +847,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -851,7 +870,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - apiGroups: [apps]
     resources: [daemonsets]
@@ -883,7 +902,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -904,7 +923,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -927,7 +946,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -950,7 +969,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -976,7 +995,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -1000,7 +1019,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 1
   # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
@@ -1019,34 +1038,37 @@ spec:
         app.kubernetes.io/instance: apportion
         app.kubernetes.io/component: operator
       annotations:
-        # The file is read at start.
-        checksum/templates: fd35f2d6617ebb86dd54122422ed18c511371ac68edb78b04d250a2d873db3a1
+        checksum/templates: 4efbc7c98cb25e4317a192f2f89326bf2390420306d88fbd5038dfb1e62a1c15
     spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
-      nodeSelector:
-        kubernetes.io/os: linux
-      affinity:
-        nodeAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              preference:
-                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
-      tolerations:
-        # It has to come back even if the only node for it is one that it has cordoned.
-        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
-        # Or one that it has reserved, also after preemption was turned off.
-        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
-        - effect: NoSchedule
-          key: nvidia.com/gpu
-          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
+        # It has to come back even if the only node for it is one that it has cordoned.
+        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        # Or one that it has reserved, also after preemption was turned off.
+        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
       containers:
         - name: operator
           image: "apportion.dev/apportion:dev"
@@ -1104,7 +1126,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 2
   selector:
@@ -1122,6 +1144,21 @@ spec:
       serviceAccountName: apportion-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: apportion
+              app.kubernetes.io/instance: apportion
+              app.kubernetes.io/component: webhook
       nodeSelector:
         kubernetes.io/os: linux
       affinity:
@@ -1138,21 +1175,7 @@ spec:
         - effect: NoSchedule
           key: nvidia.com/gpu
           operator: Exists
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: apportion
-              app.kubernetes.io/instance: apportion
-              app.kubernetes.io/component: webhook
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      priorityClassName: apportion-webhook
       containers:
         - name: webhook
           image: "apportion.dev/apportion:dev"
@@ -1216,14 +1239,19 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
+  annotations:
+    # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
+    admissions.enforcer/disabled: "true"
 webhooks:
   - name: translate.gpu.apportion.dev
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], scope: Namespaced, operations: [CREATE]}
     matchConditions:
       - name: asks-in-its-limits
+        # A translated pod comes back after other admission has changed it, and from a backup.
         expression: >-
+          object.metadata.?annotations[?"apportion.dev/requested"].hasValue() ||
           [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
           [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
           name.startsWith("apportion.dev/")))))
@@ -1261,7 +1289,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1347,6 +1375,21 @@ webhooks:
     admissionReviewVersions: [v1]
     clientConfig:
       service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
+  - name: quota-warnings.gpu.apportion.dev
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchConditions:
+      - name: names-gpus
+        expression: >-
+          [object.spec.?limits.orValue([]), dyn([object.spec])].exists(items, items != null && items.exists(item,
+          ["hard", "max", "min", "default", "maxLimitRequestRatio"].exists(field,
+          item[?field].orValue({}).exists(name, name.matches("apportion.dev/|nvidia.com/|gpu|deviceclass")))))
+    failurePolicy: Ignore
+    sideEffects: None
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service: {namespace: apportion-system, name: apportion-webhook, path: /warn}
 
 ---
 # Source: apportion/templates/deviceclasses.yaml
@@ -1360,7 +1403,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1380,7 +1423,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1399,7 +1442,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -1417,14 +1460,14 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
   annotations:
     # Argo CD deletes later waves first, so the operator is still there to finalize this.
     argocd.argoproj.io/sync-wave: "1"
 spec:
   migration:
     mode: Replace
-  templatesChecksum: fd35f2d6617ebb86dd54122422ed18c511371ac68edb78b04d250a2d873db3a1
+  templatesChecksum: 4efbc7c98cb25e4317a192f2f89326bf2390420306d88fbd5038dfb1e62a1c15
 
 ---
 # Source: apportion/templates/admissionpolicy-claims.yaml
@@ -1440,7 +1483,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1493,7 +1536,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1565,7 +1608,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1616,7 +1659,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1659,7 +1702,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1685,7 +1728,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1702,7 +1745,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1719,7 +1762,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1736,7 +1779,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-webhook
   validationActions: [Deny]
@@ -1753,7 +1796,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-templates
   validationActions: [Deny]

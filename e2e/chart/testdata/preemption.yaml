@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -31,7 +31,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   hard:
     pods: 1G
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -88,7 +88,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - {apiGroups: [""], resources: [pods, nodes, namespaces, persistentvolumeclaims, persistentvolumes, resourcequotas], verbs: [list, watch]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceclaimtemplates, resourceslices, deviceclasses, devicetaintrules], verbs: [list, watch]}
@@ -116,7 +116,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -175,7 +175,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-preemption}
 subjects:
   - {kind: ServiceAccount, name: apportion-operator, namespace: apportion-system}
@@ -192,7 +192,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -215,7 +215,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -241,7 +241,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -264,14 +264,14 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: apportion
       app.kubernetes.io/instance: apportion
       app.kubernetes.io/component: kubelet-plugin
-  minReadySeconds: 60
+  minReadySeconds: 0
   updateStrategy:
     rollingUpdate:
       maxSurge: 10%
@@ -355,6 +355,8 @@ spec:
                   fieldPath: metadata.uid
             - name: UPDATE_ROLE
               value: take-over
+            - name: UPDATE_TRIAL
+              value: 60s
             - name: MPS_DEPLOYED
               value: "true"
             - name: GOMAXPROCS
@@ -384,8 +386,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.
             privileged: true
@@ -450,8 +452,8 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 10m
-              memory: 32Mi
+              cpu: "0"
+              memory: "0"
           securityContext:
             # It mounts folders for the daemons, which open the GPUs' device nodes.
             privileged: true
@@ -526,7 +528,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   replicas: 1
   # The old pod is told to stop first. Recreate would wait for ever for one whose node is down.
@@ -549,28 +551,32 @@ spec:
       serviceAccountName: apportion-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
-      nodeSelector:
-        kubernetes.io/os: linux
-      affinity:
-        nodeAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              preference:
-                matchExpressions: [{key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}]
-      tolerations:
-        # It has to come back even if the only node for it is one that it has cordoned.
-        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
-        # Or one that it has reserved, also after preemption was turned off.
-        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
-        - effect: NoSchedule
-          key: nvidia.com/gpu
-          operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      nodeSelector:
+        kubernetes.io/os: linux
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+            weight: 100
+      tolerations:
+        - effect: NoSchedule
+          key: nvidia.com/gpu
+          operator: Exists
+        # It has to come back even if the only node for it is one that it has cordoned.
+        - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+        # Or one that it has reserved, also after preemption was turned off.
+        - {key: apportion.dev/preempting, operator: Exists, effect: NoSchedule}
       containers:
         - name: operator
           image: "apportion.dev/apportion:dev"
@@ -624,7 +630,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -642,7 +648,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -661,7 +667,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   selectors:
     - cel:
@@ -681,7 +687,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -734,7 +740,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -802,7 +808,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -853,7 +859,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -916,7 +922,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -933,7 +939,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -950,7 +956,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -967,7 +973,7 @@ metadata:
     app.kubernetes.io/component: preemption
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.5.0-dev
+    helm.sh/chart: apportion-0.6.0-dev
 spec:
   policyName: apportion-preemption
   validationActions: [Deny]

@@ -106,7 +106,7 @@ func (r rig) check(runtime string) {
 	r.run(`sed -i "s/default_runtime_name.*/default_runtime_name = '` + runtime + `'/" /etc/kubernetes/containerd.toml; systemctl restart containerd`)
 	output := r.Do("apportion check guest --timeout 15m")
 	r.Log(output)
-	r.want("5 passed", output)
+	r.want("6 passed", output)
 }
 
 // limitedShare leaves a pod with 10Gi, which takes 12Gi if it can, and else 4Gi.

@@ -221,7 +221,7 @@ func TestRun(t *testing.T) {
 					got = append(got, string(row.Status))
 				}
 				waits := int(time.Since(started) / time.Minute)
-				if strings.Join(got, " ") != test.want+" skipped skipped" || !strings.Contains(result.Text(), test.says) || waits != test.waits {
+				if strings.Join(got, " ") != test.want+" skipped skipped pass" || !strings.Contains(result.Text(), test.says) || waits != test.waits {
 					t.Errorf("want %s and %q after %d waits, got after %d\n%s", test.want, test.says, test.waits, waits, result.Text())
 				}
 				r.wantNothingLeft(t)

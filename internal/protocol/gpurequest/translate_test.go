@@ -143,7 +143,7 @@ func TestTranslate(t *testing.T) {
 			if outline(got) != short.Replace(test.want) || !strings.Contains(warnings, test.warning) || test.warning == "" && warnings != "" {
 				t.Errorf("got %q with the warnings %q, want %q", outline(got), warnings, test.want)
 			}
-			if again, err := in.Translate(got.Pod, in.CountsIn(nil)); err != nil || again.Pod != got.Pod {
+			if again, err := in.Translate(got.Pod, in.CountsIn(nil)); err != nil || !reflect.DeepEqual(again.Pod, got.Pod) {
 				t.Errorf("a second translation changes the pod: %v", err)
 			}
 			if !reflect.DeepEqual(pod, podOf(t, test.metadata, test.spec, test.limits)) {

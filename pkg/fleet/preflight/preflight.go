@@ -106,7 +106,7 @@ var checks = []check{
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
-	{name: QuotaKeys, run: (*cluster).quotaKeys, needs: []Source{DeviceClasses, ResourceQuotas, LimitRanges}, beforeInstall: true},
+	{name: QuotaKeys, run: (*cluster).quotaKeys, needs: []Source{DeviceClasses, ResourceQuotas, LimitRanges}, beforeInstall: true, about: func(c *cluster) bool { return len(c.Quotas)+len(c.LimitRanges) > 0 }},
 	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, Pods, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }

@@ -161,6 +161,7 @@ func TestClusters(t *testing.T) {
 func TestVersionsAndGates(t *testing.T) {
 	const (
 		noResource = "MigrationBlocker extended-resource: "
+		noEviction = "Warning kubernetes-version: "
 		noFeature  = "Warning feature-gates: "
 		noReplicas = "MigrationBlocker feature-gates: Node a"
 	)
@@ -173,12 +174,12 @@ func TestVersionsAndGates(t *testing.T) {
 		want     []string
 	}{
 		{"1.37 without metrics", version.Info{GitVersion: "v1.37.2"}, nil, 3, nil},
-		{"1.36 without metrics", version.Info{GitVersion: "v1.36.5"}, nil, 4, nil},
-		{"1.35 without metrics", version.Info{GitVersion: "v1.35.9-gke.100"}, nil, 4, []string{noResource, noReplicas, noFeature, noFeature}},
+		{"1.36 without metrics", version.Info{GitVersion: "v1.36.5"}, nil, 4, []string{noEviction}},
+		{"1.35 without metrics", version.Info{GitVersion: "v1.35.9-gke.100"}, nil, 4, []string{noResource, noReplicas, noEviction, noFeature, noFeature}},
 		{"1.37 as 1.35", version.Info{GitVersion: "v1.37.2", EmulationMajor: "1", EmulationMinor: "35"}, nil, 4, []string{noResource, noReplicas, noFeature, noFeature}},
-		{"1.35 with gates", version.Info{GitVersion: "v1.35.9"}, allOn, 0, []string{noFeature}},
-		{"1.34 with gates", version.Info{GitVersion: "v1.34.12"}, allOn, 0, []string{noReplicas, noFeature}},
-		{"1.36 with one gate off", version.Info{GitVersion: "v1.36.5"}, map[string]bool{gateExtendedResource: false}, 3, []string{noResource}},
+		{"1.35 with gates", version.Info{GitVersion: "v1.35.9"}, allOn, 0, []string{noEviction, noFeature}},
+		{"1.34 with gates", version.Info{GitVersion: "v1.34.12"}, allOn, 0, []string{noReplicas, noEviction, noFeature}},
+		{"1.36 with one gate off", version.Info{GitVersion: "v1.36.5"}, map[string]bool{gateExtendedResource: false}, 3, []string{noResource, noEviction}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s, o := named(t, "two replicas of two GPUs")

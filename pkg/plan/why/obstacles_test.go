@@ -66,7 +66,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 			c.node("node-a", l4, "10Gi+10Gi whole")
 			c.node("node-b", l4, "16Gi whole")
 			c.asks(share("10Gi"))
-		}, []string{"node-a and node-b each have 2 GPUs: 1 held whole, 1 shared. The largest share left is 6.4Gi."}},
+		}, []string{"node-a and node-b each have 2 GPUs: 1 held whole, 1 shared. The largest share left is 6650Mi."}},
 		{"compute, not memory", func(c *cluster) {
 			c.node("node-a", l4, "1Gi")
 			c.Claims[1].Status.Allocation.Devices.Results[0].ConsumedCapacity["computePercent"] = resource.MustParse("80")
@@ -104,7 +104,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 		{"80Gi of an H100", func(c *cluster) {
 			c.node("node-a", h100, "free")
 			c.asks(share("80Gi"))
-		}, []string{nowhere, "node-a has H100 80GB HBM3 GPUs, which are too small: they give 79.6Gi at most."}},
+		}, []string{nowhere, "node-a has H100 80GB HBM3 GPUs, which are too small: they give 81559Mi at most."}},
 		{"a constraint", func(c *cluster) {
 			c.node("node-a", h100, "free free")
 			c.asks(whole(2))

@@ -46,6 +46,7 @@ webhooks:
   - name: quota-warnings.{{ .Values.driverName }}
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchPolicy: Equivalent
     matchConditions:
       - name: names-gpus
         expression: >-
