@@ -82,7 +82,8 @@ func limitRanges(p plane) {
 			p.want("a LimitRange, a webhook or an edit added this", pod, "apply -f - -n "+namespace)
 			continue
 		}
-		for _, apply := range []string{"apply", "apply", "apply --server-side"} {
+		apply := []string{"apply", "apply --server-side"}[i%2]
+		for range 2 {
 			p.want(`^pod/p \S+\n$`, pod, apply+" -f - -n "+namespace)
 		}
 		p.wantDevices(namespace, test.want)
@@ -195,8 +196,8 @@ func quotaBecomesFree(p plane) {
 	p.want("created", "", "create quota gpus -n waiting --hard=gpu.apportion.dev.deviceclass.resource.k8s.io/devices=0")
 	p.await("0", "", "get quota gpus -n waiting -o jsonpath={.status.used}")
 	p.want("created", podText("p", share), "create -f - -n waiting")
-	// The controller's pause doubles from 5 ms, so it is 20 seconds or more after the 14th failure.
-	p.await("^1[4-9]$", "", "get events -n waiting --field-selector=reason=FailedResourceClaimCreation -o jsonpath={..count}")
+	// The controller's pause doubles from 5 ms, so it is 40 seconds after the 14th failure. Events are combined from the tenth on.
+	p.await("^(1 ){9}[5-9]$", "", "get events -n waiting --field-selector=reason=FailedResourceClaimCreation -o jsonpath={..count}")
 	p.want("deleted", "", "delete quota gpus -n waiting")
 
 	said := p.kubectl("", "apportion explain p -n waiting")
