@@ -18,7 +18,7 @@ spec:
               deviceClassName: gpu.apportion.dev
               selectors:
                 - cel:
-                    expression: device.capacity["gpu.apportion.dev"].memory.compareTo(quantity("100Gi")) >= 0
+                    expression: device.capacity["gpu.apportion.dev"].?memory.orValue(quantity("0")).compareTo(quantity("100Gi")) >= 0
             - name: any
               deviceClassName: gpu.apportion.dev
 ---

@@ -56,7 +56,8 @@ func TestSimulateAdmitsAsTheWebhookDoes(t *testing.T) {
 		want             string
 	}{
 		{share, "", 0, "memory 2554Mi"}, // An L4 has 23034Mi.
-		{share, "--sharing-replicas=2", 3, ""},
+		{share, "--sharing-replicas=2", 3, "not shared by memory"},
+		{podWithLimits("apportion.dev/partition-memory: 24Gi"), "--instance-types=g7e.2xlarge -o json", 0, "mig-1g-24gb-9"},
 		{podWithLimits("nvidia.com/gpumem: 2000"), "", 3, "requests.hami (for files, --translate hami)"},
 		{podWithLimits("nvidia.com/gpu: 0.5"), "", 2, "apportion.dev/gpu-memory: 7500Mi"},
 		{podWithLimits("aliyun.com/gpu-mem: 4"), "", 3, "apportion.dev/gpu-memory"},

@@ -39,6 +39,13 @@ func PartitionAmount(selector string) string {
 	return fmt.Sprintf("%s: %dGi", PartitionMemory, least)
 }
 
+// IsShareSelector reports whether a selector was generated for a share in limits.
+func IsShareSelector(selector string) bool {
+	var driver string
+	_, err := fmt.Sscanf(selector, "device.attributes[%q]", &driver)
+	return err == nil && selector == fmt.Sprintf(shareSelector, driver)
+}
+
 func selecting(expression string) []resourceapi.DeviceSelector {
 	return []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}}
 }

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
@@ -172,6 +173,7 @@ func (c *cluster) gpuOperator() []Finding {
 			}), "The MIG Manager runs on these nodes. Whenever it starts, it applies its own layout and destroys partitions that were created on demand.",
 				"Apportion's operator turns it off on each node that it moves. Label other nodes nvidia.com/gpu.deploy.mig-manager=false, or set migManager.enabled=false in the GPU Operator.")...)
 		}
+		findings = append(findings, c.singleStrategy(policy)...)
 		if !ptr.Deref(spec.Driver.Enabled, true) {
 			continue
 		}
@@ -182,6 +184,26 @@ func (c *cluster) gpuOperator() []Finding {
 		}
 	}
 	return findings
+}
+
+// singleStrategy warns where GPU Feature Discovery takes a node with a partition and a whole GPU for invalid.
+func (c *cluster) singleStrategy(policy *ClusterPolicy) []Finding {
+	var object struct {
+		Spec struct {
+			GFD struct{ Enabled *bool }
+			MIG struct{ Strategy string }
+		}
+	}
+	// A policy that cannot be decoded is reported by the check of the settings.
+	if json.Unmarshal(policy.JSON, &object) != nil || object.Spec.MIG.Strategy != "single" || !ptr.Deref(object.Spec.GFD.Enabled, true) {
+		return nil
+	}
+
+	nodes := refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return !isKept(node) && node.Labels["nvidia.com/mig.capable"] != "false" })
+	return found(Warning, nodes,
+		"The GPU Operator has mig.strategy=single. While one of these nodes has a partition that was created on demand, GPU Feature Discovery changes its product label, "+
+			"usually to one that ends in MIG-INVALID. Pods that select the product then avoid the node.",
+		"Set mig.strategy=none in the GPU Operator, once NVIDIA's device plugin no longer serves partitions on any node.")
 }
 
 func activePolicies(all []ClusterPolicy) []*ClusterPolicy {

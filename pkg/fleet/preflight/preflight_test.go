@@ -408,3 +408,12 @@ func TestKnownBugsGoByThePatchRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestTheStrategySingleOfTheGPUOperatorIsReported(t *testing.T) {
+	c := &cluster{gpuNodes: []*corev1.Node{{}}}
+	for spec, want := range map[string]int{`"mig": {"strategy": "single"}`: 1, `"mig": {"strategy": "none"}`: 0, `"mig": {"strategy": "single"}, "gfd": {"enabled": false}`: 0} {
+		if got := c.singleStrategy(new(decode[ClusterPolicy](t, []byte(`{"spec": {`+spec+`}}`)))); len(got) != want {
+			t.Errorf("%s: got %v", spec, got)
+		}
+	}
+}

@@ -294,7 +294,7 @@ func TestPartitionMadeByAnAdministrator(t *testing.T) {
 func TestPublishingOrderOfPartitions(t *testing.T) {
 	for product, want := range map[string]string{
 		"h100-sxm5-80gb":    "1g-10gb 1g-10gb-me 1g-20gb 2g-20gb 3g-40gb 4g-40gb 7g-80gb whole",
-		"rtx-pro-6000-96gb": "1g-24gb-no-me 1g-24gb 1g-24gb-gfx 1g-24gb-me 1g-24gb-me-all 2g-48gb-no-me 2g-48gb 2g-48gb-gfx 2g-48gb-me-all 4g-96gb 4g-96gb-gfx whole",
+		"rtx-pro-6000-96gb": "1g-24gb 1g-24gb-no-me 1g-24gb-gfx 1g-24gb-me 1g-24gb-me-all 2g-48gb 2g-48gb-no-me 2g-48gb-gfx 2g-48gb-me-all 4g-96gb 4g-96gb-gfx whole",
 	} {
 		t.Run(product, func(t *testing.T) {
 			var profiles []string

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
@@ -121,8 +122,9 @@ func comparePartitions(a, b partition) int {
 		// The smallest first.
 		cmp.Compare(a.placement.Size, b.placement.Size),
 		cmp.Compare(a.profile.Slices, b.profile.Slices),
-		// Within one size, the fewest engines that others may need: "-me", plain, "+me",
-		// "+me.all".
+		// Within one size, the plain profile: a request by size cannot choose, and "-me" decodes no video.
+		cmp.Compare(suffixes(a.profile), suffixes(b.profile)),
+		// Then the fewest engines that others may need: "-me", "+me", "+me.all".
 		cmp.Compare(mediaEngines(a.profile), mediaEngines(b.profile)),
 		cmp.Compare(a.profile.Name, b.profile.Name),
 		// An existing partition takes nothing away from anybody.
@@ -130,6 +132,10 @@ func comparePartitions(a, b partition) int {
 		// Large profiles can start at few places, and all of these at the front.
 		-cmp.Compare(a.placement.Start, b.placement.Start),
 	)
+}
+
+func suffixes(p inventory.MIGProfile) int {
+	return strings.Count(p.Name, "+") + strings.Count(p.Name, "-")
 }
 
 func mediaEngines(p inventory.MIGProfile) int {

@@ -105,7 +105,7 @@ func (c Choice) text() string {
 	}
 	if len(c.Selectors) == 1 && gpurequest.PartitionAmount(c.Selectors[0]) != "" {
 		text += " (" + gpurequest.PartitionAmount(c.Selectors[0]) + ")"
-	} else if len(c.Selectors) > 0 {
+	} else if len(c.Selectors) > 1 || len(c.Selectors) == 1 && !gpurequest.IsShareSelector(c.Selectors[0]) {
 		text += " matching `" + abbreviated(strings.Join(c.Selectors, " && "), mostSelectorLength) + "`"
 	}
 	if c.AdminAccess {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 
@@ -66,6 +67,8 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 		return what + ", which are offered only as partitions"
 	case only(diagnosis.NotSelected) && partitions:
 		return what + ", which have no partition that it selects"
+	case only(diagnosis.NotSelected) && slices.ContainsFunc(c.Selectors, gpurequest.IsShareSelector):
+		return what + ", which are not shared by memory: request nvidia.com/gpu. A GPU with unified memory is shared only through sharing.replicas"
 	case d.States[diagnosis.NotSelected] > 0 && d.States[diagnosis.TooSmall] == 0:
 		return what + ", which it does not select"
 	case d.States[diagnosis.TooSmall] > 0:
