@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/internal/util/scrape"
+	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/ownership/report"
 )
 
@@ -49,7 +49,7 @@ func (f *idleFlags) check(cmd *cobra.Command) error {
 	}
 	// Every pod is idle while it starts. Programs get all, as they always have.
 	if output := cmd.Flag("output").Value.String(); !changed("for") && output != "json" && output != "yaml" {
-		f.options.AtLeast = time.Minute
+		f.options.AtLeast = gpu.IdleAfter
 	}
 	return checkPrometheus(f.prometheus)
 }

@@ -1,7 +1,10 @@
 // Package gpu has facts about GPUs that the other packages share. It imports none of them.
 package gpu
 
-import "regexp"
+import (
+	"regexp"
+	"time"
+)
 
 // NVIDIADriverName is the name of NVIDIA's DRA driver, which Apportion can take.
 const NVIDIADriverName = "gpu.nvidia.com"
@@ -15,6 +18,9 @@ const AddressingModeSince = 580
 
 // IdleBelow is the utilization, 0 to 1, under which a GPU or a part of one counts as idle.
 const IdleBelow = 0.05
+
+// IdleAfter is how long a holder must have been idle before the map and tables list it.
+const IdleAfter = time.Minute
 
 var uuid = regexp.MustCompile(`^GPU-[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 

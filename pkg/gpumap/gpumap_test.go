@@ -133,7 +133,7 @@ func TestUsageOfGPUsAndOfPartitions(t *testing.T) {
 	sample := func(name, uuid, profile model.LabelValue, value float64) *model.Sample {
 		return &model.Sample{Value: model.SampleValue(value), Metric: model.Metric{"__name__": "DCGM_FI_" + name, "UUID": uuid, "GPU_I_ID": profile, "GPU_I_PROFILE": profile}}
 	}
-	same(t, map[string]gpumap.Usage{"a": {Utilization: new(0.04), Idle: true}, "b": {Utilization: new(0.4), MemoryBytes: new(float64(3 << 20))}}, gpumap.UsageOf(model.Vector{
+	same(t, map[string]gpumap.Usage{"a": {Utilization: new(0.04)}, "b": {Utilization: new(0.4), MemoryBytes: new(float64(3 << 20))}}, gpumap.UsageOf(model.Vector{
 		sample("DEV_GPU_UTIL", "a", "", 4), sample("DEV_GPU_UTIL", "a", "", 4), sample("DEV_GPU_UTIL", "c", "", math.NaN()),
 		sample("PROF_GR_ENGINE_ACTIVE", "b", "3g.40gb", 0.7), sample("PROF_GR_ENGINE_ACTIVE", "b", "1g.10gb", 0.7),
 		sample("DEV_FB_USED", "b", "3g.40gb", 2), sample("DEV_FB_USED", "b", "1g.10gb", 1),
@@ -162,4 +162,17 @@ func TestAReservationAndAGPUThatIsBeingEmptiedAreNoFaults(t *testing.T) {
 
 	node.Annotations[reservation.Annotation] = "damaged"
 	same(t, &gpumap.Reservation{}, gpumap.NodeOf(driver, "n", in, fleet.GPUNodeStatus{}).Reserved)
+}
+
+func TestAnIdleShareBesideABusyOneCountsAsIdle(t *testing.T) {
+	g := gpumap.GPU{UUID: "a"}
+	var samples model.Vector
+	for name, seconds := range map[string]model.SampleValue{"idle": 60, "pausing": 59, "busy": 0} {
+		g.Holds = append(g.Holds, gpumap.Hold{Span: gpumap.Span{Size: 0.25}, Holder: gpumap.Holder{Namespace: name}})
+		samples = append(samples, &model.Sample{Value: seconds, Metric: model.Metric{"__name__": "apportion_idle_seconds", "UUID": "a", "uuid": "a", "namespace": model.LabelValue(name)}})
+	}
+
+	totals := gpumap.TotalsOf(&gpumap.Map{Nodes: []*gpumap.Node{{GPUs: []gpumap.GPU{g}}}, Usage: gpumap.UsageOf(samples)})
+	same(t, 0.25, totals.Idle)
+	same(t, gpumap.Sum{Name: "idle", Parts: gpumap.Parts{Used: 0.25}, Idle: 0.25}, totals.Namespaces[1])
 }

@@ -11,19 +11,18 @@ func TotalsOf(m *Map) Totals {
 	namespaces, products := sums{}, sums{}
 	for _, n := range m.Nodes {
 		for i := range n.GPUs {
-			g, idle := &n.GPUs[i], 0.0
-			if m.Usage[g.UUID].Idle {
-				idle = 1
-			}
-			one := Sum{GPUs: 1, Parts: g.Parts, Idle: idle * g.Used}
-			t.add(one)
-			products.of(g.Product).add(one)
+			g := &n.GPUs[i]
+			one := Sum{GPUs: 1, Parts: g.Parts}
 			for j := range g.Holds {
 				h := &g.Holds[j]
 				if sum := namespaces.of(h.Namespace); g.State != Broken {
-					sum.add(Sum{Parts: Parts{Used: h.Size}, Idle: idle * h.Size})
+					idle := m.Usage[g.UUID].idlePart(g, h)
+					sum.add(Sum{Parts: Parts{Used: h.Size}, Idle: idle})
+					one.Idle += idle
 				}
 			}
+			t.add(one)
+			products.of(g.Product).add(one)
 		}
 	}
 	t.Sum, t.Namespaces, t.Products = t.rounded(), namespaces.list(), products.list()

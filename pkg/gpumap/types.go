@@ -180,8 +180,10 @@ type Usage struct {
 	// Utilization is from 0 to 1.
 	Utilization *float64 `json:"utilization,omitempty"`
 	MemoryBytes *float64 `json:"memoryBytes,omitempty"`
-	// Idle says that the utilization is under 5 %.
+	// Idle says that at least one of the GPU's holders is idle, as "apportion owners --idle" defines that.
 	Idle bool `json:"idle,omitempty"`
+	// IdleHolds says which they are; with nil, Idle applies to all. It is not sent, because it names claims.
+	IdleHolds *IdleHolds `json:"-"`
 }
 
 // Sum is over some GPUs, in whole GPUs.
@@ -189,7 +191,7 @@ type Sum struct {
 	Name string `json:"name,omitempty"`
 	GPUs int    `json:"gpus,omitempty"`
 	Parts
-	// Idle is the part of Used that is on idle GPUs.
+	// Idle is the part of Used whose holders are idle.
 	Idle float64 `json:"idle,omitempty"`
 }
 

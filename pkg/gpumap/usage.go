@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/prometheus/common/model"
-
-	"apportion.dev/apportion/pkg/gpu"
 )
 
 // The metrics that usage is read from. Apportion's exporter and dcgm-exporter both have them.
@@ -62,14 +60,15 @@ func UsageOf(samples model.Vector) map[string]Usage {
 		if u.Utilization == nil {
 			u.Utilization = get(engineActive, 1)
 		}
-		if u.Idle = u.Utilization != nil && *u.Utilization < gpu.IdleBelow; u != (Usage{}) {
+		if u != (Usage{}) {
 			usage[string(key.uuid)] = u
 		}
 	}
+	addIdle(usage, samples)
 	return usage
 }
 
 // IsUsage says whether [UsageOf] reads a metric.
 func IsUsage(name string) bool {
-	return name == gpuUtilization || name == engineActive || name == memoryUsed
+	return name == gpuUtilization || name == engineActive || name == memoryUsed || name == idleSeconds
 }

@@ -22,6 +22,8 @@ func manualScrape(t *testing.T) []*dto.MetricFamily {
 	r.o.Fields = []gpumetrics.Field{{Name: "FIELD", Type: gpumetrics.Gauge, PerInstance: true}}
 	shared, whole, in := share(0, "s", 0.5, "s"), whole(1, "w", "w"), partition(2, 1, "1g.10gb", "p", 0.125, "p")
 	shared.MemoryLimitBytes = ptr.To(int64(1))
+	shared.Consumed = map[string]string{"memory": "1Gi"}
+	in.Consumed = shared.Consumed
 	in.MemoryLimitBytes = ptr.To(int64(1))
 	in.Device.ShareID = "share"
 	admin := share(1, "admin", 0, "a")
@@ -83,7 +85,7 @@ func own(t *testing.T, families []*dto.MetricFamily) string {
 	var rows strings.Builder
 	rows.WriteString("| Metric | Type | Meaning | Labels |\n|---|---|---|---|\n")
 	for _, m := range []metric{
-		shareMemoryUsed, shareMemoryLimit, shareSMUtil, ownerInfo, allocatedTime, unallocatedTime, idleTime, energy,
+		shareMemoryUsed, shareMemoryRequested, shareMemoryLimit, shareSMUtil, ownerInfo, allocatedTime, unallocatedTime, idleTime, energy,
 		namespaceTime, namespaceEnergy, workloadTime, workloadEnergy, deviceUp, xidErrors,
 		ownershipAge, ownershipErrors, ownershipGeneration, sampleAge, nvmlProblem,
 	} {

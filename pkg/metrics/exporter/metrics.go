@@ -23,14 +23,15 @@ func (m *metric) family(series ...*dto.Metric) *dto.MetricFamily {
 }
 
 var (
-	ownerInfo        = metric{"apportion_device_owner_info", dto.MetricType_GAUGE, "A claim that holds a device or a share of it, for each container that uses the device by that claim; always 1."}
-	shareMemoryUsed  = metric{"apportion_share_memory_used_bytes", dto.MetricType_GAUGE, "Memory of the device that the container's processes use, in bytes."}
-	shareMemoryLimit = metric{"apportion_share_memory_limit_bytes", dto.MetricType_GAUGE, "Memory of the device that the container can have at most, in bytes; absent where NVML does not limit it."}
-	shareSMUtil      = metric{"apportion_share_sm_utilization_ratio", dto.MetricType_GAUGE, "Part of the device's time in which its multiprocessors worked for the container's processes, 0 to 1."}
-	allocatedTime    = metric{"apportion_allocated_gpu_seconds_total", dto.MetricType_COUNTER, "Time for which the claim has held the device, in seconds of a whole GPU: a share counts by its part of the memory, one of N replicas as 1/N, a partition by its memory slices."}
-	unallocatedTime  = metric{"apportion_unallocated_gpu_seconds_total", dto.MetricType_COUNTER, "Time for which no claim has held the GPU, in seconds of a whole GPU."}
-	idleTime         = metric{"apportion_idle_seconds", dto.MetricType_GAUGE, "Time for which the claim has held the device without using it, in seconds; 0 while it is used, and absent where that is not measured."}
-	energy           = metric{"apportion_energy_joules_total", dto.MetricType_COUNTER, "Energy that the GPU has drawn for the claim, in joules; without a claim, the rest of the GPU's energy."}
+	ownerInfo            = metric{"apportion_device_owner_info", dto.MetricType_GAUGE, "A claim that holds a device or a share of it, for each container that uses the device by that claim; always 1."}
+	shareMemoryUsed      = metric{"apportion_share_memory_used_bytes", dto.MetricType_GAUGE, "Memory of the device that the container's processes use, in bytes."}
+	shareMemoryLimit     = metric{"apportion_share_memory_limit_bytes", dto.MetricType_GAUGE, "Memory of the device that the container can have at most, in bytes; absent where NVML does not limit it."}
+	shareMemoryRequested = metric{"apportion_share_memory_requested_bytes", dto.MetricType_GAUGE, "Memory of the share, partition or whole GPU that the container holds, in bytes; absent for admin access and for a replica without an amount."}
+	shareSMUtil          = metric{"apportion_share_sm_utilization_ratio", dto.MetricType_GAUGE, "Part of the device's time in which its multiprocessors worked for the container's processes, 0 to 1."}
+	allocatedTime        = metric{"apportion_allocated_gpu_seconds_total", dto.MetricType_COUNTER, "Time for which the claim has held the device, in seconds of a whole GPU: a share counts by its part of the memory, one of N replicas as 1/N, a partition by its memory slices."}
+	unallocatedTime      = metric{"apportion_unallocated_gpu_seconds_total", dto.MetricType_COUNTER, "Time for which no claim has held the GPU, in seconds of a whole GPU."}
+	idleTime             = metric{"apportion_idle_seconds", dto.MetricType_GAUGE, "Time for which the claim has held the device without using it, in seconds; 0 while it is used, and absent where that is not measured."}
+	energy               = metric{"apportion_energy_joules_total", dto.MetricType_COUNTER, "Energy that the GPU has drawn for the claim, in joules; without a claim, the rest of the GPU's energy."}
 
 	deviceUp  = metric{"apportion_device_up", dto.MetricType_GAUGE, "1 if the GPU answers, 0 if it is lost or NVML cannot be used."}
 	xidErrors = metric{"apportion_device_xid_total", dto.MetricType_COUNTER, "How often the GPU has reported the critical error (XID) since the exporter started."}

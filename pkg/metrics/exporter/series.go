@@ -9,6 +9,7 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
@@ -248,6 +249,7 @@ func (e *Exporter) userSeries(v *deviceView, u *user) []*series {
 	var measured labelSet
 	for _, o := range u.owners {
 		measured = labelsBy(o)
+		all = append(all, &series{metric: &shareMemoryRequested, labels: measured, value: v.requestedBy(o)})
 		if o.MemoryLimitBytes != nil {
 			all = append(all, &series{metric: &shareMemoryLimit, labels: measured, value: always(float64(*o.MemoryLimitBytes))})
 		}
@@ -264,6 +266,18 @@ func (e *Exporter) userSeries(v *deviceView, u *user) []*series {
 			used, ok := v.usage.of(u.container.ID)
 			return used.busy, ok && used.measured
 		}})
+}
+
+// requestedBy is the memory that an owner holds: what its share consumes, or all of a device that is not shared.
+func (v *deviceView) requestedBy(o *ownership.Owner) func() (float64, bool) {
+	consumed, err := resource.ParseQuantity(o.Consumed["memory"])
+	return func() (float64, bool) {
+		bytes := float64(v.device.MemoryBytes)
+		if err == nil || o.Device.ShareID != "" {
+			bytes = float64(consumed.Value())
+		}
+		return bytes, bytes > 0 && !o.AdminAccess
+	}
 }
 
 // infoSeries are one for each container that uses a device by a claim, or one for a

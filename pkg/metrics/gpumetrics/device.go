@@ -6,6 +6,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -17,7 +18,7 @@ func (r *Reader) readGPU(logger klog.Logger, devices []Device, node *inventory.N
 		state: r.device(logger, gpu.UUID, node.DriverVersion.Raw), made: map[string]any{},
 	}
 	mig := gpu.MIG.Enabled != nil && *gpu.MIG.Enabled
-	device := Device{Kind: GPU, UUID: gpu.UUID, GPU: identityOf(gpu)}
+	device := Device{Kind: GPU, UUID: gpu.UUID, GPU: identityOf(gpu), MemoryBytes: ptr.Deref(gpu.MemoryBytes, 0)}
 	reading.dev = reading.handle(gpu.UUID)
 	reading.gpuDev = reading.dev
 	reading.fill(&device)
@@ -48,7 +49,8 @@ func identityOf(gpu *inventory.GPU) GPUIdentity {
 // readInstance reads a partition of a GPU. The GPU's processes are already known if listed.
 func (r *reading) readInstance(instance *inventory.MIGInstance, ofGPU []inventory.RunningProcess, listed bool) Device {
 	id := instance.ID
-	device := Device{Kind: Instance, UUID: instance.UUID, GPU: identityOf(r.gpu), Profile: profileOf(r.gpu, instance), GPUInstanceID: &id}
+	profile := profileOf(r.gpu, instance)
+	device := Device{Kind: Instance, UUID: instance.UUID, GPU: identityOf(r.gpu), Profile: profile.Name, MemoryBytes: profile.MemoryMiB << 20, GPUInstanceID: &id}
 	of := &reading{
 		reader: r.reader, logger: r.logger, node: r.node, gpu: r.gpu, now: r.now, lost: r.lost, instance: instance, gpuDev: r.gpuDev,
 		state: r.reader.device(r.logger, instance.UUID, r.node.DriverVersion.Raw), made: map[string]any{},
@@ -64,12 +66,12 @@ func (r *reading) readInstance(instance *inventory.MIGInstance, ofGPU []inventor
 	return device
 }
 
-func profileOf(gpu *inventory.GPU, instance *inventory.MIGInstance) string {
+func profileOf(gpu *inventory.GPU, instance *inventory.MIGInstance) inventory.MIGProfile {
 	i := slices.IndexFunc(gpu.MIG.Profiles, func(p inventory.MIGProfile) bool { return p.ID == instance.ProfileID })
 	if i < 0 {
-		return ""
+		return inventory.MIGProfile{}
 	}
-	return gpu.MIG.Profiles[i].Name
+	return gpu.MIG.Profiles[i]
 }
 
 // handle looks a device up. It is nil if NVML does not know it.

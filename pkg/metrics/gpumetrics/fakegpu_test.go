@@ -54,8 +54,8 @@ func TestDefaultFieldsOfAnH100(t *testing.T) {
 			Kind: GPU, UUID: gpu.UUID,
 			GPU: GPUIdentity{Index: 0, Minor: new(0), UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, ModelName: "NVIDIA H100 80GB HBM3"},
 			// It was first read after 10 s; synctest's clock begins with the year 2000.
-			MeasuredSince:     time.Date(2000, 1, 1, 0, 0, 10, 0, time.UTC),
-			EnergyMillijoules: new(uint64(2_240_000)), SMUtil: new(0.5),
+			MeasuredSince: time.Date(2000, 1, 1, 0, 0, 10, 0, time.UTC),
+			MemoryBytes:   81559 << 20, EnergyMillijoules: new(uint64(2_240_000)), SMUtil: new(0.5),
 			Processes: []Process{{PID: 7, UsedBytes: 20 * gib, SMUtil: new(0.25)}, {PID: 8, UsedBytes: 10 * gib, SMUtil: new(0.25)}},
 		}
 		d.Values = nil
@@ -101,9 +101,9 @@ func TestPartitionsHaveValuesOfTheirOwn(t *testing.T) {
 		pid := devices[1].Processes[0].PID
 		began := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 		want := []Device{
-			{Kind: GPU, UUID: gpu.UUID, GPU: gpu, MeasuredSince: began, EnergyMillijoules: devices[0].EnergyMillijoules, SMUtil: new(0.0727)},
-			{Kind: Instance, UUID: small, GPU: gpu, Profile: "1g.10gb", GPUInstanceID: devices[1].GPUInstanceID, MeasuredSince: began, SMUtil: new(0.6), Processes: []Process{{PID: pid, UsedBytes: gib}}},
-			{Kind: Instance, UUID: large, GPU: gpu, Profile: "3g.40gb", GPUInstanceID: devices[2].GPUInstanceID, MeasuredSince: began, SMUtil: new(0.0), Processes: []Process{}},
+			{Kind: GPU, UUID: gpu.UUID, GPU: gpu, MemoryBytes: 81559 << 20, MeasuredSince: began, EnergyMillijoules: devices[0].EnergyMillijoules, SMUtil: new(0.0727)},
+			{Kind: Instance, UUID: small, GPU: gpu, Profile: "1g.10gb", MemoryBytes: 9984 << 20, GPUInstanceID: devices[1].GPUInstanceID, MeasuredSince: began, SMUtil: new(0.6), Processes: []Process{{PID: pid, UsedBytes: gib}}},
+			{Kind: Instance, UUID: large, GPU: gpu, Profile: "3g.40gb", MemoryBytes: 40448 << 20, GPUInstanceID: devices[2].GPUInstanceID, MeasuredSince: began, SMUtil: new(0.0), Processes: []Process{}},
 		}
 		if diff := cmp.Diff(want, devices); diff != "" {
 			t.Errorf("devices (-want +got):\n%s", diff)

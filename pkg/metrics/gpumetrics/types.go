@@ -84,6 +84,8 @@ type Device struct {
 	// Profile is a partition's, such as "1g.10gb"; GPUInstanceID its number on the GPU.
 	Profile       string
 	GPUInstanceID *int
+	// MemoryBytes is the size of the device's memory, 0 if it is not known.
+	MemoryBytes uint64
 	// Lost is true if NVML does not answer for the device. It has only the values that
 	// are known without an answer: labels and the last critical error.
 	Lost bool
