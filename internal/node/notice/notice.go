@@ -23,6 +23,8 @@ type Device struct {
 	Holders []Holder
 	// Offenders overrun their shares of it, and Strangers have processes but no claim on it.
 	Offenders, Strangers []types.UID
+	// Bytes is its memory if it has shares, and SharedBytes is their sum. HostBytes is what processes outside pods use.
+	Bytes, SharedBytes, HostBytes int64
 	// MPSDown says that it has no MPS daemon, and MPSSince when the one that it has started.
 	MPSDown  bool
 	MPSSince time.Time
@@ -48,6 +50,10 @@ func Of(d Device) (all []Notice) {
 		}
 		if len(d.Strangers) > 0 {
 			tell("NeighborOverrun", fmt.Sprintf("Another pod uses device %s without a claim, so this one may run out of memory; ask your administrator", d.Name))
+		}
+		if d.Bytes > 0 && d.HostBytes > d.Bytes-d.SharedBytes {
+			tell("HostProcessUsesMemory", fmt.Sprintf("A process outside pods uses memory of device %s that was allocated to shares, so this pod may run out of memory. "+
+				"Ask your administrator to stop that process, or to set sharing.reservedMemory", d.Name))
 		}
 		if !h.MPS {
 			continue

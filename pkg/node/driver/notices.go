@@ -31,7 +31,9 @@ type notifier struct {
 	// suspects had a process on a device, by its UUID, and no claim, when it last looked. strangers
 	// had the time before too.
 	suspects, strangers map[string][]types.UID
-	looked              time.Time
+	// lastHostBytes is what processes outside pods used then, and hostBytes the lesser of the last two readings.
+	lastHostBytes, hostBytes map[string]int64
+	looked                   time.Time
 }
 
 // tellPods also looks when a claim was prepared, as its pod may end at once for what it is to be told.
@@ -145,6 +147,8 @@ func (d *Driver) heldDevices(records []*prepare.Record, pods map[types.UID]*core
 			hold := holdOf(record, held)
 			device := cmp.Or(devices[hold.UUID], &notice.Device{Name: hold.Device})
 			devices[hold.UUID] = device
+			device.Bytes = max(device.Bytes, held.TotalBytes)
+			device.SharedBytes += held.ShareBytes()
 
 			for _, user := range shares[hold.Key()].Overrun.Users {
 				device.Offenders = append(device.Offenders, user.Pod.UID)

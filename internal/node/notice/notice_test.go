@@ -1,0 +1,18 @@
+package notice
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+func TestOnlyAHostProcessThatReachesIntoSharesIsReported(t *testing.T) {
+	for _, test := range []struct {
+		bytes, host int64
+		want        int
+	}{{15, 14, 1}, {15, 13, 0}, {0, 14, 0}} {
+		if got := Of(Device{Holders: []Holder{{Pod: &corev1.Pod{}}}, Bytes: test.bytes, SharedBytes: 2, HostBytes: test.host}); len(got) != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
