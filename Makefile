@@ -48,7 +48,7 @@ try: linux ## See pods get fake GPUs, without root, Docker or a cluster. FILES=.
 packages: ## Install the Debian packages that the other targets need. Needs root.
 	apt-get update -qq
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-		gcc libc6-dev make git ca-certificates runc busybox-static iproute2 util-linux debian-archive-keyring protobuf-compiler libprotobuf-dev \
+		gcc libc6-dev make git ca-certificates runc busybox-static musl-tools iproute2 util-linux debian-archive-keyring protobuf-compiler libprotobuf-dev \
 		gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user-static qemu-system-x86 kmod chromium fonts-dejavu-core >/dev/null
 	@# Debian's npm conflicts with other builds of Node.js, which bring their own.
 	command -v npm >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm >/dev/null

@@ -78,6 +78,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.LimitHookPath, "limit-hook-path", c.LimitHookPath, "The apportion-cdi-hook program to install on the host, with the apportion-mps-hook beside it; empty to use those that are installed.")
 	flags.BoolVar(&c.MPSDeployed, "mps-deployed", false, "apportion-mps runs on this node. While it is down, pods with MPS wait for it.")
 	flags.BoolVar(&c.MPSLimitsShares, "mps-limit-shares", false, "Put each share of a GPU whose memory NVML cannot limit under MPS, which limits it.")
+	flags.BoolVar(&c.MemoryLibrary, "memory-library", false, "Preload HAMi-core, from memory-library/libvgpu.so in the plugin's data directory, where neither NVML nor MPS limits a share that is requested in limits. Experimental.")
 	flags.IntVar(&c.HealthcheckPort, "healthcheck-port", c.HealthcheckPort, "TCP port of the gRPC health service; -1 for none.")
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics and /healthz are served; empty to disable.")
 	flags.BoolVar(&c.Pprof, "pprof", false, "Also serve /debug/pprof at --metrics-address.")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -38,6 +39,15 @@ func (c *Cluster) LoadDriver(ctx context.Context) error {
 // programs are in the directory bin beside it. The last build of each name is kept.
 func (c *Cluster) BuildDriver(ctx context.Context, source, name string) (string, error) {
 	return c.builder().driver(ctx, source, name)
+}
+
+// BuildRelease extracts a commit from Git into the directory source, and returns the tar of its image.
+func (c *Cluster) BuildRelease(ctx context.Context, commit, source string) (string, error) {
+	extract := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", `git -C "$0" archive "$1" | tar -x -C "$2"`, c.state.SourceDir, commit, source)
+	if _, err := output(extract); err != nil {
+		return "", fmt.Errorf("extract %s, which needs a clone with its history: %w", commit, err)
+	}
+	return c.BuildDriver(ctx, source, commit)
 }
 
 // ownDriver has a name for each checkout, as several may share the directory of programs.

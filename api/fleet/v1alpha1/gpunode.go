@@ -164,8 +164,9 @@ const (
 
 // Types of the conditions that a GPUNode has while a feature is on. They do not decide its stage.
 const (
-	ConditionPassthrough = "Passthrough"
-	ConditionChannels    = "Channels"
+	ConditionPassthrough   = "Passthrough"
+	ConditionChannels      = "Channels"
+	ConditionMemoryLibrary = "MemoryLibrary"
 )
 
 // Stages are all values of a GPUNode's stage, the worst first.

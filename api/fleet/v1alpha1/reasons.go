@@ -34,6 +34,7 @@ const (
 	RebindFailed       Reason = "RebindFailed"
 	NoPassthrough      Reason = "NoPassthrough"
 	IMEXNotReady       Reason = "IMEXNotReady"
+	NoMemoryLibrary    Reason = "NoMemoryLibrary"
 	ExporterNotRunning Reason = "ExporterNotRunning"
 )
 

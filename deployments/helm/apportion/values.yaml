@@ -120,6 +120,14 @@ mps:
       memory: "0"
   # Additional environment variables of the mps container, such as GOMAXPROCS, which is otherwise 2.
   extraEnv: []
+# A memory limit for shares through HAMi-core, which you supply; see docs/guides/memory-library.md. Experimental.
+memoryLibrary:
+  # Preload the library into new containers that request one share in their limits, unless NVML or MPS limits that share.
+  enabled: false
+  # Image from which a DaemonSet copies the library to the nodes. It needs sh, cp, mv and sleep. If empty, copy the file yourself.
+  image: ""
+  # Path of libvgpu.so in that image.
+  path: ""
 # Xid errors after which a GPU is still used, in addition to those that are an application's own fault.
 ignoreXIDs: []
 # Effects of the health taint that differ from the defaults, by health state, such as lost: NoExecute.

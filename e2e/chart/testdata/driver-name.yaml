@@ -1098,6 +1098,7 @@ webhooks:
   - name: quota-warnings.gpu.nvidia.com
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchPolicy: Equivalent
     matchConditions:
       - name: names-gpus
         expression: >-

@@ -889,6 +889,7 @@ webhooks:
   - name: quota-warnings.gpu.apportion.dev
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [resourcequotas, limitranges], scope: Namespaced, operations: [CREATE, UPDATE]}
+    matchPolicy: Equivalent
     matchConditions:
       - name: names-gpus
         expression: >-

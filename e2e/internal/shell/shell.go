@@ -32,6 +32,11 @@ func Start(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 	if testing.Short() {
 		t.Skip("starts a cluster; make e2e-long runs it")
 	}
+	return StartEvenIfShort(t, name, nodes...)
+}
+
+// StartEvenIfShort is [Start] for a test that is part of make check.
+func StartEvenIfShort(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 	options := cluster.OptionsForTests(name, t.Output())
 	options.Nodes = nodes
 	c, err := cluster.Up(t.Context(), options)

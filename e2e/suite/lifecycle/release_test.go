@@ -86,15 +86,8 @@ func (r *release) tag(t *testing.T, source, tag string) {
 
 // loadPrevious takes a release's source from Git. Its commit is the tag of its image.
 func (r *release) loadPrevious(t *testing.T, previous string) {
-	repository, err := image.FindRepository()
-	must(t, err)
-	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
-	for _, command := range [][]string{{"git", "-C", repository, "archive", "--output", archive, previous}, {"tar", "-xf", archive, "-C", source}} {
-		if output, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s\nThe test needs a clone with its history.", command, err, output)
-		}
-	}
-	tar, err := r.cluster.BuildDriver(t.Context(), source, previous)
+	source := t.TempDir()
+	tar, err := r.cluster.BuildRelease(t.Context(), previous, source)
 	must(t, err)
 	must(t, r.cluster.LoadImage(t.Context(), tar))
 	r.tag(t, source, previous)

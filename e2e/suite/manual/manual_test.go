@@ -45,7 +45,7 @@ func TestTheTasks(t *testing.T) {
 	t.Setenv("KUBECONFIG", c.Kubeconfig())
 
 	// The output of install.md has the driver's version. Pages that change the release come last.
-	for _, name := range []string{"install", "guides/share", "guides/whole-gpu", "guides/partition", "guides/model-server", "guides/pending", "guides/check", "guides/memory", "guides/replicas"} {
+	for _, name := range []string{"install", "guides/share", "guides/whole-gpu", "guides/partition", "guides/model-server", "guides/pending", "guides/check", "guides/first-hour", "guides/memory", "guides/replicas"} {
 		t.Run(name, func(t *testing.T) { follow(t, c, name) })
 	}
 	machine, _, err := workload.Machine(c.Node("node-a"))
@@ -94,10 +94,10 @@ func run(ctx context.Context, dir string, step page.Step) error {
 	return step.Compare(string(output))
 }
 
-// server stands in for vLLM: it gets ready if it has a GPU, and is told 0.9 of 20480Mi in 81559Mi.
+// server stands in for vLLM: it gets ready if it has a GPU, and is told 0.9 of 10240Mi in 81559Mi.
 const server = `#!/bin/sh -e
 nvidia-smi -L
-echo "$*" | grep -e --gpu-memory-utilization=0.2259
+echo "$*" | grep -e --gpu-memory-utilization=0.1129
 touch /dev/shm/health
 trap exit TERM
 httpd -f -p 8000 -h /dev/shm &

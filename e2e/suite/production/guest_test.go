@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/preload"
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
@@ -49,6 +50,7 @@ func TestAProductionNode(t *testing.T) {
 		})
 	}
 	step("MPS with SELinux and crun", rig.mps)
+	step("the memory library with SELinux and crun", rig.library)
 }
 
 func start(t *testing.T) rig {
@@ -61,11 +63,11 @@ func start(t *testing.T) rig {
 	if err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
-	r.guest, err = r.Cluster.Node("guest").BecomeGuest(t.Context(), tests)
+	r.guest, err = r.Cluster.Node("guest").BecomeGuest(t.Context(), tests, preload.Library(t))
 	r.Must(err)
 
 	var values map[string]any
-	r.Must(yaml.Unmarshal([]byte(`{nodeSelector: {gpus: fake}, webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: native}}}`), &values))
+	r.Must(yaml.Unmarshal([]byte(`{nodeSelector: {gpus: fake}, memoryLibrary: {enabled: true}, webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: native}}}`), &values))
 	r.Must(r.Cluster.ApplyChart(t.Context(), values))
 	r.mountMachine("kubelet-plugin", "plugin", "mps")
 	r.mountMachine("exporter", "exporter")
@@ -163,4 +165,18 @@ func (r rig) mps() {
 	for _, directory := range []string{"pipe", "shm"} {
 		r.want("container_file_t", r.run("stat -c %C "+cluster.PluginDir+"/mps/GPU-*/"+directory))
 	}
+}
+
+// library restarts a container that is not root's and has a read-only root. Each run takes 3 of its 4 GiB.
+func (r rig) library() {
+	const directory = cluster.PluginDir + "/memory-library"
+	r.run("mkdir -p " + directory + "; cp /usr/local/bin/libvgpu.so " + directory + "; chmod -R a+rwX " + cluster.MachineDir)
+	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: new-crun}, handler: new-crun}`)
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: library, namespace: default}, spec: {runtimeClassName: new-crun, %s, containers: [{name: work, %s,
+		image: "apportion.dev/apportion:dev", command: [apportion, check-pod, --allocate=3221225472, --allocate=2147483648],
+		env: [{name: APPORTION_FAKE_MACHINE, value: %s}], securityContext: {runAsUser: 1000, readOnlyRootFilesystem: true},
+		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, machineVolume, machineMount, cluster.MachineDir)
+
+	r.Await("^[1-9]", "kubectl get pod library -o jsonpath={..restartCount}")
+	r.Await(`"totalBytes":4294967296.*\{"bytes":3221225472\}.*OUT_OF_MEMORY`, "kubectl logs library")
 }

@@ -97,7 +97,7 @@ var needs = map[Feature][]need{
 		},
 		"no GPU supports MIG", "",
 	}, {
-		func(n *node, d device) bool { return !d.whole() || !n.turnsOff("NO_PARTITIONS") },
+		func(n *node, d device) bool { return !d.whole() || !n.hasFlag("NO_PARTITIONS") },
 		"partitions are turned off", "set the chart value partitions.enabled",
 	}, {
 		// In MIG mode, such a GPU is not offered whole.
@@ -108,7 +108,7 @@ var needs = map[Feature][]need{
 		"no free GPU offers partitions", "the Node's Event PartitionsNotOffered says why",
 	}},
 	Share: {needWhole, {
-		func(n *node, d device) bool { return d.shareable() || !n.turnsOff("NO_SHARES") },
+		func(n *node, d device) bool { return d.shareable() || !n.hasFlag("NO_SHARES") },
 		"shares are turned off", "set the chart value sharing.enabled",
 	}, {
 		func(_ *node, d device) bool { return d.shareable() },
@@ -118,11 +118,11 @@ var needs = map[Feature][]need{
 		"GPUs whose memory is not known are shared by count, without limits", "",
 	}, {
 		func(n *node, d device) bool {
-			return d.limited() || major(n.status.DriverVersion) >= gpu.MemoryLimitsSince
+			return d.limited() || usesLibrary(n, d) || major(n.status.DriverVersion) >= gpu.MemoryLimitsSince
 		},
-		"the memory of shares is counted, but not limited", fmt.Sprintf("limits need NVIDIA driver %d or newer", gpu.MemoryLimitsSince),
+		"the memory of shares is counted, but not limited", fmt.Sprintf("limits need NVIDIA driver %d or newer, or the memory library (docs/guides/memory-library.md)", gpu.MemoryLimitsSince),
 	}, {
-		func(_ *node, d device) bool { return d.limited() },
+		func(n *node, d device) bool { return d.limited() || usesLibrary(n, d) },
 		"the memory of shares is counted, but not limited", "the Node's Event MemoryLimitsUnavailable says why",
 	}},
 	MPS: {needWhole, {
@@ -172,8 +172,8 @@ func (d device) limited() bool {
 	return d.text(devicemodel.AttributeMemoryEnforcement) == devicemodel.MemoryEnforcementNVML
 }
 
-// turnsOff says whether the plugin has a switch on: as the chart's variable, or as a profile's flag, which wins.
-func (n *node) turnsOff(variable string) bool {
+// hasFlag says whether the plugin has a switch on: as the chart's variable, or as a profile's flag, which wins.
+func (n *node) hasFlag(variable string) bool {
 	plugin := container(n.plugin.Spec.Containers, pluginContainer)
 	if flag := argument(plugin, "--"+strings.ReplaceAll(strings.ToLower(variable), "_", "-")); flag != "" {
 		return flag == "true"

@@ -5,9 +5,11 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -24,6 +26,12 @@ func requestInLimits(pod *corev1.Pod, name corev1.ResourceName, bytes uint64) {
 func sharedByMemory(n *node, d device) bool {
 	shares := d.Capacity[devicemodel.CapacityShares].Value
 	return d.whole() && shares.Value() > 1 && devicemodel.ScaleOf(&d.Device, n.driver).Replicas == 0
+}
+
+// usesLibrary reports whether a share of the device should get the memory library if NVML does not limit it.
+func usesLibrary(n *node, d device) bool {
+	underMPS := n.hasFlag("MPS_LIMIT_SHARES")
+	return meta.FindStatusCondition(n.status.Conditions, fleet.ConditionMemoryLibrary) != nil && sharedByMemory(n, d) && !underMPS
 }
 
 // limits sends a request in limits through the API server and the webhook, as a dry run. It needs no free GPU.

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -32,6 +33,11 @@ const mebibyte = 1 << 20
 // that takes the sum above it. CUDA's context also counts against the share, and has half of it.
 // The sum is five eighths of the GPU, so nothing but the limit refuses it.
 func shareSizes(gpu device) (share, within, above uint64) {
+	// A request in limits, for the memory library, may land beside other shares. So it tries little beyond its own.
+	if !gpu.limited() {
+		return 2048 * mebibyte, 512 * mebibyte, 1600 * mebibyte
+	}
+
 	eighth := gpu.memory() / 8 / mebibyte * mebibyte
 	return 4 * eighth, 2 * eighth, 3 * eighth
 }
@@ -152,6 +158,10 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 				},
 			}},
 		},
+	}
+	if feature == Share && !t.devices[0].limited() {
+		share, _, _ := shareSizes(t.devices[0])
+		requestInLimits(pod, gpurequest.ShareMemory, share)
 	}
 	for key := range strings.FieldsSeq(plugin.Annotations["apportion.dev/common-labels"]) {
 		pod.Labels[key] = plugin.Labels[key]

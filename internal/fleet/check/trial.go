@@ -75,6 +75,9 @@ func (c *checker) create(ctx context.Context, feature Feature, t target, pod *co
 	if err != nil {
 		return fmt.Errorf("create pod %s/%s: %w", pod.Namespace, pod.Name, err)
 	}
+	if len(pod.Spec.ResourceClaims) == 0 {
+		return nil // The webhook has given it a claim.
+	}
 	claim, err := newClaim(feature, t, created)
 	if err == nil && feature == Channel {
 		err = c.createDomain(ctx, claim)

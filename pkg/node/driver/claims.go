@@ -83,9 +83,9 @@ func (d *Driver) knowsGPUs() error {
 // within its limits.
 func (d *Driver) warnOfUnlimitedShares(record *prepare.Record) {
 	for _, device := range record.Devices {
-		if device.NotLimited != "" && !device.LimitedByMPS() {
+		if device.NotLimited != "" && device.Limit() == prepare.NoLimit {
 			d.events.claim(record.Claim, corev1.EventTypeWarning, "MemoryNotEnforced",
-				"The share of %s of device %s is counted, not limited: %s", device.Consumed[devicemodel.CapacityMemory], device.Device, device.NotLimited)
+				"The %s share of device %s is reserved for scheduling, but the limit is not enforced: %s", device.Consumed[devicemodel.CapacityMemory], device.Device, device.NotLimited)
 		}
 		if device.MPS != nil && device.MPS.SingleUser {
 			d.events.claim(record.Claim, corev1.EventTypeWarning, "MPSSingleUser", "The MPS daemon of device %s %s", device.Device, singleUserMPS)

@@ -34,6 +34,8 @@ type Config struct {
 	Trial time.Duration
 	// MPSLimitsShares puts the shares of GPUs that NVML cannot limit under MPS.
 	MPSLimitsShares bool
+	// MemoryLibrary preloads the administrator's HAMi-core where neither NVML nor MPS limits a share.
+	MemoryLibrary bool
 	// Version is the program's version.
 	Version string
 	// Probe checks periodically whether claims could be prepared, for [Driver.Status], and taints

@@ -294,6 +294,9 @@ func (d *Driver) reconcile(ctx context.Context, node inventory.Node, specs *cdi.
 	if err != nil {
 		return err
 	}
+	if d.config.MemoryLibrary {
+		d.preparer.PodForLibrary = d.readPodOf
+	}
 	d.overruns.records = d.preparer.Prepared
 	d.holders = &holders{
 		config: d.config, client: d.Client.ResourceV1(), seen: &d.seen, records: d.preparer.Prepared, pods: d.owners.Pods, warn: d.events.node,

@@ -36,6 +36,7 @@ func (d *Driver) Status() fleet.GPUNodeStatus {
 		Version: d.config.Version, DriverRoot: d.config.onHost(view.Node.DriverRoot), Object: d.node.Load(), Claimants: d.claimants, Pods: pods,
 	}
 	facts.Passthrough = d.config.Policy.Passthrough
+	facts.MemoryLibrary = d.config.libraryProblem()
 	if d.channels.Enabled {
 		facts.Channels = &gpunode.Problem{Message: d.channels.Problem()}
 		if facts.Channels.Message != "" {

@@ -82,6 +82,6 @@ func (d *Driver) reportLimits(ctx context.Context, before, now follow.View) {
 			continue
 		}
 		klog.FromContext(ctx).Info("The memory of shares cannot be limited", "gpu", gpu.UUID, "reason", gpu.MemoryLimitsProblem)
-		d.events.node("MemoryLimitsUnavailable", "Shares are counted, not limited, as a limit did not work on GPU %s: %s", gpu.UUID, gpu.MemoryLimitsProblem)
+		d.events.node("MemoryLimitsUnavailable", "NVML does not enforce the memory of shares, because a limit did not work on GPU %s: %s", gpu.UUID, gpu.MemoryLimitsProblem)
 	}
 }

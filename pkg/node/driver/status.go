@@ -158,10 +158,13 @@ func conditions(c Config, record *prepare.Record, device prepare.Device) []*meta
 		condition("Ready", metav1.ConditionTrue, "Prepared", "The device is prepared on node "+c.NodeName),
 	}
 	switch {
-	case device.MemoryLimit != nil:
+	case device.Limit() == prepare.NVMLLimit:
 		out = append(out, condition("MemoryEnforced", metav1.ConditionTrue, "LimitedByNVML",
 			fmt.Sprintf("NVML limits each container to %d bytes", device.MemoryLimit.Hard)))
-	case device.LimitedByMPS():
+	case device.Limit() == prepare.LibraryLimit:
+		out = append(out, condition("MemoryEnforced", metav1.ConditionFalse, "LimitedByLibrary",
+			fmt.Sprintf("The preloaded library HAMi-core (SHA-256 %.12s) limits each container to %d bytes, which a program can bypass", device.MemoryLibrary, device.ShareBytes())))
+	case device.Limit() == prepare.MPSLimit:
 		out = append(out, condition("MemoryEnforced", metav1.ConditionFalse, "LimitedByMPS",
 			fmt.Sprintf("MPS limits each process to %d bytes, which a program can change; %s", device.MPS.PinnedBytes, device.NotLimited)))
 	case device.NotLimited != "":

@@ -33,6 +33,8 @@ type Facts struct {
 	Passthrough bool
 	// Channels is the problem of ComputeDomains' channels, nil where they are off.
 	Channels *Problem
+	// MemoryLibrary is the problem of the memory library, nil where it is off.
+	MemoryLibrary *Problem
 	// DriverRoot is where the NVIDIA driver was found on the node, empty if it was not.
 	DriverRoot string
 	// Object is the Node, nil if it is not known. Fence is nil where there is none.
@@ -70,6 +72,9 @@ func Status(f Facts) fleet.GPUNodeStatus {
 	}
 	if f.Passthrough {
 		problems[fleet.ConditionPassthrough] = f.passthrough()
+	}
+	if f.MemoryLibrary != nil {
+		problems[fleet.ConditionMemoryLibrary] = *f.MemoryLibrary
 	}
 	if f.Channels != nil {
 		problems[fleet.ConditionChannels] = *f.Channels

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/node/selinux"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 
@@ -183,7 +184,7 @@ func (s *Supervisor) runOnce(ctx context.Context, d *daemon) error {
 	if err := l.folder().prepare(); err != nil {
 		return err
 	}
-	if err := l.folder().relabel(selinuxSwitch); err != nil {
+	if err := l.folder().relabel(selinux.Switch); err != nil {
 		klog.FromContext(ctx).Error(err, "Containers that SELinux confines may run without MPS", "gpu", d.gpu)
 	}
 	// Whoever asks for the driver waits until the daemon has ended.

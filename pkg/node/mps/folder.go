@@ -10,6 +10,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"apportion.dev/apportion/internal/node/selinux"
 )
 
 // folder is the folder of one GPU.
@@ -45,21 +47,10 @@ func (f folder) prepare() error {
 	return empty(f.sub(logFolder))
 }
 
-// selinuxSwitch exists where SELinux is on. Its files are a mount of the host, which no container has.
-const selinuxSwitch = "/sys/fs/selinux"
-
 // relabel lets containers that SELinux confines use the sockets and the shared memory, if the file
 // at switchPath exists. Files that are created later get the type of their directory.
 func (f folder) relabel(switchPath string) error {
-	if _, err := os.Stat(switchPath); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	for _, name := range []string{pipeFolder, shmFolder} {
-		if err := unix.Lsetxattr(f.sub(name), "security.selinux", []byte("system_u:object_r:container_file_t:s0"), 0); err != nil {
-			return fmt.Errorf("set the SELinux label of %s: %w", f.sub(name), err)
-		}
-	}
-	return nil
+	return selinux.Share(switchPath, f.sub(pipeFolder), f.sub(shmFolder))
 }
 
 // mountShm mounts the tmpfs, once: containers keep it from one daemon to the next.

@@ -107,6 +107,36 @@ func (d Device) LimitedByMPS() bool {
 	return d.MPS != nil && d.MPS.PinnedBytes > 0 && d.MPS.PinnedBytes <= d.WatchedBytes()
 }
 
+// Limit is what enforces the memory of a share.
+type Limit int
+
+// The limits, of which a share has one.
+const (
+	NoLimit Limit = iota
+	NVMLLimit
+	MPSLimit
+	LibraryLimit
+)
+
+// Limit says which limit the share has. The claim's status, its Events and the container's variables follow it.
+func (d Device) Limit() Limit {
+	switch {
+	case d.MemoryLimit != nil:
+		return NVMLLimit
+	case d.LimitedByMPS():
+		return MPSLimit
+	case d.MemoryLibrary != "":
+		return LibraryLimit
+	}
+	return NoLimit
+}
+
+// seesWholeDevice is false where CUDA reports the share as the total memory.
+func (d Device) seesWholeDevice() bool { return d.Limit() == NoLimit || d.Limit() == MPSLimit }
+
+// contextBytes is room for a CUDA context, whose size does not depend on the share.
+const contextBytes = 1 << 30
+
 // sizeEnv tells a container the size of each share of a request. Fractions are rounded down, and are
 // those of the largest device, so that they hold on all.
 func sizeEnv(shares []Device) []string {
@@ -116,12 +146,19 @@ func sizeEnv(shares []Device) []string {
 	}
 
 	bytes := largest.ShareBytes()
-	fraction := func(of int64) float64 { return float64(of*10_000/largest.TotalBytes) / 10_000 }
+	fraction := func(part, total int64) float64 { return float64(part*10_000/total) / 10_000 }
+
+	// Programs multiply this by the total that CUDA reports, and need more memory besides.
+	utilization := fraction(bytes/10*9, largest.TotalBytes)
+	if bytes > 0 && !slices.ContainsFunc(shares, Device.seesWholeDevice) {
+		headroom := min(max(bytes/10, contextBytes), bytes/2)
+		utilization = fraction(bytes-headroom, bytes)
+	}
+
 	return []string{
 		fmt.Sprintf("APPORTION_GPU_MEMORY_BYTES=%d", bytes),
-		fmt.Sprintf("APPORTION_GPU_MEMORY_FRACTION=%.4f", fraction(bytes)),
-		// Programs that take a fraction need memory beside it, such as for their CUDA context.
-		fmt.Sprintf("APPORTION_GPU_MEMORY_UTILIZATION=%.4f", fraction(bytes/10*9)),
+		fmt.Sprintf("APPORTION_GPU_MEMORY_FRACTION=%.4f", fraction(bytes, largest.TotalBytes)),
+		fmt.Sprintf("APPORTION_GPU_MEMORY_UTILIZATION=%.4f", utilization),
 	}
 }
 

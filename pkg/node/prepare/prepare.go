@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
@@ -91,6 +92,8 @@ type Options struct {
 	MPSEdits func(gpu string, m MPS) specs.ContainerEdits
 	// MPSLimitsShares puts the shares of GPUs that NVML cannot limit under MPS.
 	MPSLimitsShares bool
+	// PodForLibrary reads the one pod of a claim. If it is nil, no new share gets the memory library.
+	PodForLibrary func(context.Context, *resourceapi.ResourceClaim) (*corev1.Pod, error)
 	// MPSHook refuses a container with more requests than its MPS limits are for; nil for none.
 	MPSHook func(gpu string, requests int) *specs.Hook
 
@@ -140,6 +143,8 @@ type Preparer struct {
 	stuck      sync.Map
 	releases   releases
 	unprepares unprepares
+	// libraries is held for reading while a copy of the memory library may lack its record.
+	libraries sync.RWMutex
 	// background tracks work that continues after its caller stopped waiting for it.
 	background sync.WaitGroup
 }
@@ -173,6 +178,7 @@ func (p *Preparer) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim
 	}
 	var record *Record
 	err = p.inTime(ctx, gpus(devices), func(ctx context.Context) (err error) {
+		p.planLibrary(ctx, claim, devices)
 		record, err = p.prepareClaim(ctx, ref, devices)
 		return err
 	})
@@ -278,6 +284,9 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 
 // reserve records that the claim takes the devices, and prepares them.
 func (p *Preparer) reserve(ctx context.Context, ref ClaimRef, devices []Device) (*Record, error) {
+	recorded := p.giveLibrary(devices)
+	defer recorded()
+
 	record := &Record{
 		Version: recordVersion, Claim: ref, State: Preparing, Since: time.Now().UTC(), Devices: devices,
 		BootID: p.BootID, DriverVersion: p.DriverVersion(), MPSByRequest: slices.ContainsFunc(devices, Device.hasMPS),
@@ -354,6 +363,7 @@ func (p *Preparer) undo(ctx context.Context, operation string, record *Record) (
 		return fmt.Errorf("remove the record of claim %s: %w", record.Claim, err)
 	}
 	// gofail: var undoAfterRecord struct{}
+	p.sweepLibraries(ctx)
 	p.Changed()
 	return nil
 }

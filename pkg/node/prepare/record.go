@@ -97,6 +97,8 @@ type Device struct {
 	// limit it. NotLimited says why that is so where a limit was wanted.
 	MemoryLimit *MemoryLimit `json:"memoryLimit,omitempty"`
 	NotLimited  string       `json:"notLimited,omitempty"`
+	// MemoryLibrary is the SHA-256 hash of the preloaded library that limits the share; empty for none.
+	MemoryLibrary string `json:"memoryLibrary,omitempty"`
 	// Unlimited says why a share is to have no memory limit at all.
 	Unlimited string `json:"unlimited,omitempty"`
 	// EvictOnOverrun is true if the DeviceClass wants a pod evicted that uses more than
@@ -135,6 +137,9 @@ type planned struct {
 	mostMPS MPS
 	// wrongAmounts says why a share of these amounts cannot be given.
 	wrongAmounts error
+	// wantsLibrary says that the share is to get the memory library, unless noLibrary says why it cannot.
+	wantsLibrary bool
+	noLibrary    error
 }
 
 // Placement is the place of a partition among its GPU's memory slices.

@@ -16,6 +16,7 @@ import (
 	"tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/internal/node/memlibrary"
 	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/cdi"
@@ -212,6 +213,11 @@ func (p *Preparer) edits(r *Record, d Device) specs.ContainerEdits {
 	var edits specs.ContainerEdits
 	if d.MPS != nil {
 		edits = p.mpsEdits(r, d.GPU, r.ofRequest(d.Request))
+	}
+	if d.Limit() == LibraryLimit {
+		library := memlibrary.Store(p.Dir).Edits(d.MemoryLibrary, d.ShareBytes())
+		edits.Env = append(edits.Env, library.Env...)
+		edits.Mounts = append(edits.Mounts, library.Mounts...)
 	}
 	edits.Env = append(edits.Env, sizeEnv(r.ofRequest(d.Request))...)
 	if d.MemoryLimit != nil {

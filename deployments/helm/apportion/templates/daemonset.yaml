@@ -147,6 +147,10 @@ spec:
             {{- else if .Values.mps.limitShares }}
             {{- fail "mps.limitShares needs mps.enabled" }}
             {{- end }}
+            {{- if (.Values.memoryLibrary).enabled }}
+            - name: MEMORY_LIBRARY
+              value: "true"
+            {{- end }}
             {{- if .Values.fake.enabled }}
             # A fake GPU's address may be that of a real device, which must never be rebound.
             - name: KERNEL_ROOT

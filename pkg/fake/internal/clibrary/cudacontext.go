@@ -6,6 +6,7 @@ import "C"
 import (
 	"errors"
 	"os"
+	"slices"
 	"unsafe"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -115,6 +116,16 @@ func cuCtxSetCurrent(context unsafe.Pointer) C.int {
 		C.setCurrentContext(context)
 		return nil
 	})
+}
+
+//export cuCtxGetCurrent
+func cuCtxGetCurrent(to *unsafe.Pointer) C.int {
+	return initialized(func() error { return give(to, C.currentContext()) })
+}
+
+//export cuCtxGetDevice
+func cuCtxGetDevice(to *C.int) C.int {
+	return inContext(func(c *cudaContext) error { return give(to, C.int(slices.Index(cuda.devices, c.device))) })
 }
 
 // cuda.h: a limit on a context's multiprocessors is supported only under MPS.

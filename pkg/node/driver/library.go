@@ -1,0 +1,51 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/node/memlibrary"
+	"apportion.dev/apportion/pkg/node/gpunode"
+)
+
+// podTimeout leaves most of a Prepare's time for its other work.
+const podTimeout = 10 * time.Second
+
+// readPodOf asks the API server, because the kubelet can learn of a new pod before the plugin's cache does.
+func (d *Driver) readPodOf(ctx context.Context, claim *resourceapi.ResourceClaim) (*corev1.Pod, error) {
+	if len(claim.Status.ReservedFor) != 1 {
+		return nil, errors.New("the claim is not reserved for exactly one pod")
+	}
+	user := claim.Status.ReservedFor[0]
+	ctx, cancel := context.WithTimeout(ctx, podTimeout)
+	defer cancel()
+
+	// The plugin may list pods, but not get them.
+	pods, err := d.Client.CoreV1().Pods(claim.Namespace).List(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, user.Name).String()})
+	if err != nil {
+		return nil, fmt.Errorf("read pod %s: %w", user.Name, err)
+	}
+	if len(pods.Items) != 1 || pods.Items[0].UID != user.UID {
+		return nil, fmt.Errorf("pod %s was not found", user.Name)
+	}
+	return &pods.Items[0], nil
+}
+
+// libraryProblem is nil while the memory library is turned off.
+func (c Config) libraryProblem() *gpunode.Problem {
+	if !c.MemoryLibrary {
+		return nil
+	}
+	if err := memlibrary.Store(c.Dir()).Check(); err != nil {
+		return &gpunode.Problem{Reason: fleet.NoMemoryLibrary, Message: "new shares start without the memory library: " + err.Error()}
+	}
+	return &gpunode.Problem{}
+}

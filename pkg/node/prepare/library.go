@@ -1,0 +1,82 @@
+package prepare
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/node/memlibrary"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+)
+
+// planLibrary marks the shares that may get the memory library, and says why the others may not.
+func (p *Preparer) planLibrary(ctx context.Context, claim *resourceapi.ResourceClaim, devices []Device) {
+	if p.PodForLibrary == nil || claim.Annotations[gpurequest.PerContainerAnnotation] != "true" {
+		return
+	}
+
+	readPod := sync.OnceValues(func() (*corev1.Pod, error) { return p.PodForLibrary(ctx, claim) })
+	for _, together := range byContainer(claim, devices) {
+		for _, d := range together {
+			if d.NotLimited == "" || d.Placement != nil {
+				continue
+			}
+
+			pod, err := readPod()
+			if len(together) > 1 {
+				err = errors.New("the container has several GPUs")
+			} else if err == nil {
+				err = memlibrary.CheckPod(pod, claim.Name, d.Request)
+			}
+			d.planned.wantsLibrary = true
+			d.planned.noLibrary = err
+		}
+	}
+}
+
+// giveLibrary decides for a new record, once it is known which shares MPS limits. A repair never
+// calls it, so no existing pod gets the library. The caller must call recorded once the record is stored.
+func (p *Preparer) giveLibrary(devices []Device) (recorded func()) {
+	p.libraries.RLock()
+	for i := range devices {
+		d := &devices[i]
+		if !d.planned.wantsLibrary || d.Limit() != NoLimit {
+			continue
+		}
+
+		err := d.planned.noLibrary
+		if err == nil {
+			d.MemoryLibrary, err = memlibrary.Store(p.Dir).Keep()
+		}
+		if err != nil {
+			d.NotLimited += "; the memory library was not applied: " + err.Error()
+		}
+	}
+	return p.libraries.RUnlock
+}
+
+// sweepLibraries removes the copies that no record names. A copy that remains only takes space until
+// the next sweep, so this neither waits for a Prepare nor fails its caller.
+func (p *Preparer) sweepLibraries(ctx context.Context) {
+	if !p.libraries.TryLock() {
+		return
+	}
+	defer p.libraries.Unlock()
+
+	err := memlibrary.Store(p.Dir).Sweep(func(hash string) bool {
+		// A record that cannot be read may name any copy.
+		records, err := p.store.list()
+		setAside, asideErr := p.store.setAsideClaims()
+		return err != nil || asideErr != nil || len(setAside) > 0 || slices.ContainsFunc(records, func(r *Record) bool {
+			return slices.ContainsFunc(r.Devices, func(d Device) bool { return d.MemoryLibrary == hash })
+		})
+	})
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "An unused copy of the memory library could not be removed")
+	}
+}
