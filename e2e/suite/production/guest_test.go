@@ -3,6 +3,7 @@ package production
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -171,11 +172,17 @@ func (r rig) mps() {
 func (r rig) library() {
 	const directory = cluster.PluginDir + "/memory-library"
 	r.run("mkdir -p " + directory + "; cp /usr/local/bin/libvgpu.so " + directory + "; chmod -R a+rwX " + cluster.MachineDir)
-	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: new-crun}, handler: new-crun}`)
-	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: library, namespace: default}, spec: {runtimeClassName: new-crun, %s, containers: [{name: work, %s,
+
+	handler := "new-crun"
+	if os.Getenv("E2E_CRUN") == "" {
+		handler = "crun"
+		r.Log("The root is writable: a read-only root needs crun 1.26, whose path goes into E2E_CRUN.")
+	}
+	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: library}, handler: %s}`, handler)
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: library, namespace: default}, spec: {runtimeClassName: library, %s, containers: [{name: work, %s,
 		image: "apportion.dev/apportion:dev", command: [apportion, check-pod, --allocate=3221225472, --allocate=2147483648],
-		env: [{name: APPORTION_FAKE_MACHINE, value: %s}], securityContext: {runAsUser: 1000, readOnlyRootFilesystem: true},
-		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, machineVolume, machineMount, cluster.MachineDir)
+		env: [{name: APPORTION_FAKE_MACHINE, value: %s}], securityContext: {runAsUser: 1000, readOnlyRootFilesystem: %t},
+		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, machineVolume, machineMount, cluster.MachineDir, handler != "crun")
 
 	r.Await("^[1-9]", "kubectl get pod library -o jsonpath={..restartCount}")
 	r.Await(`"totalBytes":4294967296.*\{"bytes":3221225472\}.*OUT_OF_MEMORY`, "kubectl logs library")
