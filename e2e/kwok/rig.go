@@ -407,7 +407,7 @@ func requests() map[string]resourceapi.ExactDeviceRequest {
 	}
 	return map[string]resourceapi.ExactDeviceRequest{
 		"one": gpus(1), "two": gpus(2), "three": gpus(3), "six": gpus(6),
-		"small-share": workload.ShareOf("7Gi", "true"), "large-share": workload.ShareOf("15Gi", "true"),
+		"quarter": workload.ShareOf("5Gi", "true"), "small-share": workload.ShareOf("7Gi", "true"), "large-share": workload.ShareOf("15Gi", "true"),
 		"seventh": workload.PartitionOf("1g.10gb", "true"), "half": workload.PartitionOf("3g.40gb", "true"),
 		// Only GPUs with NVLink have the attribute.
 		"unguarded": workload.WholeOf(`device.attributes["gpu.apportion.dev"].nvlinkDomain != ""`),

@@ -2,7 +2,6 @@ package kueue
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"testing"
 
@@ -21,7 +20,7 @@ func TestADeploymentGetsItsFirstNodeFromTheProvisioner(t *testing.T) {
 	webhook.Start(t, k.Central, string(documented(t, "kueue-values.yaml")))
 	must(t, k.Central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, documented(t, "kueue-configuration.yaml")))
 	k.NewSpace("zero")
-	k.StartProvisioner(func(w http.ResponseWriter, request *http.Request, next http.Handler) { next.ServeHTTP(w, request) })
+	k.StartProvisioner(kwok.Direct)
 
 	r.apply(documented(t, "kueue-queues.yaml"))
 	r.apply(documented(t, "kueue-sample.yaml"))

@@ -74,7 +74,7 @@ func besideALimitRange(r rig) {
 	r.says("gpu", defaults)
 
 	pod := workload.PodWith("")
-	must(r.T, yaml.Unmarshal([]byte("{apportion.dev/gpu-memory: 5Gi, nvidia.com/gpu: 1}"), &pod.Spec.Containers[0].Resources.Limits))
+	must(r.T, yaml.Unmarshal([]byte("{apportion.dev/gpu-memory: 5Gi}"), &pod.Spec.Containers[0].Resources.Limits))
 	r.submit("ranged", 1, pod)
 	r.bound("ranged", 1)
 	r.says("^5Gi$", "get resourceclaims -o jsonpath={..consumedCapacity.memory}")

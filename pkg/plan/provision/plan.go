@@ -291,7 +291,8 @@ func (r *round) mayGo(node *corev1.Node) bool {
 		return false
 	}
 	pool := r.pools[claim.Labels[karpenterv1.NodePoolLabel]]
-	if pool == nil {
+	// Karpenter removes an empty node, after the NodePool's own consolidateAfter.
+	if pool == nil || c.podsOn(node) == 0 {
 		return false
 	}
 	nodes, disrupted := 0, 0
@@ -306,11 +307,7 @@ func (r *round) mayGo(node *corev1.Node) bool {
 			disrupted++
 		}
 	}
-	reason := "Empty"
-	if c.podsOn(node) > 0 {
-		reason = "Underutilized"
-	}
-	allowed, err := pool.AllowedDisruptions(c.Now, nodes, reason)
+	allowed, err := pool.AllowedDisruptions(c.Now, nodes, "Underutilized")
 	if err != nil {
 		r.complain(aboutKarpenter("NodePool", pool.Name, pool.UID), Misconfigured, "It is not consolidated: "+err.Error())
 	}

@@ -331,8 +331,20 @@ func TestConsolidationKeepsAgeAndBudgets(t *testing.T) {
 	w.initialize()
 	w.Pods = nil
 	w.after(0, released)
+
+	// A pod without a GPU runs on the node, and fits on another.
+	var pod corev1.Pod
+	var other corev1.Node
+	w.set(&pod, `{metadata: {namespace: default, name: web, uid: web, ownerReferences: [{kind: ReplicaSet, controller: true}]}, spec: {nodeName: %s}}`, w.Nodes[0].Name)
+	w.set(&other, `{metadata: {name: other}, status: {allocatable: {pods: 1}, conditions: [{type: Ready, status: "True"}]}}`)
+	w.Nodes = append(w.Nodes, &other)
+	w.Pods = []*corev1.Pod{&pod}
 	w.after(59 * time.Minute)
 	w.after(30 * time.Minute)
+
+	w.Pods = nil
+	w.after(time.Minute) // An empty node is Karpenter's.
+	w.Pods = []*corev1.Pod{&pod}
 	w.after(time.Minute, "NodeConsolidated delete")
 }
 

@@ -15,8 +15,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 )
 
-// consolidate finds nodes with devices whose pods all fit on other existing nodes. It tries the
-// nodes with the fewest pods first, and keeps any node on which the plan places pods.
+// consolidate finds nodes with devices whose pods all fit on other existing nodes. It tries empty nodes
+// first, then the most expensive, then those with the fewest pods. It keeps any node on which the plan places pods.
 func (p *Planner) consolidate(ctx context.Context) error {
 	budgets := eviction.NewBudgets(p.Cluster.Input.DisruptionBudgets)
 	var starting sieve.Set
@@ -25,14 +25,19 @@ func (p *Planner) consolidate(ctx context.Context) error {
 			starting.Add(i)
 		}
 	}
-	for _, t := range snapshot.Sorted(p.Nodes, func(a, b *Target) int { return cmp.Compare(len(a.Running), len(b.Running)) }) {
+	costs := p.nodeCosts()
+	order := func(a, b *Target) int {
+		return cmp.Or(cmp.Compare(min(a.workloads(), 1), min(b.workloads(), 1)), cmp.Compare(costs[b], costs[a]), cmp.Compare(len(a.Running), len(b.Running)))
+	}
+
+	for _, t := range snapshot.Sorted(p.Nodes, order) {
 		if len(t.pods) > 0 || len(t.Devices.Units) == 0 || t.Starting != nil || t.Node.DeletionTimestamp != nil || !p.Cluster.Settings.Consolidate(t.Node) {
 			continue
 		}
 		pods, reason := p.Cluster.movable(t, budgets)
 		removal := model.Removal{Node: t.Name, Reason: snapshot.Brief(reason)}
 		if reason == "" {
-			if err := p.evacuate(ctx, t, pods, &starting, &removal); err != nil {
+			if err := p.evacuate(ctx, t, pods, &starting, p.harmlessDestinations(t, costs), &removal); err != nil {
 				return err
 			}
 		}
@@ -69,15 +74,19 @@ func (c *Cluster) movable(t *Target, budgets *eviction.Budgets) (pods []*Pending
 	return snapshot.Sorted(pods, func(a, b *PendingPod) int { return snapshot.ComparePods(a.Pod, b.Pod) }), ""
 }
 
-// evacuate moves all pods off a node, or none. They do not go to nodes that are starting.
-func (p *Planner) evacuate(ctx context.Context, from *Target, pods []*PendingPod, starting *sieve.Set, removal *model.Removal) error {
+// evacuate moves all pods off a node, or none. They do not go to nodes that are starting. Nothing
+// steers kube-scheduler to the planned node, so none moves if one also fits on a node that is not harmless.
+func (p *Planner) evacuate(ctx context.Context, from *Target, pods []*PendingPod, starting, harmless *sieve.Set, removal *model.Removal) error {
 	alloc, users, before := p.Alloc, maps.Clone(p.Users), map[*Target]Target{}
 	p.Alloc = alloc.Fork()
 	p.Topology.SetGone(from.Host, true)
 	for _, pod := range pods {
-		var found *Attempt
+		var found, costly *Attempt
 		err := p.Cluster.Limited(ctx, pod.PodInfo, func(ctx context.Context) (err error) {
-			found, err = p.find(ctx, p.Current(pod), p.nodeIndex(), starting)
+			costly, err = p.find(ctx, p.Current(pod), p.nodeIndex(), harmless)
+			if err == nil && costly == nil {
+				found, err = p.find(ctx, p.Current(pod), p.nodeIndex(), starting)
+			}
 			return err
 		})
 		if err != nil {
@@ -85,6 +94,9 @@ func (p *Planner) evacuate(ctx context.Context, from *Target, pods []*PendingPod
 		}
 		if found == nil {
 			removal.Reason, removal.Pods = fmt.Sprintf("pod %s fits on no other node", pod.Name), nil
+			if costly != nil {
+				removal.Reason = fmt.Sprintf("pod %s could move to %s, which is empty or may be more expensive", pod.Name, costly.target.Name)
+			}
 			if pod.class.TimedOut != "" {
 				removal.Reason = fmt.Sprintf("pod %s: %s", pod.Name, pod.class.TimedOut)
 			}
