@@ -44,7 +44,7 @@ func SchedulerCost(ctx context.Context, client kubernetes.Interface, driver stri
 		}
 		options.Continue = page.Continue
 	}
-	advice, costly := schedulercost.Advise(version.GitVersion, tally.Nodes())
+	advice, costly := schedulercost.Advise(version.GitVersion, tally.Nodes(), schedulercost.FewerPartitions)
 	if !costly {
 		return "", nil
 	}

@@ -63,6 +63,7 @@ const (
 	Preemption        Name = "preemption"
 	Quotas            Name = "quotas"
 	QuotaKeys         Name = "quota-keys"
+	Descheduler       Name = "descheduler"
 	SchedulerCost     Name = "scheduler-cost"
 )
 
@@ -105,6 +106,7 @@ var checks = []check{
 	{name: Kueue, run: (*cluster).kueue, needs: []Source{Nodes, Pods, ClusterQueues, ResourceFlavors}, about: (*cluster).hasGPUNodes},
 	{name: OtherSchedulers, run: (*cluster).otherSchedulers, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: Preemption, run: (*cluster).preemption, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},
+	{name: Descheduler, run: (*cluster).descheduler, needs: []Source{Pods}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: Quotas, run: (*cluster).quotas, needs: []Source{Nodes, Pods, ResourceQuotas}, about: (*cluster).hasGPUNodes},
 	{name: QuotaKeys, run: (*cluster).quotaKeys, needs: []Source{DeviceClasses, ResourceQuotas, LimitRanges}, beforeInstall: true, about: func(c *cluster) bool { return len(c.Quotas)+len(c.LimitRanges) > 0 }},
 	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, Pods, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},

@@ -21,7 +21,7 @@ func (c *cluster) schedulerCost() []Finding {
 	if len(nodes) == 0 || !c.installed && c.options.DriverName == nvidiaDriver {
 		nodes = c.toBePublished()
 	}
-	advice, costly := schedulercost.Advise(c.Version.GitVersion, nodes)
+	advice, costly := schedulercost.Advise(c.Version.GitVersion, nodes, c.profileAdvice())
 	if !costly {
 		return nil
 	}

@@ -58,6 +58,9 @@ func TestTheSchedulersCostBeforeTheInstallation(t *testing.T) {
 				})
 			}
 			r := Check(s, o)
+			if got := fmt.Sprint(r.Values["partitions"]); got != "map[wholeGPUsFirst:true]" {
+				t.Errorf("the values narrow the partitions: %s", got)
+			}
 			found := slices.DeleteFunc(r.Findings, func(f Finding) bool { return f.Check != SchedulerCost })
 			if tc.want == "" {
 				if !slices.Contains(r.Passed, SchedulerCost) {
@@ -69,5 +72,18 @@ func TestTheSchedulersCostBeforeTheInstallation(t *testing.T) {
 				t.Errorf("got %+v, want a warning about %d nodes with %q", found, tc.nodes, tc.want)
 			}
 		})
+	}
+}
+
+func TestTheAdviceNamesTheProfilesInUse(t *testing.T) {
+	pod := decode[corev1.Pod](t, []byte(`{"spec": {"containers": [{"resources": {"limits": {"nvidia.com/mig-1g.10gb.me": 1}}}]}}`))
+	for want, snapshot := range map[string]Snapshot{
+		"consider partitions.enabled=false":        {},
+		"partitions.profiles={1g.10gb+me,3g.40gb}": {Pods: []corev1.Pod{pod}, AllocatedProfiles: []string{"3g.40gb"}},
+		"are not known": {Unread: map[Source]string{ResourceClaims: "forbidden"}},
+	} {
+		if got := (&cluster{Snapshot: snapshot}).profileAdvice(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

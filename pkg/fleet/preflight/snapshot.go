@@ -26,6 +26,7 @@ const (
 	AutoscalerStatus Source = "configmaps/cluster-autoscaler-status"
 	ResourceQuotas   Source = "resourcequotas"
 	LimitRanges      Source = "limitranges"
+	ResourceClaims   Source = "resourceclaims"
 	DaemonSets       Source = "daemonsets.apps"
 	DeviceClasses    Source = "deviceclasses.resource.k8s.io"
 	ResourceSlices   Source = "resourceslices.resource.k8s.io"
@@ -55,7 +56,11 @@ type Snapshot struct {
 	ConfigMaps  []corev1.ConfigMap
 	Quotas      []corev1.ResourceQuota
 	LimitRanges []corev1.LimitRange
-	Classes     []resourceapi.DeviceClass
+	// Deschedulers are the namespaces that have pods of the descheduler.
+	Deschedulers []string
+	// AllocatedProfiles are the MIG profiles that claims hold.
+	AllocatedProfiles []string
+	Classes           []resourceapi.DeviceClass
 	// Pools are those of this driver and of NVIDIA's DRA driver.
 	Pools []Pool
 	// published is what the slices under the name of this driver cost kube-scheduler.

@@ -40,15 +40,18 @@ type Advice struct {
 // all shares in the cluster (IsDeviceAllocated in k8s.io/dynamic-resource-allocation/structured).
 var sharesAreCheap = version.MajorMinor(1, 38)
 
+// FewerPartitions is the advice where the profiles in use are not known.
+const FewerPartitions = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles."
+
 const (
-	fewer   = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles."
-	reorder = "Set partitions.wholeGPUsFirst=true, unless a DeviceClass of yours selects both GPUs and partitions. " + fewer
+	reorder = "Set partitions.wholeGPUsFirst=true, unless a DeviceClass of yours selects both GPUs and partitions. "
 	guide   = " See docs/guides/large-clusters.md."
 )
 
 // Advise returns the advice for a cluster whose API server has a version such as "v1.37.2"; one that
 // cannot be parsed counts as the newest. It returns false for a cluster that is small or set well.
-func Advise(kubernetes string, nodes []Node) (Advice, bool) {
+// fewer is the advice on which partitions to offer.
+func Advise(kubernetes string, nodes []Node, fewer string) (Advice, bool) {
 	var gpus, shareable int
 	for _, n := range nodes {
 		gpus += n.GPUs
@@ -71,7 +74,7 @@ func Advise(kubernetes string, nodes []Node) (Advice, bool) {
 	if gpus < LargeGPUs || partitions < manyPartitions {
 		return Advice{}, false
 	}
-	a.Cost, a.Remedy = "kube-scheduler examines a GPU's partitions before the GPU itself, which multiplies the CPU time of its allocator.", reorder
+	a.Cost, a.Remedy = "kube-scheduler examines a GPU's partitions before the GPU itself, which multiplies the CPU time of its allocator.", reorder+fewer
 	if scansShares {
 		a.Cost = "Before Kubernetes 1.38, kube-scheduler compares each published partition with all shares in the cluster, and a GPU that is held whole counts as a share. " +
 			"Its allocator can then take tens of times as much CPU as without partitions."
