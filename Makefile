@@ -251,10 +251,14 @@ bench-reaction: ## Measure how soon an overrun is reported, and an urgent pod is
 	cd e2e && E2E_TIMED=1 go test -vet=off -count=1 -p 1 -timeout 20m -v -run 'AboveItsShare|Preemption/^(room|without)' ./suite/overrun ./suite/preemption
 
 .PHONY: bench-scheduler
-bench-scheduler: ## Measure what kube-scheduler pays for what nodes publish, in 1.37 and 1.38. Takes 45 minutes.
+bench-scheduler: ## Measure kube-scheduler 1.37 and 1.38 in half-full clusters of 200 and 1,000 nodes.
+	cd e2e && for nodes in 200 1000; do \
+		go run ./cmd/schedulerbench --nodes $$nodes && go run ./cmd/schedulerbench --nodes $$nodes --kubernetes 1.38.0-rc.0 || exit; done
+
+.PHONY: bench-devices
+bench-devices: ## Measure only kube-scheduler's allocator, for changes to what a node publishes.
 	cd bench/kube138 && $(GO_138) build -o $(abspath $(BIN))/ ./cmd/schedulercost
 	cd bench/allocator && go run . -scheduler -kube138 $(abspath $(BIN))/schedulercost
-	cd e2e && go run ./cmd/schedulerbench
 
 .PHONY: demo
 demo: linux ## Start a real cluster with fake GPUs and show pods that use them. Needs Docker or root.

@@ -20,10 +20,8 @@ type scheduler struct{ url string }
 
 // counts are read from the scheduler's metrics.
 type counts struct {
-	// processor is in seconds; attempts are those to place a pod, scheduled those that did.
-	processor, attempts, scheduled float64
-	// trying are pods that will be tried again without a reason, waiting those that will not.
-	trying, waiting float64
+	// processor is in seconds, memory is resident bytes, and scheduled counts pods.
+	processor, memory, scheduled float64
 }
 
 // client takes the certificate that the scheduler made for itself.
@@ -82,10 +80,8 @@ func (s scheduler) read(ctx context.Context) (counts, error) {
 	}
 	return counts{
 		processor: sum("process_cpu_seconds_total", ""),
-		attempts:  sum("scheduler_schedule_attempts_total", ""),
+		memory:    sum("process_resident_memory_bytes", ""),
 		scheduled: sum("scheduler_schedule_attempts_total", "result", "scheduled"),
-		trying:    sum("scheduler_pending_pods", "queue", "active", "backoff"),
-		waiting:   sum("scheduler_pending_pods", "queue", "unschedulable"),
 	}, nil
 }
 
@@ -101,18 +97,17 @@ func has(m *dto.Metric, label string, values []string) bool {
 	return label == ""
 }
 
-// quiet returns when that many pods have been scheduled and the others wait for a reason to
-// be tried again.
-func (s scheduler) quiet(ctx context.Context, scheduled, waiting int) (counts, error) {
+// placed returns when that many pods have been scheduled.
+func (s scheduler) placed(ctx context.Context, scheduled int) (counts, error) {
 	var now counts
 	var last error
 	// Each look costs the scheduler some of the time that is measured.
-	err := wait.PollUntilContextTimeout(ctx, time.Second, 30*time.Minute, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 250*time.Millisecond, 30*time.Minute, true, func(ctx context.Context) (bool, error) {
 		now, last = s.read(ctx)
-		return last == nil && now.trying == 0 && int(now.scheduled) == scheduled && int(now.waiting) == waiting, nil
+		return last == nil && int(now.scheduled) == scheduled, nil
 	})
 	if err != nil {
-		return now, fmt.Errorf("wait until %d pods are scheduled and %d wait: %w; now %+v, %w", scheduled, waiting, err, now, last)
+		return now, fmt.Errorf("wait until %d pods are scheduled: %w; now %+v, %w", scheduled, err, now, last)
 	}
 	return now, nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
@@ -43,13 +42,10 @@ type nodes struct {
 	held map[string][]resourceapi.DeviceRequestAllocationResult
 	// claims is the version of the claims that are in uses.
 	claims string
-	// written is how many slices have been changed.
-	written int
 }
 
-// newNodes makes the nodes with their slices. On full ones, one claim has a GPU and another
-// the other seven.
-func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count int, full bool) (*nodes, error) {
+// newNodes makes the nodes with their slices. In turn, 0 to 8 of their GPUs are held.
+func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count int) (*nodes, error) {
 	config = rest.CopyConfig(config)
 	config.ContentType = "application/vnd.kubernetes.protobuf"
 	api, err := kubernetes.NewForConfig(config)
@@ -71,11 +67,14 @@ func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count
 		}
 		n.gpus = append(n.gpus, whole)
 	}
-	use := make([]busynodes.Use, busynodes.GPUs)
-	for i := range use {
-		use[i].Whole = full
+	var uses [states][busynodes.GPUs]busynodes.Use
+	var contents [states][]busynodes.Slice
+	for held := range states {
+		for i := range held {
+			uses[held][i].Whole = true
+		}
+		contents[held] = way.Slices(n.inventory, uses[held][:])
 	}
-	contents := way.Slices(n.inventory, use)
 	if err := n.addClass(ctx); err != nil {
 		return nil, err
 	}
@@ -84,9 +83,9 @@ func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count
 	group.SetLimit(writers)
 	for i := range count {
 		group.Go(func() (err error) {
-			all[i], err = n.addNode(groupContext, nodeName(i), contents)
-			if err == nil && full {
-				err = errors.Join(n.addHeld(groupContext, firstClaim(i), nodeName(i), n.gpus[:1]), n.addHeld(groupContext, "rest-"+nodeName(i), nodeName(i), n.gpus[1:]))
+			all[i], err = n.addNode(groupContext, nodeName(i), contents[i%states])
+			if err == nil && i%states > 0 {
+				err = n.addHeld(groupContext, "held-"+nodeName(i), nodeName(i), n.gpus[:i%states])
 			}
 			return err
 		})
@@ -95,7 +94,7 @@ func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count
 		return nil, err
 	}
 	for i, slices := range all {
-		n.published[nodeName(i)], n.uses[nodeName(i)] = slices, append([]busynodes.Use(nil), use...)
+		n.published[nodeName(i)], n.uses[nodeName(i)] = slices, append([]busynodes.Use(nil), uses[i%states][:]...)
 	}
 	claims, err := api.ResourceV1().ResourceClaims(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -108,8 +107,7 @@ func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count
 	return n, nil
 }
 
-func nodeName(i int) string   { return fmt.Sprintf("node-%d", i) }
-func firstClaim(i int) string { return "first-" + nodeName(i) }
+func nodeName(i int) string { return fmt.Sprintf("node-%d", i) }
 
 // addClass makes the chart's class for GPUs.
 func (n *nodes) addClass(ctx context.Context) error {
@@ -170,14 +168,14 @@ func newClaim(name string, count int) *resourceapi.ResourceClaim {
 	return claim
 }
 
-// addPods makes pods that want a GPU each.
-func (n *nodes) addPods(ctx context.Context, count int) error {
+// addPods makes pods that each want a number of GPUs.
+func (n *nodes) addPods(ctx context.Context, count, gpus int) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(writers)
 	for i := range count {
 		group.Go(func() error {
-			name := fmt.Sprintf("pod-%d", i)
-			if _, err := n.api.ResourceV1().ResourceClaims(namespace).Create(ctx, newClaim(name, 1), metav1.CreateOptions{}); err != nil {
+			name := fmt.Sprintf("pod-%d-%d", gpus, i)
+			if _, err := n.api.ResourceV1().ResourceClaims(namespace).Create(ctx, newClaim(name, gpus), metav1.CreateOptions{}); err != nil {
 				return err
 			}
 			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{
@@ -189,11 +187,6 @@ func (n *nodes) addPods(ctx context.Context, count int) error {
 		})
 	}
 	return group.Wait()
-}
-
-// endClaim ends the claim for one GPU of a node.
-func (n *nodes) endClaim(ctx context.Context, node int) error {
-	return n.api.ResourceV1().ResourceClaims(namespace).Delete(ctx, firstClaim(node), metav1.DeleteOptions{})
 }
 
 // follow writes slices as the nodes' drivers do when claims come and go, until the context
@@ -233,18 +226,17 @@ func (n *nodes) claimChanged(ctx context.Context, claim *resourceapi.ResourceCla
 		return nil
 	}
 	n.held[claim.Name] = results
-	for _, result := range append(before[:len(before):len(before)], results...) {
+	changed := append(before[:len(before):len(before)], results...)
+	node := changed[0].Pool
+	old := append([]busynodes.Use(nil), n.uses[node]...)
+	for _, result := range changed {
 		for i, gpu := range n.gpus {
 			if gpu.API.Name == result.Device {
-				old := append([]busynodes.Use(nil), n.uses[result.Pool]...)
-				n.uses[result.Pool][i].Whole = len(results) > 0
-				if err := n.publish(ctx, result.Pool, old); err != nil {
-					return err
-				}
+				n.uses[node][i].Whole = len(results) > 0
 			}
 		}
 	}
-	return nil
+	return n.publish(ctx, node, old)
 }
 
 // publish writes the slices of a node that its claims have changed.
@@ -260,7 +252,6 @@ func (n *nodes) publish(ctx context.Context, node string, old []busynodes.Use) e
 			return err
 		}
 		n.published[node][i].ObjectMeta = updated.ObjectMeta
-		n.written++
 	}
 	return nil
 }

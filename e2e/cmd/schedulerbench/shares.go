@@ -38,7 +38,7 @@ type sharedCluster struct {
 
 func newSharedCluster(ctx context.Context, config *rest.Config, s shape, set setting) (*sharedCluster, error) {
 	way := busynodes.Way{Policy: devicemodel.Policy{NoPartitions: true}}
-	n, err := newNodes(ctx, config, way, 0, false)
+	n, err := newNodes(ctx, config, way, 0)
 	if err != nil {
 		return nil, err
 	}
