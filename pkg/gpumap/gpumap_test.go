@@ -176,3 +176,14 @@ func TestAnIdleShareBesideABusyOneCountsAsIdle(t *testing.T) {
 	same(t, 0.25, totals.Idle)
 	same(t, gpumap.Sum{Name: "idle", Parts: gpumap.Parts{Used: 0.25}, Idle: 0.25}, totals.Namespaces[1])
 }
+
+func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {
+	w := gpumap.WhatIf{Summary: "all", Plan: &simulate.Plan{
+		Nodes:      []simulate.NodePods{{Name: "n", Pods: []simulate.Pod{{Namespace: "own", Name: "model"}}}},
+		NodeClaims: []simulate.NodeClaim{{Pods: []simulate.Pod{{Namespace: "other", Name: "model"}}}},
+		Totals:     simulate.Totals{Pods: 2},
+	}}
+	w.LeadWith([]*corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: "model"}}})
+
+	same(t, []string{"own/model on n", "Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed", "all"}, append(w.Pasted, w.Summary, w.Overall))
+}

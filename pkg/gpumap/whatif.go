@@ -25,6 +25,9 @@ type WhatIf struct {
 	Plan     *simulate.Plan `json:"plan"`
 	Summary  string         `json:"summary"`
 	Warnings []string       `json:"warnings,omitempty"`
+	// Overall sums up the whole plan where Summary is only about the pasted pods. Pasted then says where those go.
+	Overall string   `json:"overall,omitempty"`
+	Pasted  []string `json:"pasted,omitempty"`
 	// Taken is what pods would get on existing GPUs, by "node/gpu".
 	Taken map[string][]Hold `json:"taken"`
 	// Answers say in the user's words why pods have no place, once for those that are alike.

@@ -89,6 +89,7 @@ func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	}
 	plan.Unplanned = files.Unplanned
 	answer := gpumap.WhatIfOf(f.options.Driver, &o.Input, plan, sees)
+	answer.LeadWith(files.Pods)
 	answer.AddAnswers(&o.Input, answers, sees)
 	answer.Warn(append(files.Warnings(), plan.Warnings...))
 	if err := gpumap.CheckSize(plan); err != nil {

@@ -79,13 +79,23 @@ function holder(hold) {
 }
 
 export async function takeFiles(files) {
-  askWhatIf({manifests: (await Promise.all([...files].map(file => file.text()))).join('\n---\n')});
+  await askWhatIf({manifests: (await Promise.all([...files].map(file => file.text()))).join('\n---\n')});
+  showVerdict();
+}
+
+// The disabled button has lost the focus, and on a narrow screen the verdict is below the panel's edge.
+function showVerdict() {
+  requestAnimationFrame(() => {
+    const verdict = document.getElementById('verdict');
+    verdict?.focus();
+    verdict?.scrollIntoView({block: 'nearest'});
+  });
 }
 
 function whatIf() {
   const {manifests, namespace, drain, busy, answer: result, error} = state.whatIf;
   return html`
-    <form @submit=${event => { event.preventDefault(); askWhatIf(); }} @input=${({target}) => setWhatIf({[target.name]: target.value})}>
+    <form @submit=${event => { event.preventDefault(); askWhatIf().then(showVerdict); }} @input=${({target}) => setWhatIf({[target.name]: target.value})}>
       <label>Manifests: paste them, or drop files on the page
         <textarea name="manifests" rows="8" spellcheck="false" .value=${manifests}></textarea></label>
       <div class="row">
@@ -98,18 +108,20 @@ function whatIf() {
         <small>Nothing is written to the cluster.</small>
       </div>
     </form>
-    <p role="status" id="verdict" class=${error ? 'error' : ''}>${busy ? 'Planning…' : error || result?.summary}</p>
+    <p role="status" id="verdict" tabindex="-1" class=${error ? 'error' : ''}>${busy ? 'Planning…' : error || result?.summary}</p>
     ${result ? outcome(result) : nothing}`;
 }
 
-function outcome({plan, warnings, reasons, answers = []}) {
+function outcome({plan, warnings, reasons, answers = [], pasted, overall}) {
   const devices = pod => (pod.claims ?? []).flatMap(claim => claim.devices).map(plannedWords);
   const words = kinds => [...new Set(kinds)].map(kind => `${kinds.filter(k => k === kind).length} × ${kind}`).join(', ');
   const pods = node => lines(node.pods.map(pod => pod.name ? html`${pod.namespace}/${pod.name} <small>${words(devices(pod))}</small>` : 'another pod'));
   const unanswered = answers.reduce((left, {alike = 0}) => left - 1 - alike, plan.notPlaced.length);
   const section = (title, all, draw) => all.length ? html`<h2>${title}</h2>${some(all, item => html`<div class="card">${draw(item)}</div>`)}` : nothing;
   return html`
+    ${lines(pasted)}
     ${lines(warnings)}
+    ${overall ? html`<h2>With the cluster's other pods</h2><p>${overall}</p>` : nothing}
     ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
     ${section('New nodes', plan.nodeClaims, node => html`<h3>${node.instanceType} <small>${node.labels?.['topology.kubernetes.io/zone']} price ${node.price ?? 'unknown'}</small></h3>${pods(node)}`)}
     ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: node.name})}</h3>${pods(node)}`)}
