@@ -187,6 +187,11 @@ func (o *planFlags) pod(in *simulate.Input, name string) (*corev1.Pod, error) {
 		}
 		return pod, nil
 	}
+	if i := slices.IndexFunc(in.Pods, func(pod *corev1.Pod) bool {
+		return pod.Namespace == o.namespace && strings.HasPrefix(pod.Name, name+"-") && simulate.Pending(pod)
+	}); i >= 0 {
+		return nil, fmt.Errorf("there is no pod %q in namespace %s: for a workload, name one of its pods, such as %s", name, o.namespace, in.Pods[i].Name)
+	}
 	return nil, fmt.Errorf("there is no pod %q in namespace %s: specify its namespace with -n", name, o.namespace)
 }
 

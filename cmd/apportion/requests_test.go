@@ -57,7 +57,7 @@ func TestSimulateAdmitsAsTheWebhookDoes(t *testing.T) {
 	}{
 		{share, "", 0, "memory 2554Mi"}, // An L4 has 23034Mi.
 		{share, "--sharing-replicas=2", 3, "not shared by memory"},
-		{podWithLimits("apportion.dev/partition-memory: 24Gi"), "--instance-types=g7e.2xlarge -o json", 0, "mig-1g-24gb-9"},
+		{podWithLimits("apportion.dev/partition-memory: 24Gi"), "--instance-types=g7e.2xlarge -o json", 0, `"kind": "1g.24gb",`},
 		{podWithLimits("nvidia.com/gpumem: 2000"), "", 3, "requests.hami (for files, --translate hami)"},
 		{podWithLimits("nvidia.com/gpu: 0.5"), "", 2, "apportion.dev/gpu-memory: 7500Mi"},
 		{podWithLimits("aliyun.com/gpu-mem: 4"), "", 3, "apportion.dev/gpu-memory"},
@@ -104,5 +104,24 @@ func TestTheGuidesHalvesAndQuartersFit(t *testing.T) {
 				t.Errorf("%d shares of %s on one %s: %s", replicas, amount, name, said)
 			}
 		}
+	}
+}
+
+func TestANewcomersMistakesGetTheWayOut(t *testing.T) {
+	for command, want := range map[string]string{
+		"simulate pods.yaml":                                        "put -f before it",
+		"simulate -f ../../deployments/helm/apportion":              "helm template",
+		"explain serve --cluster=false -f ../../demo/try/pods.yaml": "such as serve-0",
+	} {
+		if code, _, stderr := call(t, strings.Fields(command)...); code == 0 || !strings.Contains(stderr, want) {
+			t.Errorf("%s: status %d: %s", command, code, stderr)
+		}
+	}
+
+	const selector = `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: c}, spec: {devices: {requests: [{name: gpu,
+	  exactly: {deviceClassName: gpu.apportion.dev, selectors: [{cel: {expression: 'device.attributes["gpu.nvidia.com"].type == "gpu"'}}]}}]}}}`
+	pod := strings.Replace(podWithLimits(""), "spec: {", "spec: {resourceClaims: [{name: gpu, resourceClaimName: c}], ", 1)
+	if _, said := simulated(t, pod+"---\n"+selector, "--instance-types=g6.xlarge"); strings.Contains(said, "has()") || !strings.Contains(said, "its selector fails") {
+		t.Errorf("for a selector of NVIDIA's driver: %s", said)
 	}
 }

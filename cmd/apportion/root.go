@@ -146,6 +146,9 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 			return nil
 		}
 	}
+	if files := cmd.Flags().ShorthandLookup("f"); len(args) > len(names) && files != nil {
+		return command.Usagef("unexpected argument %q: to read a file, put -f before it", args[len(names)])
+	}
 	if len(args) > len(names) {
 		return command.Usagef("unexpected argument %q", args[len(names)])
 	}

@@ -85,7 +85,7 @@ func (o *planFlags) addInput(cmd *cobra.Command) {
 	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
 	flags.StringSliceVar(&o.workloadKinds, "workload-kinds", nil, "Files that say where further kinds of workloads have their pod templates and replicas.")
-	flags.StringSliceVar(&o.translate, "translate", nil, "Without a cluster, what else in limits becomes a claim, as with the chart's values below requests: hami, counts, or both.")
+	flags.StringSliceVar(&o.translate, "translate", nil, "Also convert these requests to claims: hami for nvidia.com/gpumem and nvidia.com/gpucores, counts for plain nvidia.com/gpu. With a cluster, its own settings apply.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 }
 
@@ -262,6 +262,9 @@ func newSimulateCommand(connect func(kubeconfig, context string) (*clients, erro
 exist and on new ones, and shows the new nodes: what they may become, the pods on them,
 their devices, and what stays unused. For a pod without a place it says what the pod asks
 for, what is in its way, and what would help.
+
+A container requests a whole GPU with the limit nvidia.com/gpu: 1, and a share with a
+limit such as apportion.dev/gpu-memory: 19Gi.
 
 Files are read as kubectl reads them. Workloads count as the pods that they create. Without
 --cluster, the DeviceClasses of the driver need not be among the files.

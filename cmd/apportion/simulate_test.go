@@ -49,7 +49,7 @@ default/serve-1      new-3   serve-1-gpu     1 x NVIDIA L4
 default/serve-2      new-3   serve-2-gpu     1 x NVIDIA L4
 default/serve-3      new-3   serve-3-gpu     1 x NVIDIA L4
 default/serve-4      new-4   serve-4-gpu     1 x NVIDIA L4
-default/notebook-0   new-5   team-notebook   memory 10Gi of gpu-00000000
+default/notebook-0   new-5   team-notebook   memory 10Gi of gpu-00000000 (NVIDIA L4)
 default/notebook-1   new-5   team-notebook   allocated before
 
 NOT PLACED: default/too-large
@@ -60,7 +60,7 @@ NOT PLACED: default/too-large
   - Ask for no more than eight whole GPUs, or split the work among several pods: a pod gets its
     devices from one node.
 
-10 pods: 0 on nodes that exist, 9 on 5 new nodes (at least 3 needed), 1 not placed, price 117.2 (at least 116.26)
+10 pods: 0 on nodes that exist, 9 on 5 new nodes, 1 not placed, price 117.2 (at least 116.26)
 `},
 		{"-f " + demos + "fractions --instance-types p5.4xlarge,g6.xlarge", 0, `
 NODE    INSTANCE TYPE   OR           PODS   UNUSED
@@ -68,9 +68,9 @@ new-1   g6.xlarge       p5.4xlarge   3      memory 4602Mi of gpu-00000000
 new-2   p5.4xlarge      -            4      -
 
 POD               NODE    CLAIM              DEVICES
-default/embed-0   new-1   embed-0-gpu        memory 6Gi of gpu-00000000
-default/embed-1   new-1   embed-1-gpu        memory 6Gi of gpu-00000000
-default/embed-2   new-1   embed-2-gpu        memory 6Gi of gpu-00000000
+default/embed-0   new-1   embed-0-gpu        memory 6Gi of gpu-00000000 (NVIDIA L4)
+default/embed-1   new-1   embed-1-gpu        memory 6Gi of gpu-00000000 (NVIDIA L4)
+default/embed-2   new-1   embed-2-gpu        memory 6Gi of gpu-00000000 (NVIDIA L4)
 default/rank-0    new-2   rank-0-partition   1 x 1g.10gb
 default/rank-1    new-2   rank-1-partition   1 x 1g.10gb
 default/rank-2    new-2   rank-2-partition   1 x 1g.10gb
@@ -90,7 +90,7 @@ default/b   new-1   b       3 x NVIDIA H100 80GB HBM3
 default/c   new-2   c       5 x NVIDIA H100 80GB HBM3
 default/d   new-3   d       6 x NVIDIA H100 80GB HBM3
 
-4 pods: 0 on nodes that exist, 4 on 3 new nodes (at least 2 needed), 0 not placed
+4 pods: 0 on nodes that exist, 4 on 3 new nodes, 0 not placed
 `},
 		{"-f " + demos + "packing --instance-types p5.48xlarge --policy best-fit", 0, `
 NODE    INSTANCE TYPE   PODS

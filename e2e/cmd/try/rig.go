@@ -19,6 +19,7 @@ import (
 
 	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/util/display"
 )
 
 // rig is the running programs. All their files are in dir.
@@ -64,7 +65,14 @@ func start(ctx context.Context, c *cluster) (*rig, error) {
 			return r, fmt.Errorf("start %s: %w", machine.name, err)
 		}
 	}
-	return r, r.awaitLabels(ctx)
+	if err := r.awaitLabels(ctx); err != nil {
+		return r, err
+	}
+
+	for _, note := range r.dropUnmatchedSelectors() {
+		fmt.Fprintln(os.Stderr, display.Line(note))
+	}
+	return r, nil
 }
 
 func (r *rig) startNode(ctx context.Context, object *corev1.Node, gpus string) error {

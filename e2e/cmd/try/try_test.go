@@ -101,6 +101,16 @@ func TestItRunsAManifestAsWindowsSavesIt(t *testing.T) {
 	wantLines(t, output, `^node-b .* whole .* team .*Running.*\nnode-b .* whole .* team .*Running.*\n\n`, `^Pod team/own-\S+ fits on none`)
 }
 
+func TestItRunsAManifestForAnotherCluster(t *testing.T) {
+	const affinity = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: zone, operator: Exists}]}]}}}"
+	foreign := strings.NewReplacer("NVIDIA-L4}", "NVIDIA-L4, pool: gpus}\n      "+affinity, "gpu: 1", "gpu: 1, nvidia.com/gpumem: 3000")
+	output, err := makeTry(t, foreign.Replace(threeOnL4)).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	wantLines(t, output, `^Set aside.*pool=gpus`, `^Set aside.*affinity`, `requests.hami=true`, `^(node-b .* share +3000Mi .*Running.*\n){3}`)
+}
+
 func TestAFaultyFileGivesOneError(t *testing.T) {
 	for manifest, want := range map[string]string{
 		strings.Replace(threeOnL4, "replicas: 3", "replicas: many", 1):      `own.yaml.*replicas`,

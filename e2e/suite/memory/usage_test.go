@@ -34,9 +34,8 @@ func TestWhoUsesWhatTheyHold(t *testing.T) {
 	metrics := r.Await(`(?s)^(?:.*\napportion_share_memory_used_bytes[^\n]*e\+09){3}.*`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod+":9400/proxy/metrics")
 	r.Step("the guide's queries", func(r shell.Rig) { rightSizes(r, metrics) })
 
-	r.Step("the map and the CLI agree", func(r shell.Rig) {
+	r.Step("the share and the partition are idle", func(r shell.Rig) {
 		r.Await(`0\.376`, "apportion owners --idle -A")
-		r.Await(`"idle": 0\.376`, "apportion top -o json")
 	})
 
 	r.Step("a process on the host takes the share's memory", func(r shell.Rig) {

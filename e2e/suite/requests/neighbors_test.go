@@ -28,7 +28,7 @@ func TestNeighbors(t *testing.T) {
 
 	for name, run := range map[string]func(plane){
 		"LimitRanges": limitRanges, "another webhook": otherWebhook, "ineffective quotas": ineffectiveQuotas,
-		"a forged annotation": forged, "a pod's own scheduler": ownScheduler, "a quota becomes free": quotaBecomesFree,
+		"a forged annotation": forged, "a pod's own scheduler": ownScheduler, "a quota becomes free": quotaBecomesFree, "the descheduler": descheduler,
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := p
@@ -207,4 +207,11 @@ func quotaBecomesFree(p plane) {
 	}
 	p.want("annotated", "", command[1])
 	p.wantDevices("waiting", "1Gi")
+}
+
+// Between the runs of its CronJob, the descheduler has only finished pods.
+func descheduler(p plane) {
+	p.want("created", "", "run descheduler --image=x --restart=Never --labels=app.kubernetes.io/name=descheduler")
+	p.want("patched", "", `patch pod descheduler --subresource=status -p {"status":{"phase":"Succeeded"}}`)
+	p.want("PodsWithResourceClaims.*apportion.dev/preempting to excludedTaints", "", "apportion preflight")
 }

@@ -71,3 +71,12 @@ func Mentions(selectors []resourceapi.DeviceSelector, text string) bool {
 		return s.CEL != nil && strings.Contains(strings.ReplaceAll(s.CEL.Expression, "'", `"`), `"`+text+`"`)
 	})
 }
+
+// SelectorRemedy is the [Remedy] for a selector that reads attributes of the other driver name than its
+// class has. It is empty for any other selector.
+func SelectorRemedy(class, expression string) string {
+	if driver := OfClass(class); driver != "" && strings.Contains(expression, Other(driver)) {
+		return Remedy(Other(driver), driver)
+	}
+	return ""
+}

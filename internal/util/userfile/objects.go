@@ -161,6 +161,8 @@ const maxTypeLength = 253 + 1 + 63
 
 func (h header) check(size, depth int) error {
 	switch isList := h.Items != nil; {
+	case h.Kind == "" && h.APIVersion == "v2": // Kubernetes has no such version, but a Chart.yaml does.
+		return errors.New("this looks like a Helm chart: render it first, with helm template")
 	case h.Kind == "" || h.APIVersion == "" && !isList:
 		return errors.New("apiVersion or kind is missing")
 	case len(h.Kind) > maxTypeLength || len(h.APIVersion) > maxTypeLength:

@@ -1,10 +1,12 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
@@ -60,7 +62,7 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
 	case d.States[diagnosis.SelectorFails] > 0:
-		return what + ", on which its selector fails: guard what a device may lack with has()"
+		return what + ", on which its selector fails: " + cmp.Or(drivername.SelectorRemedy(c.Class, strings.Join(c.Selectors, " ")), "guard what a device may lack with has()")
 	case only(diagnosis.OnlyWhole) && partitions:
 		return what + ", which offer no partitions"
 	case only(diagnosis.OnlyPartitions) && !partitions:

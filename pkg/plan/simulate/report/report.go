@@ -205,7 +205,7 @@ func devicesText(devices []simulate.Device) string {
 			texts = append(texts, replicasText(d))
 			continue
 		case d.Share:
-			texts = append(texts, fmt.Sprintf("%s of %s", amountsText(d.Consumed, "a share"), d.Device))
+			texts = append(texts, fmt.Sprintf("%s of %s", amountsText(d.Consumed, "a share"), deviceText(d)))
 			continue
 		}
 		if counts[kind]++; counts[kind] == 1 {
@@ -216,6 +216,14 @@ func devicesText(devices []simulate.Device) string {
 		kinds[i] = fmt.Sprintf("%d x %s", counts[kind], kind)
 	}
 	return strings.Join(append(kinds, texts...), ", ")
+}
+
+// deviceText names a device and, if it is known, its model.
+func deviceText(d simulate.Device) string {
+	if d.Kind == "" {
+		return d.Device
+	}
+	return d.Device + " (" + d.Kind + ")"
 }
 
 // replicasText says how many of a device's replicas a share is, and what else it takes.
@@ -317,7 +325,8 @@ func reasonText(c simulate.Candidate) string {
 func PlanSummary(plan *simulate.Plan) string {
 	t := plan.Totals
 	text := fmt.Sprintf("%s: %d on nodes that exist, %d on %s", counted(t.Pods, "pod"), t.OnNodes, t.OnNodeClaims, counted(t.NodeClaims, "new node"))
-	if t.NodeClaims > 0 {
+	// The bound assumes the largest instance type, so a lower one says nothing against many small, cheaper nodes.
+	if t.NodeClaims > 0 && t.NodeClaims == plan.LowerBound.Nodes {
 		text += fmt.Sprintf(" (at least %d needed)", plan.LowerBound.Nodes)
 	}
 	if len(plan.WithoutDevices) > 0 {

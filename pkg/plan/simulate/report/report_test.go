@@ -60,7 +60,7 @@ NODE    INSTANCE TYPE   PRICE   OR                REQUIRED LABELS   PODS   UNUSE
 new-1   big             1.5     b, c and 2 more   disk=fast         1      2 x H100; up to 3g.40gb of gpu-0; a share of gpu-1
 
 POD     NODE    CLAIM   DEVICES
-a/p *   new-1   c       1 x H100 (admin access), 2 x H100, 1 x x, a share of gpu-3
+a/p *   new-1   c       1 x H100 (admin access), 2 x H100, 1 x x, a share of gpu-3 (H100)
 * kube-scheduler would choose other devices of this node.
 
 NOT PLACED: a/gated

@@ -6,6 +6,8 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 )
 
@@ -81,9 +83,21 @@ func (p *State) SelectorFailure(ctx context.Context, pod *PodInfo) (string, erro
 			return "", err
 		}
 		if failed := outcome.Dropped.Expression; failed != "" {
-			return fmt.Sprintf("the selector `%s` fails on a device of node %s, and kube-scheduler then tries no other node: "+
-				"guard what a device may lack with has(), or write .?name.orValue(...)", failed, t.Name), nil
+			return fmt.Sprintf("the selector `%s` fails on a device of node %s, and kube-scheduler then tries no other node: %s", failed, t.Name, pod.selectorRemedy(failed)), nil
 		}
 	}
 	return "", nil
+}
+
+func (p *PodInfo) selectorRemedy(failed string) string {
+	for _, claim := range p.Claims {
+		for _, request := range claim.Spec.Devices.Requests {
+			for _, choice := range gpurequest.Choices(request) {
+				if remedy := drivername.SelectorRemedy(choice.DeviceClassName, failed); remedy != "" {
+					return remedy
+				}
+			}
+		}
+	}
+	return "guard what a device may lack with has(), or write .?name.orValue(...)"
 }
