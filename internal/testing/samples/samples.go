@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-//go:embed first 5202e85 853ff05
+//go:embed first 5202e85 853ff05 606a82f
 var files embed.FS
 
 // Read returns a sample, such as "first/fence.json".

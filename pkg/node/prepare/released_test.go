@@ -29,3 +29,12 @@ func TestReleasedRecordsOfVFIOAndMPSLoadWhole(t *testing.T) {
 		samples.Whole(t, sample, record)
 	}
 }
+
+func TestAReleasedRecordWithSlotsAndSizesLoadsWhole(t *testing.T) {
+	sample := samples.Read(t, "606a82f/claim.json")
+	record, err := decodeRecord("4f97b23d-aa78-4274-b002-3a76e01238f8", Prepared, sample)
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, sample, record)
+}

@@ -1,0 +1,47 @@
+package gpurequest
+
+import (
+	"encoding/json"
+	"errors"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/internal/testing/samples"
+)
+
+func TestAPodThatAReleaseTranslated(t *testing.T) {
+	var (
+		stored   *corev1.Pod
+		template resourceapi.ResourceClaimTemplate
+	)
+	if err := errors.Join(json.Unmarshal(samples.Read(t, "606a82f/pod.json"), &stored), json.Unmarshal(samples.Read(t, "606a82f/template.json"), &template)); err != nil {
+		t.Fatal(err)
+	}
+	stored.Spec.NodeName = "" // A backup tool removes it, so that the pod is scheduled again.
+	in := installed(t, "{}")
+
+	t.Run("is restored with the same template", func(t *testing.T) {
+		rebuilt, err := in.Rebuild(stored, stored.Spec.ResourceClaims[0], false)
+		if rebuilt == nil || rebuilt.Name != template.Name {
+			t.Fatalf("got %v and %v, want the template %s", rebuilt, err, template.Name)
+		}
+		if diff := cmp.Diff(template.Spec, rebuilt.Spec) + cmp.Diff(stored, translated(t, in, stored).Pod); diff != "" {
+			t.Error(diff)
+		}
+	})
+
+	t.Run("can be applied again", func(t *testing.T) {
+		update := stored.DeepCopy()
+		for i, limits := range []string{"MEMORY: 2500Mi, GPU: 1", "PARTITION: 10Gi"} {
+			written := podOf(t, "", "", limits).Spec.Containers[0].Resources.Limits
+			update.Spec.Containers[i].Resources = corev1.ResourceRequirements{Limits: written, Requests: written.DeepCopy()}
+		}
+		if diff := cmp.Diff(stored, Reapply(stored, update), cmpopts.EquateEmpty()); diff != "" {
+			t.Error(diff)
+		}
+	})
+}
