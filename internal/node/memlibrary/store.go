@@ -123,7 +123,11 @@ func (s Store) Sweep(used func(hash string) bool) error {
 func (s Store) Edits(hash string, limit int64) specs.ContainerEdits {
 	readOnly := []string{"ro", "nosuid", "nodev", "bind"}
 	return specs.ContainerEdits{
-		Env: []string{fmt.Sprint("CUDA_DEVICE_MEMORY_LIMIT=", limit), "CUDA_DEVICE_MEMORY_SHARED_CACHE=" + mountedState + "/cache", "LIBCUDA_LOG_LEVEL=0"},
+		Env: []string{
+			fmt.Sprint("CUDA_DEVICE_MEMORY_LIMIT=", limit), "CUDA_DEVICE_MEMORY_SHARED_CACHE=" + mountedState + "/cache", "LIBCUDA_LOG_LEVEL=0",
+			// HAMi-core opens its own file to answer dlsym, by default in /usr/local/vgpu.
+			"CUDA_REDIRECT=" + mountedLibrary,
+		},
 		Mounts: []*specs.Mount{
 			{HostPath: s.kept(hash + ".so"), ContainerPath: mountedLibrary, Options: readOnly},
 			// musl ignores this file, whereas LD_PRELOAD would keep its programs from starting.
