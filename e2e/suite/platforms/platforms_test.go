@@ -132,9 +132,9 @@ func start(t *testing.T) platform {
 // Package install tests the push and the registry.
 func installCommands(t *testing.T) string {
 	t.Helper()
-	block := regexp.MustCompile("\nmake push [^\n]*\n([^`]*helm install [^\n]*)\n```").FindStringSubmatch(read(t, repository+"/docs/install.md"))
+	block := regexp.MustCompile("\nmake push [^\n]*\n([^`]*helm upgrade --install [^\n]*)\n```").FindStringSubmatch(read(t, repository+"/docs/install.md"))
 	if block == nil {
-		t.Fatal("docs/install.md has no block that goes from make push to helm install")
+		t.Fatal("docs/install.md has no block that goes from make push to helm upgrade --install")
 	}
 	return strings.NewReplacer("oci://$REGISTRY/charts/apportion", chartDir, "values.yaml", chartDir+"/platforms/gke.yaml").Replace(block[1])
 }
