@@ -149,6 +149,10 @@ lint: ## Check formatting, go.mod files, workflows and generated files, and run 
 compat: ## Check that what was released still works. Needs the repository's history.
 	go run ./hack/compat
 
+.PHONY: mutate
+mutate: ## Find bugs that a package's tests miss: make mutate PKG=./pkg/admission [SAMPLE=40] [SEED=1] [SURVIVORS=1]
+	$(COLLECT_LESS) hack/mutate $(PKG)
+
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME.
 	hack/fuzz $(or $(FUZZTIME),10s)
