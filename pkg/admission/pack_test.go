@@ -21,25 +21,31 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 		required = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: []}}}"
 	)
 	for name, test := range map[string]struct{ request, pod, want string }{
-		"a template":        {share, "spec: {" + template + "}", "share-16"},
-		"a claim":           {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}]}", "share-16"},
-		"a requirement":     {share, "spec: {" + template + ", " + required + "}", "share-16"},
-		"another affinity":  {share, "spec: {" + template + ", affinity: {podAffinity: {}}}", "share-16"},
-		"a profile":         {`{deviceClassName: mig.apportion.dev, selectors: [{cel: {expression: 'x.profile == "2g.20gb"'}}]}`, "spec: {" + template + "}", "partition-20"},
-		"a size":            {`{deviceClassName: mig.apportion.dev, selectors: [{cel: {expression: 'x.memory.compareTo(quantity("18Gi")) >= 0'}}]}`, "spec: {" + template + "}", "partition-20"},
-		"any partition":     {"{deviceClassName: mig.apportion.dev}", "spec: {" + template + "}", "partition-1"},
-		"a profile's class": {"{deviceClassName: mig-1g.10gb.gpu.apportion.dev}", "spec: {" + template + "}", "partition-10"},
-		"alternatives":      {"null, firstAvailable: [" + share + ", {deviceClassName: gpu.apportion.dev}]", "spec: {" + template + "}", "share-16"},
-		"a group of Kueue":  {share, "metadata: {labels: {kueue.x-k8s.io/pod-group-name: g}}\nspec: {" + template + "}", ""},
-		"a whole GPU":       {"{deviceClassName: gpu.apportion.dev}", "spec: {" + template + "}", ""},
-		"another class":     {"{deviceClassName: nic, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
-		"two devices":       {"{deviceClassName: gpu.apportion.dev, count: 2, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
-		"two shares":        {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}, {name: b, resourceClaimTemplateName: c}]}", ""},
-		"no such template":  {share, "spec: {resourceClaims: [{name: a, resourceClaimTemplateName: later}]}", ""},
-		"opted out":         {share, "metadata: {annotations: {apportion.dev/packing: 'false'}}\nspec: {" + template + "}", ""},
-		"spread":            {share, "spec: {" + template + ", topologySpreadConstraints: [{maxSkew: 1}]}", ""},
-		"anti-affinity":     {share, "spec: {" + template + ", affinity: {podAntiAffinity: {}}}", ""},
-		"own preference":    {share, "spec: {" + template + ", affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}}}", ""},
+		"a template":                 {share, "spec: {" + template + "}", "share-16"},
+		"a claim":                    {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}]}", "share-16"},
+		"an allocated claim":         {share, "spec: {resourceClaims: [{name: a, resourceClaimName: allocated}]}", ""},
+		"four claims":                {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}, {name: b}, {name: c}, {name: d}]}", "share-16"},
+		"five claims":                {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}, {name: b}, {name: c}, {name: d}, {name: e}]}", ""},
+		"the share class":            {"{deviceClassName: share.gpu.apportion.dev, count: 1, capacity: {requests: {memory: 15500Mi}}}", "spec: {" + template + "}", "share-16"},
+		"admin access":               {"{deviceClassName: mig.apportion.dev, adminAccess: true}", "spec: {" + template + "}", ""},
+		"another driver's partition": {"{deviceClassName: mig.nvidia.com}", "spec: {" + template + "}", ""},
+		"a requirement":              {share, "spec: {" + template + ", " + required + "}", "share-16"},
+		"another affinity":           {share, "spec: {" + template + ", affinity: {podAffinity: {}}}", "share-16"},
+		"a profile":                  {`{deviceClassName: mig.apportion.dev, selectors: [{cel: {expression: 'x.profile == "2g.20gb"'}}]}`, "spec: {" + template + "}", "partition-20"},
+		"a size":                     {`{deviceClassName: mig.apportion.dev, selectors: [{cel: {expression: 'x.memory.compareTo(quantity("18Gi")) >= 0'}}]}`, "spec: {" + template + "}", "partition-20"},
+		"any partition":              {"{deviceClassName: mig.apportion.dev}", "spec: {" + template + "}", "partition-1"},
+		"a profile's class":          {"{deviceClassName: mig-1g.10gb.gpu.apportion.dev}", "spec: {" + template + "}", "partition-10"},
+		"alternatives":               {"null, firstAvailable: [" + share + ", {deviceClassName: gpu.apportion.dev}]", "spec: {" + template + "}", "share-16"},
+		"a group of Kueue":           {share, "metadata: {labels: {kueue.x-k8s.io/pod-group-name: g}}\nspec: {" + template + "}", ""},
+		"a whole GPU":                {"{deviceClassName: gpu.apportion.dev}", "spec: {" + template + "}", ""},
+		"another class":              {"{deviceClassName: nic, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
+		"two devices":                {"{deviceClassName: gpu.apportion.dev, count: 2, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},
+		"two shares":                 {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}, {name: b, resourceClaimTemplateName: c}]}", ""},
+		"no such template":           {share, "spec: {resourceClaims: [{name: a, resourceClaimTemplateName: later}]}", ""},
+		"opted out":                  {share, "metadata: {annotations: {apportion.dev/packing: 'false'}}\nspec: {" + template + "}", ""},
+		"spread":                     {share, "spec: {" + template + ", topologySpreadConstraints: [{maxSkew: 1}]}", ""},
+		"anti-affinity":              {share, "spec: {" + template + ", affinity: {podAntiAffinity: {}}}", ""},
+		"own preference":             {share, "spec: {" + template + ", affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}}}", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			check := func(err error) {
@@ -50,7 +56,10 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 			}
 			claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}}
 			check(yaml.UnmarshalStrict([]byte("devices: {requests: [{name: gpu, exactly: "+test.request+"}]}"), &claim.Spec))
-			client := fake.NewClientset(claim, &resourceapi.ResourceClaimTemplate{ObjectMeta: claim.ObjectMeta, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: claim.Spec}})
+			allocated := claim.DeepCopy()
+			allocated.Name = "allocated"
+			allocated.Status.Allocation = &resourceapi.AllocationResult{}
+			client := fake.NewClientset(claim, allocated, &resourceapi.ResourceClaimTemplate{ObjectMeta: claim.ObjectMeta, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: claim.Spec}})
 			raw, err := yaml.YAMLToJSON([]byte(test.pod))
 			check(err)
 			response, err := packer{"gpu.apportion.dev", client.ResourceV1()}.answer(t.Context(), &admissionv1.AdmissionRequest{

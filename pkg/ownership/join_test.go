@@ -1,7 +1,9 @@
 package ownership
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -429,5 +431,15 @@ func TestWithoutPodsNobodyIsSaidToBeGone(t *testing.T) {
 func TestNothingHeldIsAnEmptyList(t *testing.T) {
 	if owners := Join(nil, parseClaims(t, onePod), parsePods(t, "metadata: {name: p, uid: p1}"), nil); owners == nil || len(owners) != 0 {
 		t.Errorf("owners are %#v, want an empty list that is not nil", owners)
+	}
+}
+
+func TestTheLaterVersionOfAPodCounts(t *testing.T) {
+	const pod = "{metadata: {name: p, uid: p1, resourceVersion: '%s'}, spec: {resourceClaims: [{name: a, resourceClaimName: c}], containers: [{name: v%[1]s, resources: {claims: [{name: a}]}}]}}"
+	for _, versions := range [][2]string{{"9", "11"}, {"11", "9"}, {"10", "11"}, {"11", "10"}} {
+		pods := parsePods(t, fmt.Sprintf(pod, versions[0])+"\n---\n"+fmt.Sprintf(pod, versions[1]))
+		if got := say(Join(holding("c c1 gpu gpu-1"), parseClaims(t, onePod), pods, nil)); !strings.Contains(got[0], "v11") {
+			t.Errorf("of the versions %v, got %v", versions, got)
+		}
 	}
 }

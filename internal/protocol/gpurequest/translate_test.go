@@ -44,12 +44,17 @@ func podOf(t *testing.T, metadata, spec, limits string) *corev1.Pod {
 	return &pod
 }
 
-// outline has each request, and then the limits that the main container keeps.
+// outline has each request, and then the limits (+) and requests (?) that the main container keeps.
 func outline(r Result) string {
 	var words []string
 	for _, request := range ptr.Deref(r.Template, resourceapi.ResourceClaimTemplate{}).Spec.Spec.Devices.Requests {
 		for _, c := range Choices(request) {
 			words = append(words, fmt.Sprintf("%s%dx%s", c.Name, c.Count, strings.TrimSuffix(c.DeviceClassName, ".apportion.dev")))
+			for _, selector := range c.Selectors {
+				if _, amount, found := strings.Cut(PartitionAmount(selector.CEL.Expression), " "); found {
+					words = append(words, amount)
+				}
+			}
 			for _, capacity := range []resourceapi.QualifiedName{"memory", "computePercent"} {
 				if amount, named := ptr.Deref(c.Capacity, resourceapi.CapacityRequirements{}).Requests[capacity]; named {
 					words = append(words, amount.String())
@@ -59,6 +64,9 @@ func outline(r Result) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Pod.Spec.Containers[0].Resources.Limits)) {
 		words = append(words, "+"+string(name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Pod.Spec.Containers[0].Resources.Requests)) {
+		words = append(words, "?"+string(name))
 	}
 	return strings.Join(words, " ")
 }
@@ -77,13 +85,19 @@ func TestTranslate(t *testing.T) {
 	for _, test := range []struct{ settings, metadata, spec, limits, want, warning, refusal string }{
 		{limits: "MEMORY: 20Gi, cpu: 1", want: "1xgpu 20Gi +cpu"},
 		{limits: "MEMORY: 20Gi, COMPUTE: 25", want: "1xgpu 20Gi 25"},
-		{limits: "PARTITION: 20Gi", want: "1xmig"},
-		{limits: "PARTITION: 20Gi, GPU: 3", want: "3xmig"},
+		{limits: "PARTITION: 20Gi", want: "1xmig 20Gi"},
+		{limits: "PARTITION: 10737418241", want: "1xmig 11Gi"},
+		{limits: "PARTITION: 1Mi", want: "1xmig 1Gi"},
+		{limits: "MEMORY: 16Ti, COMPUTE: 100", want: "1xgpu 16Ti 100"},
+		{limits: "MEMORY: 2500Mi, GPU: 32", want: "32xgpu 2500Mi"},
+		{limits: "MEMORY: 2500Mi}, requests: {MEMORY: 2500Mi, cpu: 1", want: "1xgpu 2500Mi ?cpu"},
+		{limits: "MEMORY: 1500Mi", spec: strings.Replace(withInit("MEMORY: 1500Mi"), "name:", "restartPolicy: Always, name:", 1), want: "1xgpu 1500Mi 1xgpu 1500Mi"},
+		{limits: "PARTITION: 20Gi, GPU: 3", want: "3xmig 20Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 2", want: "2xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 0", want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 1024Mi, GPU: 1"), want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 2Gi"), want: "1xgpu 1Gi 1xgpu 2Gi"},
-		{limits: "PARTITION: 5Gi", settings: `{"noPartitions": true}`, want: "1xmig", warning: "creates no partitions"},
+		{limits: "PARTITION: 5Gi", settings: `{"noPartitions": true}`, want: "1xmig 5Gi", warning: "creates no partitions"},
 
 		{limits: "GPU: 1, GPUmem: 3000", want: "+GPU +GPUmem"},
 		{limits: "GPU: 1, GPUmem: 3000", settings: counts, want: "+GPU +GPUmem"},

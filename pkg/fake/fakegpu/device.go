@@ -63,7 +63,7 @@ func (v gpuView) GetIndex() int {
 	return slices.IndexFunc(v.state.present(), func(other gpuView) bool { return other.uuid == v.uuid })
 }
 
-func (v gpuView) GetMinorNumber() int { return v.slot.Number }
+func (v gpuView) GetMinorNumber() int { return (v.slot.Number + int(v.state.FirstMinor)) % MaxGPUs }
 
 func (v gpuView) GetSerial() string { return chassis.Serial(v.state.Node, v.Slot, v.product.Name) }
 

@@ -37,6 +37,9 @@ type Spec struct {
 	Layout fakeroot.Layout
 	// UVM is the state in which the machine boots with nvidia-uvm; [fakeroot.UVMLoaded] if empty.
 	UVM fakeroot.UVM
+	// FirstMinor is the minor number of the first GPU. The others follow, modulo [MaxGPUs].
+	// On real machines, a GPU's minor number often differs from its index.
+	FirstMinor uint8
 }
 
 // Machine is a fake machine in a folder. It is safe for concurrent use, also by
@@ -129,7 +132,7 @@ func (s Spec) state() (*state, error) {
 		return nil, err
 	}
 	st := &state{
-		Format: stateFormat, Generation: 1, Node: s.Node, DriverVersion: version, UVM: s.UVM,
+		Format: stateFormat, Generation: 1, Node: s.Node, DriverVersion: version, UVM: s.UVM, FirstMinor: s.FirstMinor,
 		CreatedSeconds: time.Now().Unix(), Bays: chassis.BaysFor(len(s.GPUs)), GPUs: []gpu{},
 	}
 	if s.Layout != fakeroot.LayoutHost {

@@ -29,7 +29,7 @@ func (s *state) inRoot() fakeroot.Machine {
 
 func (v gpuView) inRoot() fakeroot.GPU {
 	g := fakeroot.GPU{
-		Minor: v.slot.Number, UUID: v.uuid, ProductName: v.product.ProductName,
+		Minor: v.GetMinorNumber(), UUID: v.uuid, ProductName: v.product.ProductName,
 		PCIBusID: v.slot.PCIBusID(), PCIRoot: v.slot.Root(), PCIDeviceID: v.product.PCI.DeviceID, NUMANode: v.slot.NUMANode(),
 		MemoryMiB: v.product.Memory.TotalMiB, Lost: v.Lost, MIGCapable: v.product.MIG != nil, Functions: v.functions(), GroupMinor: v.GroupMinor,
 	}

@@ -51,6 +51,8 @@ type state struct {
 	CreatedSeconds int64 `json:"createdSeconds"`
 	// Bays is the number of slots that the machine was built with.
 	Bays int `json:"bays"`
+	// FirstMinor is [Spec.FirstMinor].
+	FirstMinor uint8 `json:"firstMinor,omitempty"`
 	// GPUs are ordered by slot. A GPU that was pulled out stays in the list, so
 	// that it can be put back.
 	GPUs []gpu `json:"gpus"`

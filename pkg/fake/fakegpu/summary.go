@@ -82,7 +82,7 @@ func (m *Machine) Summary() (Summary, error) {
 func (v gpuView) summary(index int) GPUSummary {
 	memory := v.GetMemoryInfo_v2()
 	g := GPUSummary{
-		Index: index, Slot: v.Slot, Minor: v.slot.Number, Product: v.product.Name, ProductName: v.product.ProductName,
+		Index: index, Slot: v.Slot, Minor: v.GetMinorNumber(), Product: v.product.Name, ProductName: v.product.ProductName,
 		UUID: v.uuid, PCIBusID: v.slot.PCIBusID(), NUMANode: v.slot.NUMANode(), State: "ok", Failures: v.Failures, Condition: v.Condition,
 		MemoryTotalBytes: memory.Total, MemoryUsedBytes: memory.Used, UtilizationPercent: v.busyNow(), Load: v.Load, MIGMode: v.migModeName(),
 	}

@@ -60,14 +60,14 @@ func (m *Machine) CheckDeviceNode(dev, id string) error {
 }
 
 func (v gpuView) checkNodes(dev, migDevice string) error {
-	if _, err := os.Stat(filepath.Join(dev, fmt.Sprintf("nvidia%d", v.slot.Number))); err != nil {
+	if _, err := os.Stat(filepath.Join(dev, fmt.Sprintf("nvidia%d", v.GetMinorNumber()))); err != nil {
 		return fmt.Errorf("no device: the node of GPU %s is not here: %w", v.uuid, err)
 	}
 	partition, ok := v.migDevice(migDevice)
 	if !ok {
 		return nil
 	}
-	minor, gi := v.slot.Number, partition.gi.ID
+	minor, gi := v.GetMinorNumber(), partition.gi.ID
 	for _, number := range []int{fakeroot.InstanceCapability(minor, gi), fakeroot.ComputeCapability(minor, gi, partition.ci.ID)} {
 		if _, err := os.Stat(filepath.Join(dev, "nvidia-caps", fmt.Sprintf("nvidia-cap%d", number))); err != nil {
 			return fmt.Errorf("no device: a node of MIG device %s is not here: %w", migDevice, err)

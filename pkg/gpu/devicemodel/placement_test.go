@@ -24,7 +24,7 @@ func readGPU(t *testing.T, product string) inventory.GPU {
 
 func readNode(t *testing.T, products ...string) inventory.Node {
 	t.Helper()
-	machine, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: products})
+	machine, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", FirstMinor: 3, GPUs: products})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ type rig struct {
 
 func newRig(t testing.TB, gpus []string, fields ...string) *rig {
 	t.Helper()
-	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: gpus})
+	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", FirstMinor: 3, GPUs: gpus})
 	must(t, err)
 	r := &rig{t: t, Machine: m, library: &countingLibrary{Interface: m.NVML()}}
 	r.source = inventory.NewNVML(inventory.Options{Library: m.NVML(), SysFS: m.SysFS()})

@@ -36,7 +36,7 @@ func newFixture(t testing.TB, products ...string) *fixture {
 		products = []string{"a100-sxm4-40gb", "a100-sxm4-40gb"}
 	}
 	machine, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{
-		Node: "node-a", DriverVersion: "580.95.05", GPUs: products,
+		Node: "node-a", FirstMinor: 3, DriverVersion: "580.95.05", GPUs: products,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -117,8 +117,8 @@ func TestSpecHasTheClaimsDevicesAndNoOther(t *testing.T) {
 	if spec.Kind != "gpu.apportion.dev/claim" || len(spec.Devices) != 1 || spec.Devices[0].Name != string(uid)+"-gpu-a" {
 		t.Fatalf("spec is of kind %s with %d devices", spec.Kind, len(spec.Devices))
 	}
-	if own := ownNodes(spec.Devices[0].ContainerEdits); !slices.Equal(own, []string{"/dev/nvidia1"}) {
-		t.Errorf("device nodes are %v, want /dev/nvidia1", own)
+	if own := ownNodes(spec.Devices[0].ContainerEdits); !slices.Equal(own, []string{"/dev/nvidia4"}) {
+		t.Errorf("device nodes are %v, want /dev/nvidia4", own)
 	}
 	common := nodePaths(spec.ContainerEdits)
 	for _, want := range []string{"/dev/nvidia-uvm", "/dev/nvidia-uvm-tools", "/dev/nvidiactl"} {

@@ -145,7 +145,7 @@ func TestContainersGetTheFilesForGraphicsAndVideo(t *testing.T) {
 			f.hostPaths(t) // They are installed after the first claim.
 			f.setExtras(t, "graphics")
 			got := f.hostPaths(t)
-			want := []string{"nvidia-modeset", "dri/card1", "dri/renderD128", "nvidia_icd.json"}
+			want := []string{"nvidia-modeset", "dri/card4", "dri/renderD131", "nvidia_icd.json"}
 			for _, name := range []string{"libEGL_nvidia", "libGLX_nvidia", "libGLESv2_nvidia", "libnvidia-glcore", "libnvidia-encode", "libnvcuvid"} {
 				want = append(want, name+".so.580.95.05")
 			}
@@ -165,12 +165,12 @@ func TestOnlyAWholeGPUHasItsOwnDRMNodes(t *testing.T) {
 	f := newFixture(t, "h100-sxm5-80gb", "h100-sxm5-80gb")
 	f.setExtras(t, "graphics")
 	// As udev's rules have it.
-	render := filepath.Join(f.machine.DriverRoot(), "dev/dri/renderD129")
+	render := filepath.Join(f.machine.DriverRoot(), "dev/dri/renderD132")
 	grouped := os.Geteuid() == 0 && unix.Chown(render, 0, 44) == nil && unix.Chmod(render, 0o660) == nil
 	spec, _ := f.write(t, f.gpus[1], f.createMIG(t, 0, "1g.10gb", 3))
 
 	whole := spec.Devices[0].ContainerEdits
-	if got, want := nodePaths(whole), []string{"/dev/dri/card2", "/dev/dri/renderD129", "/dev/nvidia1"}; !slices.Equal(got, want) {
+	if got, want := nodePaths(whole), []string{"/dev/dri/card5", "/dev/dri/renderD132", "/dev/nvidia4"}; !slices.Equal(got, want) {
 		t.Errorf("the GPU has %q, want %q", got, want)
 	}
 	if grouped && !slices.Equal(whole.AdditionalGIDs, []uint32{44}) {
@@ -180,7 +180,7 @@ func TestOnlyAWholeGPUHasItsOwnDRMNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	links := fmt.Sprintf("nvidia-cdi-hook create-symlinks --link ../card2::/dev/dri/by-path/pci-%s-card --link ../renderD129::/dev/dri/by-path/pci-%[1]s-render",
+	links := fmt.Sprintf("nvidia-cdi-hook create-symlinks --link ../card5::/dev/dri/by-path/pci-%s-card --link ../renderD132::/dev/dri/by-path/pci-%[1]s-render",
 		summary.GPUs[1].PCIBusID)
 	if len(whole.Hooks) != 1 || strings.Join(whole.Hooks[0].Args, " ") != links {
 		t.Errorf("the hooks are %+v, want %s", whole.Hooks, links)

@@ -130,7 +130,7 @@ func TestADeviceNodeThatWasMadeAnewHasItsNewNumbersInTheSpec(t *testing.T) {
 	skipWithoutMknod(t)
 	f := newFixture(t)
 	_, old := f.write(t, f.gpus[0])
-	node, anew := filepath.Join(f.machine.DriverRoot(), "dev/nvidia-modeset"), filepath.Join(f.machine.DriverRoot(), "dev/nvidia1")
+	node, anew := filepath.Join(f.machine.DriverRoot(), "dev/nvidia-modeset"), filepath.Join(f.machine.DriverRoot(), "dev/nvidia4")
 	var stat unix.Stat_t
 	if err := unix.Stat(anew, &stat); err != nil {
 		t.Fatal(err)

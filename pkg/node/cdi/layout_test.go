@@ -15,7 +15,7 @@ import (
 // which the container runtime knows as /.
 func searchingFixture(t *testing.T, layout fakeroot.Layout) *fixture {
 	t.Helper()
-	machine, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4"}, Layout: layout})
+	machine, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{Node: "node-a", FirstMinor: 3, GPUs: []string{"t4"}, Layout: layout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestContainersGetTheDriverOfEachPlatform(t *testing.T) {
 			got := searchingFixture(t, layout).hostPaths(t)
 			for name, dir := range map[string]string{
 				"libcuda.so.580.95.05": want.libraries, "libnvidia-ml.so.580.95.05": want.libraries,
-				"nvidia-cuda-mps-control": want.programs, "nvidiactl": want.devices, "nvidia0": want.devices,
+				"nvidia-cuda-mps-control": want.programs, "nvidiactl": want.devices, "nvidia3": want.devices,
 			} {
 				if got[name] != dir+"/"+name {
 					t.Errorf("%s comes from %q, want it from %s", name, got[name], dir)

@@ -118,12 +118,12 @@ func TestAGPUThatCameBackAsAnotherNumberHasItsNewNode(t *testing.T) {
 		spec, _ := f.write(t, f.gpus[0])
 		return ownNodes(spec.Devices[0].ContainerEdits)[0]
 	}
-	if got := node(); got != "/dev/nvidia0" {
+	if got := node(); got != "/dev/nvidia3" {
 		t.Errorf("the node is %s", got)
 	}
 	lib.setAliases(map[string]string{f.gpus[0]: f.gpus[1], f.gpus[1]: f.gpus[0]})
-	if got := node(); got != "/dev/nvidia1" {
-		t.Errorf("the GPU is now /dev/nvidia1, the node is %s", got)
+	if got := node(); got != "/dev/nvidia4" {
+		t.Errorf("the GPU is now /dev/nvidia4, the node is %s", got)
 	}
 }
 
@@ -136,8 +136,8 @@ func TestAClaimIsPreparedOnADriverOlderThanMIG(t *testing.T) {
 	}
 	f.Writer = f.newWriter(t, lazyLibrary{f.machine.NVML(), t})
 	spec, _ := f.write(t, f.gpus[0])
-	if got := ownNodes(spec.Devices[0].ContainerEdits); len(got) == 0 || got[0] != "/dev/nvidia0" {
-		t.Errorf("the nodes are %v, want /dev/nvidia0 first", got)
+	if got := ownNodes(spec.Devices[0].ContainerEdits); len(got) == 0 || got[0] != "/dev/nvidia3" {
+		t.Errorf("the nodes are %v, want /dev/nvidia3 first", got)
 	}
 }
 
@@ -178,5 +178,25 @@ func TestClaimsOnHealthyGPUsArePreparedWhileAnotherIsLost(t *testing.T) {
 	}
 	if _, err := f.Render(t.Context(), []Device{{Name: "lost", GPU: f.gpus[2]}}, ""); err == nil || !strings.Contains(err.Error(), f.gpus[2]) {
 		t.Errorf("the lost GPU: %v, want an error that names it", err)
+	}
+}
+
+// versioned is a library that reports a version of the test's choice.
+type versioned struct {
+	nvml.Interface
+	version string
+}
+
+func (l *versioned) SystemGetDriverVersion() (string, nvml.Return) { return l.version, nvml.SUCCESS }
+
+func TestAnotherLoadedDriverNeverGetsTheOldLibraries(t *testing.T) {
+	f := newFixture(t)
+	library := &versioned{f.machine.NVML(), "580.95.05"}
+	f.Writer = f.newWriter(t, library)
+	f.settle(t)
+
+	library.version = "580.105.08"
+	if _, err := f.Render(t.Context(), []Device{{Name: "a", GPU: f.gpus[0]}}, ""); err == nil {
+		t.Error("a spec was rendered, although the loaded driver's libraries are not installed")
 	}
 }

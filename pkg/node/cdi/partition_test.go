@@ -29,8 +29,8 @@ func ownNodes(edits specs.ContainerEdits) []string {
 	return own
 }
 
-// The capabilities of GPU 0 have the numbers 3 to 137, and those of GPU 1 follow:
-// GPU instance n has 138+9n, and its compute instance 0 one more. A 1g.10gb at
+// The capabilities of minor number 0 have the numbers 3 to 137, and the others follow. With minor number 4,
+// GPU instance n has 543+9n, and its compute instance 0 one more. A 1g.10gb at
 // start s is GPU instance 7+s on an H100.
 func TestPartitionHasItsGPUsNodeAndItsOwnCapabilities(t *testing.T) {
 	f := newFixture(t, "h100-sxm5-80gb", "h100-sxm5-80gb")
@@ -39,9 +39,9 @@ func TestPartitionHasItsGPUsNodeAndItsOwnCapabilities(t *testing.T) {
 		{Name: "a", GPU: a, Edits: specs.ContainerEdits{Env: []string{"A=1"}}}, {Name: "b", GPU: b}, {Name: "other", GPU: f.gpus[0]},
 	})
 	for i, want := range [][]string{
-		{"/dev/nvidia1", "/dev/nvidia-caps/nvidia-cap228", "/dev/nvidia-caps/nvidia-cap229"},
-		{"/dev/nvidia1", "/dev/nvidia-caps/nvidia-cap246", "/dev/nvidia-caps/nvidia-cap247"},
-		{"/dev/nvidia0"},
+		{"/dev/nvidia4", "/dev/nvidia-caps/nvidia-cap633", "/dev/nvidia-caps/nvidia-cap634"},
+		{"/dev/nvidia4", "/dev/nvidia-caps/nvidia-cap651", "/dev/nvidia-caps/nvidia-cap652"},
+		{"/dev/nvidia3"},
 	} {
 		edits := spec.Devices[i].ContainerEdits
 		if diff := cmp.Diff(want, ownNodes(edits)); diff != "" {
@@ -76,7 +76,7 @@ func TestPartitionThatIsMadeAgain(t *testing.T) {
 		return ownNodes(spec.Devices[0].ContainerEdits)
 	}
 	uuid := f.createMIG(t, 1, "1g.10gb", 3)
-	want := []string{"/dev/nvidia1", "/dev/nvidia-caps/nvidia-cap228", "/dev/nvidia-caps/nvidia-cap229"}
+	want := []string{"/dev/nvidia4", "/dev/nvidia-caps/nvidia-cap633", "/dev/nvidia-caps/nvidia-cap634"}
 	if diff := cmp.Diff(want, nodes(uuid)); diff != "" {
 		t.Error(diff)
 	}
@@ -95,7 +95,7 @@ func TestPartitionThatIsMadeAgain(t *testing.T) {
 
 	// The same UUID elsewhere: GPU instance 12 of GPU 0, 3 + 12*9 = 111.
 	lib.setAliases(map[string]string{uuid: f.createMIG(t, 0, "1g.10gb", 5)})
-	want = []string{"/dev/nvidia0", "/dev/nvidia-caps/nvidia-cap111", "/dev/nvidia-caps/nvidia-cap112"}
+	want = []string{"/dev/nvidia3", "/dev/nvidia-caps/nvidia-cap516", "/dev/nvidia-caps/nvidia-cap517"}
 	if diff := cmp.Diff(want, nodes(uuid)); diff != "" {
 		t.Error(diff)
 	}
@@ -113,7 +113,7 @@ func TestOnlyPartitionsWithGraphicsHaveTheGPUsGraphics(t *testing.T) {
 	}
 	// As nvcdi answers where the kernel has a display device for the GPU.
 	known := f.known.Load()
-	render := &specs.DeviceNode{Path: "/dev/dri/renderD128"}
+	render := &specs.DeviceNode{Path: "/dev/dri/renderD131"}
 	links := &specs.Hook{HookName: "createContainer", Path: "/hook", Args: []string{"nvidia-cdi-hook", "create-symlinks"}}
 	for profile, want := range map[string]bool{"1g.24gb+gfx": true, "1g.24gb": false} {
 		partition := f.createMIG(t, 0, profile, 0)
@@ -143,8 +143,8 @@ func TestOnlyPartitionsWithGraphicsHaveTheGPUsGraphics(t *testing.T) {
 // A process in a container that makes a partition leaves no node on the host.
 func TestCapabilityWithoutADeviceNode(t *testing.T) {
 	f := newFixture(t, "h100-sxm5-80gb")
-	partition := f.createMIG(t, 0, "1g.10gb", 0) // Capabilities 66 and 67.
-	if err := os.Remove(filepath.Join(f.machine.DriverRoot(), "dev/nvidia-caps/nvidia-cap67")); err != nil {
+	partition := f.createMIG(t, 0, "1g.10gb", 0) // Capabilities 471 and 472.
+	if err := os.Remove(filepath.Join(f.machine.DriverRoot(), "dev/nvidia-caps/nvidia-cap472")); err != nil {
 		t.Fatal(err)
 	}
 	list := filepath.Join(f.machine.DriverRoot(), "proc/devices")
@@ -162,7 +162,7 @@ func TestCapabilityWithoutADeviceNode(t *testing.T) {
 	wantError := func(want ...string) {
 		t.Helper()
 		_, err := f.Render(t.Context(), []Device{{Name: "a", GPU: partition}}, "")
-		for _, text := range append(want, partition, "gpu0/gi7/ci0/access", "nvidia-cap67") {
+		for _, text := range append(want, partition, "gpu3/gi7/ci0/access", "nvidia-cap472") {
 			if err == nil || !strings.Contains(err.Error(), text) {
 				t.Errorf("error is %v, want %q in it", err, text)
 			}
@@ -175,8 +175,8 @@ func TestCapabilityWithoutADeviceNode(t *testing.T) {
 	spec, _ := f.write(t, partition)
 	nodes := spec.Devices[0].ContainerEdits.DeviceNodes
 	want := &specs.DeviceNode{
-		Path: "/dev/nvidia-caps/nvidia-cap67", HostPath: "/host/driver/dev/nvidia-caps/nvidia-cap67",
-		Type: "c", Major: 237, Minor: 67, FileMode: ptr.To(fs.FileMode(0o444)), Permissions: "rwm",
+		Path: "/dev/nvidia-caps/nvidia-cap472", HostPath: "/host/driver/dev/nvidia-caps/nvidia-cap472",
+		Type: "c", Major: 237, Minor: 472, FileMode: ptr.To(fs.FileMode(0o444)), Permissions: "rwm",
 	}
 	if diff := cmp.Diff(want, nodes[len(nodes)-1]); diff != "" {
 		t.Error(diff)
@@ -187,9 +187,9 @@ func TestMIGMinors(t *testing.T) {
 	tests := []struct {
 		name, text, want string
 	}{
-		{"no such line", "config 1\nmonitor 2\ngpu1/gi7/access 66\n", "no line for the MIG capability gpu0/gi7/access"},
-		{"torn", "config 1\ngpu0/gi7/access", `"gpu0/gi7/access"`},
-		{"no number", "gpu0/gi7/access x\n", `"gpu0/gi7/access x"`},
+		{"no such line", "config 1\nmonitor 2\ngpu1/gi7/access 66\n", "no line for the MIG capability gpu3/gi7/access"},
+		{"torn", "config 1\ngpu3/gi7/access", `"gpu3/gi7/access"`},
+		{"no number", "gpu3/gi7/access x\n", `"gpu3/gi7/access x"`},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

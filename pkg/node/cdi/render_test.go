@@ -33,7 +33,7 @@ func TestEachDeviceHasItsOwnEdits(t *testing.T) {
 			{},
 		} {
 			got := spec.Devices[i].ContainerEdits
-			if nodes := ownNodes(got); len(nodes) != 1 || nodes[0] != []string{"/dev/nvidia0", "/dev/nvidia0", "/dev/nvidia1", "/dev/nvidia0"}[i] {
+			if nodes := ownNodes(got); len(nodes) != 1 || nodes[0] != []string{"/dev/nvidia3", "/dev/nvidia3", "/dev/nvidia4", "/dev/nvidia3"}[i] {
 				t.Errorf("%s has the nodes %v", devices[i].Name, nodes)
 			}
 			got.DeviceNodes = nil

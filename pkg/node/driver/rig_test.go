@@ -116,7 +116,7 @@ func newStoppedRig(t *testing.T, gatesOff []string, gpus ...string) *rig {
 			t.Fatal(err)
 		}
 	}
-	r.machine, err = fakegpu.Create(filepath.Join(dir, "machine"), fakegpu.Spec{Node: "node-a", DriverVersion: "580.95.05", GPUs: gpus})
+	r.machine, err = fakegpu.Create(filepath.Join(dir, "machine"), fakegpu.Spec{Node: "node-a", FirstMinor: 3, DriverVersion: "580.95.05", GPUs: gpus})
 	if err != nil {
 		t.Fatal(err)
 	}

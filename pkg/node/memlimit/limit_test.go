@@ -19,7 +19,7 @@ const gib = 1 << 30
 func machineWithLimits(t *testing.T) (machine *fakegpu.Machine, device nvml.Device, uuid string) {
 	t.Helper()
 	machine, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{
-		Node: "node-a", DriverVersion: "615.43.02", GPUs: []string{"a100-sxm4-40gb"},
+		Node: "node-a", FirstMinor: 3, DriverVersion: "615.43.02", GPUs: []string{"a100-sxm4-40gb"},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 // newMachine is a fake machine, and the UUIDs of its GPUs.
 func newMachine(t *testing.T, products ...string) (*fakegpu.Machine, []string) {
 	t.Helper()
-	m, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{Node: "node-a", DriverVersion: "580.95.05", GPUs: products})
+	m, err := fakegpu.Create(filepath.Join(t.TempDir(), "machine"), fakegpu.Spec{Node: "node-a", FirstMinor: 3, DriverVersion: "580.95.05", GPUs: products})
 	must(t, err)
 	var uuids []string
 	for _, gpu := range read(t, m).GPUs {

@@ -74,7 +74,7 @@ func newMachine(t *testing.T, dir string, gpus int) (root string, uuids []string
 	for i := range products {
 		products[i] = "t4"
 	}
-	m, err := fakegpu.Create(dir, fakegpu.Spec{Node: "node-a", GPUs: products})
+	m, err := fakegpu.Create(dir, fakegpu.Spec{Node: "node-a", FirstMinor: 3, GPUs: products})
 	must(t, err)
 	s, err := m.Summary()
 	must(t, err)
