@@ -30,11 +30,9 @@ func documented(t *testing.T, node *yaml.Node, prefix string, schema map[string]
 			t.Errorf("the schema does not know %s", name)
 			continue
 		}
-		text := strings.TrimPrefix(strings.ReplaceAll(key.HeadComment, "\n# ", " "), "# ")
-		// The first comment of the file is about the file.
-		if _, last, ok := strings.Cut(text, "\n\n# "); ok {
-			text = last
-		}
+		// A blank line separates a heading from the value's own comment.
+		paragraphs := strings.Split(key.HeadComment, "\n\n")
+		text := strings.TrimPrefix(strings.ReplaceAll(paragraphs[len(paragraphs)-1], "\n# ", " "), "# ")
 		if text == "" || text != property["description"] {
 			t.Errorf("%s is %q in values.yaml, and %q in the schema", name, text, property["description"])
 		}

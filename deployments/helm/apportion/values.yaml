@@ -1,7 +1,9 @@
-# The comment of a value is also its description in values.schema.json and in
-# README.md; a test compares them.
+# Default values of the Apportion chart. The comment above each value is also its description in
+# values.schema.json and README.md; a test checks that they match.
 
-# The container image, which has all components.
+# --- Image and common settings --------------------------------------------------------------------
+
+# The container image, which contains all of Apportion's components.
 image:
   # Image name without the tag.
   repository: apportion.dev/apportion
@@ -9,208 +11,331 @@ image:
   tag: ""
   # When the kubelet pulls the image: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
+
 # Secrets in the release's namespace for pulling the image.
 imagePullSecrets: []
-# Labels of all objects and pods of the chart, also of its hooks and of apportion check.
+
+# Labels added to all of the chart's objects and pods, including the hook Jobs and the pods of
+# apportion check.
 commonLabels: {}
-# Taints that all pods of the chart tolerate, also its hooks, in addition to their own tolerations.
+
+# Tolerations added to all of the chart's pods, including the hook Jobs.
 commonTolerations: []
 
-# Name of the DRA driver, and of the DeviceClass for GPUs. The class for MIG partitions has the same name with "mig" as its first part. With gpu.nvidia.com, manifests written for NVIDIA's own driver work, with the exceptions in docs/reference/driver.md.
+# --- Driver name, GPU requests and DeviceClasses --------------------------------------------------
+
+# Name of the Dynamic Resource Allocation (DRA) driver, and of the DeviceClass for GPUs. The
+# DeviceClass for MIG partitions has the same name with "mig" as its first part. Set it to
+# gpu.nvidia.com to use manifests written for NVIDIA's DRA driver; docs/reference/driver.md lists
+# the exceptions.
 driverName: gpu.apportion.dev
-# Extended resource that pods written for the device plugin request, served with GPUs of this driver; empty turns it off. Needs the feature gate DRAExtendedResource, which is on from Kubernetes 1.36.
+
+# Extended resource that Apportion serves, so that pods written for NVIDIA's device plugin keep
+# working; empty disables it. Requires the feature gate DRAExtendedResource, which is enabled by
+# default from Kubernetes 1.36.
 extendedResourceName: nvidia.com/gpu
-# Names of further profiles of kube-scheduler. Preemption and defrag leave the pods of other schedulers alone. default-scheduler and GKE's profile are always known.
+
+# Names of additional kube-scheduler profiles. Preemption and apportion defrag ignore the pods of
+# other schedulers. default-scheduler and GKE's profile are always included.
 schedulerNames: []
-# GPU requests in a container's limits, which the webhook turns into claims; see docs/reference/requests.md.
+
+# GPU requests in a container's limits, which the webhook converts to ResourceClaims; see
+# docs/reference/requests.md.
 requests:
-  # Also translate HAMi's nvidia.com/gpumem and nvidia.com/gpucores.
+  # Also convert HAMi's resources nvidia.com/gpumem and nvidia.com/gpucores to claims.
   hami: false
-  # Namespaces in which plain counts such as nvidia.com/gpu are translated too: none, all, or those labeled apportion.dev/translate-counts=true. Such pods cannot run on nodes of a device plugin.
+  # Namespaces in which plain GPU counts such as nvidia.com/gpu are also converted to claims: none,
+  # all, or labeled (namespaces with the label apportion.dev/translate-counts=true). Converted pods
+  # cannot run on nodes that use a device plugin.
   counts: none
+
 # The DeviceClasses.
 deviceClasses:
   # The class for GPUs.
   gpu:
-    # Default settings of all claims of the GPU class: a GPUConfig with apiVersion and kind, as in docs/reference/config.md. A claim may override them, except an enforcement that is Required, unless enforcementOverride is Allowed.
+    # Default settings for all claims of the GPU class: a GPUConfig with apiVersion and kind, as in
+    # docs/reference/config.md. A claim can override these settings. However, a claim can override
+    # an enforcement of Required only if enforcementOverride is Allowed.
     config: {}
   # The class for MIG partitions.
   mig:
-    # Default settings of all claims of the MIG class: a MIGConfig with apiVersion and kind, as in docs/reference/config.md.
+    # Default settings of all claims of the MIG class: a MIGConfig with apiVersion and kind, as in
+    # docs/reference/config.md.
     config: {}
   # The classes for the extended resource.
   extended:
-    # Serve the extended resource from the class extended.<driverName>, and its name with .shared from extended-shared.<driverName>, with the default settings of both other classes. sharing.rename and the strategy single need it. Quotas on the GPU class then miss these pods; see docs/guides/replicas.md.
+    # Serve the extended resource from the class extended.<driverName>, and the resource with the
+    # suffix .shared from the class extended-shared.<driverName>. Both classes use the default
+    # settings of the GPU and MIG classes. Required for sharing.rename and for
+    # partitions.strategy=single. Quotas on the GPU class then do not count pods that request these
+    # resources; see docs/guides/replicas.md.
     enabled: false
-  # The class for shares, for quotas on memory in Kueue.
+  # The class for shares, which Kueue needs for quotas on GPU memory.
   share:
-    # Create the class share.<driverName>, of GPUs that are shared by memory, without an extended resource. ResourceQuotas on the GPU class do not count its claims; see docs/guides/schedulers.md.
+    # Create the class share.<driverName>, which selects GPUs that are shared by memory and serves
+    # no extended resource. ResourceQuotas on the GPU class do not count claims of this class; see
+    # docs/guides/schedulers.md.
     enabled: false
-# GPUs that are not published: UUIDs, PCI addresses or product names.
+
+# GPUs that Apportion does not publish, given as UUIDs, PCI addresses or product names.
 excludeDevices: []
 
-# MIG partitions.
+# --- Partitioning, connecting and sharing GPUs ----------------------------------------------------
+
+# Multi-Instance GPU (MIG) partitions.
 partitions:
-  # Offer MIG partitions that are created when a claim gets them. Partitions that an administrator created are always offered.
+  # Offer MIG partitions that are created on demand for claims. Partitions that an administrator
+  # created are always offered.
   enabled: true
-  # MIG profiles to offer, such as 1g.10gb or 3g.*; all if empty. Each offered partition costs kube-scheduler time.
+  # MIG profiles to offer, such as 1g.10gb or 3g.*; empty means all. The more partitions are
+  # offered, the longer kube-scheduler takes to place a pod.
   profiles: []
-  # The device plugin's MIG strategy. With single, nvidia.com/gpu is served by the partitions that an administrator created, and by on-demand ones if partitions.profiles is exactly one profile. With mixed it is served by whole GPUs only.
+  # MIG strategy, as in NVIDIA's device plugin. With single, nvidia.com/gpu is served by the
+  # partitions that an administrator created, and also by on-demand partitions if
+  # partitions.profiles lists exactly one profile. With mixed, nvidia.com/gpu is served by whole
+  # GPUs only.
   strategy: mixed
-  # Time-slicing of partitions that do not serve nvidia.com/gpu; the first match applies: {profile: 1g.10gb, replicas: 2, rename: false}.
+  # Time-slicing of partitions that do not serve nvidia.com/gpu. The first matching entry applies.
+  # Example entry: {profile: 1g.10gb, replicas: 2, rename: false}.
   replicas: []
-  # Publish partitions even while claims leave no room for them. Set it if Kueue queues jobs with partitions or cluster-autoscaler adds nodes for them; docs/guides/large-clusters.md has what it costs kube-scheduler.
+  # Publish partitions even while existing claims leave no room to create them. Enable this if Kueue
+  # queues jobs that request partitions, or if cluster-autoscaler adds nodes for such jobs. It slows
+  # kube-scheduler; see docs/guides/large-clusters.md.
   publishUnavailable: false
-  # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
+  # Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request
+  # that matches both then gets a whole GPU; see docs/guides/large-clusters.md.
   wholeGPUsFirst: false
   # Deprecated, and has no effect: nodes offer partitions on all free GPUs.
   freeGPUs: 0
+
 # GPUs for virtual machines, through VFIO; see docs/guides/virtual-machines.md. Experimental.
 passthrough:
-  # Also offer each GPU to virtual machines. A GPUFleet's profiles can turn that off for some nodes.
+  # Also offer each GPU to virtual machines. The profiles of a GPUFleet can disable passthrough on
+  # some nodes.
   enabled: false
+
 # NVLink between nodes, with NVIDIA's ComputeDomains; see docs/guides/nvlink.md. Experimental.
 computeDomains:
-  # Give each ComputeDomain an IMEX channel of its own, and run nvidia-imex where the host does not.
+  # Give each ComputeDomain its own IMEX (internode memory exchange) channel, and run nvidia-imex on
+  # nodes whose host does not run it.
   enabled: false
-  # Namespaces whose ComputeDomains may have allocationMode All, which reaches the GPU memory of every other job.
+  # Namespaces whose ComputeDomains may set allocationMode All. Pods in such a ComputeDomain can
+  # access the GPU memory of every other job.
   allChannelsNamespaces: []
-  # How many nodes NVLink connects at most. Change it only while no pod has a channel.
+  # Maximum number of nodes in one NVLink clique. Change this value only while no pod uses an IMEX
+  # channel.
   nodesPerClique: 18
-  # IMEX_CMD_UNIX_DOMAIN_PATH of an nvidia-imex that the host runs, below nvidiaDriverRoot if that is a path.
+  # Command socket (IMEX_CMD_UNIX_DOMAIN_PATH) of an nvidia-imex that the host runs. If
+  # nvidiaDriverRoot is a path, the socket is below that directory.
   hostSocket: /etc/nvidia-imex/imex_ctrl.sock
-# Keeping GPUs free, by placing shares and partitions beside others; see docs/guides/packing.md.
+
+# Packing keeps whole GPUs free by placing shares and partitions on GPUs that are already partly
+# used; see docs/guides/packing.md.
 packing:
-  # Label nodes with what their GPUs have left, and give new pods a preference for the tightest remainder.
+  # Label nodes with the free capacity of their GPUs, and make new pods prefer the node where their
+  # request fits most tightly.
   enabled: false
-# Shares of GPUs and of partitions.
+
+# Sharing a GPU or a MIG partition among several claims. Each claim's part is called a share.
 sharing:
-  # Offer shares; otherwise each GPU and each partition is for one claim.
+  # Offer shares. If false, each GPU and each partition is allocated to one claim at a time.
   enabled: true
   # Maximum number of shares of a GPU or partition; 0 for as many as its memory allows.
   maxShares: 0
-  # Memory of the smallest share, such as 2Gi; empty for 1Mi.
+  # Memory of the smallest share, such as 2Gi; empty means 1Mi.
   minMemory: ""
-  # Memory of each GPU that no share gets, such as 512Mi; empty for none.
+  # Memory of each GPU that is never allocated to shares, such as 512Mi; empty means none.
   reservedMemory: ""
-  # How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU, as with the device plugin; 0 gives each a whole GPU. See docs/guides/replicas.md.
+  # Number of pods that share a GPU when they request no memory or compute, as with nvidia.com/gpu:
+  # 1. This corresponds to the replicas of NVIDIA's device plugin. 0 gives each pod a whole GPU. See
+  # docs/guides/replicas.md.
   replicas: 0
-  # How replicas share a GPU: time-slicing, without limits, or mps, with equal parts of its memory and compute.
+  # How replicas share a GPU: time-slicing enforces no limits, and mps gives each replica an equal
+  # part of the GPU's memory and compute.
   strategy: time-slicing
-  # Pods request replicas as nvidia.com/gpu.shared, as with the device plugin's renameByDefault.
+  # Offer replicas as nvidia.com/gpu.shared, like the setting renameByDefault of NVIDIA's device
+  # plugin.
   rename: false
-  # Sharing settings by product; the first match applies: {product: "NVIDIA L4*", maxShares: 4, minMemory: 4Gi, reservedMemory: 512Mi, disabled: false, replicas: 4, strategy: mps, rename: false}. An entry replaces the other sharing values: settings that it leaves out have their defaults.
+  # Sharing settings for each GPU product. The first matching entry applies and replaces the other
+  # sharing values, so settings that the entry omits have their defaults. Example entry: {product:
+  # "NVIDIA L4*", maxShares: 4, minMemory: 4Gi, reservedMemory: 512Mi, disabled: false, replicas: 4,
+  # strategy: mps, rename: false}.
   products: []
-# Compute for shares: MPS daemons, in a container of their own beside the plugin.
+
+# NVIDIA's Multi-Process Service (MPS), which limits the compute of shares. The MPS daemons run in a
+# separate container of the kubelet plugin's pod.
 mps:
-  # Run the mps container beside the plugin. Without it, claims that require MPS fail, and others run without MPS.
+  # Run the mps container. If false, claims that require MPS fail, and other claims run without MPS.
   enabled: true
-  # Put each share whose memory NVML cannot limit under MPS, which limits it; docs/guides/memory.md has the price. Whole GPUs are left alone.
+  # Use MPS to enforce the memory limit of each share that the NVIDIA Management Library (NVML)
+  # cannot limit. Whole GPUs are not affected. See docs/guides/memory.md for the drawbacks.
   limitShares: false
-  # Let processes of different users use a GPU through MPS at the same time; their work is then done as root. It needs NVIDIA driver 555 or newer. Otherwise one user's processes wait until the other user's have ended.
+  # Let processes with different user IDs use a GPU through MPS at the same time. Their GPU work
+  # then runs as root. Requires NVIDIA driver 555 or newer. Without this setting, one user's
+  # processes wait until the other user's processes have exited.
   multiUser: true
-  # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers; empty for half of the node's memory.
+  # Size of the shared memory of a GPU's MPS clients, which is /dev/shm in their containers; empty
+  # means half of the node's memory.
   sharedMemory: ""
-  # Port of the mps container's /metrics and probes. 0 is the first port from 8082 that the plugin does not use.
+  # Port of the mps container's /metrics and probes. 0 is the first port from 8082 that the kubelet
+  # plugin does not use.
   port: 0
-  # Resources of the mps container. The MPS servers of all GPUs run in it. As with the plugin's resources, requests above 0 can make an update preempt pods.
+  # Resources of the mps container, which runs the MPS servers of all GPUs on the node. As with the
+  # kubelet plugin's resources, requests above 0 can cause pods to be preempted during an update.
   resources:
     requests:
       cpu: "0"
       memory: "0"
   # Additional environment variables of the mps container, such as GOMAXPROCS, which is otherwise 2.
   extraEnv: []
-# A memory limit for shares through HAMi-core, which you supply; see docs/guides/memory-library.md. Experimental.
+
+# A memory limit for shares through HAMi-core, which you supply; see docs/guides/memory-library.md.
+# Experimental.
 memoryLibrary:
-  # Preload the library into new containers that request one share in their limits, unless NVML or MPS limits that share.
+  # Preload the library into new containers that request one share in their limits, unless NVML or
+  # MPS limits that share.
   enabled: false
-  # Image from which a DaemonSet copies the library to the nodes. It needs sh, cp, mv and sleep. If empty, copy the file yourself.
+  # Image from which a DaemonSet copies the library to the nodes. The image must contain sh, cp, mv
+  # and sleep. If empty, copy the library to the nodes yourself.
   image: ""
-  # Path of libvgpu.so in that image.
+  # Path of libvgpu.so in memoryLibrary.image.
   path: ""
-# Xid errors after which a GPU is still used, in addition to those that are an application's own fault.
+
+# --- GPU health -----------------------------------------------------------------------------------
+
+# Xid errors that do not take a GPU out of use. Xid errors that applications cause are ignored in
+# addition to these.
 ignoreXIDs: []
-# Effects of the health taint that differ from the defaults, by health state, such as lost: NoExecute.
+
+# Overrides the effect of the health taint for each health state, such as lost: NoExecute.
 healthEffects: {}
-# Set the condition AcceleratedHardwareReady of nodes, by which Karpenter and clouds replace nodes. An admission policy keeps each plugin to this condition of its own node.
+
+# Set the node condition AcceleratedHardwareReady, which Karpenter and cloud providers use to
+# replace faulty nodes. An admission policy restricts each kubelet plugin to this condition on its
+# own node.
 nodeCondition: false
-# The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see docs/guides/migration.md.
+
+# --- Migration from NVIDIA's device plugin --------------------------------------------------------
+
+# The labels of GPU Feature Discovery on nodes, such as nvidia.com/gpu.product; see
+# docs/guides/migration.md.
 nodeLabels:
-  # Write GPU labels such as nvidia.com/gpu.product on nodes, except those that another manager has set. An admission policy keeps each plugin to these labels of its own node.
+  # Write GPU labels such as nvidia.com/gpu.product on nodes. Labels that another component has set
+  # are not overwritten. An admission policy restricts each kubelet plugin to these labels on its
+  # own node.
   enabled: true
-  # Append -SHARED to the product label also where there are no replicas, for selectors that were written for time-slicing.
+  # Append -SHARED to the product label even on nodes without replicas, so that selectors written
+  # for time-slicing keep matching.
   sharedSuffix: false
-# The fence, which keeps claims from the GPUs of a classic device plugin; see docs/guides/migration.md.
+
+# The fence prevents Apportion and NVIDIA's device plugin from allocating the same GPU; see
+# docs/guides/migration.md.
 fence:
-  # Offer no GPU to claims while a device plugin is on the node, and none that a pod holds without a claim.
+  # Withhold all of a node's GPUs from claims while a device plugin is on the node. Also withhold
+  # any GPU that a pod uses without a claim.
   enabled: true
-  # Directory on the nodes in which device plugins register. The kubelet uses this path whatever its root directory is.
+  # Directory on the nodes in which device plugins register. The kubelet uses this path whatever its
+  # root directory is.
   devicePluginsDir: /var/lib/kubelet/device-plugins
-  # Part of the name of the device plugin's pods, if it is neither nvidia-device-plugin nor nvidia-gpu-device-plugin.
+  # Part of the name of the device plugin's pods. Set this if the name contains neither
+  # nvidia-device-plugin nor nvidia-gpu-device-plugin.
   devicePluginPod: ""
 
-# Root directory of the kubelet on the nodes. The plugin keeps its records below it.
+# --- Paths on the nodes ---------------------------------------------------------------------------
+
+# Root directory of the kubelet on the nodes. The kubelet plugin keeps its records below it.
 kubeletRootDir: /var/lib/kubelet
-# Directory on the nodes for CDI specs; the container runtime must read it.
+
+# Directory on the nodes for Container Device Interface (CDI) specs. The container runtime must read
+# this directory.
 cdiRoot: /var/run/cdi
-# Directory on the nodes in which the NVIDIA driver is installed, such as /run/nvidia/driver. With auto, each node searches the places of the GPU Operator, of GKE and of distributions; see docs/install.md.
+
+# Directory on the nodes in which the NVIDIA driver is installed, such as /run/nvidia/driver. With
+# auto, each node searches the directories that the GPU Operator, GKE and Linux distributions use;
+# see docs/install.md.
 nvidiaDriverRoot: auto
-# Path of libnvidia-ml.so.1 as the plugin sees it; empty means to search the driver root. With nvidiaDriverRoot auto or /, the node's / is at /driver-root; another root, such as /run/nvidia/driver, is at /driver-root/driver.
+
+# Path of libnvidia-ml.so.1 in the kubelet plugin's container; if empty, the driver root is
+# searched. If nvidiaDriverRoot is auto or /, the node's / is at /driver-root in the container. Any
+# other root, such as /run/nvidia/driver, is at /driver-root/driver.
 nvmlLibrary: ""
 
-# Fake GPUs, for clusters without any. Never on nodes with real ones.
+# --- Fake GPUs ------------------------------------------------------------------------------------
+
+# Fake GPUs, for trying Apportion on a cluster without GPUs.
 fake:
   # Publish fake GPUs instead of looking for real ones. Never set it on nodes with real GPUs.
   enabled: false
-  # Which fake GPUs a node has, as product:count, separated by commas; empty means none. Several kinds of nodes: "node-a=h100-sxm5-80gb:8;*=t4:1". A fake machine that a node already has is kept.
+  # Fake GPUs of each node, as a comma-separated list of product:count; empty means none. To give
+  # nodes different GPUs, write "node-a=h100-sxm5-80gb:8;*=t4:1". A node that already has a fake
+  # machine keeps that machine.
   gpus: h100-sxm5-80gb:8
   # Version of the fake NVIDIA driver.
   driverVersion: 580.95.05
-  # Platform whose directories the fake NVIDIA driver is installed in: host, gpu-operator, gke, bottlerocket, talos or ld-cache. A fake machine that a node already has is kept.
+  # Platform whose directory layout the fake NVIDIA driver uses: host, gpu-operator, gke,
+  # bottlerocket, talos or ld-cache. A node that already has a fake machine keeps that machine.
   layout: host
 
-# What the plugin logs.
+# --- Kubelet plugin: logs, metrics and ownership --------------------------------------------------
+
+# What the kubelet plugin logs.
 logging:
   # Format of the log: text or json.
   format: text
   # Log verbosity, from 0 (least) to 10 (most).
   verbosity: 2
-# Port of the plugin's gRPC health service; -1 turns off the service and the plugin's probes, so that a bad update is noticed only if the plugin exits.
+
+# Port of the kubelet plugin's gRPC health service. -1 disables the service and the probes; a faulty
+# update is then detected only if the kubelet plugin exits.
 healthcheckPort: 51515
+
 # Prometheus metrics.
 metrics:
-  # Serve the plugin's /metrics and /healthz over HTTP, without authentication.
+  # Serve the kubelet plugin's /metrics and /healthz over HTTP, without authentication.
   enabled: true
-  # Port of the plugin's /metrics and /healthz.
+  # Port of the kubelet plugin's /metrics and /healthz.
   port: 8080
-  # The PodMonitor, by which Prometheus finds the plugin in clusters with the Prometheus operator.
+  # The PodMonitor, which lets Prometheus find the kubelet plugin in clusters with the Prometheus
+  # operator.
   podMonitor:
-    # Create a PodMonitor for the plugin, whose metrics the alerts about the memory of shares need. Needs the Prometheus operator.
+    # Create a PodMonitor for the kubelet plugin. The alerts about the memory of shares depend on
+    # these metrics. Requires the Prometheus operator.
     enabled: false
-    # Additional labels of the PodMonitor, by which a Prometheus may select it.
+    # Additional labels of the PodMonitor, for Prometheus to select it.
     labels: {}
 
-# Who holds which GPU, partition or share: what the plugin tells the exporter and others on the node.
+# The ownership service of the kubelet plugin, which tells the exporter and other programs on the
+# node which pod holds each GPU, partition or share.
 ownership:
-  # Serve who holds which device on the socket ownership/ownership.sock in the plugin's directory, for root only. The plugin then reads the pods of its node and their claims. The exporter and the watchdog of shares need it.
+  # Serve the owners of devices on the socket ownership/ownership.sock in the kubelet plugin's
+  # directory. Only root can connect. The kubelet plugin then reads the pods of its node and their
+  # claims. The exporter and the memory watchdog for shares require this service.
   enabled: true
-  # Address in the plugin's pod, such as :8090, at which GET /ownership serves who holds which device as JSON, without authentication; empty turns it off.
+  # Address in the kubelet plugin's pod, such as :8090, at which GET /ownership returns the owners
+  # of devices as JSON, without authentication; empty disables the endpoint.
   httpAddress: ""
-  # Directory on the nodes for files that tell a stock dcgm-exporter the owners; mount it there as DCGM_HPC_JOB_MAPPING_DIR. Empty turns it off.
+  # Directory on the nodes for files that tell an unmodified dcgm-exporter who owns each GPU. Mount
+  # the directory in dcgm-exporter as DCGM_HPC_JOB_MAPPING_DIR. If empty, no files are written.
   dcgmJobMappingDir: ""
 
-# The plugin's service account.
+# --- Kubelet plugin: pods and updates -------------------------------------------------------------
+
+# The kubelet plugin's service account.
 serviceAccount:
-  # Create the plugin's service account; otherwise serviceAccount.name must name an existing one.
+  # Create the kubelet plugin's service account; otherwise serviceAccount.name must name an existing
+  # one.
   create: true
-  # Name of the plugin's service account; empty means the name of the DaemonSet.
+  # Name of the kubelet plugin's service account; empty means the name of the DaemonSet.
   name: ""
-  # Annotations of the plugin's service account.
+  # Annotations of the kubelet plugin's service account.
   annotations: {}
 
-# Labels of the nodes on which the plugin and the exporter run; empty means all Linux nodes. A node without a GPU publishes nothing and needs no exception.
+# Node selector of the kubelet plugin and the exporter; empty means all Linux nodes. You do not need
+# to exclude nodes without GPUs, which publish no devices.
 nodeSelector: {}
-# Affinity of the plugin's and the exporter's pods. The default excludes Fargate and virtual nodes, which cannot run them.
+
+# Affinity of the kubelet plugin's and the exporter's pods. The default excludes Fargate and virtual
+# nodes, which cannot run them.
 affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
@@ -218,53 +343,85 @@ affinity:
         - matchExpressions:
             - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
             - {key: type, operator: NotIn, values: [virtual-kubelet]}
-# Taints that the plugin's and the exporter's pods tolerate; by default all. NoExecute taints and those of the provisioner and of preemption are always tolerated, because pods with claims cannot end without the plugin.
+
+# Tolerations of the kubelet plugin's and the exporter's pods. The default tolerates all taints.
+# NoExecute taints and the taints of the provisioner and of preemption are always tolerated, because
+# deleted pods with claims stay Terminating without the kubelet plugin.
 tolerations:
   - operator: Exists
-# Priority class of the plugin's and the exporter's pods; empty means none.
+
+# Priority class of the kubelet plugin's and the exporter's pods; empty means none.
 priorityClassName: system-node-critical
-# Create a ResourceQuota for the system-* priority classes that the chart's pods use. GKE admits such pods only in namespaces that have one. It limits nothing in practice.
+
+# Create a ResourceQuota for the system-* priority classes that the chart's pods use. GKE admits
+# such pods only in namespaces with such a quota. In practice, the quota limits nothing.
 priorityClassQuota: true
-# Render for OpenShift even if Helm does not see its API, as with helm template. The chart then grants the security context constraints that its pods need and sets no fixed user.
+
+# Render the chart for OpenShift even if Helm does not detect OpenShift's API, as with helm
+# template. The chart then grants the security context constraints that its pods need and sets no
+# fixed user ID.
 openshift: false
+
 # Update strategy of the DaemonSets; the exporter has its own maxUnavailable.
 updateStrategy:
   type: RollingUpdate
   rollingUpdate:
     maxUnavailable: 10%
-# Start the plugin's new pod on a node before the old one ends, so that no pod with a claim fails to start during an update. The old plugin stands by for minReadySeconds, and serves again if the new one crashes. See docs/upgrade.md.
+
+# Start the new kubelet plugin pod on a node before the old pod terminates, so that pods with claims
+# can still start during an update. The old pod stands by for minReadySeconds, and takes over again
+# if the new pod crashes. See docs/upgrade.md.
 seamlessUpdates: true
-# Seconds for which a new plugin or exporter must work before an update continues. With seamlessUpdates, the new plugin serves during this trial, but its pod is not Ready yet.
+
+# Seconds for which a new kubelet plugin or exporter must work before a rolling update continues.
+# With seamlessUpdates, the new kubelet plugin handles requests during this time, but its pod is not
+# Ready yet.
 minReadySeconds: 60
-# Seconds that a stopping plugin has to finish calls in progress; the kubelet waits 45 for one.
+
+# Seconds that a terminating kubelet plugin has to finish calls in progress. The kubelet waits up to
+# 45 seconds for a call.
 terminationGracePeriodSeconds: 60
-# Resources of the plugin's container. An update runs a second plugin pod on each node, so requests above 0 can preempt pods on a full node. The zeros are explicit, because missing requests would default to your limits.
+
+# Resources of the kubelet plugin's container. An update runs a second kubelet plugin pod on each
+# node, so requests above 0 can preempt pods on a full node. The zeros are explicit, because missing
+# requests would default to your limits.
 resources:
   requests:
     cpu: "0"
     memory: "0"
-# Additional annotations of the plugin's pods.
+
+# Additional annotations of the kubelet plugin's pods.
 podAnnotations: {}
-# Additional labels of the plugin's pods.
+
+# Additional labels of the kubelet plugin's pods.
 podLabels: {}
-# Additional environment variables of the plugin. Every flag can be set by the variable of its name: --poll-interval by POLL_INTERVAL.
+
+# Additional environment variables of the kubelet plugin. Every flag has a matching variable: for
+# example, POLL_INTERVAL sets --poll-interval.
 extraEnv: []
+
+# --- Metrics exporter -----------------------------------------------------------------------------
 
 # The exporter: metrics of GPUs, partitions and shares, with the pods that hold them.
 exporter:
-  # Run the exporter, on the nodes on which the plugin runs.
+  # Run the exporter, on the nodes on which the kubelet plugin runs.
   enabled: true
-  # How many exporters a rolling update replaces at once. Nodes that are down count against it, and can stop the update.
+  # How many exporter pods a rolling update replaces at once. Nodes that are down count against this
+  # limit, and can stall the update.
   maxUnavailable: 100%
   # Port of the exporter's /metrics and probes, in its pods and its Service.
   port: 9400
   # How often the exporter reads the GPUs, such as 1s.
   collectInterval: 1s
-  # The GPUs' fields that are exported, as lines "NAME, type, help" in the format of DCGM; empty for those in docs/reference/metrics.md.
+  # GPU fields to export, as lines of "NAME, type, help" in DCGM's format. If empty, the fields in
+  # docs/reference/metrics.md are exported.
   fields: ""
-  # Pod labels that are added to the series of their devices: app.kubernetes.io/name as label_app_kubernetes_io_name.
+  # Pod labels to add to the metrics of each pod's devices. For example, app.kubernetes.io/name
+  # becomes label_app_kubernetes_io_name.
   ownerLabels: []
-  # Secret in the release's namespace for TLS and authentication: its web-config.yml is in the format of the Prometheus exporter toolkit, and its other keys are the files that it names. Empty serves plain HTTP to everybody.
+  # Secret in the release's namespace that configures TLS and authentication. The key web-config.yml
+  # has the format of the Prometheus exporter toolkit, and the other keys are the files that
+  # web-config.yml refers to. If empty, the exporter serves plain HTTP without authentication.
   webConfigSecret: ""
   # Resources of the exporter's container.
   resources:
@@ -275,25 +432,31 @@ exporter:
   podAnnotations: {}
   # Additional labels of the exporter's pods.
   podLabels: {}
-  # Additional environment variables of the exporter. Every flag can be set by the variable of its name: --retain-ended by RETAIN_ENDED.
+  # Additional environment variables of the exporter. Every flag has a matching variable: for
+  # example, RETAIN_ENDED sets --retain-ended.
   extraEnv: []
-  # The ServiceMonitor, by which Prometheus finds the exporter in clusters with the Prometheus operator.
+  # The ServiceMonitor, which lets Prometheus find the exporter in clusters with the Prometheus
+  # operator.
   serviceMonitor:
-    # Create a ServiceMonitor for the exporter. Needs the Prometheus operator.
+    # Create a ServiceMonitor for the exporter. Requires the Prometheus operator.
     enabled: false
-    # Additional labels of the ServiceMonitor, by which a Prometheus may select it.
+    # Additional labels of the ServiceMonitor, for Prometheus to select it.
     labels: {}
     # How often the exporter is scraped.
     interval: 15s
-    # Give DCGM's metrics the labels that dcgm-exporter's chart yields too: exported_namespace, exported_pod, exported_container and hostname.
+    # Add the labels that dcgm-exporter's chart produces to the DCGM metrics: exported_namespace,
+    # exported_pod, exported_container and hostname.
     dcgmLabels: false
-    # Additional fields of the ServiceMonitor's endpoint, such as scheme, tlsConfig and basicAuth for an exporter with webConfigSecret.
+    # Additional fields of the ServiceMonitor's endpoint, such as scheme, tlsConfig and basicAuth
+    # for an exporter with webConfigSecret.
     endpoint: {}
-  # The PrometheusRule: recording rules for chargeback by namespace and workload, and alerts. The job in Prometheus must be the Service's name, as with the ServiceMonitor.
+  # The PrometheusRule: recording rules for chargeback by namespace and workload, and alerts. The
+  # job in Prometheus must be the Service's name, as with the ServiceMonitor.
   prometheusRule:
-    # Create a PrometheusRule with alerts and chargeback rules. The job in Prometheus must be the name of the exporter's Service, as it is with the ServiceMonitor.
+    # Create a PrometheusRule with alerts and chargeback rules. The job in Prometheus must be the
+    # name of the exporter's Service, as it is with the ServiceMonitor.
     enabled: false
-    # Additional labels of the PrometheusRule, by which a Prometheus may select it.
+    # Additional labels of the PrometheusRule, for Prometheus to select it.
     labels: {}
     # Hours for which a claim may hold a GPU without using it before ApportionGPUIdle fires.
     idleHours: 2
@@ -307,29 +470,39 @@ exporter:
     # Annotations of the dashboards' ConfigMap, such as grafana_folder.
     annotations: {}
 
-# The admission webhook: it refuses claims, templates and classes with parameters that the driver would refuse on the node.
+# --- Admission webhook ----------------------------------------------------------------------------
+
+# The admission webhook, which converts GPU requests to claims and validates Apportion's parameters.
 webhook:
-  # Run the admission webhook, which turns GPU requests in limits into claims, and refuses claims, templates and classes with invalid parameters.
+  # Run the admission webhook. It converts GPU requests in container limits to claims, and rejects
+  # ResourceClaims, ResourceClaimTemplates and DeviceClasses with invalid parameters.
   enabled: true
-  # Number of webhook pods. While all are down, no pod with a request to translate is created.
+  # Number of webhook pods. While all of them are down, the API server rejects new pods whose GPU
+  # requests need to be converted.
   replicas: 2
-  # Port on which the API server calls the webhook's pods. The default firewall of a private GKE cluster allows 10250.
+  # Port on which the API server calls the webhook's pods. The default firewall of a private GKE
+  # cluster allows 10250.
   port: 8443
   # Port of the webhook's /metrics, /healthz and /readyz.
   metricsPort: 8080
-  # Run the webhook in the host's network, for clusters whose API server cannot reach pods. Both ports must be free on the nodes, and each replica needs its own node.
+  # Run the webhook in the host's network, for clusters whose API server cannot reach pods. Both
+  # ports must be free on the nodes, and each replica needs its own node.
   hostNetwork: false
-  # What happens to claims and templates with parameters for this driver while the webhook is unreachable: Ignore or Fail. Classes are never blocked.
+  # What happens to claims and templates with parameters for Apportion while the webhook is
+  # unreachable: Ignore or Fail. Classes are never blocked.
   failurePolicy: Ignore
   # Seconds that the API server waits for the webhook.
   timeoutSeconds: 5
-  # How long the webhook's certificate is valid, such as 2160h; it is renewed when a third of that is left.
+  # How long the webhook's certificate is valid, such as 2160h. The certificate is renewed when a
+  # third of its lifetime is left.
   certificateLifetime: 2160h
   # Who manages the webhook's certificate.
   certManager:
-    # Let cert-manager, which must be installed, manage the webhook's certificate. Otherwise the webhook manages its own.
+    # Let cert-manager, which must be installed, manage the webhook's certificate. Otherwise the
+    # webhook manages its own.
     enabled: false
-    # The cert-manager issuer of the webhook's certificate, such as {kind: ClusterIssuer, name: internal}; it must provide its CA certificate. If empty, the chart creates an issuer.
+    # The cert-manager issuer of the webhook's certificate, such as {kind: ClusterIssuer, name:
+    # internal}; it must provide its CA certificate. If empty, the chart creates an issuer.
     issuerRef: {}
   # Resources of the webhook's container.
   resources:
@@ -342,14 +515,18 @@ webhook:
   affinity: {}
   # Taints that the webhook's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
-  # Priority class of the webhook's pods. If empty, the chart creates a high class that never preempts other pods.
+  # Priority class of the webhook's pods. If empty, the chart creates a high-priority class that
+  # never preempts other pods.
   priorityClassName: ""
   # Additional annotations of the webhook's pods.
   podAnnotations: {}
   # Additional labels of the webhook's pods.
   podLabels: {}
 
-# The operator: settings by node, migration from the device plugin and upgrades of the NVIDIA driver; see docs/guides/operator.md.
+# --- Operator and preemption ----------------------------------------------------------------------
+
+# Apportion's operator, which applies per-node settings, migrates nodes from NVIDIA's device plugin
+# and coordinates upgrades of the NVIDIA driver; see docs/guides/operator.md.
 operator:
   # Run the operator, which then creates the DaemonSets from these values and the GPUFleet.
   enabled: false
@@ -373,53 +550,69 @@ operator:
   # Priority class of the operator's pod; empty means none.
   priorityClassName: ""
 
-# Preemption: a pod that waits for a GPU evicts pods of a lower priority; see docs/guides/making-room.md.
+# Preemption evicts lower-priority pods to make room for a pod that is waiting for a GPU; see
+# docs/guides/making-room.md.
 preemption:
-  # Let the operator evict pods to make room for those of a higher priority. Without operator.enabled, the operator's pod runs for this alone, and Helm keeps the DaemonSets.
+  # Let the operator evict pods to make room for higher-priority pods. If operator.enabled is false,
+  # the operator's pod runs only for preemption, and Helm still manages the DaemonSets.
   enabled: false
-  # Only say in Events and metrics which pods would be evicted.
+  # Report in Events and metrics which pods would be evicted, without evicting them.
   dryRun: false
   # How many pods preemption may evict in a minute, in the whole cluster.
   evictionsPerMinute: 60
-  # Resources of the operator's container with preemption, over those of operator.resources. A search reads the whole cluster, as the map's what-if does; allow 700Mi for every 1,000 nodes.
+  # Resources of the operator's container when preemption is enabled; these override
+  # operator.resources. The search for pods to evict reads the whole cluster, so allow 700Mi for
+  # every 1,000 nodes.
   resources:
     requests:
       cpu: 50m
       memory: 256Mi
 
+# --- Helm hooks -----------------------------------------------------------------------------------
+
 # The Jobs that Helm runs before an upgrade, a rollback and an uninstall; see docs/upgrade.md.
 hooks:
-  # Run the hook Jobs. They upgrade the CRDs, and refuse a change that would remove the plugin from under pods with claims.
+  # Run the hook Jobs. They upgrade the CRDs, and reject a change that would remove the kubelet
+  # plugin from a node that runs pods with claims.
   enabled: true
-  # Seconds after which a hook Job fails, such as one whose image cannot be pulled. Keep it below Helm's --timeout.
+  # Seconds after which a hook Job fails, such as one whose image cannot be pulled. Keep it below
+  # Helm's --timeout.
   timeoutSeconds: 180
   # Labels of the nodes on which the hook Jobs may run; empty means all Linux nodes.
   nodeSelector: {}
-  # Taints that the hook Jobs tolerate, in addition to nvidia.com/gpu, that of preemption and those of the webhook and the operator.
+  # Additional tolerations of the hook Jobs. The Jobs always tolerate nvidia.com/gpu and the
+  # preemption taint, and have the tolerations of the webhook and the operator.
   tolerations: []
 
-# What is known of nodes that do not exist yet.
+# --- Node provisioning ----------------------------------------------------------------------------
+
+# Properties of nodes that have not been launched yet, for planning.
 newNodes:
-  # Instance types that can be launched, with optional prices and offerings, as in docs/guides/provisioner.md; if empty, all of the catalog.
+  # Instance types that can be launched, with optional prices and offerings, as in
+  # docs/guides/provisioner.md; empty means all types in the catalog.
   instanceTypes: []
-  # Version of the NVIDIA driver on new nodes, such as 580.95.05; needed for claims that select by it.
+  # Version of the NVIDIA driver on new nodes, such as 580.95.05; needed for claims that select by
+  # it.
   driverVersion: ""
   # CUDA version of the NVIDIA driver on new nodes, such as "13.0".
   cudaDriverVersion: ""
-  # Host devices that new nodes have (GDRCopy, GDS, MOFED, IMEX); needed for claims that select by them.
+  # Host devices that new nodes have (GDRCopy, GDS, MOFED, IMEX); needed for claims that select by
+  # them.
   hostDevices: []
-  # The A100 and A30 GPUs of new nodes start in MIG mode.
+  # Assume that the A100 and A30 GPUs of new nodes start in MIG mode.
   migMode: false
 
-# The provisioner, which has Karpenter launch nodes for pods with claims; see docs/guides/provisioner.md.
+# The provisioner, which has Karpenter launch nodes for pods with claims; see
+# docs/guides/provisioner.md.
 provisioner:
   # Run the provisioner. It needs Karpenter.
   enabled: false
   # Number of provisioner pods; one is the leader.
   replicas: 2
-  # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, where a DeviceClass serves that name; if false, Karpenter does.
+  # Let the provisioner also launch nodes for pods that request nvidia.com/gpu, if a DeviceClass
+  # serves that resource. If false, Karpenter launches those nodes.
   extendedResources: true
-  # Let the provisioner remove nodes whose pods all fit on others. This evicts pods.
+  # Let the provisioner scale down nodes whose pods all fit on other nodes. This evicts pods.
   consolidate: false
   # Minimum age of a node that the provisioner consolidates.
   consolidateAfter: "15m"
@@ -440,40 +633,50 @@ provisioner:
   tolerations: []
   # Priority class of the provisioner's pods; empty means none.
   priorityClassName: system-cluster-critical
-  # Give pods with claims the toleration for the provisioner's nodes when they are created, so that they get free GPUs while it is down. Needs Kubernetes 1.36, and is ignored before.
+  # Add the toleration for the provisioner's nodes to each new pod with claims, so that the pod can
+  # use free GPUs on those nodes while the provisioner is down. Requires Kubernetes 1.36, and is
+  # ignored on older versions.
   tolerationPolicy: true
-  # The ServiceMonitor, by which Prometheus finds the provisioner in clusters with the Prometheus operator.
+  # The ServiceMonitor, which lets Prometheus find the provisioner in clusters with the Prometheus
+  # operator.
   serviceMonitor:
-    # Create a ServiceMonitor for the provisioner. Needs the Prometheus operator.
+    # Create a ServiceMonitor for the provisioner. Requires the Prometheus operator.
     enabled: false
-    # Additional labels of the ServiceMonitor, by which a Prometheus may select it.
+    # Additional labels of the ServiceMonitor, for Prometheus to select it.
     labels: {}
   # The PrometheusRule with the provisioner's alerts.
   prometheusRule:
-    # Create a PrometheusRule with alerts for machines that are launched in vain, and for a provisioner that is down or stuck.
+    # Create a PrometheusRule with alerts for machines that are launched but never used, and for a
+    # provisioner that is down or stuck.
     enabled: false
-    # Additional labels of the PrometheusRule, by which a Prometheus may select it.
+    # Additional labels of the PrometheusRule, for Prometheus to select it.
     labels: {}
 
-# The map, for all users of the cluster; see docs/guides/map.md.
+# --- GPU map --------------------------------------------------------------------------------------
+
+# The GPU map, a web page for all users of the cluster; see docs/guides/map.md.
 map:
   # Run the map, a web page of the cluster's GPUs.
   enabled: false
   # Number of map pods; each keeps its own history.
   replicas: 1
-  # Host names under which an ingress serves the map. Requests for names other than these and the Service's are refused.
+  # Host names under which an ingress serves the map. Requests for names other than these and the
+  # Service's are rejected.
   hosts: []
   # URL of a Prometheus with the exporter's metrics; if empty, the map scrapes up to 100 exporters.
   prometheus: ""
-  # Networks from which the map trusts map.userHeader and map.groupHeader. Other clients must send a bearer token.
+  # Networks from which the map trusts map.userHeader and map.groupHeader. Other clients must send a
+  # bearer token.
   trustedProxies: []
-  # Header in which a trusted proxy names the user, as RBAC knows them.
+  # Header in which a trusted proxy sends the user name, as it appears in RBAC bindings.
   userHeader: "X-Forwarded-User"
   # Header in which a trusted proxy names the user's groups.
   groupHeader: "X-Forwarded-Groups"
-  # Peers that may reach the map, enforced by a NetworkPolicy; if empty, there is no policy. Its metrics on port 8081 stay open to all.
+  # NetworkPolicy peers that may connect to the map. If empty, no NetworkPolicy is created. The
+  # map's metrics on port 8081 stay open to all clients.
   allowFrom: []
-  # Resources of the map's container. A what-if that would exceed the memory limit is refused; allow 600Mi for every 1,000 nodes.
+  # Resources of the map's container. The map rejects a what-if simulation that would exceed the
+  # memory limit; allow 600Mi for every 1,000 nodes.
   resources:
     requests:
       cpu: 50m
@@ -493,7 +696,10 @@ map:
   # Taints that the map's pods tolerate, in addition to nvidia.com/gpu.
   tolerations: []
 
+# --- Object names ---------------------------------------------------------------------------------
+
 # Replaces the chart's name in labels and object names.
 nameOverride: ""
+
 # Replaces the release's and chart's name in object names.
 fullnameOverride: ""
