@@ -24,7 +24,7 @@ func main() {
 	service.Program{
 		Name:  "apportion-operator",
 		Short: "Operator of the DRA driver for NVIDIA GPUs",
-		Long: `Runs the driver on the nodes that the GPUFleet names, moves nodes from the device plugin
+		Long: `Runs Apportion on the nodes that the GPUFleet selects, moves nodes from the device plugin
 and through upgrades of the NVIDIA driver, and says which nodes are not ready.
 With --preemption it evicts pods of lower priority for pods that get no GPU.`,
 		Example: `  # As the chart runs it:
@@ -57,15 +57,15 @@ type options struct {
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.operator.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
 	flags.StringVar(&o.templates, "templates", "/etc/apportion/templates.yaml", "File with the chart's DaemonSets.")
-	flags.StringVar(&o.operator.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
-	flags.StringVar(&o.operator.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 for nowhere.")
+	flags.StringVar(&o.operator.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 to disable.")
+	flags.StringVar(&o.operator.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 to disable.")
 	flags.StringVar(&o.operator.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; that of the DaemonSets if empty.")
 	flags.BoolVar(&o.uninstall, "uninstall", false, "Delete the GPUFleet and exit, or fail if pods hold GPUs.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 	flags.BoolVar(&o.fleet, "manage-fleet", true, "Apply the GPUFleet; if false, only --preemption and --compute-domains run.")
 	flags.BoolVar(&o.computeDomains, "compute-domains", false, "Give each ComputeDomain an IMEX channel, and record that in --lease-namespace. Experimental.")
 	flags.StringSliceVar(&o.domains.AllChannels, "all-channels-namespaces", nil, "Namespaces whose ComputeDomains may have allocationMode All, which reaches the GPU memory of every other job.")
-	flags.IntVar(&o.domains.Slots, "nodes-per-clique", 18, "How many nodes NVLink connects at most.")
+	flags.IntVar(&o.domains.Slots, "nodes-per-clique", 18, "Maximum number of nodes in one NVLink clique.")
 	o.hook.addFlags(flags)
 	o.preemption.addFlags(flags)
 }

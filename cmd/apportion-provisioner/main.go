@@ -26,7 +26,7 @@ const defaultTypes = "/etc/apportion/types.yaml"
 func main() {
 	service.Program{
 		Name:  controller.Name,
-		Short: "Make nodes for pods with claims for NVIDIA GPUs",
+		Short: "Launch nodes for pods with claims for NVIDIA GPUs",
 		Long: `Plans nodes for the pods with claims that kube-scheduler cannot place, and has Karpenter
 launch them from the NodePools with the label apportion.dev/provision=true.
 
@@ -48,21 +48,21 @@ type options struct {
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.controller
-	flags.StringVar(&o.types, "instance-types", defaultTypes, "File of the instance types that may be launched. If it is empty, or the default and missing, all of the catalog may be.")
+	flags.StringVar(&o.types, "instance-types", defaultTypes, "File of the instance types that may be launched. If it is empty, or the default file is missing, all types in the catalog may be launched.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
 	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
 	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
-	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
+	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
 	o.sharing.Add(flags)
-	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also make nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, they are Karpenter's.")
+	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also launch nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, Karpenter launches those nodes.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove nodes whose pods all fit on others. That evicts pods.")
-	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "How old a node must be for that.")
+	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "Minimum age of a node that --consolidate removes.")
 	flags.StringVar(&c.LeaseNamespace, "lease-namespace", "", "Namespace in which a leader is elected; if empty, this must be the only provisioner.")
 	flags.StringVar(&c.StateNamespace, "state-namespace", "", "Namespace of the ConfigMap that keeps pauses across restarts; if empty, that of the lease, or else of the pod or the kubeconfig's context.")
-	flags.StringVar(&c.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 for nowhere.")
-	flags.StringVar(&c.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 for nowhere.")
+	flags.StringVar(&c.MetricsAddress, "metrics-address", ":8080", "Where /metrics is served; 0 to disable.")
+	flags.StringVar(&c.HealthAddress, "health-address", ":8081", "Where /healthz and /readyz are served; 0 to disable.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 

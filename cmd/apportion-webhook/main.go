@@ -14,7 +14,7 @@ func newProgram(o *options) service.Program {
 		Long: `Refuses ResourceClaims, ResourceClaimTemplates and DeviceClasses whose parameters
 for this driver are wrong, with the path of each wrong field. It makes its own
 certificate, shares it with other replicas in a Secret, renews it, and gives it to the
-API server, or serves with one that somebody else keeps in a folder.`,
+API server, or uses a certificate that another component keeps in a directory.`,
 		Example: `  # As the chart runs it:
   apportion-webhook --namespace apportion-system --service-name apportion-webhook \
     --secret-name apportion-webhook --configuration-name apportion-webhook`,

@@ -35,12 +35,12 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.Namespace, "namespace", "", "Namespace of the Service and the Secret.")
 	flags.StringVar(&c.ServiceName, "service-name", "", "Service by which the API server calls the webhook.")
 	flags.StringVar(&c.SecretName, "secret-name", "", "Secret with the certificates; it must exist, and may be empty.")
-	flags.StringVar(&c.ConfigurationName, "configuration-name", "", "ValidatingWebhookConfiguration whose caBundle is kept.")
+	flags.StringVar(&c.ConfigurationName, "configuration-name", "", "ValidatingWebhookConfiguration whose caBundle the webhook keeps up to date.")
 	flags.StringVar(&c.Address, "address", c.Address, "Where reviews are answered, over TLS, at "+admission.Path+".")
-	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics, /healthz and /readyz are served; empty for nowhere.")
+	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics, /healthz and /readyz are served; empty to disable.")
 	flags.DurationVar(&c.CertificateLifetime, "certificate-lifetime", c.CertificateLifetime, "How long a serving certificate is valid; it is renewed when a third of that is left. Not used with --certificate-dir.")
-	flags.BoolVar(&c.Packing, "packing", false, "Also give new pods with a share or a partition a preference for nodes that have a remainder for it, at "+admission.PackPath+".")
-	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn of slips in claims.")
+	flags.BoolVar(&c.Packing, "packing", false, "Also give new pods with a share or a partition a preference for nodes where the request fits on a partly used GPU, at "+admission.PackPath+".")
+	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn about likely mistakes in claims.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 

@@ -59,6 +59,6 @@ apportion check gpu-node-7 -o json`,
 	flags := cmd.Flags()
 	cluster.addClusterFlags(flags, "Namespace in which Apportion is installed; all namespaces are searched by default.")
 	flags.VarP(output, "output", "o", "Output format.")
-	flags.DurationVar(&timeout, "timeout", gpucheck.DefaultTimeout, "How long to wait for each pod to report, for the exporter to name it, and for it to go.")
+	flags.DurationVar(&timeout, "timeout", gpucheck.DefaultTimeout, "How long to wait for each pod to report, to appear in the exporter's metrics, and to terminate.")
 	return cmd
 }

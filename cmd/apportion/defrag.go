@@ -43,10 +43,10 @@ of DaemonSets and Jobs, and those that an annotation or a disruption budget prot
 does a pod whose replacement a quota would refuse, or would differ from it.
 
 Nothing is changed without --apply. With it, pods are moved one at a time. For each, the GPUs
-that its replacement must not get are tainted until that has a node. A step that no longer
-holds is given up, and the run stops if a replacement does not become ready.
+that its replacement must not get are tainted until the replacement is scheduled. An outdated
+step is abandoned, and the run stops if a replacement does not become ready.
 
-The exit status is 3 if a step was given up, or if no moves make room for the pod of --pod.`,
+The exit status is 3 if a step was abandoned, or if no moves make room for the pod of --pod.`,
 		Example: `# What could be gained?
 apportion defrag
 # Do it, with no more than five evictions
@@ -60,14 +60,14 @@ apportion defrag -f cluster.yaml`,
 	o.addCluster(cmd, "Namespace of the pod of --pod; without --pod, the same as --namespaces.")
 	o.addInput(cmd)
 	flags := cmd.Flags()
-	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "The most pods to evict; 0 for any number.")
+	flags.IntVar(&o.limits.MaxMoves, "max-moves", 0, "Maximum number of pods to evict; 0 for no limit.")
 	flags.StringSliceVar(&o.limits.Nodes, "nodes", nil, "Move only pods of these nodes. They may go to any node.")
 	flags.StringSliceVar(&o.limits.Namespaces, "namespaces", nil, "Move only pods of these namespaces.")
-	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost. Those of a Job without a retry stay.")
+	flags.BoolVar(&o.limits.Jobs, "include-jobs", false, "Also move pods that run to completion. Their work is lost. Pods of a Job that would not retry them are not moved.")
 	flags.BoolVar(&o.limits.Critical, "include-critical", false, "Also move pods with a critical priority.")
-	flags.BoolVar(&o.limits.Groups, "include-groups", false, "Also move pods with which a whole group restarts, as in a LeaderWorkerSet.")
+	flags.BoolVar(&o.limits.Groups, "include-groups", false, "Also move pods whose eviction restarts a whole group, as in a LeaderWorkerSet.")
 	flags.BoolVar(&o.limits.LocalData, "include-local-data", false, "Also move pods with an emptyDir on disk, a hostPath or an ephemeral volume. The data is lost.")
-	flags.BoolVar(&o.limits.WholeOnly, "whole-only", false, "Move no pods for large partitions.")
+	flags.BoolVar(&o.limits.WholeOnly, "whole-only", false, "Move pods only to free whole GPUs, not large partitions.")
 	flags.StringVar(&o.pending, "pod", "", "Make room for this pending pod, and for nothing else: name or namespace/name.")
 	command.Alias(flags, "for", "pod")
 	flags.BoolVar(&o.all, "all", false, "List every step, and every GPU that stays partly used.")

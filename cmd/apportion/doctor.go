@@ -51,10 +51,10 @@ func newDoctorCommand(s surroundings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor [NODE]",
 		Short: "Show each node's readiness, and how to fix it",
-		Long: `Prints the cluster's GPUNodes, and each node's problems. It also checks the plugin's pods,
+		Long: `Prints the cluster's GPUNodes, and each node's problems. It also checks the kubelet plugin's pods,
 because a plugin that has died cannot update its GPUNode. With --local it asks the plugin on
 this node, or reads the hardware if the plugin does not answer, and needs no API server.
-A large cluster is also told what its partitions cost kube-scheduler, and what to set.
+On a large cluster, it also reports how MIG partitions slow kube-scheduler, and what to set.
 
 The exit status is 3 if a node with GPUs is not ready, a pod is stuck, an update of the plugin
 has halted, the webhook is down, or a pod has a GPU request that the webhook did not convert.`,

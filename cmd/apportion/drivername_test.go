@@ -25,7 +25,7 @@ func TestManifestsForOtherSoftwareAreToldWhatToChange(t *testing.T) {
 		"NVIDIA's class":       {driver: ours, request: "mig.nvidia.com", want: "driverName=gpu.nvidia.com"},
 		"our class":            {driver: nvidia, request: ours, want: "driverName=gpu.apportion.dev"},
 		"half renamed":         {driver: ours, request: ours, config: fmt.Sprintf(mps, "GpuConfig"), want: "will not be applied.*driverName=gpu.nvidia.com"},
-		"NVIDIA's attribute":   {driver: ours, request: ours + `, selectors: [{cel: {expression: "device.attributes['gpu.nvidia.com'].brand == ''"}}]`, want: "no device.*driverName=gpu.nvidia.com"},
+		"NVIDIA's attribute":   {driver: ours, request: ours + `, selectors: [{cel: {expression: "device.attributes['gpu.nvidia.com'].brand == ''"}}]`, want: "another DRA driver.*driverName=gpu.nvidia.com"},
 		"MPS on one GPU":       {driver: nvidia, request: nvidia, config: fmt.Sprintf(mps, "GpuConfig"), want: "^$"},
 		"on two":               {driver: nvidia, request: nvidia + ", count: 2", config: fmt.Sprintf(mps, "GpuConfig"), want: "MPS serves one GPU"},
 		"in a partition":       {driver: nvidia, request: "mig.nvidia.com", config: fmt.Sprintf(mps, "MigDeviceConfig"), want: "compute and memory: MPS in a partition"},

@@ -70,7 +70,7 @@ apportion explain train-0 -n team-a --cluster=false -f saved/ --details`,
 	}
 	o.namespace = metav1.NamespaceDefault
 	o.add(cmd, "Namespace of the pod. Without this flag, the context's namespace is searched first.")
-	cmd.Flags().BoolVar(&o.cluster, "cluster", true, "Start from what the cluster has now.")
+	cmd.Flags().BoolVar(&o.cluster, "cluster", true, "Start from the current state of the cluster.")
 	return cmd
 }
 

@@ -31,7 +31,7 @@ func newHealthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Show the health of this node's GPUs, and what to do",
-		Long: `Asks the plugin on this node for each GPU's health, its cause, since when, and what to do
+		Long: `Asks the kubelet plugin on this node for each GPU's health, its cause, since when, and what to do
 about it. ACTION is the value of the GPU's health taint.`,
 		Example: `# On a node, as root
 apportion health

@@ -45,11 +45,11 @@ func newInventoryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inventory",
 		Short: inventoryShort,
-		Long: `Reads the GPUs of this machine, or fake ones, and shows the devices that the node
-driver would publish. -o json and -o yaml print the facts that were read; -o slices
+		Long: `Reads the GPUs of this machine, or fake ones, and shows the devices that the kubelet
+plugin would publish. -o json and -o yaml print the facts that were read; -o slices
 prints the ResourceSlice objects. It tries no memory limit, so memoryEnforcement is
-"none" here also where the node driver publishes "nvml". The flags for shares and
-partitions are the node driver's.`,
+"none" here even where the kubelet plugin publishes "nvml". The flags for shares and
+partitions are the kubelet plugin's.`,
 		Example: `# This machine's GPUs
 apportion inventory
 # The ResourceSlices of a node with eight H100

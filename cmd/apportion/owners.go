@@ -30,7 +30,7 @@ func newOwnersCommand(s surroundings) *cobra.Command {
 		Short: "Show who holds which GPU, partition or share",
 		Long: `Shows which claims hold which GPUs, partitions and shares, and the pods and containers
 that use them: of the whole cluster or, with --node, of one node, from the API server;
-with --socket, of the node on which it runs, from the node driver itself.
+with --socket, of the node on which it runs, from the kubelet plugin itself.
 
 GPUS is the part of a GPU that is held, MEMORY the memory of that part. A claim that
 several pods use has a line for each. In a terminal that is too narrow for the table,

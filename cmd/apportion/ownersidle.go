@@ -27,8 +27,8 @@ type idleFlags struct {
 }
 
 func (f *idleFlags) add(flags *pflag.FlagSet) {
-	flags.BoolVar(&f.enabled, "idle", false, "Only those who do not use what they hold, the longest idle first.")
-	flags.DurationVar(&f.options.AtLeast, "for", 0, "With --idle, only those who have been idle for at least this long, such as 2h; for a table 1m by default.")
+	flags.BoolVar(&f.enabled, "idle", false, "Only owners that are not using their devices, the longest idle first.")
+	flags.DurationVar(&f.options.AtLeast, "for", 0, "With --idle, only owners that have been idle for at least this long, such as 2h; for a table 1m by default.")
 	flags.StringVar(&f.prometheus, "prometheus", "", "With --idle, URL of a Prometheus with the exporter's metrics; without one, the exporters are scraped.")
 }
 

@@ -84,7 +84,7 @@ func (o *planFlags) addInput(cmd *cobra.Command) {
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "File or directory of manifests, - for standard input. May be repeated.")
 	flags.StringVarP(&o.kustomization, "kustomize", "k", "", "Directory of a kustomization, which is built from local files.")
 	flags.BoolVarP(&o.recursive, "recursive", "R", false, "Read subdirectories too.")
-	flags.StringSliceVar(&o.workloadKinds, "workload-kinds", nil, "Files that say where further kinds of workloads have their pod templates and replicas.")
+	flags.StringSliceVar(&o.workloadKinds, "workload-kinds", nil, "Files that give the paths of pod templates and replica counts in additional workload kinds.")
 	flags.StringSliceVar(&o.translate, "translate", nil, "Also convert these requests to claims: hami for nvidia.com/gpumem and nvidia.com/gpucores, counts for plain nvidia.com/gpu. With a cluster, its own settings apply.")
 	flags.StringVar(&o.kubernetesVersion, "kubernetes-version", "", "Version of Kubernetes whose scheduler is predicted, such as 1.38; by default the cluster's, or else 1.37.")
 }
@@ -97,7 +97,7 @@ func (o *planFlags) addCluster(cmd *cobra.Command, namespaceUsage string) {
 
 func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringSliceVar(&o.instanceTypes, "instance-types", nil, `What new nodes may become: names or patterns of the catalog ("p5*"), and files of instance types; all of the catalog by default.`)
+	flags.StringSliceVar(&o.instanceTypes, "instance-types", nil, `Instance types for new nodes: names or patterns of the catalog ("p5*"), and files of instance types; all of the catalog by default.`)
 	command.Alias(flags, "instance-type", "instance-types")
 	command.Alias(flags, "types", "instance-types")
 	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes are available, for instance types whose zones no file lists.")
@@ -105,7 +105,7 @@ func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
 	flags.StringSliceVar(&o.hostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.migMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
-	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the plugin's flag of this name.")
+	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
 	o.sharing.Add(flags)
 }
 
@@ -260,7 +260,7 @@ func newSimulateCommand(connect func(kubeconfig, context string) (*clients, erro
 		Short: "Plan which nodes pending pods need, and which devices they get",
 		Long: `Places the pods of manifests, or those that are pending in a cluster, on nodes that
 exist and on new ones, and shows the new nodes: what they may become, the pods on them,
-their devices, and what stays unused. For a pod without a place it says what the pod asks
+their devices, and what stays unused. If a pod fits nowhere, it says what the pod asks
 for, what is in its way, and what would help.
 
 A container requests a whole GPU with the limit nvidia.com/gpu: 1, and a share with a
@@ -272,7 +272,7 @@ Files are read as kubectl reads them. Workloads count as the pods that they crea
 The flags about partitions and shares are the kubelet plugin's, and describe new nodes.
 
 With policy predict, devices are those that kube-scheduler will choose. With best-fit, pods
-go where they leave least, which never costs more.
+are placed where they leave the least unused capacity, which never costs more.
 
 The exit status is 3 if a pod has no place or an object that asks for GPUs is not
 planned, and 2 if a file is faulty or the files have no objects.`,
@@ -289,8 +289,8 @@ apportion simulate --cluster --drain node-7
 apportion simulate --cluster --consolidate`,
 		RunE: longRun(o.progress, &o.memory, func(cmd *cobra.Command, _ []string) error { return o.run(cmd) }),
 	}
-	o.add(cmd, `Namespace of objects in files that name none; with --cluster the context's, otherwise "default".`)
-	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from what the cluster has now.")
+	o.add(cmd, `Namespace for objects in files that have no namespace; with --cluster the context's, otherwise "default".`)
+	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "Start from the current state of the cluster.")
 	cmd.Flags().StringSliceVar(&o.drain, "drain", nil, "Nodes to drain: their pods are placed elsewhere.")
 	cmd.Flags().BoolVar(&o.consolidate, "consolidate", false, "Show which nodes with devices can be removed because their pods fit on others.")
 	return cmd

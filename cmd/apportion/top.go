@@ -44,7 +44,7 @@ apportion top --once --filter team-a/`,
 	}
 	o.add(cmd, "Only GPUs with a claim in this namespace; all GPUs by default.")
 	cmd.Flags().Var(order, "sort", "Order of the lines.")
-	cmd.Flags().StringVar(&view.Filter, "filter", "", "Words that lines must all contain.")
+	cmd.Flags().StringVar(&view.Filter, "filter", "", "Show only lines that contain all of these words.")
 	cmd.Flags().BoolVar(&once, "once", false, "Print the table and exit, as without a terminal.")
 	return cmd
 }

@@ -46,7 +46,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "How many shares a GPU or partition has at most; 0 for as many as its memory allows.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", `The smallest share's memory, such as "2Gi"; empty for 1Mi.`)
 	flags.StringVar(&o.reservedMemory, "sharing-reserved-memory", "", `Memory of each GPU that no share gets, such as "512Mi".`)
-	flags.IntVar(&o.replicas, "sharing-replicas", 0, "How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU; 0 for one each.")
+	flags.IntVar(&o.replicas, "sharing-replicas", 0, "Number of pods that share a GPU when they request no memory or compute, as with nvidia.com/gpu: 1; 0 gives each pod a whole GPU.")
 	flags.StringVar(&o.strategy, "sharing-strategy", "", "How replicas share a GPU: time-slicing or mps; time-slicing if empty.")
 	flags.BoolVar(&o.rename, "sharing-rename", false, "Replicas serve nvidia.com/gpu.shared in place of nvidia.com/gpu.")
 	flags.StringVar(&o.products, "sharing-products", "", `Sharing settings by GPU product, as JSON: [{"product": "NVIDIA L4*", "maxShares": 4, "minMemory": "4Gi", "reservedMemory": "512Mi", "disabled": false, "replicas": 4, "strategy": "mps", "rename": false}].`)

@@ -88,7 +88,7 @@ func secondChannel(r rig) {
 	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: both, namespace: default}, spec: {nodeSelector: {kubernetes.io/hostname: b}, terminationGracePeriodSeconds: 1,
 		resourceClaims: [{name: a, resourceClaimTemplateName: one}, {name: b, resourceClaimTemplateName: imex}], containers: [{name: work, image: none}]}}`)
 
-	r.Await("remove IMEX from hostDevices there or in DeviceClass imex", "kubectl events --for=pod/both")
+	r.Await("remove IMEX from hostDevices in that claim or in DeviceClass imex", "kubectl events --for=pod/both")
 	r.Do("kubectl delete pod/both deviceclass/imex")
 }
 

@@ -63,7 +63,7 @@ func TestAMigrationBesideTheGPUOperator(t *testing.T) {
 	r.want(degraded, "no node is moved: apportion preflight finds extended-resource (...")
 	r.run("patch deviceclass/gpu.apportion.dev --type=merge -p", "spec: {extendedResourceName: nvidia.com/gpu}")
 	ignore("misspelt")
-	r.want(degraded, `no node is moved: ..."misspelt" is no check...`)
+	r.want(degraded, `no node is moved: ..."misspelt" is not the name of a check...`)
 	ignore("")
 	r.want(degraded, "no node is moved: apportion preflight finds host-device-plugin (...")
 	r.want(offLabels, "true")

@@ -13,7 +13,7 @@ import (
 
 func TestWhichChangesAreRefused(t *testing.T) {
 	const (
-		deleteThem = ": these pods hold GPUs and could not end without the plugin; delete them first: "
+		deleteThem = ": these pods hold GPUs and would be stuck in Terminating without the kubelet plugin; delete them first: "
 		losesB     = "the new nodeSelector, affinity and tolerations leave no plugin on b" + deleteThem + "team/on-b"
 		both       = deleteThem + "team/on-a, team/on-b"
 	)

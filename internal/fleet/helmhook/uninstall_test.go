@@ -18,7 +18,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
-const refusedForTrain = "these pods hold GPUs and could not end without the plugin; delete them first: team/train"
+const refusedForTrain = "these pods hold GPUs and would be stuck in Terminating without the kubelet plugin; delete them first: team/train"
 
 func class(name, namespace string) *resourceapi.DeviceClass {
 	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{

@@ -73,5 +73,5 @@ func Refusal(pods []Pod) error {
 	if len(pods) == 0 {
 		return nil
 	}
-	return errors.New("these pods hold GPUs and could not end without the plugin; delete them first: " + Names(pods))
+	return errors.New("these pods hold GPUs and would be stuck in Terminating without the kubelet plugin; delete them first: " + Names(pods))
 }

@@ -64,11 +64,11 @@ func (in *Installation) slipsOf(r resourceapi.DeviceSubRequest, claim resourceap
 		slips = append(slips, fmt.Sprintf("asks for %d bytes of memory: add a unit, such as %[1]dMi", memory))
 	}
 	if percent > 0 && !hasMemory {
-		slips = append(slips, "has computePercent without memory, so it holds a whole GPU unless that has replicas: add memory")
+		slips = append(slips, "has computePercent without memory, so it holds a whole GPU unless the GPU has replicas: add memory")
 	}
 
 	if other := drivername.Other(driver); readsDomain(r, claim.Constraints, other) {
-		slips = append(slips, "reads what no device of its class has: "+drivername.Remedy(other, driver))
+		slips = append(slips, "uses the attributes or capacities of another DRA driver: "+drivername.Remedy(other, driver))
 	}
 	return append(slips, in.unapplied(r, claim)...)
 }

@@ -15,17 +15,17 @@ import (
 
 // migrationAdvice is the advice for each phase.
 var migrationAdvice = map[string]string{
-	fleet.MigrationUnknown:   "claims get no GPU; the node's Event FenceUnknown says what the plugin cannot read",
-	fleet.MigrationFenced:    "claims get no GPU; take the device plugin off the node, or set the GPUFleet's migration.mode to Replace",
+	fleet.MigrationUnknown:   "claims get no GPU; the node's Event FenceUnknown says what Apportion's kubelet plugin cannot read",
+	fleet.MigrationFenced:    "claims get no GPU; remove the device plugin from the node, or set the GPUFleet's migration.mode to Replace",
 	fleet.MigrationSwitching: "claims get the free GPUs 30 seconds after the device plugin has left",
-	fleet.MigrationDraining:  "claims get the free GPUs, and the others when their pods have ended",
+	fleet.MigrationDraining:  "claims get the free GPUs, and each other GPU after the pods that use it have terminated",
 	fleet.MigrationReturning: "claims get no GPU; the device plugin may come back when nothing blocks the node",
 }
 
 // fencedAdvice takes the place of the phase's advice where no device plugin is the cause.
 var fencedAdvice = map[string]string{
-	fleet.FencedByDRADriver: "claims get no GPU while NVIDIA's DRA driver is on the node; when its claims there have ended, take its kubelet plugin off, " +
-		"under the GPU Operator with the label nvidia.com/gpu.deploy.dra-driver=false",
+	fleet.FencedByDRADriver: "claims get no GPU while NVIDIA's DRA driver is on the node; after the pods that use that driver have terminated, remove NVIDIA's kubelet plugin; " +
+		"with the GPU Operator, label the node nvidia.com/gpu.deploy.dra-driver=false",
 	fleet.FencedByMissingLabel: "claims get no GPU until the node has the label that keeps the device plugin away; " +
 		"check that the operator runs, that the migration is not paused, and that the node has no label " + fleet.LabelMigrate + "=false",
 }
@@ -73,13 +73,13 @@ func findings(s fleet.GPUNodeStatus) []string {
 		lines = append(lines, fmt.Sprintf("%s: %s%s: %s", c.Type, c.Reason, since, c.Message))
 	}
 	if s.FencedWithClaims {
-		lines = append(lines, "FencedWithClaims: claims hold GPUs that another plugin hands out too, so a GPU can be in two pods; take that off the node, or delete the pods with claims")
+		lines = append(lines, "FencedWithClaims: another GPU plugin can allocate GPUs that claims already use; remove that plugin from the node, or delete the pods with claims")
 	}
 	if advice := cmp.Or(fencedAdvice[s.FencedBy], migrationAdvice[s.Migration]); advice != "" {
 		lines = append(lines, s.Migration+": "+advice)
 	}
 	if s.HasMPSClients {
-		lines = append(lines, "MPSClientsRemain: pods run under NVIDIA's MPS, and their work ends with its daemon; drain the node before you move it")
+		lines = append(lines, "MPSClientsRemain: pods use NVIDIA's MPS daemon, and their GPU work stops when the daemon is removed; drain the node before you migrate it")
 	}
 	for _, pod := range s.StuckPods {
 		lines = append(lines, fmt.Sprintf("Stuck: pod %s/%s cannot start with its GPU; delete it so that it is scheduled again", pod.Namespace, pod.Name))

@@ -38,19 +38,19 @@ func CheckNeighbours(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators [
 		}
 		advice := fmt.Sprintf("see kubectl describe pod -n %s %s", pod.Namespace, pod.Name)
 		if slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == "plugin-validation" }) {
-			advice = "it waits for the device plugin, so set devicePlugin.enabled=false in the GPU Operator when no node needs that any more"
+			advice = "the validator waits for the device plugin, so set devicePlugin.enabled=false in the GPU Operator when no node needs the device plugin any more"
 		}
 		w[pod.Spec.NodeName] = append(w[pod.Spec.NodeName], fmt.Sprintf(
 			"GPU Operator: its validator %s/%s is not ready, which fails a driver upgrade of the node; %s", pod.Namespace, pod.Name, advice))
 	}
 	for _, node := range nodes {
 		if key := preflight.AutoscalerLabel(node.Labels); key != "" && moved[node.Name] {
-			w[node.Name] = append(w[node.Name], "cluster-autoscaler: it takes a node with the label "+key+
-				" and no allocatable GPU for not ready; if it manages this node, remove the label from the node's group or leave that to the device plugin")
+			w[node.Name] = append(w[node.Name], "cluster-autoscaler: a node with the label "+key+
+				" and no allocatable GPU counts as not ready; if cluster-autoscaler manages this node, remove the label from the node group or keep the device plugin on that group")
 		}
 		if moved[node.Name] && karpenterWaits(node.Labels) {
-			w[node.Name] = append(w[node.Name], "Karpenter: it has not initialized this node. If it launched the node for nvidia.com/gpu it never will, "+
-				"and keeps it when it is empty; set provisioner.enabled=true, or delete the node's NodeClaim once its pods have ended")
+			w[node.Name] = append(w[node.Name], "Karpenter: this node is not initialized. If Karpenter launched the node for nvidia.com/gpu, the node is never initialized, "+
+				"and is not scaled down when empty; set provisioner.enabled=true, or delete the node's NodeClaim once the node's pods have terminated")
 		}
 	}
 	return w

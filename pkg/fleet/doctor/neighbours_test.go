@@ -25,11 +25,11 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 		validators  []corev1.Pod
 		says        string
 	}{
-		{name: "the validator waits for the device plugin", phase: "Migrated", validators: validator("False", "plugin-validation"), says: "validator ns/p is not ready, which fails a driver upgrade of the node; it waits for the device plugin, so set devicePlugin.enabled=false"},
+		{name: "the validator waits for the device plugin", phase: "Migrated", validators: validator("False", "plugin-validation"), says: "validator ns/p is not ready, which fails a driver upgrade of the node; the validator waits for the device plugin, so set devicePlugin.enabled=false"},
 		{name: "it fails for another reason", phase: "Draining", validators: validator("False", "driver-validation"), says: "see kubectl describe pod -n ns p"},
 		{name: "it is ready", phase: "Migrated", validators: validator("True", "plugin-validation")},
 		{name: "the autoscaler's label", phase: "Migrated", labels: aks, says: "the label kubernetes.azure.com/accelerator and no allocatable GPU"},
-		{name: "Karpenter waits", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true"}, says: "Karpenter: it has not initialized this node"},
+		{name: "Karpenter waits", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true"}, says: "Karpenter: this node is not initialized"},
 		{name: "Karpenter is done", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true", "karpenter.sh/initialized": "true"}},
 		{name: "the provisioner's node starts", phase: "Migrated", labels: map[string]string{"karpenter.sh/registered": "true", "apportion.dev/nodeclaim": "true"}},
 		{name: "the node has not moved", phase: "Fenced", labels: aks, validators: validator("False", "plugin-validation")},
@@ -47,7 +47,7 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 
 func TestTheAdviceFitsWhatClosesTheFence(t *testing.T) {
 	for by, says := range map[string]string{
-		fleet.FencedByDevicePlugin: "take the device plugin off the node",
+		fleet.FencedByDevicePlugin: "remove the device plugin from the node",
 		fleet.FencedByDRADriver:    "nvidia.com/gpu.deploy.dra-driver=false",
 		fleet.FencedByMissingLabel: "check that the operator runs",
 	} {
@@ -57,7 +57,7 @@ func TestTheAdviceFitsWhatClosesTheFence(t *testing.T) {
 			t.Errorf("%s: ready is %t, want true and only %q in\n%s", by, ready, says, text)
 		}
 		gpuNodes[0].Status.FencedWithClaims = true
-		if text, ready := doctor.Report(gpuNodes); ready || !strings.Contains(text, "two pods") {
+		if text, ready := doctor.Report(gpuNodes); ready || !strings.Contains(text, "GPUs that claims already use") {
 			t.Errorf("%s with claims: ready is %t in\n%s", by, ready, text)
 		}
 	}

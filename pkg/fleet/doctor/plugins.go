@@ -81,7 +81,7 @@ func pluginProblem(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod
 			daemon.SettleTime.Minutes(), pods[0].Namespace, pods[0].Name)), true
 	}
 	if meta.FindStatusCondition(s.Conditions, fleet.StageHardware) == nil {
-		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the plugin runs but has not reported; if that lasts, see its log"), true
+		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the kubelet plugin runs but has not reported its status; if this persists, see its log"), true
 	}
 	return metav1.Condition{}, false
 }

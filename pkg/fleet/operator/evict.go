@@ -60,7 +60,7 @@ func (r *reconciler) evict(ctx context.Context, node *corev1.Node, name types.Na
 		return nil
 	}
 	if err == nil {
-		r.record(node, &pod, rollout.Event{Reason: fleet.HolderEvicted, Message: fmt.Sprintf("Pod %s held a GPU of the node, which has to be emptied", name)})
+		r.record(node, &pod, rollout.Event{Reason: fleet.HolderEvicted, Message: fmt.Sprintf("Pod %s was evicted because the node's GPUs have to be freed", name)})
 	}
 	return client.IgnoreNotFound(err)
 }

@@ -105,7 +105,7 @@ func pluginCondition(conditions []metav1.Condition, why string) metav1.Condition
 	case why != "":
 		return fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why)
 	case meta.FindStatusCondition(conditions, fleet.StageHardware) == nil:
-		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the plugin runs but has not reported; if that lasts, see its log")
+		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the kubelet plugin runs but has not reported its status; if this persists, see its log")
 	}
 	return fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, "")
 }

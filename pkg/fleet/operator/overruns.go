@@ -119,7 +119,7 @@ func (e *overrunEvictor) evictFor(ctx context.Context, node string, o fleet.Over
 		klog.FromContext(ctx).Error(err, "A node asks for an eviction that is not justified", "node", node, "pod", klog.KObj(&pod), "claim", klog.KObj(&claim))
 		return nil
 	}
-	const why = "The pod uses more GPU memory than its share of claim %s has, and the DeviceClass asks for eviction"
+	const why = "The pod uses more GPU memory than its share of claim %s allows, and the DeviceClass asks for eviction"
 	owner := metav1.GetControllerOf(&pod)
 	if owner != nil && e.pauses.IsInBackOffSinceUpdate(string(owner.UID), e.pauses.Clock.Now()) {
 		return errPaused
@@ -142,5 +142,5 @@ func (e *overrunEvictor) pause(pod *corev1.Pod, owner *metav1.OwnerReference) {
 	e.pauses.Next(string(owner.UID), e.pauses.Clock.Now())
 	about := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: pod.Namespace, Name: owner.Name, UID: owner.UID}
 	e.events.Eventf(about, pod, corev1.EventTypeWarning, string(fleet.OverrunEvicted), "Evict",
-		"Pod %s was evicted, as it used more GPU memory than its share has. The next is evicted no sooner than in %s", pod.Name, e.pauses.Get(string(owner.UID)))
+		"Pod %s was evicted, as it used more GPU memory than its share allows. No other pod of this workload is evicted for %s", pod.Name, e.pauses.Get(string(owner.UID)))
 }

@@ -46,7 +46,7 @@ func (g *gate) admit(ctx context.Context, object *fleet.GPUFleet, spec fleet.GPU
 	// The condition remembers it when an autoscaler has removed all nodes that had moved.
 	before := meta.FindStatusCondition(object.Status.Conditions, fleet.ConditionPreflightPassed)
 	if before != nil && before.Reason == string(fleet.MigrationBegun) || slices.ContainsFunc(nodes, func(n corev1.Node) bool { return rollout.HasMoved(&n) }) {
-		return spec, new(fleet.MigrationBegun.Condition(fleet.ConditionPreflightPassed, metav1.ConditionTrue, "nodes have moved, so the checks are not repeated"))
+		return spec, new(fleet.MigrationBegun.Condition(fleet.ConditionPreflightPassed, metav1.ConditionTrue, "the migration has begun, so the checks are not repeated"))
 	}
 	if began := time.Now(); object.UID != g.uid || object.Generation != g.generation || began.Sub(g.checked) >= g.pause {
 		g.last, g.uid, g.generation = g.check(ctx, spec.Migration), object.UID, object.Generation
@@ -68,7 +68,7 @@ func preflightOf(config *rest.Config, o Options) func(context.Context, fleet.Mig
 		}
 		for _, name := range options.Ignore {
 			if !slices.Contains(preflight.Names(), preflight.Name(name)) {
-				return refusal(fleet.InvalidSpec, fmt.Sprintf("migration.preflight.ignore: %q is no check; valid values are %v", name, preflight.Names()))
+				return refusal(fleet.InvalidSpec, fmt.Sprintf("migration.preflight.ignore: %q is not the name of a check; valid values are %v", name, preflight.Names()))
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)

@@ -60,6 +60,6 @@ func (e *overrunEvictor) evictStuck(ctx context.Context, node string, stuck flee
 		return err
 	}
 	e.rounds[workload] = current
-	e.events.Eventf(&pod, nil, corev1.EventTypeWarning, string(fleet.StuckPodEvicted), "Evict", "Node %s cannot prepare the pod's GPU; its replacement gets another", node)
+	e.events.Eventf(&pod, nil, corev1.EventTypeWarning, string(fleet.StuckPodEvicted), "Evict", "Node %s cannot prepare the pod's GPU; the pod was evicted so that its replacement gets another GPU", node)
 	return nil
 }

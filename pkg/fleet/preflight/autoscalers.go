@@ -48,7 +48,7 @@ func (c *cluster) clusterAutoscaler() []Finding {
 		return findings
 	}
 	return append(findings, found(Warning, refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return node.Labels[gkeDRALabel] == "true" }),
-		"On nodes with the label "+gkeDRALabel+", cluster-autoscaler assumes that the DRA driver is named "+nvidiaDriver+".", "Install with that driverName.")...)
+		"On nodes with the label "+gkeDRALabel+", cluster-autoscaler assumes that the DRA driver is named "+nvidiaDriver+".", "Set the chart value driverName to that name.")...)
 }
 
 // miscounted is about what cluster-autoscaler makes of slices: it books devices only for pods with claims.
@@ -69,12 +69,12 @@ func (c *cluster) miscounted() []Finding {
 
 	const guide = " See docs/guides/cluster-autoscaler.md."
 	return slices.Concat(
-		found(MigrationBlocker, exposed, "Once one GPU is free under DRA, cluster-autoscaler believes that all pods of the device plugin fit there. It would remove these nodes, and their pods would stay Pending.",
-			"Install with these values, whose operator protects the nodes that have the plugin. Or annotate them "+fleet.AnnotationNoScaleDown+"=true."+guide),
+		found(MigrationBlocker, exposed, "Once one GPU is free under DRA, cluster-autoscaler assumes that all pods whose GPUs came from NVIDIA's device plugin fit on that GPU. It would scale down these nodes, and their pods would stay Pending.",
+			"Install with the output of apportion preflight -o values. It enables the operator, which disables scale-down on these nodes if Apportion runs on them. Or annotate the nodes with "+fleet.AnnotationNoScaleDown+"=true."+guide),
 		found(Warning, counts, "Without a device plugin, cluster-autoscaler adds one node at a time for pods like these, and never moves them.",
-			"Once their nodes have moved, set requests.counts=labeled and label their namespaces "+gpurequest.CountsLabel+"=true."+guide),
+			"After you migrate the nodes, set requests.counts=labeled and label the pods' namespaces with "+gpurequest.CountsLabel+"=true."+guide),
 		found(Warning, refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return len(c.offers[node.Name]) == 0 }),
-			"Once a node of a group has ResourceSlices, cluster-autoscaler counts those without as not ready, also after an uninstall.",
+			"Once a node of a group has ResourceSlices, cluster-autoscaler counts the group's nodes without ResourceSlices as not ready, even after an uninstall.",
 			"Install on whole node groups. After an uninstall, restart cluster-autoscaler or replace the groups."))
 }
 
@@ -138,8 +138,8 @@ func (c *cluster) karpenter() []Finding {
 		}
 	}
 	const (
-		effect = " Karpenter waits for allocatable nvidia.com/gpu on a node that it has launched for such a pod. Without a device plugin the node is never initialized, and stays when it is empty until it expires, by default after 30 days."
-		remedy = "Install with provisioner.enabled=true, and either hand these pools to the provisioner alone or give them a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
+		effect = " Karpenter waits for allocatable nvidia.com/gpu on a node that it has launched for such a pod. Without a device plugin the node is never initialized, and is not scaled down when empty. It remains until it expires, by default after 30 days."
+		remedy = "Install with provisioner.enabled=true, and either let only the provisioner launch nodes in these pools or give the pools a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
 			"Without the provisioner, keep the device plugin there, with the label " + keepNodes + " in the pool's template."
 	)
 	return append(

@@ -104,10 +104,10 @@ func (c *cluster) fewerPods() []Finding {
 		}
 	}
 	return append(
-		found(MigrationBlocker, fewer, "Apportion's settings do not match the device plugin's replicas, names or MIG strategy, so these nodes would fit fewer pods after the move.",
+		found(MigrationBlocker, fewer, "Apportion's settings do not match the device plugin's replicas, names or MIG strategy, so these nodes would fit fewer pods after the migration.",
 			"Upgrade the chart with the values of apportion preflight -o values."),
-		found(Warning, unknown, "Apportion publishes no devices on these nodes, so it is not known how many pods they would fit after the move.",
-			"Run apportion doctor. Without the feature gate DRADeviceTaints, a node publishes none until its device plugin has left.")...)
+		found(Warning, unknown, "Apportion publishes no devices on these nodes, so it is not known how many pods they would fit after the migration.",
+			"Run apportion doctor. Without the feature gate DRADeviceTaints, a node publishes no devices until NVIDIA's device plugin is removed from it.")...)
 }
 
 // severalReplicas finds containers that have several replicas of one device. One request of a claim
@@ -136,7 +136,7 @@ func (c *cluster) severalReplicas() []Finding {
 	}
 	const cause, remedy = "A container that asks for several replicas gets that many different GPUs from DRA. ", "Ask for one replica, which may use the whole GPU under time-slicing, or give the pod a claim for a larger share."
 	return append(
-		found(MigrationBlocker, nowhere, cause+"No node would have enough for these pods.", remedy),
+		found(MigrationBlocker, nowhere, cause+"No node would have enough GPUs for these pods.", remedy),
 		found(Warning, elsewhere, cause+"These pods would no longer fit on their nodes, only on others.", remedy)...)
 }
 

@@ -41,7 +41,7 @@ func (c *cluster) extendedResource() []Finding {
 		return []Finding{{
 			Severity: c.blocksMigration(),
 			Message:  gate.off() + ", so pods that ask for nvidia.com/gpu cannot run on nodes without a device plugin.",
-			Remedy:   turnGateOn + " Or give the pods claims.",
+			Remedy:   turnGateOn + " Or change the pods to use ResourceClaims.",
 		}}
 	}
 	if !c.installed {
@@ -51,7 +51,7 @@ func (c *cluster) extendedResource() []Finding {
 	for _, resource := range c.movingResources() {
 		if ours, _ := c.serving(resource); len(ours) == 0 {
 			findings = append(findings, found(MigrationBlocker, refs("Node", c.moving, func(node *corev1.Node) bool { return allocatable(node, resource) > 0 }),
-				fmt.Sprintf("No DeviceClass of %s serves %s, so pods that ask for it could not run on these nodes once they have moved.", c.options.DriverName, resource),
+				fmt.Sprintf("No DeviceClass of %s serves %s, so pods that ask for it could not run on these nodes after the migration.", c.options.DriverName, resource),
 				"Upgrade the chart with the values of apportion preflight -o values, and apply the classes of -o objects.")...)
 		}
 	}
@@ -75,8 +75,8 @@ func (c *cluster) secondClass() []Finding {
 			}
 		}
 		findings = append(findings, found(Blocker, refs("DeviceClass", rivals, func(*resourceapi.DeviceClass) bool { return true }),
-			fmt.Sprintf("Only one DeviceClass can serve %s. With Apportion's there are several, and kube-scheduler takes the newest for all nodes, also for those without its driver.", resource),
-			"Remove spec.extendedResourceName from the other class before Apportion's gets it; in the other order, restart kube-scheduler afterwards. "+
+			fmt.Sprintf("Only one DeviceClass can serve %s. With Apportion's class there are several, and kube-scheduler uses the newest class on all nodes, even on nodes without that class's DRA driver.", resource),
+			"Remove spec.extendedResourceName from the other class before you set it on Apportion's class. If you remove it later, restart kube-scheduler afterwards. "+
 				"To leave nvidia.com/gpu to the other class, set the chart value extendedResourceName to \"\" and ignore this check.")...)
 	}
 	return findings
@@ -85,8 +85,8 @@ func (c *cluster) secondClass() []Finding {
 func (c *cluster) nvidiaDRADriver() []Finding {
 	findings := c.nvidiaGPUDriver()
 	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == computedomain.NVIDIAClass }) {
-		findings = append(findings, found(Note, []string{"DeviceClass " + computedomain.NVIDIAClass}, "NVIDIA's driver serves ComputeDomains. Apportion leaves them alone while it does.",
-			"Leave computeDomains.enabled off, or uninstall NVIDIA's driver first. See docs/guides/nvlink.md.")...)
+		findings = append(findings, found(Note, []string{"DeviceClass " + computedomain.NVIDIAClass}, "NVIDIA's DRA driver serves ComputeDomains. Apportion ignores ComputeDomains as long as that driver serves them.",
+			"Leave computeDomains.enabled off, or uninstall NVIDIA's DRA driver first. See docs/guides/nvlink.md.")...)
 	}
 	return findings
 }
@@ -101,13 +101,13 @@ func (c *cluster) nvidiaGPUDriver() []Finding {
 	}
 	publishes := func(node *corev1.Node) bool { return has[node.Name] }
 	if c.options.DriverName != nvidiaDriver {
-		return c.aboutNodes(publishes, "NVIDIA's DRA driver publishes the GPUs of these nodes. Apportion offers none of them while it is there, and a migration does not remove it.",
-			"Take its GPU plugin off these nodes (its compute domains can stay). Its manifests need driverName="+nvidiaDriver+"; for that, uninstall it first")
+		return c.aboutNodes(publishes, "NVIDIA's DRA driver publishes the GPUs of these nodes. Apportion offers none of these GPUs while that driver is on the node, and a migration does not remove that driver.",
+			"To keep manifests written for NVIDIA's DRA driver, uninstall that driver, then set driverName="+nvidiaDriver+". Otherwise, remove its GPU plugin from these nodes (its ComputeDomain plugin can stay)")
 	}
 	objects := refs("Node", c.gpuNodes, publishes)
 	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == nvidiaDriver }) {
 		objects = append(objects, "DeviceClass "+nvidiaDriver)
 	}
 	return found(Blocker, objects, "NVIDIA's DRA driver already has the name "+nvidiaDriver+". Two drivers of one name replace each other's class, slices and socket.",
-		"Uninstall its GPU plugin first, or give Apportion another name.")
+		"Uninstall the GPU plugin of NVIDIA's DRA driver first, or install Apportion with another driverName.")
 }

@@ -123,12 +123,12 @@ func (c *cluster) chosenOffLabel() *fleet.NodeLabel {
 func (c *cluster) devicePluginLabel() []Finding {
 	suitable := c.suitableOffLabel()
 	label := ptr.Deref(c.chosenOffLabel(), suitable)
-	remedy := fmt.Sprintf("Add {key: %s, operator: NotIn, values: [%q]} to each term of its required node affinity, or set migration.devicePluginOffLabel to a label that it honors.", label.Key, label.Value)
+	remedy := fmt.Sprintf("Add {key: %s, operator: NotIn, values: [%q]} to each term of the DaemonSet's required node affinity, or set migration.devicePluginOffLabel to a label that the DaemonSet honors.", label.Key, label.Value)
 	if label != suitable {
 		remedy = fmt.Sprintf("Set migration.devicePluginOffLabel to {key: %s, value: %q}.", suitable.Key, suitable.Value)
 	}
 	return found(MigrationBlocker, c.staying(label),
-		fmt.Sprintf("This device plugin would stay on a node with the label %s=%s, by which a migration removes it.", label.Key, label.Value), remedy)
+		fmt.Sprintf("This device plugin would stay on a node with the label %s=%s, which a migration sets to remove the device plugin.", label.Key, label.Value), remedy)
 }
 
 // hostDevicePlugin finds device plugins that no DaemonSet runs.
@@ -150,12 +150,12 @@ func (c *cluster) hostDevicePlugin() []Finding {
 			others = append(others, ref("Node", node))
 		}
 	}
-	const unread = " No label removes it, and its settings cannot be read from here."
+	const unread = " No node label removes this device plugin, and preflight cannot read its settings."
 	return append(
 		found(MigrationBlocker, bottlerocket, "Bottlerocket runs its own device plugin on these nodes."+unread,
 			orKeep("Replace them with nodes of Bottlerocket 1.63 or newer that have settings.kubelet-device-plugins.nvidia.enabled=false")),
 		found(MigrationBlocker, others, "These nodes offer GPUs through a device plugin that is not a known DaemonSet, such as the service of a managed GPU pool on AKS."+unread,
-			orKeep("Replace them with nodes without it"))...)
+			orKeep("Replace these nodes with nodes that run no device plugin"))...)
 }
 
 func (c *cluster) gpuOperator() []Finding {
@@ -164,14 +164,14 @@ func (c *cluster) gpuOperator() []Finding {
 		spec, objects := &policy.Spec, []string{ref("ClusterPolicy", policy)}
 		if ptr.Deref(spec.DevicePlugin.Enabled, true) {
 			findings = append(findings, found(Warning, objects,
-				"The GPU Operator's validator waits for the device plugin's resources on every node. On a moved node it fails at its next start, and so does a driver upgrade.",
-				"When the last node has moved, set devicePlugin.enabled=false in the GPU Operator. Until then, Apportion's operator holds back the driver upgrades of the nodes that it has moved.")...)
+				"The GPU Operator's validator waits for the device plugin's resources on every node. On a migrated node, the validator fails at its next start, and so does a driver upgrade.",
+				"After the last node is migrated, set devicePlugin.enabled=false in the GPU Operator. Until then, Apportion's operator holds back the driver upgrades of the nodes that it has migrated.")...)
 		}
 		if ptr.Deref(spec.MIGManager.Enabled, true) {
 			findings = append(findings, found(Warning, refs("Node", c.gpuNodes, func(node *corev1.Node) bool {
 				return !isKept(node) && node.Labels["nvidia.com/gpu.deploy.mig-manager"] == "true"
 			}), "The MIG Manager runs on these nodes. Whenever it starts, it applies its own layout and destroys partitions that were created on demand.",
-				"Apportion's operator turns it off on each node that it moves. Label other nodes nvidia.com/gpu.deploy.mig-manager=false, or set migManager.enabled=false in the GPU Operator.")...)
+				"Apportion's operator disables the MIG Manager on each node that it migrates. Label other nodes nvidia.com/gpu.deploy.mig-manager=false, or set migManager.enabled=false in the GPU Operator.")...)
 		}
 		findings = append(findings, c.singleStrategy(policy)...)
 		if !ptr.Deref(spec.Driver.Enabled, true) {
@@ -179,8 +179,8 @@ func (c *cluster) gpuOperator() []Finding {
 		}
 		if spec.Driver.UpgradePolicy.AutoUpgrade && c.options.DriverName != nvidiaDriver {
 			findings = append(findings, found(Warning, objects,
-				"Before a driver upgrade, the GPU Operator evicts pods with claims only if the DRA driver is named "+nvidiaDriver+". Other claims hold the upgrade up.",
-				"Apportion's operator evicts them. Without it, install with that driverName.")...)
+				"Before a driver upgrade, the GPU Operator evicts pods with claims only if the DRA driver is named "+nvidiaDriver+". Pods with claims of another DRA driver block the upgrade.",
+				"Apportion's operator evicts those pods. If you do not run Apportion's operator, set the chart value driverName to that name.")...)
 		}
 	}
 	return findings

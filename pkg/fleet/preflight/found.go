@@ -77,7 +77,7 @@ func (c *cluster) nodeSelector() []Finding {
 	if len(activePolicies(c.ClusterPolicies)) > 0 {
 		candidates = slices.Insert(candidates, 0, "nvidia.com/gpu.present=true")
 	}
-	remedy := "Give the pools of GPU nodes a label, and name it in the value nodeSelector."
+	remedy := "Label the GPU node pools, and add that label to the chart value nodeSelector."
 	for _, label := range candidates {
 		key, value, _ := strings.Cut(label, "=")
 		if !slices.ContainsFunc(c.gpuNodes, func(node *corev1.Node) bool { return node.Labels[key] != value }) {

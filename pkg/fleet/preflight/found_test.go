@@ -39,7 +39,7 @@ func TestANodeSelectorIsProposed(t *testing.T) {
 	for label, want := range map[string]string{
 		"feature.node.kubernetes.io/pci-10de.present": `nodeSelector: {feature.node.kubernetes.io/pci-10de.present: "true"}`,
 		// Without the GPU Operator, a new node might get this one only from the plugin.
-		"nvidia.com/gpu.present": "Give the pools of GPU nodes a label",
+		"nvidia.com/gpu.present": "Label the GPU node pools",
 	} {
 		s, o := state{}.snapshot(t)
 		s.Nodes = make([]corev1.Node, 2)

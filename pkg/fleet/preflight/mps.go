@@ -29,7 +29,7 @@ func (c *cluster) nvidiaMPS() []Finding {
 	return append(
 		found(MigrationBlocker, c.stayingOf(daemons, label),
 			fmt.Sprintf("NVIDIA's MPS daemon would stay on a node with the label %s=%s, and keep its GPUs in the compute mode EXCLUSIVE_PROCESS.", label.Key, label.Value),
-			fmt.Sprintf("Add {key: %s, operator: NotIn, values: [%q]} to each term of its required node affinity.", label.Key, label.Value)),
-		found(Warning, clients, "The GPU work of these pods ends when their node is moved, as NVIDIA's MPS daemon leaves with the device plugin.",
-			"Drain each such node before you move it. Apportion's operator waits for that.")...)
+			fmt.Sprintf("Add {key: %s, operator: NotIn, values: [%q]} to each term of the DaemonSet's required node affinity.", label.Key, label.Value)),
+		found(Warning, clients, "The GPU work of these pods stops when their node is migrated, because NVIDIA's MPS daemon is removed with the device plugin.",
+			"Drain each such node before you migrate it. Apportion's operator waits until these pods are gone.")...)
 }

@@ -16,7 +16,7 @@ func (c *cluster) placement() []Finding {
 			return devices > 1 && devices < allocatable(node, resource)
 		})
 	})
-	findings := found(Note, piled, "Pods with replicas that are created at once fill one GPU before the next, where the device plugin spreads them. Pods that start one after the other are spread.",
+	findings := found(Note, piled, "Pods that request GPU replicas and are created at the same time fill one GPU before the next, whereas the device plugin spreads them. Pods that start one after the other are spread.",
 		"Give pods that need most of a GPU a claim for a share of its memory, or start them one after the other. See docs/guides/replicas.md.")
 
 	split := refs("Pod", c.affectedPods(), func(pod *corev1.Pod) bool {
@@ -25,7 +25,7 @@ func (c *cluster) placement() []Finding {
 		return count.Value() > 1 && (node == nil || count.Value() < c.devices(node, gpuResource))
 	})
 	findings = append(findings, found(Warning, split, "These pods take several GPUs of a node. The device plugin chooses those that NVLink connects, on one NUMA node; kube-scheduler takes the first that are free.",
-		"Once their nodes have moved, have their counts translated (docs/guides/counts.md), or use a claim with a constraint on nvlinkDomain.")...)
+		"After you migrate the nodes, let the webhook convert the pods' nvidia.com/gpu requests to claims (docs/guides/counts.md), or use a claim with a constraint on nvlinkDomain.")...)
 	// Packing chooses among nodes, and pays where pods take parts of GPUs, as those of MIG's resources do.
 	partitioned := refs("Node", c.moving, func(node *corev1.Node) bool {
 		return slices.ContainsFunc(advertised(node), func(resource corev1.ResourceName) bool {

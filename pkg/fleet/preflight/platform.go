@@ -79,7 +79,7 @@ func (c *cluster) platformLimits() []Finding {
 	const noDRA = "EKS Auto Mode does not support DRA, and its device plugin cannot be removed."
 	switch {
 	case c.isAutopilot():
-		return []Finding{{Severity: Blocker, Message: "GKE Autopilot refuses privileged pods, and Apportion's plugin is one.", Remedy: "Use a Standard cluster."}}
+		return []Finding{{Severity: Blocker, Message: "GKE Autopilot rejects privileged pods, and Apportion's kubelet plugin must be privileged.", Remedy: "Use a Standard cluster."}}
 	case len(c.Nodes) > 0 && !slices.ContainsFunc(c.Nodes, func(node corev1.Node) bool { return !inAutoMode(&node) }):
 		return []Finding{{Severity: Blocker, Message: noDRA + " All nodes are in Auto Mode.", Remedy: "Add a node group or Karpenter nodes with AL2023 for GPUs."}}
 	}
@@ -88,9 +88,9 @@ func (c *cluster) platformLimits() []Finding {
 		return isGKEPlugin(set) && slices.ContainsFunc(c.moving, runsOn(set))
 	}),
 		"GKE's device plugin also installs the NVIDIA driver, and mounts it into pods at /usr/local/nvidia. Apportion does neither.",
-		"Before a node moves, install the NVIDIA driver with Google's installer DaemonSet, and remove that path from the commands of pods.")...)
+		"Before you migrate a node, install the NVIDIA driver with Google's installer DaemonSet, and remove that path from the commands of pods.")...)
 	if c.platform.preset == eksOverlay {
-		findings = append(findings, Finding{Severity: Note, Message: "This EKS cluster has no Amazon VPC CNI, so its API server probably cannot reach pods. The values put the webhook into the host's network."})
+		findings = append(findings, Finding{Severity: Note, Message: "This EKS cluster has no Amazon VPC CNI, so its API server probably cannot reach pods. The suggested values run the webhook in the host network."})
 	}
 	return findings
 }
@@ -106,10 +106,10 @@ func (c *cluster) podSecurity() []Finding {
 		// OpenShift sets the label from the security context constraints that the chart grants.
 		return nil
 	case level != "":
-		return found(Blocker, objects, "The namespace enforces the Pod Security level "+level+", so the plugin's DaemonSet would have no pods.", "Run: "+label)
+		return found(Blocker, objects, "The namespace enforces the Pod Security level "+level+", so the kubelet plugin's DaemonSet would have no pods.", "Run: "+label)
 	case c.platform.name == talos:
-		return found(Blocker, objects, "Talos enforces the Pod Security level baseline by default, so the plugin's DaemonSet would have no pods.", "Create the namespace if it is missing, and run: "+label)
+		return found(Blocker, objects, "Talos enforces the Pod Security level baseline by default, so the kubelet plugin's DaemonSet would have no pods.", "Create the namespace if it is missing, and run: "+label)
 	}
-	return found(Note, objects, "The namespace has no Pod Security label, and the cluster's default level cannot be read. The plugin needs the level privileged.",
+	return found(Note, objects, "The namespace has no Pod Security label, and the cluster's default level cannot be read. Apportion's kubelet plugin needs the level privileged.",
 		"Create the namespace if it is missing, and run: "+label)
 }

@@ -25,12 +25,12 @@ func (c *cluster) preemption() []Finding {
 	urgent := refs("Pod", pods, func(pod *corev1.Pod) bool {
 		return priority(pod) > lowest && ptr.Deref(pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) != corev1.PreemptNever
 	})
-	scheduler := "kube-scheduler preempts no pod for a GPU of DRA"
+	scheduler := "kube-scheduler does not preempt pods to free a GPU that DRA manages"
 	if c.Gates[gatePreemption] {
 		scheduler = "Even with the feature gate " + gatePreemption + ", kube-scheduler preempts no pod for nvidia.com/gpu, and frees no GPU that can be shared"
 	}
 	return found(Warning, urgent,
-		"These pods have a higher priority than other pods with GPUs. "+scheduler+", so on a full cluster they would wait.",
+		"These pods have a higher priority than other pods with GPUs. "+scheduler+", so on a full cluster these pods would stay Pending.",
 		"Set the chart value preemption.enabled=true, at first with preemption.dryRun=true (docs/guides/making-room.md). For jobs of Kueue, let Kueue preempt by quota.")
 }
 

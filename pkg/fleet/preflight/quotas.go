@@ -54,7 +54,7 @@ func (c *cluster) quotas() []Finding {
 	findings := found(MigrationBlocker, tooFew,
 		"Each pod that gets nvidia.com/* from DRA has a ResourceClaim, and these quotas allow fewer claims than their namespaces would need.", "Raise "+string(claimCount)+" in them.")
 	findings = append(findings, found(Warning, onGPUs,
-		"These quotas keep limiting pods that ask for nvidia.com/*, but not claims of the classes that serve no such resource, such as that for partitions.",
+		"These quotas keep limiting pods that ask for nvidia.com/*, but they do not limit claims for DeviceClasses without an extended resource, such as the class for MIG partitions.",
 		"Apply the quotas of apportion preflight -o objects, and limit the other classes too.")...)
 	return append(findings, found(Warning, onOwnPods,
 		"This quota admits only pods with limits to Apportion's namespace, and the chart's pods have none by default.", "Set limits in the chart's resources values, or add a LimitRange.")...)
@@ -73,5 +73,5 @@ func (c *cluster) quotaKeys() (findings []Finding) {
 	}
 
 	return found(Warning, installation.IneffectiveKeys(c.Quotas, c.LimitRanges),
-		"Kubernetes checks ResourceQuotas and LimitRanges after GPU requests have become claims, so these keys do not work as intended.", "Replace each key as its line says.")
+		"Kubernetes checks ResourceQuotas and LimitRanges after GPU requests have become claims, so these keys do not work as intended.", "Replace each key as described next to it in the list.")
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	keepTheirNodes = "leave the nodes that they use to the device plugin with the label " + keepNodes + " (docs/reference/schedulers.md)."
+	keepTheirNodes = "keep the device plugin on the nodes of these workloads with the node label " + keepNodes + " (docs/reference/schedulers.md)."
 	// kaiImage precedes the version in the image of KAI's scheduler.
 	kaiImage = "kai-scheduler/scheduler:"
 )
@@ -43,7 +43,7 @@ func kaiVersion(pod *corev1.Pod) string {
 func (c *cluster) volcano() []Finding {
 	findings := found(c.blocksMigration(), refs("Pod", c.affectedPods(), kubescheduler.OfVolcano),
 		"Volcano compares nvidia.com/* requests with a node's allocatable resources, so pods like these stay Pending on nodes without a device plugin.",
-		"Give them claims, as the chart value requests.counts does, or "+keepTheirNodes)
+		"Convert the pods' requests to claims, for example with the chart value requests.counts, or "+keepTheirNodes)
 	return append(findings, c.schedulerGates(kubescheduler.OfVolcano, kubescheduler.VolcanoNeeds)...)
 }
 
@@ -89,10 +89,10 @@ func (c *cluster) kai() []Finding {
 	}
 	return slices.Concat(
 		found(Blocker, refused,
-			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the fence. That starts with the installation, not with the move. These pods ask for a fraction, or KAI 0.18 was not found.",
+			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the fence. This applies as soon as Apportion is installed, even before the node is migrated. These pods ask for a fraction, or KAI 0.18 was not found.",
 			"Upgrade KAI and ask for whole GPUs. Or keep Apportion off KAI's nodes with the chart value nodeSelector, and ignore this check (docs/reference/schedulers.md)."),
 		found(Warning, miscounted,
-			"KAI counts each published device as a GPU, also partitions that do not exist yet and GPUs that the device plugin still offers, so the fair shares of these pods' queues would be wrong.",
+			"KAI counts each published device as a GPU, including partitions that do not exist yet and GPUs that the device plugin still offers, so the fair shares of these pods' queues would be wrong.",
 			"Set the chart values partitions.enabled=false and sharing.enabled=false, and use no replicas (docs/reference/schedulers.md)."),
 		c.schedulerGates(kubescheduler.OfKAI, kubescheduler.KAINeeds))
 }
@@ -154,8 +154,8 @@ func (c *cluster) otherSchedulers() []Finding {
 		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool {
 			return !c.ofKubeScheduler(pod) && !kubescheduler.OfVolcano(pod) && !kubescheduler.OfKAI(pod)
 		}),
-			"These pods name a scheduler that is not known here. Unless it serves extended resources from DRA, as kube-scheduler does, they cannot run on nodes without a device plugin.",
-			"Try one on the first node that moves, or "+keepTheirNodes),
+			"These pods name a scheduler that preflight does not know. Unless it serves extended resources from DRA, as kube-scheduler does, they cannot run on nodes without a device plugin.",
+			"Test one of these pods on the first node that you migrate, or "+keepTheirNodes),
 		found(Warning, refs("Pod", pods, namesItsNode),
 			"These pods were created with spec.nodeName. Only a scheduler allocates GPUs from DRA, so pods like these get none on nodes without a device plugin.",
 			"Use a nodeSelector with kubernetes.io/hostname instead.")...)

@@ -148,7 +148,7 @@ func (c *cluster) settings() []Finding {
 	return slices.Concat(
 		found(c.blocksMigration(), append(missing, c.unconverted...), "These settings could not be converted, so the values are incomplete.",
 			"Correct them, or run apportion convert on corrected copies and ignore this check."),
-		found(Warning, unexplained, "The labels of these nodes show replicas that no config in the cluster explains, so the values lack them.",
-			"Add a profile with sharing.replicas for them to operator.fleet."),
-		found(Note, c.convertedFrom, "The values and objects were converted from these.", ""))
+		found(Warning, unexplained, "The labels of these nodes show replicas that no config in the cluster explains, so the suggested values omit those replicas.",
+			"Add a profile with sharing.replicas for these nodes to operator.fleet."),
+		found(Note, c.convertedFrom, "The values and objects were converted from these sources.", ""))
 }

@@ -155,13 +155,13 @@ func writeList(out *strings.Builder, heading string, items []string, most int) {
 func (r Report) verdict() string {
 	blockers, unchecked := r.Blockers(), ""
 	if len(r.NotChecked) > 0 {
-		unchecked = " Some checks did not run, so there may be more, and the values may be incomplete."
+		unchecked = " Some checks did not run, so there may be more blockers, and the values may be incomplete."
 	}
 	switch {
 	case len(blockers) > 0 && blockers[0].Severity == Blocker:
-		return "Fix the blockers before you install Apportion or move a node." + unchecked
+		return "Fix the blockers before you install Apportion or migrate a node." + unchecked
 	case len(blockers) > 0:
-		return "Nothing found blocks the installation. Fix the blockers before you move a node." + unchecked
+		return "Nothing found blocks the installation. Fix the blockers before you migrate a node." + unchecked
 	case unchecked != "":
 		return "No blocker was found, but some checks did not run, and the values may be incomplete."
 	case r.Found.GPUNodes == 0:

@@ -108,7 +108,7 @@ func (c *cluster) knownBugs() (findings []Finding) {
 			})
 		}
 	}
-	report(kubebugs.Counters, Blocker, " The plugin would therefore offer no MIG partitions on demand.")
+	report(kubebugs.Counters, Blocker, " Apportion would therefore offer no MIG partitions on demand.")
 	for _, bug := range kubebugs.Others {
 		report(bug, Warning, "")
 	}
@@ -147,7 +147,7 @@ func (c *cluster) featureGates() []Finding {
 
 // orKeep is a remedy with the alternative of not moving the nodes.
 func orKeep(remedy string) string {
-	return remedy + ", or leave them to the device plugin with the label " + keepNodes + "."
+	return remedy + ", or keep the device plugin on these nodes with the label " + keepNodes + "."
 }
 
 // aboutNodes reports the GPU nodes for which a condition holds: those that a migration would move as
@@ -185,5 +185,5 @@ func (c *cluster) containerRuntime() []Finding {
 		c.aboutNodes(func(node *corev1.Node) bool { return containerdBefore(node, 1, 7) },
 			"These GPU nodes have containerd older than 1.7, which has no CDI: containers would get no GPU.", "Upgrade them"),
 		found(Warning, optional, "These GPU nodes have containerd 1.7, in which CDI is off by default. Its configuration cannot be read from here.",
-			"Check that it has enable_cdi = true.")...)
+			"Check that containerd's configuration has enable_cdi = true.")...)
 }

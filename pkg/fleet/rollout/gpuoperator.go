@@ -102,7 +102,7 @@ func (r *round) lastStep(nodes []*Node) {
 	if slices.ContainsFunc(nodes, func(n *Node) bool { return !n.hasNoGPUs() && !n.open() }) {
 		when = "when no node needs the device plugin any more, set devicePlugin.enabled=false in the GPU Operator"
 	}
-	r.LastStep = when + "; until then its validator fails on the moved nodes, and their driver upgrades are held"
+	r.LastStep = when + "; until then its validator fails on the migrated nodes, and their driver upgrades are held"
 }
 
 // inPodDeletion says whether the GPU Operator means the node to be without GPU pods.
@@ -159,7 +159,7 @@ func (g *GPUOperator) protects(pod *corev1.Pod) string {
 	switch owner := metav1.GetControllerOfNoCopy(pod); {
 	case pod.DeletionTimestamp != nil:
 	case owner != nil && owner.Kind == "DaemonSet":
-		return "belongs to a DaemonSet; take that off the node"
+		return "belongs to a DaemonSet; remove that DaemonSet from the node"
 	case owner == nil && !g.Force:
 		return "has no controller" + setting + "force"
 	case !g.DeleteEmptyDir && slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir != nil }):

@@ -63,8 +63,8 @@ func (r *round) firstNote(n *Node) (at note) {
 	return at
 }
 
-const otherDriverAdvice = "is fenced by NVIDIA's DRA driver; when its claims there have ended, take its kubelet plugin off the node, " +
-	"under the GPU Operator with the label nvidia.com/gpu.deploy.dra-driver=false"
+const otherDriverAdvice = "is fenced by NVIDIA's DRA driver; after the pods that use that driver have terminated, remove NVIDIA's kubelet plugin; " +
+	"with the GPU Operator, label the node nvidia.com/gpu.deploy.dra-driver=false"
 
 // checkFence reports what no label of the operator's can be relied on to mend.
 func (r *round) checkFence(n *Node) {
@@ -76,7 +76,7 @@ func (r *round) checkFence(n *Node) {
 		}
 		// It goes first, as the condition has room for one message.
 		r.Stuck = slices.Insert(r.Stuck, 0, Event{fleet.FencedWithClaims,
-			n.says("has " + other + " while claims hold its GPUs, so a GPU can be in two pods; take it off the node, or delete the pods with claims")})
+			n.says("has " + other + " while claims hold its GPUs, so a GPU can be allocated twice; remove that plugin from the node, or delete the pods with claims")})
 	case s.FencedBy == fleet.FencedByDRADriver && r.spec.Migration.Mode == fleet.ModeReplace && !n.staysWithPlugin():
 		r.stuck(n, fleet.OtherDRADriver, otherDriverAdvice)
 	}
@@ -111,7 +111,7 @@ func (r *round) startMigration(n *Node) {
 	// A node without a device plugin serves nobody until it has the label.
 	turn := r.switching < max(m.MaxParallel, 1) || s.FencedBy == fleet.FencedByMissingLabel
 	if s.HasMPSClients {
-		r.stuck(n, fleet.MPSClientsRemain, "has pods under NVIDIA's MPS, whose work would end with its daemon; drain the node to have it moved")
+		r.stuck(n, fleet.MPSClientsRemain, "has pods under NVIDIA's MPS, whose GPU work would stop when the MPS daemon is removed; drain the node so that it can be migrated")
 	}
 	if m.Pause || busy || !n.works() || !turn || s.HasMPSClients {
 		r.WaitingToMove = append(r.WaitingToMove, n.Object.Name)
@@ -125,10 +125,10 @@ func (r *round) takePluginOff(n *Node) {
 	metav1.SetMetaDataLabel(&n.Object.ObjectMeta, off.Key, off.Value)
 	if n.Status.Migration == fleet.MigrationMigrated {
 		r.enter(n, fleet.AnnotationMigration, at, switched)
-		n.event(fleet.MigrationFinished, "The node has no device plugin, and is labelled so that none comes")
+		n.event(fleet.MigrationFinished, "The node has no device plugin, and is labeled to keep the device plugin from starting there")
 	} else {
 		r.enter(n, fleet.AnnotationMigration, at, switching)
-		n.event(fleet.MigrationStarted, "The device plugin is taken off the node; its pods keep running")
+		n.event(fleet.MigrationStarted, "The device plugin is being removed from the node; pods that got GPUs from it keep running")
 	}
 	r.migrate(n)
 }
@@ -136,7 +136,7 @@ func (r *round) takePluginOff(n *Node) {
 func (r *round) startReturn(n *Node, at note) {
 	r.enter(n, fleet.AnnotationMigration, at, returning)
 	n.Object.Annotations[fleet.AnnotationFence] = "true"
-	n.event(fleet.ReturnStarted, "The node takes no more claims, and goes back to the device plugin when they have ended")
+	n.event(fleet.ReturnStarted, "The node accepts no new claims, and returns to the device plugin after all pods with claims have terminated")
 	r.Moving = append(r.Moving, n.says(n.waitsForBlockers()))
 }
 
@@ -211,7 +211,7 @@ func (r *round) switchOver(n *Node, at note) {
 	switch n.Status.Migration {
 	case fleet.MigrationMigrated:
 		r.enter(n, fleet.AnnotationMigration, at, switched)
-		n.event(fleet.MigrationFinished, "No pod of the device plugin is left")
+		n.event(fleet.MigrationFinished, "No pod on the node uses a GPU from the device plugin any more")
 		return
 	case fleet.MigrationDraining:
 		if m.Deadline != nil && r.overdue(at, m.Deadline.Duration) {
@@ -258,7 +258,7 @@ func (r *round) awaitPlugin(n *Node, at note) {
 	if offered || !n.staysWithPlugin() {
 		delete(n.Object.Annotations, fleet.AnnotationFence)
 		delete(n.Object.Annotations, fleet.AnnotationMigration)
-		n.event(fleet.ReturnFinished, "The node is left to the device plugin")
+		n.event(fleet.ReturnFinished, "The node has been returned to the device plugin")
 		return
 	}
 	r.Moving = append(r.Moving, n.says("waits for the device plugin to come back"))

@@ -118,7 +118,7 @@ func (n *Node) CancelUpgrade() {
 	delete(n.Object.Annotations, fleet.AnnotationGPUOperatorUpgrade)
 	if at := n.note(fleet.AnnotationUpgrade); at.Step != "" {
 		n.endUpgrade(at)
-		n.event(fleet.UpgradeCancelled, "The node keeps the NVIDIA driver that it has")
+		n.event(fleet.UpgradeCancelled, "The node keeps its current NVIDIA driver")
 	}
 }
 

@@ -37,7 +37,7 @@ func (d *Driver) checkOneChannel(ctx context.Context, channel *resourceapi.Resou
 				return fmt.Errorf("read the pod's other claims: %w", err)
 			}
 			if d.hasHostChannel(claim) {
-				return fmt.Errorf("its pod also gets the host device IMEX, whose channel other tenants have, with claim %s; remove IMEX from hostDevices there or in DeviceClass %s", name, classesOf(claim))
+				return fmt.Errorf("a pod cannot use both a ComputeDomain and the shared host device IMEX (from claim %s); remove IMEX from hostDevices in that claim or in DeviceClass %s", name, classesOf(claim))
 			}
 		}
 	}

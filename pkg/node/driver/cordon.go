@@ -42,7 +42,7 @@ func (d *Driver) followCordon(ctx context.Context) {
 			}
 		}
 		if problem != "" && problem != lastProblem {
-			d.events.node("CordonIgnored", "A request cordons no GPU: %s", problem)
+			d.events.node("CordonIgnored", "Ignored a request to cordon GPUs: %s", problem)
 		}
 		lastProblem = problem
 		if last != nil && slices.Equal(gpus, last.GPUs) {

@@ -443,8 +443,8 @@ func (d *Driver) HandleError(ctx context.Context, err error, msg string) {
 	switch {
 	case errors.As(err, &dropped):
 		d.Metrics.publishErrors.WithLabelValues(reasonDroppedFields).Inc()
-		logger.Error(err, "The cluster does not keep some fields of the devices; they are published without", "featureGates", dropped.DisabledFeatures())
-		d.events.node("FieldsDropped", "The cluster drops fields of this node's devices, which are published without: feature gates %v are off", dropped.DisabledFeatures())
+		logger.Error(err, "The cluster does not keep some fields of the devices; they are published without those fields", "featureGates", dropped.DisabledFeatures())
+		d.events.node("FieldsDropped", "The API server dropped fields of this node's devices because the feature gates %v are disabled", dropped.DisabledFeatures())
 		send[follow.Event](ctx, d.happened, follow.FieldsDropped{Features: dropped.DisabledFeatures()})
 	case errors.Is(err, kubeletplugin.ErrRecoverable):
 		d.Metrics.publishErrors.WithLabelValues(reasonOther).Inc()

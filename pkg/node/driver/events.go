@@ -87,8 +87,8 @@ func (d *Driver) reportProblems(ctx context.Context, before, now follow.View) {
 		if node.Changing == "" {
 			logger.Info("The NVIDIA driver is used again")
 		} else {
-			logger.Info("GPUs are not given out for now", "reason", node.Changing)
-			d.events.node("DriverChanging", "GPUs are not given out for now: %s", node.Changing)
+			logger.Info("GPUs cannot be allocated for now", "reason", node.Changing)
+			d.events.node("DriverChanging", "GPUs cannot be allocated for now: %s", node.Changing)
 		}
 	}
 	for _, device := range model.Devices {

@@ -112,7 +112,7 @@ func (f *fencing) report(before, now fence.State) {
 	case before.Phase == fence.Unknown && now.Phase == fence.Migrated:
 	case f.config.FenceUntilLabel != "" && len(f.seen.Load().Node.GPUs) == 0:
 	case now.Phase == fence.Fenced && now.By != fleet.FencedByMissingLabel && f.claimsHoldGPUs():
-		f.events.node("FencedWithClaims", "%s. Claims still hold GPUs here, which a device plugin or another driver would hand out again: keep it off the node until their pods have ended", now)
+		f.events.node("FencedWithClaims", "%s. Claims still hold GPUs here, which a device plugin or another DRA driver could allocate again: do not run either on this node until all pods with claims have terminated", now)
 	default:
 		f.events.recorder.Event(f.events.nodeRef, corev1.EventTypeNormal, string(now.Phase), now.String())
 	}

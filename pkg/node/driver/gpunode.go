@@ -103,7 +103,7 @@ func (d *Driver) reportEnd(ctx context.Context, end error) {
 	if d.ReportEnd == nil {
 		return
 	}
-	why := gpunode.Problem{Reason: fleet.PluginStopped, Message: "the plugin was stopped; if no other replaces it, check its DaemonSet"}
+	why := gpunode.Problem{Reason: fleet.PluginStopped, Message: "the plugin was stopped; if no new pod replaces it, check its DaemonSet"}
 	switch {
 	case isFailure(end):
 		why = gpunode.Problem{Reason: fleet.PluginFailed, Message: end.Error()}

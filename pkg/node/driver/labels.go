@@ -75,7 +75,7 @@ func (w labelWriter) run(ctx context.Context) {
 				again = time.After(nodeWriteAgain)
 			}
 			if len(conflicts) > 0 && !slices.Equal(conflicts, reported) {
-				w.events.node("LabelsLeftToOthers", "Somebody else, such as GPU Feature Discovery, has set labels to other values; they stay until they are removed: %s", strings.Join(conflicts, ", "))
+				w.events.node("LabelsLeftToOthers", "Another component, such as GPU Feature Discovery, has set these labels to other values, and Apportion does not overwrite them: %s", strings.Join(conflicts, ", "))
 			}
 			reported = conflicts
 		}

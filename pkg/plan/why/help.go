@@ -66,7 +66,7 @@ func (a *Answer) help() []Sentence {
 		all = append(all, Sentence{Kind: HelpChange, Text: a.reducedText()})
 	}
 	if len(all) == 0 && a.noDevicesSuit() {
-		all = append(all, Sentence{Kind: HelpNone, Text: "Change the request to one that these devices can serve, or add a node with other devices."})
+		all = append(all, Sentence{Kind: HelpNone, Text: a.unsuitableText()})
 	}
 	for _, text := range noRoomTexts(found) {
 		all = append(all, Sentence{Kind: HelpNone, Text: text})
@@ -105,6 +105,23 @@ func (a *Answer) reducedText() string {
 func (a *Answer) noDevicesSuit() bool {
 	all := slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups)
 	return len(all) > 0 && !slices.ContainsFunc(all, func(g Group) bool { return g.Devices == nil || g.Detail != "" || g.Cause == diagnosis.InUse })
+}
+
+// unsuitableText is the advice when [Answer.noDevicesSuit]. If the pod's only request is for more memory
+// than the GPUs have, it names the largest possible amount.
+func (a *Answer) unsuitableText() string {
+	var most int64
+	for _, g := range slices.Concat(a.Nodes.Groups, a.InstanceTypes.Groups) {
+		if states := g.Devices.States; len(states) == 1 && states[diagnosis.TooSmall] > 0 {
+			most = max(most, g.Devices.Memory)
+		}
+	}
+	if most > 0 && len(a.Asks) == 1 && len(a.Asks[0].OneOf) == 1 {
+		if wanted := a.Asks[0].OneOf[0].Capacity["memory"]; wanted.Value() > most {
+			return "Request at most " + requestText(most) + " of GPU memory, or use a larger GPU."
+		}
+	}
+	return "Change the request to one that these devices can serve, or add a node with other devices."
 }
 
 func (a *Answer) moveText(r *room.Room) string {

@@ -139,6 +139,10 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.asks(whole(1))
 			c.requests("cpu", "4")
 		}, want: []string{"Ask for no more than 3.9 CPUs."}},
+		{name: "more memory than any GPU has", cluster: func(c *cluster) {
+			c.types("g6.xlarge", "p5.48xlarge")
+			c.asks(share("80Gi"))
+		}, want: []string{"Request at most 81559Mi of GPU memory, or use a larger GPU."}},
 		{name: "no such GPU", cluster: func(c *cluster) {
 			c.node("a", l4, "free")
 			c.asks(whole(1, `gpu.productName == "H100"`))

@@ -68,5 +68,5 @@ func (a *Answer) rolloutText() string {
 	if a.Predecessor == "" {
 		return ""
 	}
-	return "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + a.Predecessor + " has the room, and waits for this one."
+	return "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + a.Predecessor + " holds the GPU until this pod is ready."
 }
