@@ -114,7 +114,8 @@ func ofPlugin[T runtime.Object](t *testing.T, values string) T {
 	return only[T](t, component(t, decode(t, mustRender(t, release, values)), "kubelet-plugin"))
 }
 
-// TestGolden shows a reviewer what a change of the chart changes in a cluster.
+// TestGolden shows a reviewer what a change of the chart changes in a cluster. The default
+// rendering is stored whole, and the others as differences from it.
 // "go test ./chart -update" rewrites the files.
 func TestGolden(t *testing.T) {
 	for _, test := range []struct{ name, values string }{
@@ -209,7 +210,12 @@ fullnameOverride: gpu-driver
 		t.Run(test.name, func(t *testing.T) {
 			manifests := mustRender(t, release, test.values)
 			decode(t, manifests)
-			golden := filepath.Join("testdata", test.name+".yaml")
+			golden := filepath.Join("testdata", "default.yaml")
+			if test.values != "" {
+				golden = filepath.Join("testdata", test.name+".diff")
+				manifests = differences(t, mustRender(t, release, ""), manifests)
+			}
+
 			if *update {
 				if err := os.WriteFile(golden, manifests, 0o644); err != nil {
 					t.Fatal(err)
