@@ -162,8 +162,8 @@ fuzz: ## Run every fuzz target for FUZZTIME.
 vulncheck: ## Look for known vulnerabilities in what the programs call. Needs the internet.
 	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/...
 
-# The three gates. ONLY=pattern chooses steps by name, and LANES says how many clusters run at once.
-GATE = go run ./hack/gate -only '$(value ONLY)' $(LANES:%=-lanes %) $@
+# The three gates. PART names a part of e2e-long, ONLY=pattern chooses steps by name, and LANES says how many clusters run at once.
+GATE = go run ./hack/gate -part '$(PART)' -only '$(value ONLY)' $(LANES:%=-lanes %) $@
 
 .PHONY: check
 check: linux ## Run all that must pass before a change lands. Needs root and make packages.
@@ -174,7 +174,7 @@ e2e: linux ## Run only its tests of the chart, the images and local clusters.
 	@$(GATE)
 
 .PHONY: e2e-long
-e2e-long: linux ## Run those with their slow scenarios, and the other slow checks. Needs root and make packages.
+e2e-long: linux ## Run those with their slow scenarios, and the other slow checks; PART=upgrades runs one part. Needs root and make packages.
 	@$(COLLECT_LESS) $(GATE)
 
 .PHONY: e2e-prepare

@@ -50,7 +50,7 @@ jobs:
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-${{ github.job }}
+          name: logs-${{ github.job }}-${{ strategy.job-index }}
           path: bin/logs
 
   vulncheck:
@@ -65,9 +65,13 @@ jobs:
     if: github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     container: *cluster
-    timeout-minutes: 300
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [node, features, scheduling, upgrades, migration, install, oldest, guest]
+    timeout-minutes: 180
     steps:
       - *checkout
       - run: make packages
-      - run: make e2e-long
+      - run: make e2e-long PART=${{ matrix.part }}
       - *logs

@@ -2,6 +2,7 @@
 // Run it through make, which sets the compiler's flags:
 //
 //	make check
+//	make e2e-long PART=upgrades
 //	make e2e-long ONLY='lifecycle|kind' LANES=1
 package main
 
@@ -13,16 +14,16 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"syscall"
 )
 
 func main() {
 	lanes := flag.Int("lanes", 3, "How many clusters run at once, 1 to 6.")
 	only := flag.String("only", "", "Pattern of the names of the steps to run.")
+	partName := flag.String("part", "", "Part of e2e-long to run; all by default.")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, flag.Arg(0), *only, *lanes)
+	err := run(ctx, flag.Arg(0), *partName, *only, *lanes)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "gate:", err)
@@ -30,7 +31,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, name, only string, lanes int) error {
+func run(ctx context.Context, name, partName, only string, lanes int) error {
 	chosen, err := regexp.Compile(only)
 	if err != nil {
 		return fmt.Errorf("ONLY: %w", err)
@@ -46,10 +47,16 @@ func run(ctx context.Context, name, only string, lanes int) error {
 	if err != nil {
 		return err
 	}
-	other := func(s step) bool { return !chosen.MatchString(s.name) }
-	g.computing, g.clusters = slices.DeleteFunc(g.computing, other), slices.DeleteFunc(g.clusters, other)
-	if len(g.computing)+len(g.clusters) == 0 {
-		return fmt.Errorf("no step of %s matches ONLY=%s; they are in hack/gate/steps.go", name, only)
+	if partName != "" {
+		g, err = g.inPart(partName)
+		if err != nil {
+			return err
+		}
+	}
+
+	g = g.without(func(s step) bool { return !chosen.MatchString(s.name) })
+	if len(g.alone)+len(g.computing)+len(g.clusters) == 0 {
+		return fmt.Errorf("no step of %s matches PART=%s ONLY=%s; they are in hack/gate/steps.go", name, partName, only)
 	}
 	r := &runner{logs: filepath.Join("bin", "logs", name), out: os.Stdout}
 	return r.all(ctx, g, lanes)

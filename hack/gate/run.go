@@ -40,8 +40,8 @@ func (r *runner) all(ctx context.Context, g gate, lanes int) error {
 		return err
 	}
 	r.started = time.Now()
-	fmt.Fprintf(r.out, "Running %d steps. Their output is in %s.\n", len(g.first)+len(g.computing)+len(g.clusters), r.logs)
-	for _, s := range g.first {
+	fmt.Fprintf(r.out, "Running %d steps. Their output is in %s.\n", len(g.first)+len(g.alone)+len(g.computing)+len(g.clusters), r.logs)
+	for _, s := range slices.Concat(g.first, g.alone) {
 		if !r.run(ctx, s) {
 			return r.report(g.budget)
 		}

@@ -21,6 +21,8 @@ func target(command string) step { return step{strings.Fields(command)[0], "make
 // lane, with the processor time that the clusters' lanes leave.
 type gate struct {
 	first, computing, clusters []step
+	// alone follow the first steps. Unlike those, they can be left out.
+	alone []step
 	// budget is how long it may take on two cores with a warm build cache.
 	budget time.Duration
 }
@@ -41,10 +43,9 @@ func gateOf(name string, packages []string) (gate, error) {
 		}, short.computing)
 		return short, nil
 	case "e2e-long":
-		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 90 * time.Minute}
+		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 3 * time.Hour}
 		// Package cluster checks that a cluster leaves nothing on the host, so no other may be up.
-		alone, _ := endToEnd([]string{"cluster"}, "", nil)
-		long.first = append(long.first, alone...)
+		long.alone, _ = endToEnd([]string{"cluster"}, "", nil)
 		long.computing, long.clusters = endToEnd(slices.DeleteFunc(slices.Clone(packages), func(pkg string) bool { return pkg == "cluster" }), "", parts)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
 		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-arm64"), target("test-arm64-image"),
