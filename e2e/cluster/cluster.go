@@ -67,6 +67,8 @@ type NodeSpec struct {
 	// "h100-sxm5-80gb:2". Only InstallDriver uses them.
 	FakeGPUs string            `json:"fakeGPUs,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
+	// DefaultTimers leaves the kubelet's retries as slow as they are in a user's cluster.
+	DefaultTimers bool `json:"defaultTimers,omitempty"`
 }
 
 // DefaultNodes are two nodes with different products, as ParseNodes reads them.

@@ -97,10 +97,12 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 		EvictionHard:                map[string]string{"memory.available": "1Mi", "nodefs.available": "0%", "nodefs.inodesFree": "0%", "imagefs.available": "0%", "imagefs.inodesFree": "0%"},
 		ImageGCHighThresholdPercent: ptr.To[int32](100),
 		ImageGCLowThresholdPercent:  ptr.To[int32](99),
+	}
+	if !n.DefaultTimers {
 		// A pod whose claims could not be prepared is tried again in seconds, not after a minute.
-		SyncFrequency: metav1.Duration{Duration: 5 * time.Second},
+		config.SyncFrequency = metav1.Duration{Duration: 5 * time.Second}
 		// A restarted container of a test comes back at once.
-		CrashLoopBackOff: kubeletconfig.CrashLoopBackOffConfig{MaxContainerRestartPeriod: &metav1.Duration{Duration: time.Second}},
+		config.CrashLoopBackOff.MaxContainerRestartPeriod = &metav1.Duration{Duration: time.Second}
 	}
 	return yaml.Marshal(config)
 }

@@ -43,6 +43,7 @@ func Start(t *testing.T, central *cluster.Central, flags ...string) {
 		"--lease-namespace=default", "--metrics-address=0", "--health-address=0")...), log)
 	must(err)
 	client := kubernetes.NewForConfigOrDie(central.Config)
+	must(cluster.AwaitPriorityClass(t.Context(), client, Class))
 	var plugins sync.WaitGroup
 	plugins.Go(func() {
 		wait.UntilWithContext(t.Context(), func(ctx context.Context) {

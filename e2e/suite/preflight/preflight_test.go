@@ -181,6 +181,9 @@ func (r *rig) create(t *testing.T, object *unstructured.Unstructured) {
 	t.Cleanup(func() {
 		must(t, api.Delete(context.WithoutCancel(t.Context()), object.GetName(), *metav1.NewDeleteOptions(0)))
 	})
+	if object.GetKind() == "PriorityClass" {
+		must(t, cluster.AwaitPriorityClass(t.Context(), r.client, object.GetName()))
+	}
 	if bind {
 		binding := &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: object.GetName()}, Target: corev1.ObjectReference{Name: node}}
 		must(t, r.client.CoreV1().Pods(object.GetNamespace()).Bind(t.Context(), binding, metav1.CreateOptions{}))
