@@ -78,12 +78,17 @@ func (b *builder) kubernetes(ctx context.Context, version string) error {
 func (b *builder) otherKubernetes(version string) (tool, error) {
 	dir, err := filepath.Rel(b.source, filepath.Join(b.bin, "module-"+version))
 	env := buildEnvironment(version)
+
+	// An older release compiles sooner without inlining. A newer one needs it, because benchmarks compare it with the default.
+	compiler := "-gcflags=all=-l -dwarf=false"
+	if semver.Compare(version, KubernetesVersion) > 0 {
+		compiler = "-gcflags=all=-dwarf=false"
+	}
 	return tool{
 		name: kubeProgram(version), what: "Kubernetes " + version + " (from nothing about 8 minutes on two processors)",
 		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"}, env: env,
-		// -mod=mod writes go.sum. This build is compared only with itself, and compiles sooner
-		// without inlining and debug information.
-		flags: append([]string{"-mod=mod", "-gcflags=all=-l -dwarf=false"}, versionFlags(version)...),
+		// -mod=mod writes go.sum.
+		flags: append([]string{"-mod=mod", compiler}, versionFlags(version)...),
 		prepare: func(ctx context.Context, dir string) error {
 			main, err := os.ReadFile(filepath.Join(b.source, "e2e/kube/main.go"))
 			if err != nil {
