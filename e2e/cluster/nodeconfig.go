@@ -98,7 +98,7 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 		ImageGCHighThresholdPercent: ptr.To[int32](100),
 		ImageGCLowThresholdPercent:  ptr.To[int32](99),
 	}
-	if !n.DefaultTimers {
+	if !n.cluster.state.Nodes[n.index].DefaultTimers {
 		// A pod whose claims could not be prepared is tried again in seconds, not after a minute.
 		config.SyncFrequency = metav1.Duration{Duration: 5 * time.Second}
 		// A restarted container of a test comes back at once.
