@@ -18,11 +18,11 @@ func TestPods(t *testing.T) {
 
 	r.Install("{}")
 	step("Deployments with one line", deployments)
+	step("the webhook is down", webhookIsDown)
 	step("a class of all types gets a warning", ownClass)
 	step("an overrun spares the next share", overrun)
 	step("pods hear what MPS does", mpsEvents)
 	step("a namespace is restored", restored)
-	step("the webhook is down", webhookIsDown)
 
 	r.Install("{requests: {hami: true, counts: all}, mps: {limitShares: true}, packing: {enabled: true}, deviceClasses: {share: {enabled: true}}}")
 	step("a count gets the linked pair", linkedPair)

@@ -44,4 +44,5 @@ func webhookIsDown(r shell.Rig) {
 	r.Await("(?s)webhook has no ready pod.*exit status 3", "apportion doctor")
 	r.Await(`(?s)limits +fail.*failed calling webhook.*exit status 3`, "apportion check node-a")
 	r.Do("kubectl scale -n apportion-system deployment/apportion-webhook --replicas=2")
+	r.Await("created", `kubectl run probe --image=x --dry-run=server --overrides={"spec":{"containers":[{"name":"a","image":"x","resources":{"limits":{"apportion.dev/gpu-memory":"1Gi"}}}]}}`)
 }

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -72,6 +73,10 @@ func (c *cluster) quotaKeys() (findings []Finding) {
 		return []Finding{{Severity: Warning, Message: "Quotas were not checked: " + err.Error() + ".", Remedy: "Run preflight again afterwards."}}
 	}
 
-	return found(Warning, installation.IneffectiveKeys(c.Quotas, c.LimitRanges),
-		"Kubernetes checks ResourceQuotas and LimitRanges after GPU requests have become claims, so these keys do not work as intended.", "Replace each key as described next to it in the list.")
+	// Each key has a remedy of its own, so none may be left out of a finding's list.
+	for keys := range slices.Chunk(installation.IneffectiveKeys(c.Quotas, c.LimitRanges), mostObjects) {
+		findings = append(findings, found(Warning, keys,
+			"Kubernetes checks ResourceQuotas and LimitRanges after GPU requests have become claims, so these keys do not work as intended.", "Replace each key as described next to it in the list.")...)
+	}
+	return findings
 }
