@@ -1,0 +1,232 @@
+package prepare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/cdi"
+	"apportion.dev/apportion/pkg/node/internal/passthrough"
+	"apportion.dev/apportion/pkg/node/internal/vfio"
+)
+
+const firstHalf = "gpu-a-mig-3g-20gb-0"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func asAdmin(r resourceapi.DeviceRequestAllocationResult) resourceapi.DeviceRequestAllocationResult {
+	r.AdminAccess = new(true)
+	return r
+}
+
+func TestRefreshWritesOnlyOutdatedSpecsOfThisBootAndDriver(t *testing.T) {
+	for _, test := range []struct{ boot, driver, want string }{
+		{"boot-1", "580.95.05", "1-gpu-a=GPU-a"},
+		{"boot-2", "580.95.05", "old"},
+		{"boot-1", "590.44.01", "old"},
+	} {
+		n := newNode(t, t.TempDir())
+		n.mustPrepare(t, claim("1", result("gpu-a")))
+		n.specs.failure = errors.New("disk is full")
+		must(t, n.RefreshSpecs(t.Context()))
+
+		n.specs.specs["1"] = []string{"old"}
+		wantError(t, n.RefreshSpecs(t.Context()), "team/claim-1", "disk is full")
+
+		n.specs.failure = nil
+		n.BootID = test.boot
+		n.driver = test.driver
+		must(t, n.RefreshSpecs(t.Context()))
+		must(t, n.refreshSpec(t.Context(), "unprepared"))
+		if got := n.specs.of("1")[0]; got != test.want || (len(n.repaired) == 0) != (got == "old") {
+			t.Errorf("%+v: the spec is %q after the repairs %q", test, got, n.repaired)
+		}
+	}
+}
+
+func TestOnlyAClaimsOwnHostDevicesAreRequired(t *testing.T) {
+	const use = `"hostDevices":{"use":["GDS","IMEX"],"imexChannel":7}`
+	n := newNode(t, t.TempDir())
+	c := claim("1", result("gpu-a"), result("gpu-b"))
+	c.Status.Allocation.Devices.Results[1].Request = "other"
+	n.mustPrepare(t, c) // A record without host devices, as after a rollback.
+
+	r, err := n.Prepare(t.Context(), configured(c, config(fromClass, "GPUConfig", use, "gpu")))
+	must(t, err)
+	if got := r.hostDevicesInSpec(r.Devices[0]); !slices.Equal(got, []cdi.HostDevice{{Kind: "GDS"}, {Kind: "IMEX", Channel: 7}}) {
+		t.Errorf("the spec has %v", got)
+	}
+	if got := fmt.Sprint(r.HostDevicesOf(r.Devices[0]), r.HostDevicesOf(r.Devices[1])); got != "[GDS IMEX channel 7] []" {
+		t.Errorf("the requests have %s", got)
+	}
+
+	_, err = n.Prepare(t.Context(), configured(c,
+		config(fromClass, "GPUConfig", `"hostDevices":{"allowed":["GDS"]}`), config(fromClaim, "GPUConfig", `"hostDevices":{"use":["GDS"]}`)))
+	wantError(t, err, "host device GDS", "this node has no")
+}
+
+// failingRemoval cannot destroy partitions.
+type failingRemoval struct {
+	*fakePartitions
+	err error
+}
+
+func (f failingRemoval) Remove(context.Context, inventory.Partition) error { return f.err }
+
+func TestAPodEndsWithoutItsGPUOnlyIfARepairWillFollow(t *testing.T) {
+	for name, test := range map[string]struct {
+		err            error
+		unusable, ends bool
+	}{
+		"no driver":             {&inventory.DriverError{}, false, true},
+		"stuck":                 {stuckError{errors.New("stuck")}, false, true},
+		"known to be lost":      {&inventory.UnreachableError{Code: 15}, true, true},
+		"lost, but not noticed": {&inventory.UnreachableError{Code: 15}, false, false},
+		"in use":                {errors.New("in use"), true, false},
+	} {
+		n := newMIGNode(t, t.TempDir())
+		n.mustPrepare(t, claim("1", result(firstHalf)))
+		target := n.targets[firstHalf]
+		target.Health.Unusable = test.unusable
+		n.targets[firstHalf] = target
+		n.Partitions = failingRemoval{n.mig, test.err}
+
+		for range 2 {
+			if err := n.Unprepare(t.Context(), "1"); (err == nil) != test.ends {
+				t.Errorf("%s: the error is %v", name, err)
+			}
+		}
+		if r, err := n.Record("1"); err != nil || (r == nil) != test.ends {
+			t.Errorf("%s: the record is %v, %v", name, r, err)
+		}
+		_, err := n.Prepare(t.Context(), claim("2", result("gpu-a")))
+		wantError(t, err, "team/claim-1")
+
+		n.Partitions = n.mig
+		must(t, n.Repair(t.Context()))
+		if left := n.mig.list(); (len(left) == 0) != test.ends || len(n.repaired) != 1 {
+			t.Errorf("%s: the repairs %q left %q", name, n.repaired, left)
+		}
+	}
+}
+
+func TestLeftoversAreClearedOnlyForClaimsThatHoldAGPU(t *testing.T) {
+	for name, test := range map[string]struct {
+		result resourceapi.DeviceRequestAllocationResult
+		shared []bool
+	}{
+		"whole":      {result("gpu-a"), []bool{false}},
+		"all memory": {share("gpu-a", "s", "40960Mi"), []bool{false}},
+		"nearly all": {share("gpu-a", "s", "40959Mi"), []bool{true}},
+		"partition":  {result(firstHalf), nil},
+		"admin":      {asAdmin(result("gpu-a")), nil},
+	} {
+		n := newMIGNode(t, t.TempDir())
+		var got []bool
+		n.ClearLeftovers = func(_ context.Context, _ string, shared bool) error {
+			got = append(got, shared)
+			return nil
+		}
+
+		n.mustPrepare(t, claim("1", test.result))
+		if !slices.Equal(got, test.shared) {
+			t.Errorf("%s: cleared as shared: %v, want %v", name, got, test.shared)
+		}
+	}
+}
+
+func TestOnlyAdminAccessGetsAFencedGPU(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	n.CheckFence = func(context.Context, string) error { return errors.New("fenced") }
+
+	n.mustPrepare(t, claim("1", asAdmin(result("gpu-a")), asAdmin(result("gpu-a")), asAdmin(result("gpu-b"))))
+	if got := n.specs.of("1"); !slices.Equal(got, []string{"1-gpu-a=GPU-a", "1-gpu-b=GPU-b"}) {
+		t.Errorf("the spec is %q", got)
+	}
+
+	_, err := n.Prepare(t.Context(), claim("2", result("gpu-a")))
+	if _, ok := errors.AsType[RescheduleError](err); !ok {
+		t.Errorf("the error is %v, want one that reschedules the pod", err)
+	}
+}
+
+func TestAConflictIsFoundBehindDevicesWithoutOne(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result("gpu-b"), result("gpu-a-mig-3g-20gb-4"), result(firstHalf)))
+
+	_, err := n.Prepare(t.Context(), claim("2", asAdmin(result("gpu-b")), result(firstHalf)))
+	wantError(t, err, "in use by claim team/claim-1")
+	if held, err := n.Held(); err != nil || len(held) != 2 {
+		t.Errorf("the held partitions are %v, %v", held, err)
+	}
+
+	wantError(t, incompatible(nil, []Device{{TimeSlice: "Long"}, {}, {TimeSlice: "Short"}}), "Long and Short")
+}
+
+func TestAShareLosesItsLimitOnlyWithAnOlderDriver(t *testing.T) {
+	for driver, want := range map[string]Limit{"535.104.05": NoLimit, "999.1": NVMLLimit, "": NVMLLimit} {
+		n := newNode(t, t.TempDir())
+		target := n.targets["gpu-a"]
+		target.Enforced = true
+		n.targets["gpu-a"] = target
+		c := claim("1", share("gpu-a", "s", "2500Mi"))
+		n.mustPrepare(t, c)
+
+		n.driver = driver
+		must(t, n.Repair(t.Context()))
+		target.Enforced = false
+		n.targets["gpu-a"] = target
+		if got := n.mustPrepare(t, c)[0]; got.Limit() != want || (got.WatchedBytes() == 2500<<20) != (want == NoLimit) {
+			t.Errorf("driver %q: the share is %+v", driver, got)
+		}
+	}
+}
+
+func TestOnlyGPUsTakenFromTheNVIDIADriverCountAsLent(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	n.Lender = &passthrough.Lender{Machine: vfio.Machine{Root: t.TempDir()}}
+	for name, bound := range map[string]bool{"gpu-a": false, "gpu-b": true} {
+		target := n.targets[name]
+		target.Name.VFIO = true
+		target.Bound = bound
+		target.PCIBusID = "slot-of-" + name
+		n.targets[name] = target
+	}
+
+	_, err := n.Prepare(t.Context(), claim("1", asAdmin(result("gpu-a"))))
+	wantError(t, err, "admin access")
+
+	devices, err := n.plan(claim("1", result("gpu-b"), result("gpu-a")))
+	must(t, err)
+	if devices[0].Loan.IOMMUFD {
+		t.Error("IOMMUFD is preferred by default")
+	}
+	r := &Record{Version: 1, Claim: ClaimRef{UID: "1"}, Devices: append([]Device{{}}, devices...)}
+	wantError(t, n.inspectLoans(r), "no NVIDIA GPU at slot-of-gpu-b")
+
+	must(t, n.store.put(r, os.WriteFile))
+	if lent, err := n.Lent(); err != nil || !maps.Equal(lent, map[string]string{"slot-of-gpu-a": "GPU-a"}) {
+		t.Errorf("the lent GPUs are %v, %v", lent, err)
+	}
+}
+
+func TestUIDsThatCannotNameAFileAreRefused(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	for _, uid := range []string{"", ".a", "a/b", "a_b", strings.Repeat("a", 129)} {
+		wantError(t, n.Unprepare(t.Context(), claim(uid).UID), "not one that the API server generates")
+	}
+	must(t, n.Unprepare(t.Context(), claim(strings.Repeat("a", 128)).UID))
+}
