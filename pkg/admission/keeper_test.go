@@ -10,7 +10,10 @@ import (
 	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
 )
 
 // pass advances time and lets everything that is due happen.
@@ -240,5 +243,61 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestTheMutatingConfigurationGetsTheCertificate(t *testing.T) {
+	mutating := admissionregistrationv1.SchemeGroupVersion.WithResource("mutatingwebhookconfigurations")
+	for name, test := range map[string]struct {
+		packing, translate bool
+		failingVerb        string
+		failure            error
+		patches            int
+		notReady           bool
+	}{
+		"neither feature": {},
+		"packing":         {packing: true, patches: 1},
+		"translation":     {translate: true, patches: 1},
+		"missing":         {translate: true, failingVerb: "get", failure: apierrors.NewNotFound(mutating.GroupResource(), "hooks")},
+		"forbidden":       {translate: true, failingVerb: "get", failure: apierrors.NewForbidden(mutating.GroupResource(), "hooks", errors.New("no role"))},
+		"unreadable":      {translate: true, failingVerb: "get", failure: errors.New("etcd is down"), notReady: true},
+		"unwritable":      {translate: true, failingVerb: "patch", failure: errors.New("etcd is down"), notReady: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newAPI()
+			must(t, a.Tracker().Add(&admissionregistrationv1.MutatingWebhookConfiguration{
+				ObjectMeta: metav1.ObjectMeta{Name: "hooks"},
+				Webhooks:   []admissionregistrationv1.MutatingWebhook{{Name: "pods.hook", ClientConfig: a.configuration(t).Webhooks[0].ClientConfig}},
+			}))
+			patches := 0
+			a.PrependReactor("*", mutating.Resource, func(action clienttesting.Action) (bool, runtime.Object, error) {
+				switch action.GetVerb() {
+				case test.failingVerb:
+					return true, nil, test.failure
+				case "patch":
+					patches++
+				}
+				return clienttesting.ObjectReaction(a.Tracker())(action)
+			})
+
+			config := hookConfig
+			config.Packing = test.packing
+			config.Translate = test.translate
+			k := newKeeper(config, a, NewMetrics())
+			for range 2 { // The second time, there is nothing to write.
+				_, syncErr := k.sync(t.Context())
+				_, err := k.certificate(nil)
+				if (syncErr != nil) != test.notReady || (err != nil) != test.notReady {
+					t.Errorf("got the errors %v and %v", syncErr, err)
+				}
+			}
+
+			stored, err := a.Tracker().Get(mutating, "", "hooks")
+			must(t, err)
+			got := stored.(*admissionregistrationv1.MutatingWebhookConfiguration).Webhooks[0].ClientConfig.CABundle
+			if patches != test.patches || patches > 0 && !bytes.Equal(got, a.secret(t).Data["tls.crt"]) {
+				t.Errorf("after %d patches, the bundle is %q", patches, got)
+			}
+		})
 	}
 }

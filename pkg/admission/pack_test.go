@@ -45,6 +45,10 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 		"opted out":                  {share, "metadata: {annotations: {apportion.dev/packing: 'false'}}\nspec: {" + template + "}", ""},
 		"spread":                     {share, "spec: {" + template + ", topologySpreadConstraints: [{maxSkew: 1}]}", ""},
 		"anti-affinity":              {share, "spec: {" + template + ", affinity: {podAntiAffinity: {}}}", ""},
+		"near other pods":            {share, "spec: {" + template + ", affinity: {podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}}}", ""},
+		"bound to a node":            {share, "spec: {" + template + ", nodeName: a}", ""},
+		"Kueue's annotation":         {share, "metadata: {annotations: {kueue.x-k8s.io/pod-group-name: g}}\nspec: {" + template + "}", ""},
+		"all partitions":             {"{deviceClassName: mig.apportion.dev, allocationMode: All}", "spec: {" + template + "}", ""},
 		"own preference":             {share, "spec: {" + template + ", affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}}}", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,5 +87,20 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 				t.Errorf("got %s", raw)
 			}
 		})
+	}
+}
+
+func TestOnlyNewPodsArePacked(t *testing.T) {
+	for name, change := range map[string]func(*admissionv1.AdmissionRequest){
+		"an update":        operation(admissionv1.Update),
+		"another group":    func(r *admissionv1.AdmissionRequest) { r.Resource.Group = "metrics.k8s.io" },
+		"another resource": func(r *admissionv1.AdmissionRequest) { r.Resource.Resource = "services" },
+		"no object":        func(r *admissionv1.AdmissionRequest) { r.Object.Raw = nil },
+	} {
+		request := newNamespace(t).request("pods", "{}")
+		change(request)
+		if _, err := new(packer).answer(t.Context(), request); err == nil {
+			t.Errorf("%s: got no error", name)
+		}
 	}
 }

@@ -18,6 +18,7 @@ const (
 	twoWrong      = `{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","memory":{"enforcement":"Always"},"sharing":{"mps":{"activeThreadPercentage":101}}}`
 	typo          = `{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","memory":{"softLimt":"1Gi"},"sharing":{"mps":{"limit":1}}}`
 	noKind        = `{"memory":{}}`
+	vfio          = `{"apiVersion":"resource.nvidia.com/v1beta1","kind":"VfioDeviceConfig","iommu":{"backendPolicy":"LegacyOnly"}}`
 	nvidiaGood    = `{"apiVersion":"resource.nvidia.com/v1beta1","kind":"GpuConfig"}`
 )
 
@@ -82,6 +83,9 @@ func TestValidate(t *testing.T) {
 				`spec.devices.config[3].opaque.parameters: Invalid value: config must be a JSON object, not string`,
 				`spec.devices.config[4].opaque.parameters: Invalid value: GPUConfig: unknown field "memory.softLimt"; unknown field "sharing.mps.limit"`,
 			}},
+		{name: "exactly 10 KiB", resource: resourceClaims, object: claim(entry(driver, "{"+strings.Repeat(" ", 10240-len(good))+good[1:]))},
+		{name: "for a virtual machine", resource: resourceClaims, object: claim(entry(driver, vfio), entry(driver, strings.Replace(vfio, "LegacyOnly", "Any", 1))),
+			want: []string{`spec.devices.config[1].opaque.parameters.iommu.backendPolicy: Unsupported value: "Any"`}},
 		{name: "too long", resource: resourceClaims, object: claim(entry(driver, long)),
 			want: []string{`spec.devices.config[0].opaque.parameters: Too long: may not be more than 10240 bytes`}},
 		{name: "no parameters", resource: resourceClaims, object: claim(`{"opaque":{"driver":"` + driver + `"}}`),

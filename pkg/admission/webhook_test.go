@@ -9,6 +9,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,9 +21,8 @@ import (
 
 // startServer runs a server on ports that are free, and returns where reviews and where metrics are
 // served. stop returns what Run returned.
-func startServer(t *testing.T, a *api) (reviews, status string, stop func() error) {
+func startServer(t *testing.T, s *Server) (reviews, status string, stop func() error) {
 	t.Helper()
-	s := New(hookConfig, a, NewMetrics())
 	addresses := make(chan string, 2)
 	s.listen = func(network, address string) (net.Listener, error) {
 		listener, err := net.Listen(network, address)
@@ -47,18 +49,27 @@ func get(t *testing.T, url string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-func TestServer(t *testing.T) {
-	a := newAPI()
-	reviews, status, stop := startServer(t, a)
+func waitUntilReady(t *testing.T, status string) {
+	t.Helper()
 	must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, 20*time.Second, true, func(context.Context) (bool, error) {
 		code, _ := get(t, "http://"+status+"/readyz")
 		return code == http.StatusOK, nil
 	}))
+}
+
+func clientTrusting(bundle []byte) *http.Client {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(a.configuration(t).Webhooks[0].ClientConfig.CABundle)
-	client := &http.Client{Transport: &http.Transport{
+	roots.AppendCertsFromPEM(bundle)
+	return &http.Client{Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "hook.gpus.svc"}, ForceAttemptHTTP2: true,
 	}}
+}
+
+func TestServer(t *testing.T) {
+	a := newAPI()
+	reviews, status, stop := startServer(t, New(hookConfig, a, NewMetrics()))
+	waitUntilReady(t, status)
+	client := clientTrusting(a.configuration(t).Webhooks[0].ClientConfig.CABundle)
 	body := marshal(t, review(resourceClaims, claim(entry(driver, negativeLimit))))
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+reviews+Path, bytes.NewReader([]byte(body)))
 	must(t, err)
@@ -85,7 +96,7 @@ func TestServer(t *testing.T) {
 func TestServerSaysWhyItIsNotReady(t *testing.T) {
 	a := newAPI()
 	a.setFail(errors.New("the API server is away"))
-	reviews, status, stop := startServer(t, a)
+	reviews, status, stop := startServer(t, New(hookConfig, a, NewMetrics()))
 	if code, body := get(t, "http://"+status+"/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "no certificate yet") {
 		t.Errorf("/readyz: %d %s", code, body)
 	}
@@ -113,6 +124,79 @@ func TestServerThatCannotListen(t *testing.T) {
 		change(&c)
 		if err := New(c, newAPI(), NewMetrics()).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "address already in use") {
 			t.Errorf("error %v", err)
+		}
+	}
+}
+
+func TestAnInvalidConfigurationNamesTheFlag(t *testing.T) {
+	for i, test := range []struct {
+		change func(*Config)
+		want   string
+	}{
+		{func(c *Config) { c.MetricsAddress = "" }, ""},
+		{func(c *Config) { c.MetricsAddress = "8080" }, "--metrics-address"},
+		{func(c *Config) { c.Address = "" }, "--address"},
+		{func(c *Config) { c.CertificateLifetime = time.Minute }, ""},
+		{func(c *Config) { c.CertificateLifetime = 59 * time.Second }, "at least 1m"},
+		{func(c *Config) { c.SecretName = "" }, "--secret-name is required (or the environment variable SECRET_NAME)"},
+		{func(c *Config) { c.DriverName = "GPU" }, "--driver-name"},
+		{func(c *Config) { c.CertificateDir = "tls" }, "absolute path"},
+		{func(c *Config) {
+			c.CertificateDir = "/tls"
+			c.SecretName = ""
+		}, ""},
+	} {
+		c := hookConfig
+		test.change(&c)
+		if err := c.Validate(); (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
+			t.Errorf("row %d: got %v, want %q", i, err, test.want)
+		}
+	}
+}
+
+func TestEachPathForPodsHasItsOwnAnswer(t *testing.T) {
+	n := newNamespace(t)
+	class, err := n.classes.Get(driver)
+	must(t, err)
+	class.Spec.ExtendedResourceName = new("nvidia.com/gpu")
+	must(t, n.api.Tracker().Add(class))
+
+	config := hookConfig
+	config.Packing = true
+	config.Translate = true
+	config.CertificateDir = t.TempDir()
+	files, _ := renew(t, maker, nil, time.Now())
+	for name, content := range files {
+		must(t, os.WriteFile(filepath.Join(config.CertificateDir, name), content, 0o600))
+	}
+
+	s := New(config, n.api, NewMetrics())
+	probe := httptest.NewRecorder()
+	s.statusHandler().ServeHTTP(probe, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	if probe.Code != http.StatusServiceUnavailable {
+		t.Errorf("/readyz returns %d before the DeviceClasses are read", probe.Code)
+	}
+
+	reviews, status, stop := startServer(t, s)
+	defer func() { must(t, stop()) }()
+	waitUntilReady(t, status)
+	client := clientTrusting(files["tls.crt"])
+	defer client.CloseIdleConnections()
+
+	pod := review("pods", "")
+	pod.Request = n.request("pods", "metadata: {annotations: {nvidia.com/use-gputype: A100}}\nspec: {containers: [{name: main, resources: {limits: {nvidia.com/gpu: 1}}}]}")
+	for path, want := range map[string]string{
+		"/pack":             `"allowed":true}`,
+		"/translate":        `"allowed":true}`,
+		"/translate-counts": `"allowed":true,"patch"`,
+		"/warn":             `"allowed":true,"warnings"`,
+	} {
+		response, err := client.Post("https://"+reviews+path, "application/json", strings.NewReader(marshal(t, pod)))
+		must(t, err)
+		answer, err := io.ReadAll(response.Body)
+		must(t, errors.Join(err, response.Body.Close()))
+		if !strings.Contains(string(answer), want) {
+			t.Errorf("%s: got %s, want %s", path, answer, want)
 		}
 	}
 }

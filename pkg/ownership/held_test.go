@@ -271,3 +271,31 @@ func TestHeldOfAPublishedModel(t *testing.T) {
 		t.Errorf("half of a partition (-want +got):\n%s", diff)
 	}
 }
+
+func TestWhatTheStatusAddsToAnUnpublishedGPU(t *testing.T) {
+	const (
+		ours      = "driver: gpu.example.com, pool: node, "
+		allocated = 2025
+	)
+	for _, test := range []struct {
+		status, uuid string
+		since        int
+	}{
+		{ours + "data: {uuid: GPU-1}", "GPU-1", allocated},
+		{"driver: nic.example.com, pool: node, data: {uuid: GPU-1}", "", allocated},
+		{"driver: gpu.example.com, pool: other, data: {uuid: GPU-1}", "", allocated},
+		{ours + "conditions: [{type: Ready, status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z'}]", "", 2026},
+		{ours + "conditions: [{type: Ready, status: 'False', lastTransitionTime: '2026-01-01T00:00:00Z'}]", "", allocated},
+		{ours + "conditions: [{type: Ready, status: 'True'}]", "", allocated},
+	} {
+		// The first claim is not allocated, and must not hide the second.
+		claims := parseClaims(t, onePod+`---
+status:
+  allocation: {allocationTimestamp: "2025-01-01T00:00:00Z", devices: {results: [{`+ours+`device: gpu-4f3a1b2c}]}}
+  devices: [{device: gpu-4f3a1b2c, `+test.status+`}]`)
+
+		if got := Held(claims, nil, testDriver); len(got) != 1 || got[0].Device.UUID != test.uuid || got[0].Since.Year() != test.since {
+			t.Errorf("%+v: got %+v", test, got)
+		}
+	}
+}

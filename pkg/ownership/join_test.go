@@ -443,3 +443,29 @@ func TestTheLaterVersionOfAPodCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestAReservationCountsOnlyForTheAllocatedDevice(t *testing.T) {
+	for result, want := range map[string]int{
+		"driver: gpu.example.com, pool: node, device: gpu-1":             1,
+		"driver: nic.example.com, pool: node, device: gpu-1":             0,
+		"driver: gpu.example.com, pool: node, device: gpu-2":             0,
+		"driver: gpu.example.com, pool: node, device: gpu-1, shareID: s": 0,
+	} {
+		claims := parseClaims(t, strings.Replace(onePod, "reservedFor", "allocation: {devices: {results: [{device: other}, {"+result+"}]}}, reservedFor", 1))
+		claims = slices.Insert(claims, 0, nil)
+
+		if got := Join(holding("c c1 gpu gpu-1"), claims, []*corev1.Pod{}, nil)[0].Consumers; len(got) != want {
+			t.Errorf("%s: got %v, want %d consumers", result, got, want)
+		}
+	}
+}
+
+func TestPodsThatAreGoneCountOnlyIfAllAre(t *testing.T) {
+	consumers := []Consumer{{State: Gone}, {State: Waiting}, {State: Terminating}}
+	if diff := cmp.Diff([]Consumer{{State: Waiting}, {State: Terminating}}, Present(consumers)); diff != "" {
+		t.Error(diff)
+	}
+	if diff := cmp.Diff([]Consumer{{State: Gone}}, Present(consumers[:1])); diff != "" {
+		t.Error(diff)
+	}
+}

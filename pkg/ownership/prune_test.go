@@ -121,3 +121,15 @@ func TestPodsReferToClaims(t *testing.T) {
 		})
 	}
 }
+
+func TestClaimsOfAPrunedPod(t *testing.T) {
+	for pod, want := range map[string][]string{
+		`status: {extendedResourceClaimStatus: {resourceClaimName: extended}}`: {"extended"},
+		`{spec: {resourceClaims: [{name: a, resourceClaimTemplateName: t}, {name: b, resourceClaimName: own}, {name: c, resourceClaimTemplateName: t}]},
+status: {resourceClaimStatuses: [{name: c, resourceClaimName: generated}]}}`: {"own", "generated"},
+	} {
+		if diff := cmp.Diff(want, ClaimsOf(PrunePod(parsePods(t, pod)[0]))); diff != "" {
+			t.Error(diff)
+		}
+	}
+}

@@ -89,6 +89,7 @@ func TestRebuild(t *testing.T) {
 		"counts are off":           {limits: "GPU: 2", noCounts: true},
 		"bound to a node":          {limits: "MEMORY: 1Gi", later: "spec: {nodeName: a}"},
 		"a forged amount":          {limits: "MEMORY: 1Gi", later: `metadata: {annotations: {apportion.dev/requested: '{"main": {"limits": {"MEMORY": "9Gi"}, "claims": [{"name": "gpu"}]}}'}}`},
+		"an invalid amount":        {limits: "MEMORY: 1Gi", later: `metadata: {annotations: {apportion.dev/requested: '{"main": {"limits": {"MEMORY": "9"}, "claims": [{"name": "gpu"}]}}'}}`},
 		"a spoiled annotation":     {limits: "MEMORY: 1Gi", later: "metadata: {annotations: {apportion.dev/requested: x}}"},
 	} {
 		pod := translated(t, in, podOf(t, "", "", test.limits)).Pod
@@ -114,6 +115,39 @@ func TestLeftover(t *testing.T) {
 	} {
 		if got := installed(t, hami).Leftover(podOf(t, "", test.spec, test.limits)); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
+func TestContainersThatAnotherWebhookAddsGetASecondClaim(t *testing.T) {
+	in := installed(t, "{}")
+	manifest := podOf(t, "", "", "MEMORY: 1500Mi")
+	pod := translated(t, in, manifest).Pod
+	pod.Spec.Containers = []corev1.Container{{Name: "proxy"}, manifest.Spec.Containers[0]}
+	pod.Spec.InitContainers = podOf(t, "", withInit("MEMORY: 2500Mi"), "").Spec.InitContainers
+
+	second := translated(t, in, pod)
+	if spec := second.Pod.Spec; outline(second) != "1xgpu 2500Mi" || len(spec.Containers[1].Resources.Limits) > 0 || len(spec.Tolerations) != 1 {
+		t.Fatalf("got %s in %v", outline(second), spec)
+	}
+
+	rebuilt, err := in.Rebuild(second.Pod, second.Pod.Spec.ResourceClaims[1], false)
+	if err != nil || !equality.Semantic.DeepEqual(rebuilt, second.Template) {
+		t.Errorf("the second template is rebuilt as %v, %v", rebuilt, err)
+	}
+}
+
+func TestASecondApplyKeepsAChangedAmountForTheAPIServerToReject(t *testing.T) {
+	stored := translated(t, installed(t, "{}"), podOf(t, "", "", "MEMORY: 1500Mi, COMPUTE: 25, GPU: 1")).Pod
+
+	// Each entry is changed in turn, because they are visited in random order.
+	for limits, want := range map[string]string{
+		"MEMORY: 1501Mi, COMPUTE: 25, GPU: 1": "+MEMORY",
+		"MEMORY: 1500Mi, COMPUTE: 26, GPU: 1": "+COMPUTE",
+		"MEMORY: 1500Mi, COMPUTE: 25, GPU: 2": "+GPU",
+	} {
+		if got := Reapply(stored, podOf(t, "", "", limits)); outline(Result{Pod: got}) != short.Replace(want) || len(got.Spec.Tolerations) != 1 {
+			t.Errorf("%s: got %v", limits, got.Spec)
 		}
 	}
 }

@@ -97,6 +97,14 @@ func TestTranslate(t *testing.T) {
 		{limits: "MEMORY: 1Gi, GPU: 0", want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 1024Mi, GPU: 1"), want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi", spec: withInit("MEMORY: 2Gi"), want: "1xgpu 1Gi 1xgpu 2Gi"},
+		{limits: "cpu: 1", spec: withInit("MEMORY: 1500Mi"), want: "1xgpu 1500Mi +cpu"},
+		{limits: "cpu: 1", spec: withInit("MEMORY: 1500Mi, GPU: 2"), metadata: limitRanger("GPU request for init container init"), want: "1xgpu 1500Mi +cpu"},
+		{limits: "MEMORY: 1500Mi", metadata: ofAJob, want: "1xgpu 1500Mi"},
+		{limits: "MEMORY: 1500Mi, GPU: 1", metadata: ofAJob, want: "1xgpu 1500Mi"},
+		{limits: "nvidia.com/mig-1g.10gb: 1, GPU: 0", settings: counts, metadata: ofAJob, want: "1xmig-1g.10gb.gpu +GPU"},
+		{limits: "MEMORY: 1500Mi", settings: `{"noMPS": true, "noPartitions": true}`, want: "1xgpu 1500Mi"},
+		{limits: "PARTITION: 4500Mi", settings: `{"noShares": true}`, want: "1xmig 5Gi"},
+		{limits: "MEMORY: 1500Mi", metadata: "annotations: {apportion.dev/requested: 'null'}", want: "1xgpu 1500Mi"},
 		{limits: "PARTITION: 5Gi", settings: `{"noPartitions": true}`, want: "1xmig 5Gi", warning: "creates no partitions"},
 
 		{limits: "GPU: 1, GPUmem: 3000", want: "+GPU +GPUmem"},
@@ -107,6 +115,11 @@ func TestTranslate(t *testing.T) {
 
 		{limits: "GPU: 1", settings: hami, metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "+GPU", warning: "use-gputype has no effect"},
 		{limits: "GPU: 7", settings: counts, want: "linked7xgpu numa7xgpu any7xgpu"},
+		{limits: "GPU: 32", settings: counts, want: "32xgpu"},
+		{limits: "GPU: 32, nvidia.com/mig-1g.10gb: 1", settings: counts, want: "+GPU +nvidia.com/mig-1g.10gb"},
+		{limits: "GPU: 0", settings: counts, want: "+GPU"},
+		{limits: "GPU: 1", metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "+GPU"},
+		{limits: "MEMORY: 1500Mi", metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "1xgpu 1500Mi", warning: "use-gputype has no effect"},
 		{limits: "GPU: 8", settings: counts, want: "8xgpu"},
 		{limits: "MEMORY: 1Gi, GPU: 2", metadata: limitRanger("cpu, GPU request for container main"), want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 2", metadata: limitRanger("GPU request for container main-2; GPUmem request for container main"), want: "2xgpu 1Gi"},
@@ -139,6 +152,8 @@ func TestTranslate(t *testing.T) {
 		{limits: "GPUmem-percentage: 50", settings: hami, refusal: "specify MEMORY"},
 		{limits: "GPUmem: 8Gi", settings: hami, refusal: "without a unit"},
 		{limits: "GPUmem: 8000, MEMORY: 1Gi", settings: hami, refusal: "remove one"},
+		{limits: "COMPUTE: 25, PARTITION: 10Gi", refusal: "a share or a partition"},
+		{limits: "PARTITION: 10Gi, GPU: 0", metadata: ofAJob, refusal: "Kueue multiplies"},
 		{limits: "MEMORY: 70Gi, GPU: 0", metadata: ofAJob, refusal: "Kueue multiplies"},
 		{limits: "MEMORY: 2Gi", metadata: ofAJob, spec: withInit("MEMORY: 1Gi"), refusal: "Kueue does not charge"},
 	} {
@@ -180,5 +195,53 @@ func TestAShareTakesTheShareClassATolerationAndVariablesThatItLacks(t *testing.T
 	if outline(got) != "1xshare.gpu 1Gi" || spec.Tolerations[0].Key != "nvidia.com/gpu" ||
 		!slices.Equal(spec.Containers[0].Env, []corev1.EnvVar{own, {Name: "TF_FORCE_GPU_ALLOW_GROWTH", Value: "true"}}) {
 		t.Errorf("got %s in %v", outline(got), spec)
+	}
+}
+
+func TestEachContainerGetsItsOwnRequestUnderAFreeName(t *testing.T) {
+	pod := parse[*corev1.Pod](t, short.Replace(`
+spec:
+  resourceClaims: [{name: gpu}]
+  containers:
+  - {name: a, resources: {claims: [{name: gpu-2, request: own}]}}
+  - {name: b, resources: {limits: {MEMORY: 1500Mi}}}
+  - {name: c, resources: {limits: {MEMORY: 1500Mi}}}
+  initContainers:
+  - {name: d, resources: {limits: {MEMORY: 1500Mi}}}
+  - {name: e, resources: {limits: {PARTITION: 4500Mi}}, restartPolicy: Always}
+  - {name: f, resources: {limits: {PARTITION: 4500Mi}}}`))
+
+	spec := translated(t, installed(t, "{}"), pod).Pod.Spec
+	var got []string
+	for _, c := range slices.Concat(spec.Containers, spec.InitContainers) {
+		got = append(got, fmt.Sprintf("%v, %d variables", c.Resources.Claims, len(c.Env)))
+	}
+	if !slices.Equal(got, []string{
+		"[{gpu-2 own}], 0 variables",
+		"[{gpu-3 container-1-request-0}], 2 variables",
+		"[{gpu-3 container-2-request-0}], 2 variables",
+		"[{gpu-3 container-2-request-0}], 2 variables", // An init container reuses the request of a main container,
+		"[{gpu-3 container-4-request-0}], 0 variables",
+		"[{gpu-3 container-5-request-0}], 0 variables", // but not that of a sidecar, which runs at the same time.
+	}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestTheConstraintsAndSelectorsOfATemplate(t *testing.T) {
+	template := translated(t, installed(t, "{}"), podOf(t, "", withInit("MEMORY: 1500Mi"), "GPU: 3")).Template
+	devices := template.Spec.Spec.Devices
+
+	want := parse[[]resourceapi.DeviceConstraint](t, `
+- {requests: [container-0-request-0/linked], matchAttribute: gpu.apportion.dev/nvlinkDomain}
+- {requests: [container-0-request-0/numa], matchAttribute: resource.kubernetes.io/numaNode}`)
+	if !reflect.DeepEqual(devices.Constraints, want) {
+		t.Errorf("the constraints are %v", devices.Constraints)
+	}
+	if selector := devices.Requests[1].Exactly.Selectors[0].CEL.Expression; !IsShareSelector(selector) || IsShareSelector(selector+" && false") {
+		t.Errorf("IsShareSelector must accept exactly %s", selector)
+	}
+	if !LooksGenerated(template.Name) || LooksGenerated("my-"+template.Name) {
+		t.Errorf("LooksGenerated must accept %s only without a prefix", template.Name)
 	}
 }
