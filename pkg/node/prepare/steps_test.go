@@ -12,6 +12,9 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fake/fakeroot"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/internal/passthrough"
@@ -229,4 +232,59 @@ func TestUIDsThatCannotNameAFileAreRefused(t *testing.T) {
 		wantError(t, n.Unprepare(t.Context(), claim(uid).UID), "not one that the API server generates")
 	}
 	must(t, n.Unprepare(t.Context(), claim(strings.Repeat("a", 128)).UID))
+}
+
+func TestOnlyAGeneratedClaimIsDividedAmongContainers(t *testing.T) {
+	devices := []Device{{Request: "container-0-request-0"}, {Request: "container-1-request-0"}, {Request: "container-0-request-1"}}
+	for annotation, want := range map[string]int{"other": 1, "apportion.dev/per-container": 2, "resource.kubernetes.io/extended-resource-claim": 2} {
+		c := claim("1")
+		c.Annotations = map[string]string{annotation: "true"}
+		if got := len(byContainer(c, devices)); got != want {
+			t.Errorf("with the annotation %s, there are %d groups", annotation, got)
+		}
+	}
+}
+
+func TestAGPUIsStuckUntilItReturnsFromVFIO(t *testing.T) {
+	machine, err := fakegpu.Create(t.TempDir()+"/machine", fakegpu.Spec{Node: "a", GPUs: []string{"t4"}, FirstMinor: 3})
+	must(t, err)
+	must(t, machine.SetExtras(fakeroot.ExtraIOMMU))
+	summary, err := machine.Summary()
+	must(t, err)
+
+	var refusal error
+	n := newNode(t, t.TempDir())
+	n.Lender = &passthrough.Lender{Library: machine.NVML(), Machine: vfio.Machine{
+		Root: machine.DriverRoot(), Host: machine.DriverRoot(), Proc: t.TempDir(), Locks: t.TempDir(),
+		Write: func(_ *os.File, path, value string) error {
+			if refusal != nil {
+				return refusal
+			}
+			return machine.WriteSysfs(path, value)
+		},
+	}}
+	n.Lender.Driver.Dir = t.TempDir()
+	must(t, os.Mkdir(n.Lender.Driver.Dir+"/bin", 0o755))
+	must(t, os.WriteFile(n.Lender.Driver.Dir+"/bin/nvidia-smi", []byte("#!/bin/sh\n"), 0o755))
+
+	target := devicemodel.Device{GPUUUID: summary.GPUs[0].UUID, PCIBusID: inventory.PCIDevices(machine.SysFS())[0].PCIBusID}
+	target.Name.VFIO = true
+	n.targets["gpu-a"] = target
+	devices, err := n.plan(claim("1", result("gpu-a")))
+	must(t, err)
+	must(t, n.inspectLoans(&Record{Devices: devices}))
+	loan := n.loanStep(&devices[0])
+	must(t, loan.Do(t.Context()))
+
+	refusal = os.ErrPermission
+	wantError(t, loan.Undo(t.Context()), "permission denied")
+	if n.Stuck(target.GPUUUID) == nil || !n.AnyStuck() {
+		t.Error("a GPU that could not be returned is not stuck")
+	}
+
+	refusal = nil
+	must(t, loan.Undo(t.Context()))
+	if n.AnyStuck() {
+		t.Error("a returned GPU is stuck")
+	}
 }
