@@ -66,6 +66,7 @@ func ways() []busynodes.Way {
 	return []busynodes.Way{
 		{Name: "default"},
 		{Name: "no partitions", Policy: devicemodel.Policy{NoPartitions: true}},
+		{Name: "whole GPUs only", Policy: devicemodel.Policy{NoPartitions: true, NoShares: true}},
 		{Name: "two profiles", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}, WholeGPUsFirst: true}},
 		{Name: "publishUnavailable", Unavailable: true},
 	}

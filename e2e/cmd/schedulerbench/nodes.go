@@ -147,14 +147,15 @@ func (n *nodes) addHeld(ctx context.Context, name, node string, gpus []devicemod
 	}
 	claim.Status.Allocation = &resourceapi.AllocationResult{}
 	for i, gpu := range gpus {
-		consumed := map[resourceapi.QualifiedName]resource.Quantity{}
-		for capacity, value := range gpu.API.Capacity {
-			consumed[capacity] = *value.RequestPolicy.Default
+		result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: catalog.DefaultDriverName, Pool: node, Device: gpu.API.Name}
+		if !n.way.Policy.NoShares {
+			result.ShareID = new(types.UID(fmt.Sprintf("00000000-0000-4000-8000-%012d", i)))
+			result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{}
+			for capacity, value := range gpu.API.Capacity {
+				result.ConsumedCapacity[capacity] = *value.RequestPolicy.Default
+			}
 		}
-		share := types.UID(fmt.Sprintf("00000000-0000-4000-8000-%012d", i))
-		claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, resourceapi.DeviceRequestAllocationResult{
-			Request: "gpu", Driver: catalog.DefaultDriverName, Pool: node, Device: gpu.API.Name, ShareID: &share, ConsumedCapacity: consumed,
-		})
+		claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, result)
 	}
 	_, err = n.api.ResourceV1().ResourceClaims(namespace).UpdateStatus(ctx, claim, metav1.UpdateOptions{})
 	return err
