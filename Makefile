@@ -61,7 +61,7 @@ build: fake-library ## Build the programs and the fake libnvidia-ml into bin/.
 FAKE_LIBRARY := $(BIN)/libnvidia-ml.so
 .PHONY: fake-library
 fake-library: linux ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
-	go build -buildmode=c-shared -ldflags '-extldflags "-Wl,-soname,libnvidia-ml.so.1"' -o $(FAKE_LIBRARY) ./pkg/fake/libnvidia-ml
+	$(COLLECT_LESS) go build -buildmode=c-shared -ldflags '-extldflags "-Wl,-soname,libnvidia-ml.so.1"' -o $(FAKE_LIBRARY) ./pkg/fake/libnvidia-ml
 
 .PHONY: image
 image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm with ARCH=arm64.
