@@ -120,7 +120,7 @@ func TestAnEventSaysThatAShareIsNotLimited(t *testing.T) {
 	gpus := r.published(2)
 	r.prepare(r.claim("whole", gpus[0].Name), r.claimOf("part", gpus[1].Name, "10Gi"))
 	r.eventually("an Event about the share", func() bool {
-		return r.hasEvent("MemoryNotEnforced", "claim-part", "share of 10Gi of device "+gpus[1].Name)
+		return r.hasEvent("MemoryNotEnforced", "claim-part", "10Gi share of device "+gpus[1].Name)
 	})
 	if r.hasEvent("MemoryNotEnforced", "claim-whole", "") {
 		t.Error("there is an Event about a whole GPU")

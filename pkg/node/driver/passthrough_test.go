@@ -120,7 +120,7 @@ func TestAVMKeepsTheOnlyGPUAcrossARestartAndAReboot(t *testing.T) {
 	claim := r.vm(2)
 	r.want(r.prepare(claim)["vm"].Error, "", onVFIO)
 	first := r.spec()
-	if !strings.Contains(first, "/dev/vfio/vfio") || !strings.Contains(first, "/dev/vfio/10") || strings.Contains(first, "nvidia") {
+	if !strings.Contains(first, "/dev/vfio/vfio") || !strings.Contains(first, "/dev/vfio/13") || strings.Contains(first, "nvidia") {
 		t.Errorf("the spec has %s", first)
 	}
 	r.awaitLent(true)
