@@ -52,7 +52,7 @@ func TestDefaultFieldsOfAnH100(t *testing.T) {
 		gpu := node.GPUs[0]
 		want := Device{
 			Kind: GPU, UUID: gpu.UUID,
-			GPU: GPUIdentity{Index: 0, Minor: new(0), UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, ModelName: "NVIDIA H100 80GB HBM3"},
+			GPU: GPUIdentity{Index: 0, Minor: new(3), UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, ModelName: "NVIDIA H100 80GB HBM3"},
 			// It was first read after 10 s; synctest's clock begins with the year 2000.
 			MeasuredSince: time.Date(2000, 1, 1, 0, 0, 10, 0, time.UTC),
 			MemoryBytes:   81559 << 20, EnergyMillijoules: new(uint64(2_240_000)), SMUtil: new(0.5),
