@@ -73,5 +73,7 @@ jobs:
     steps:
       - *checkout
       - run: make packages
-      - run: make e2e-long PART=${{ matrix.part }}
+      - run: make e2e-long
+        env:
+          PART: ${{ matrix.part }}
       - *logs
