@@ -8,9 +8,9 @@ import (
 // FleetName is the name of a cluster's one GPUFleet.
 const FleetName = "default"
 
-// GPUFleet tells the operator where the driver runs and with which settings, and has it move nodes
-// from the device plugin or to another NVIDIA driver. What it leaves out is as in the chart's
-// values.
+// GPUFleet tells Apportion's operator on which nodes to run Apportion, and with which settings.
+// It also controls the migration from NVIDIA's device plugin and upgrades of the NVIDIA driver.
+// Settings that you omit come from the Helm chart's values.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
@@ -48,69 +48,72 @@ type GPUFleetList struct {
 
 // GPUFleetSpec is what an administrator wants. All fields are optional.
 type GPUFleetSpec struct {
-	// The labels of the nodes on which the driver runs. Nodes without an NVIDIA
-	// GPU need no exception: they are not counted.
+	// The labels of the nodes on which Apportion runs. You do not need to exclude nodes without an
+	// NVIDIA GPU, because the fleet does not count them.
 	// +nullable
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
-	// the provisioner's taints are kept.
+	// Replaces the chart's tolerations for Apportion's DaemonSets. NoExecute taints and the taints
+	// that the provisioner and preemption set are always tolerated.
 	// +listType=atomic
 	// +nullable
 	Tolerations []corev1.Toleration `json:"tolerations,omitempty"`
-	// The image of the driver's pods, with its tag.
+	// The container image of Apportion's DaemonSets, including the tag.
 	Image string `json:"image,omitempty"`
 	// The NVIDIA driver on the nodes.
 	// +optional
 	// +nullable
 	Driver Driver `json:"driver,omitzero"`
-	// Settings for some nodes. A node has the first that matches.
+	// Settings for groups of nodes. Each node uses the first profile that matches its labels.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
 	// +nullable
 	Profiles []Profile `json:"profiles,omitempty"`
-	// Whether nodes get the labels of GPU Feature Discovery. It can only turn off what
-	// the chart has turned on.
+	// Whether Apportion sets the node labels of GPU Feature Discovery. This field can disable the
+	// labels, but cannot enable them if they are disabled in the chart.
 	Labels *bool `json:"labels,omitempty"`
-	// Whether the exporter runs. It can only turn off what the chart has turned on.
+	// Whether the metrics exporter runs. This field can disable the exporter, but cannot enable it if
+	// it is disabled in the chart.
 	Exporter *bool `json:"exporter,omitempty"`
-	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
+	// How Apportion responds to GPU faults. The health settings of the chart, the fleet and the
+	// node's profile are merged.
 	// +optional
 	// +nullable
 	Health Health `json:"health,omitzero"`
-	// How nodes that have a classic device plugin are treated.
+	// How Apportion treats nodes that run NVIDIA's device plugin.
 	// +optional
 	// +nullable
 	Migration Migration `json:"migration,omitzero"`
-	// How nodes are moved to driver.version.
+	// How nodes are upgraded to the NVIDIA driver version in driver.version.
 	// +optional
 	// +nullable
 	Upgrade Upgrade `json:"upgrade,omitzero"`
-	// Set by the chart: the SHA-256 of the DaemonSets that it gives to the operator. The fleet is
-	// not Ready until an operator with these has rolled them out.
+	// The SHA-256 checksum of the DaemonSet templates that the chart gives to the operator. The chart
+	// sets this field. The fleet is not Ready until the operator has rolled out these templates.
 	// +kubebuilder:validation:MaxLength=64
 	TemplatesChecksum string `json:"templatesChecksum,omitempty"`
 }
 
-// Driver is about the NVIDIA driver on the nodes.
+// Driver describes the NVIDIA driver on the nodes.
 type Driver struct {
-	// The directory under which it is installed, such as /run/nvidia/driver.
+	// The directory under which the NVIDIA driver is installed, such as /run/nvidia/driver.
 	// +kubebuilder:validation:Pattern=`^/`
 	Root string `json:"root,omitempty"`
-	// The version that nodes are to have, such as 590.44.01. The operator empties each node
-	// that has another and labels it apportion.dev/install-driver; it installs nothing itself.
+	// The desired version of the NVIDIA driver, such as 590.44.01. The operator drains the GPUs of
+	// each node that has a different version, and then labels the node apportion.dev/install-driver.
+	// The operator does not install the NVIDIA driver itself.
 	// +kubebuilder:validation:Pattern=`^[0-9]{1,5}(\.[0-9]{1,5}){1,2}$`
 	Version string `json:"version,omitempty"`
 }
 
-// Profile is settings for the nodes with some labels.
+// Profile holds the settings for a group of nodes that is selected by labels.
 type Profile struct {
-	// The suffix of the name of the profile's DaemonSet.
+	// The name of the profile. It is appended to the name of the profile's DaemonSet.
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:XValidation:rule="self != 'none'",message="none is the name for nodes without a profile"
 	Name string `json:"name"`
-	// The labels of its nodes; without any it matches all.
+	// The labels of the nodes that use this profile. An empty selector matches all nodes.
 	// +nullable
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// How these nodes offer their GPUs.
@@ -121,48 +124,51 @@ type Profile struct {
 
 // NodeConfig says how a node offers its GPUs.
 type NodeConfig struct {
-	// MIG partitions that are created on demand.
+	// Settings for Multi-Instance GPU (MIG) partitions that are created on demand.
 	// +optional
 	// +nullable
 	Partitions Partitions `json:"partitions,omitzero"`
-	// Shares of GPUs and of partitions.
+	// Settings for sharing a GPU or a partition between claims.
 	// +optional
 	// +nullable
 	Sharing Sharing `json:"sharing,omitzero"`
-	// Sharing for some GPU products, in place of the chart's sharing.products. The first entry that
-	// matches replaces sharing as a whole.
+	// Sharing settings for specific GPU products. This list replaces the chart's sharing.products. A
+	// GPU uses the first entry that matches, and then ignores all settings in the sharing field.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
 	// +nullable
 	Products []ProductSharing `json:"products,omitempty"`
 	// Whether GPUs are also offered to virtual machines. Experimental.
 	Passthrough *bool `json:"passthrough,omitempty"`
-	// More GPUs to exclude: UUIDs, PCI addresses or product names.
+	// GPUs that Apportion does not offer, in addition to those that the chart excludes. Specify
+	// UUIDs, PCI addresses or product names.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[^,"]+$`
 	// +nullable
 	Exclude []string `json:"exclude,omitempty"`
-	// What follows from GPU faults. Merged with the chart's settings; a profile's are merged with the fleet's.
+	// How Apportion responds to GPU faults. The health settings of the chart, the fleet and the
+	// node's profile are merged.
 	// +optional
 	// +nullable
 	Health Health `json:"health,omitzero"`
 }
 
-// Partitions is about MIG partitions that are created on demand.
+// Partitions configures MIG partitions that are created on demand.
 type Partitions struct {
-	// Whether they are offered.
+	// Whether nodes offer on-demand partitions.
 	Enabled *bool `json:"enabled,omitempty"`
 	// The MIG profiles that are offered, such as 1g.10gb or 3g.*.
 	// +listType=atomic
 	// +kubebuilder:validation:items:Pattern=`^[-+.*?a-z0-9]+$`
 	// +nullable
 	Profiles []string `json:"profiles,omitempty"`
-	// The device plugin's MIG strategy: with mixed, partitions serve nvidia.com/mig-<profile>; with
-	// single, nvidia.com/gpu. single needs the chart's deviceClasses.extended.enabled.
+	// The MIG strategy, as in NVIDIA's device plugin. With mixed, pods request partitions as
+	// nvidia.com/mig-<profile>. With single, pods request partitions as nvidia.com/gpu, which
+	// requires the chart value deviceClasses.extended.enabled.
 	// +kubebuilder:validation:Enum=mixed;single
 	Strategy string `json:"strategy,omitempty"`
-	// Time-slicing of the partitions of some profiles, unless they serve nvidia.com/gpu. The first
-	// entry that matches applies.
+	// Time-slicing settings for partitions, by MIG profile. The first entry that matches applies.
+	// These settings do not apply to partitions that are offered as nvidia.com/gpu.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
 	// +nullable
@@ -177,40 +183,41 @@ type PartitionReplicas struct {
 	// The MIG profile, such as 1g.10gb or 1g.*.
 	// +kubebuilder:validation:Pattern=`^[-+.*?a-z0-9]+$`
 	Profile string `json:"profile"`
-	// How many pods that name no amounts share one partition.
+	// How many pods can share one partition if they do not request a specific amount, such as a
+	// memory size.
 	// +kubebuilder:validation:Minimum=1
 	Replicas int32 `json:"replicas"`
-	// Whether they ask for nvidia.com/mig-<profile>.shared.
+	// If true, pods request these replicas as nvidia.com/mig-<profile>.shared.
 	Rename bool `json:"rename,omitempty"`
 }
 
-// Sharing is about shares of GPUs and of partitions.
+// Sharing configures shares of GPUs and of partitions.
 type Sharing struct {
-	// Whether they are offered.
+	// Whether nodes offer shares of GPUs and of partitions.
 	Enabled *bool `json:"enabled,omitempty"`
-	// How many one device has at most; 0 for as many as its memory allows.
+	// The maximum number of shares per device. 0 allows as many shares as fit in the device's memory.
 	// +kubebuilder:validation:Minimum=0
 	MaxShares *int32 `json:"maxShares,omitempty"`
 	// The memory of the smallest share, such as 2Gi.
 	// +kubebuilder:validation:Pattern=`^[0-9]+(Mi|Gi)$`
 	MinMemory string `json:"minMemory,omitempty"`
-	// The memory of each GPU that no share gets, such as 512Mi.
+	// The amount of memory on each GPU that is never allocated to shares, such as 512Mi.
 	// +kubebuilder:validation:Pattern=`^[0-9]+(Mi|Gi)$`
 	ReservedMemory string `json:"reservedMemory,omitempty"`
-	// How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU; with 0
-	// or 1 each gets a whole GPU.
+	// How many pods can share one GPU if they do not request a specific amount of memory or compute,
+	// such as pods that request nvidia.com/gpu: 1. With 0 or 1, each such pod gets a whole GPU.
 	// +kubebuilder:validation:Minimum=0
 	Replicas *int32 `json:"replicas,omitempty"`
-	// How replicas share a GPU: time-slicing, without limits, or mps, with equal parts of its memory
-	// and compute.
+	// How replicas share a GPU. With time-slicing, replicas have no limits. With mps (NVIDIA's
+	// Multi-Process Service), each replica gets an equal part of the GPU's memory and compute.
 	// +kubebuilder:validation:Enum=time-slicing;mps
 	Strategy string `json:"strategy,omitempty"`
-	// Whether pods ask for replicas as nvidia.com/gpu.shared. It needs the chart's
+	// If true, pods request replicas as nvidia.com/gpu.shared. This requires the chart value
 	// deviceClasses.extended.enabled.
 	Rename *bool `json:"rename,omitempty"`
 }
 
-// ProductSharing is about shares of some GPU products.
+// ProductSharing holds the sharing settings for specific GPU products.
 type ProductSharing struct {
 	// A product name or a pattern, such as NVIDIA L4*.
 	// +kubebuilder:validation:MinLength=1
@@ -218,12 +225,12 @@ type ProductSharing struct {
 	Sharing `json:",inline"`
 }
 
-// Health says what follows from faults of GPUs. A profile's settings are added to the fleet's.
+// Health configures the response to GPU faults. A profile's settings are merged with the fleet's.
 type Health struct {
-	// The effects of the health taint by its value, such as lost: NoExecute.
+	// Maps a value of the health taint to the taint's effect, for example lost: NoExecute.
 	// +nullable
 	Effects map[string]TaintEffect `json:"effects,omitempty"`
-	// Xid errors after which a GPU is still used.
+	// The Xid errors to ignore. A GPU stays in use after these errors.
 	// +listType=atomic
 	// +nullable
 	IgnoreXIDs []int32 `json:"ignoreXIDs,omitempty"`
@@ -241,27 +248,28 @@ const (
 	ModeReplace = "Replace"
 )
 
-// Migration is about nodes that have a classic device plugin.
+// Migration configures how Apportion treats nodes that run NVIDIA's device plugin.
 type Migration struct {
-	// Fence (the default) to leave such nodes to the device plugin, Replace to take it off
-	// them, or Off to ignore it, which can put a GPU into two pods.
+	// With Fence (the default), claims cannot get the GPUs of a node that runs NVIDIA's device
+	// plugin. With Replace, the operator removes the device plugin and migrates the nodes to
+	// Apportion. With Off, Apportion ignores the device plugin, so a GPU can be given to two pods.
 	// +kubebuilder:validation:Enum="Off";Fence;Replace
 	Mode string `json:"mode,omitempty"`
-	// How many nodes are switching or draining at most; 1 by default.
+	// The maximum number of nodes that are Switching or Draining at the same time. Defaults to 1.
 	// +kubebuilder:validation:Minimum=1
 	MaxParallel int32 `json:"maxParallel,omitempty"`
-	// How long after a node was chosen its old pods are evicted, such as 24h. Without
-	// one they run to their end.
+	// How long after the start of a node's migration the operator evicts the pods that got their GPUs
+	// from the device plugin, such as 24h. Without a deadline, these pods run until they finish.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^([0-9]{1,5}[hms]){1,3}$`
 	Deadline *metav1.Duration `json:"deadline,omitempty"`
-	// If true, no more nodes are started and no pods are evicted.
+	// If true, the operator does not begin work on any more nodes and does not evict pods.
 	Pause bool `json:"pause,omitempty"`
 	// The node label that removes the device plugin from a node. The default is
 	// nvidia.com/gpu.deploy.device-plugin=false, which the NVIDIA GPU Operator honors.
 	// +nullable
 	DevicePluginOffLabel *NodeLabel `json:"devicePluginOffLabel,omitempty"`
-	// The checks that must pass before Replace moves the first node.
+	// The checks that must pass before the operator migrates the first node in Replace mode.
 	// +nullable
 	Preflight *Preflight `json:"preflight,omitempty"`
 }
@@ -274,9 +282,9 @@ func (m Migration) OffLabel() NodeLabel {
 	return NodeLabel{Key: LabelDevicePlugin, Value: "false"}
 }
 
-// Preflight is about the checks that must pass before the first node is moved.
+// Preflight configures the checks that must pass before the first node is migrated.
 type Preflight struct {
-	// The names of checks whose blockers are accepted, as for apportion preflight --ignore.
+	// The names of checks that must not block the migration, as with apportion preflight --ignore.
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=63
@@ -295,19 +303,18 @@ type NodeLabel struct {
 	Value string `json:"value"`
 }
 
-// Upgrade is about moving nodes to driver.version.
+// Upgrade configures how nodes are upgraded to the NVIDIA driver version in driver.version.
 type Upgrade struct {
-	// How many nodes are being upgraded at most; 1 by default.
+	// The maximum number of nodes that are upgraded at the same time. Defaults to 1.
 	// +kubebuilder:validation:Minimum=1
 	MaxUnavailable int32 `json:"maxUnavailable,omitempty"`
-	// How long each step of a node may take before the fleet is Degraded; 1h by
-	// default.
+	// How long each step of a node's upgrade may take before the fleet is Degraded. Defaults to 1h.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^([0-9]{1,5}[hms]){1,3}$`
 	Deadline *metav1.Duration `json:"deadline,omitempty"`
 	// If true, pods that still hold GPUs at the deadline are evicted.
 	Evict bool `json:"evict,omitempty"`
-	// If true, no more nodes are started and no pods are evicted.
+	// If true, the operator does not begin work on any more nodes and does not evict pods.
 	Pause bool `json:"pause,omitempty"`
 }
 
@@ -329,17 +336,18 @@ const (
 
 // GPUFleetStatus sums up the GPUNodes.
 type GPUFleetStatus struct {
-	// The generation that the status is about; -1 until the operator has seen the GPUFleet.
+	// The generation of the GPUFleet that this status describes. The value is -1 until the operator
+	// has seen the GPUFleet.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Ready, Healthy, Progressing, Degraded and Migrating; Stalled while an update has halted; in the
-	// migration mode Replace also PreflightPassed.
+	// The conditions Ready, Healthy, Progressing, Degraded and Migrating. Stalled is present only
+	// while an update is halted. PreflightPassed is present only in the migration mode Replace.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
-	// How many nodes have NVIDIA GPUs, or may have.
+	// The number of nodes that have, or may have, NVIDIA GPUs.
 	// +optional
 	Nodes int32 `json:"nodes"`
-	// The number of those nodes in each stage.
+	// The number of GPU nodes in each stage. See status.stage of a GPUNode.
 	Stages map[string]int32 `json:"stages,omitempty"`
 	// At most 20 nodes that are not ready, the worst first.
 	// +listType=atomic

@@ -12,8 +12,9 @@ import (
 	"apportion.dev/apportion/internal/util/display"
 )
 
-// GPUNode says whether a node can give GPUs to claims, and what it lacks if not. It has the name
-// of its Node, and is written by that node's kubelet plugin.
+// GPUNode reports whether a node can provide GPUs to claims and, if not, what is missing. A
+// GPUNode has the same name as its Node, and is written by Apportion's kubelet plugin on that
+// node.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:scope=Cluster
@@ -45,11 +46,12 @@ type GPUNodeList struct {
 
 // GPUNodeStatus is what is true of a node now.
 type GPUNodeStatus struct {
-	// The first stage that is not healthy, Ready if all are, and Unknown if the
-	// kubelet plugin does not run.
+	// The first stage of the node's setup that is not healthy. The value is Ready if all stages are
+	// healthy, and Unknown if Apportion's kubelet plugin is not running.
 	// +kubebuilder:validation:Enum=Unknown;Hardware;Driver;Plugin;Slices;Probe;Exporter;Ready
 	Stage string `json:"stage,omitempty"`
-	// The reason of that stage, or else the pods that the node waits for.
+	// The reason why the current stage is not healthy. If all stages are healthy, this field names
+	// any pods that the node is waiting for.
 	BlockedBy string `json:"blockedBy,omitempty"`
 	// One condition for each stage.
 	// +listType=map
@@ -60,39 +62,42 @@ type GPUNodeStatus struct {
 	// The number of physical GPUs that the NVIDIA driver lists.
 	// +kubebuilder:validation:Minimum=0
 	GPUs int32 `json:"gpus"`
-	// How many of them are healthy enough for new claims.
+	// The number of GPUs that are healthy enough for new claims.
 	// +kubebuilder:validation:Minimum=0
 	HealthyGPUs int32 `json:"healthyGPUs"`
 	// The GPUs' product names, separated by commas.
 	Product string `json:"product,omitempty"`
-	// The version of the NVIDIA driver that the plugin uses.
+	// The version of the NVIDIA driver that Apportion's kubelet plugin uses.
 	DriverVersion string `json:"driverVersion,omitempty"`
-	// The version of both the loaded kernel module and the installed
-	// libraries. It is also known while the plugin has released the driver.
+	// The NVIDIA driver version that both the loaded kernel module and the installed libraries have.
+	// It is reported even while Apportion's kubelet plugin has released the NVIDIA driver.
 	InstalledDriverVersion string `json:"installedDriverVersion,omitempty"`
-	// The directory on the node in which the plugin found the NVIDIA driver.
+	// The directory on the node in which Apportion's kubelet plugin found the NVIDIA driver.
 	DriverRoot string `json:"driverRoot,omitempty"`
 	// Apportion's version on the node.
 	PluginVersion string `json:"pluginVersion,omitempty"`
 
-	// How far the node has moved from the device plugin. It is absent without a
-	// fence.
+	// The phase of the node's migration from NVIDIA's device plugin. This field is absent if the
+	// fence, which keeps claims off the device plugin's GPUs, is disabled.
 	// +kubebuilder:validation:Enum=Unknown;Fenced;Switching;Draining;Migrated;Returning
 	Migration string `json:"migration,omitempty"`
-	// What keeps the fence closed now: a device plugin, NVIDIA's DRA driver for GPUs, or
-	// only the lack of the label that keeps the device plugin away. It is absent for other reasons.
+	// Why the fence currently keeps claims off the node's GPUs: a device plugin is on the node
+	// (DevicePlugin), NVIDIA's DRA driver for GPUs is on the node (DRADriver), or the node lacks the
+	// label that keeps the device plugin away (MissingLabel). In all other cases, this field is
+	// absent.
 	// +kubebuilder:validation:Enum=DevicePlugin;DRADriver;MissingLabel
 	FencedBy string `json:"fencedBy,omitempty"`
-	// True while a device plugin or NVIDIA's DRA driver is on the node and claims hold GPUs,
-	// which may then be handed out twice.
+	// True while claims hold GPUs on a node that also runs a device plugin or NVIDIA's DRA driver.
+	// These GPUs could be allocated twice.
 	FencedWithClaims bool `json:"fencedWithClaims,omitempty"`
-	// True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Their work
-	// would end with the daemon, so the operator does not move the node.
+	// True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Removing the
+	// daemon would stop the GPU work of these pods, so the operator does not migrate the node.
 	HasMPSClients bool `json:"hasMPSClients,omitempty"`
-	// Whether pods hold GPUs without a claim, as those of a device plugin do.
+	// Whether any pods hold GPUs without a claim, such as pods that got GPUs from a device plugin.
 	HeldWithoutClaims bool `json:"heldWithoutClaims,omitempty"`
-	// The pods ("namespace/name") that hold GPUs without a claim, and those with
-	// claims if listsClaims is true. A holder whose pod is not known is named in other words.
+	// The pods ("namespace/name") that hold GPUs without a claim. If listsClaims is true, pods with
+	// claims are listed too. If the pod that holds a GPU is not known, the entry describes the holder
+	// instead.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	Blockers []string `json:"blockers,omitempty"`
@@ -100,17 +105,18 @@ type GPUNodeStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	BlockingPods []PodReference `json:"blockingPods,omitempty"`
-	// True while the node is being emptied, for a driver upgrade or for the device
-	// plugin. At other times a claim costs no write of this object.
+	// True while the node's GPUs are being drained, for an NVIDIA driver upgrade or for a return to
+	// the device plugin. Only then does the blockers field include pods with claims, so that claims
+	// do not cause updates of this object at other times.
 	ListsClaims bool `json:"listsClaims,omitempty"`
 
-	// The pods that use more GPU memory than their shares have now, where the DeviceClass asks for
-	// eviction. The operator evicts them.
+	// The pods that currently use more GPU memory than their shares allow, and whose DeviceClass asks
+	// for eviction. The operator evicts these pods.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	Overruns []Overrun `json:"overruns,omitempty"`
-	// The pods that have been unable to start for five minutes, and need another device. The operator
-	// evicts those that a controller replaces.
+	// The pods that have been unable to start for five minutes and need a different device. The
+	// operator evicts such a pod if a controller will recreate it.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	StuckPods []PodReference `json:"stuckPods,omitempty"`
@@ -130,7 +136,7 @@ type Channel struct {
 	// The ComputeDomain's name.
 	// +kubebuilder:validation:MaxLength=253
 	ComputeDomain string `json:"computeDomain"`
-	// Whether its pods have all other channels too.
+	// Whether the ComputeDomain's pods also have access to all other channels.
 	All bool `json:"all,omitempty"`
 }
 
@@ -142,7 +148,7 @@ type PodReference struct {
 	// The pod's name.
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
-	// The pod's UID, if it is known. A later pod with the same name is then not mistaken for it.
+	// The pod's UID, if known. The UID distinguishes the pod from a later pod with the same name.
 	UID types.UID `json:"uid,omitempty"`
 }
 

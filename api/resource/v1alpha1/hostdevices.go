@@ -17,9 +17,9 @@ const lastIMEXChannel = 2047
 
 // HostDeviceSettings say which other devices of the node containers get.
 type HostDeviceSettings struct {
-	// Use is not empty, and has the order of the constants.
+	// Use lists at least one device, in the order of the HostDevice constants.
 	Use []HostDevice
-	// Required is true if the claim named them, and so cannot do without them.
+	// Required is true if the claim itself requested the devices, and so fails without them.
 	Required bool
 	// IMEXChannel is the channel's number if Use has IMEX, and otherwise 0.
 	IMEXChannel int32

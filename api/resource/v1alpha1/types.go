@@ -23,15 +23,15 @@ type GPUConfig struct {
 	// sharing says how containers that use the same GPU take turns.
 	// +optional
 	Sharing *Sharing `json:"sharing,omitempty"`
-	// memory says how the memory of a share is limited. It has no effect on a GPU that a
-	// claim has whole.
+	// memory says how the memory of a share is limited. It has no effect if the claim has a whole
+	// GPU.
 	// +optional
 	Memory *Memory `json:"memory,omitempty"`
-	// hostDevices says which other devices of the node containers get with the GPU.
+	// hostDevices selects other devices on the node that containers get along with the GPU.
 	// +optional
 	HostDevices *HostDevices `json:"hostDevices,omitempty"`
-	// enforcementOverride says whether claims may weaken an enforcement that their
-	// DeviceClass has as Required, for memory or MPS. Only a DeviceClass may set it.
+	// enforcementOverride says whether a claim may weaken a memory or MPS enforcement that its
+	// DeviceClass sets to Required. Only a DeviceClass may set this field.
 	// +optional
 	// +kubebuilder:default=Forbidden
 	EnforcementOverride EnforcementOverride `json:"enforcementOverride,omitempty"`
@@ -43,21 +43,22 @@ type GPUConfig struct {
 type MIGConfig struct {
 	metav1.TypeMeta `json:",inline"`
 
-	// sharing says how containers that use the same partition take turns. A partition
-	// has no time slice of its own, so sharing.timeSlicing.interval can only be Default.
-	// MPS is not offered in partitions: Required fails, Preferred is reported.
+	// sharing says how containers that use the same partition take turns. A partition has no time
+	// slice of its own, so sharing.timeSlicing.interval can only be Default. MPS is not available in
+	// partitions. If MPS is Required, the claim fails. If MPS is Preferred, the claim's status
+	// reports that MPS is not used.
 	// +optional
 	Sharing *Sharing `json:"sharing,omitempty"`
-	// memory says how the memory of a share of a partition is limited. No NVIDIA driver
-	// can limit it yet: Required fails, and otherwise the share is watched for overruns,
-	// unless its DeviceClass says None.
+	// memory says how the memory of a share of a partition is limited. No NVIDIA driver can enforce
+	// such a limit yet, so the claim fails if enforcement is Required. Otherwise Apportion watches
+	// the share for overruns, unless the DeviceClass sets enforcement to None.
 	// +optional
 	Memory *Memory `json:"memory,omitempty"`
-	// hostDevices says which other devices of the node containers get with the partition.
+	// hostDevices selects other devices on the node that containers get along with the partition.
 	// +optional
 	HostDevices *HostDevices `json:"hostDevices,omitempty"`
-	// enforcementOverride says whether claims may weaken an enforcement that their
-	// DeviceClass has as Required, for memory or MPS. Only a DeviceClass may set it.
+	// enforcementOverride says whether a claim may weaken a memory or MPS enforcement that its
+	// DeviceClass sets to Required. Only a DeviceClass may set this field.
 	// +optional
 	// +kubebuilder:default=Forbidden
 	EnforcementOverride EnforcementOverride `json:"enforcementOverride,omitempty"`
@@ -68,25 +69,25 @@ type Sharing struct {
 	// timeSlicing says how the device switches from one process to the next.
 	// +optional
 	TimeSlicing *TimeSlicing `json:"timeSlicing,omitempty"`
-	// mps asks for the Multi-Process Service, with which processes of several containers
-	// compute at the same time. An empty object asks for it too. A claim with several GPUs
-	// cannot have it, as MPS lets a process use only one GPU; with extended resources, that
-	// goes for each container.
+	// mps requests NVIDIA's Multi-Process Service (MPS), which lets processes of several containers
+	// compute at the same time. An empty object also requests MPS. A claim with several GPUs cannot
+	// use MPS, because MPS lets a process use only one GPU. With extended resources, this restriction
+	// applies to each container separately.
 	// +optional
 	MPS *MPS `json:"mps,omitempty"`
 }
 
 // TimeSlicing is how a device switches from one process to the next.
 type TimeSlicing struct {
-	// interval is how long a process computes before the next one's turn. It is a
-	// setting of the whole GPU: two claims that ask for different ones cannot use the
-	// same GPU, and the second one fails. Unset leaves the setting as it is.
+	// interval is how long a process computes before the next process gets its turn. The interval
+	// applies to the whole GPU: if two claims on one GPU request different intervals, the second
+	// claim fails. If this field is unset, the GPU keeps its current interval.
 	// +optional
 	Interval TimeSliceInterval `json:"interval,omitempty"`
 }
 
-// TimeSliceInterval is one of the lengths that nvidia-smi compute-policy knows. Their
-// milliseconds depend on the GPU.
+// TimeSliceInterval is one of the time slice lengths that nvidia-smi compute-policy accepts. The
+// duration in milliseconds depends on the GPU.
 //
 // +kubebuilder:validation:Enum=Default;Short;Medium;Long
 type TimeSliceInterval string
@@ -101,20 +102,20 @@ const (
 
 // MPS asks for the Multi-Process Service.
 type MPS struct {
-	// enforcement says what happens where a node has no MPS. None switches MPS off,
-	// even for a share that reserves computePercent.
+	// enforcement says what happens if MPS is not available on the node. None turns MPS off, even for
+	// a share that reserves computePercent.
 	// +optional
 	// +kubebuilder:default=Preferred
 	Enforcement Enforcement `json:"enforcement,omitempty"`
-	// activeThreadPercentage is how much of the device's compute a process may use at
-	// most, in percent. For a share that reserves computePercent, that counts instead.
+	// activeThreadPercentage is the maximum percentage of the device's compute that a process may
+	// use. If a share reserves computePercent, computePercent is used instead.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100
 	ActiveThreadPercentage *int32 `json:"activeThreadPercentage,omitempty"`
-	// pinnedDeviceMemoryLimit is how much of the device's memory a process may allocate
-	// at most, from 1Mi to 1Pi. For a share that NVML does not limit, and for an MPS replica,
-	// it is the share's memory by default and at most.
+	// pinnedDeviceMemoryLimit is the maximum amount of device memory that a process may allocate,
+	// from 1Mi to 1Pi. For an MPS replica, and for a share that NVML does not limit, the limit
+	// defaults to the share's memory and cannot exceed it.
 	// +optional
 	// +kubebuilder:validation:Minimum=1048576
 	// +kubebuilder:validation:Maximum=1125899906842624
@@ -123,29 +124,31 @@ type MPS struct {
 
 // Memory says how the memory of a share is limited.
 type Memory struct {
-	// enforcement says what happens where a node cannot limit memory. None leaves a
-	// share unlimited, free to take its neighbours' memory, so for shares of GPUs only a
-	// DeviceClass may set it.
+	// enforcement says what happens if the node cannot enforce a memory limit. With None, the share
+	// is not limited and can use the memory of other shares. For shares of GPUs, only a DeviceClass
+	// may therefore specify None.
 	// +optional
 	// +kubebuilder:default=Preferred
 	Enforcement Enforcement `json:"enforcement,omitempty"`
-	// softLimit is how much of the share's memory is guaranteed. Allocations above it
-	// succeed, but MPS may terminate a client that has them when the GPU runs short of
-	// memory. From 1Mi to 1Pi, and at most the share's memory. Unset, it is all of the
-	// share's memory, or none where the NVIDIA driver uses the dmem cgroup controller.
+	// softLimit is how much of the share's memory is guaranteed. Allocations above the soft limit
+	// succeed, but when the GPU runs short of memory, MPS may terminate a client that is above its
+	// soft limit. The value must be from 1Mi to 1Pi, and at most the share's memory. It defaults to
+	// the share's memory, except that there is no default soft limit if the NVIDIA driver uses the
+	// dmem cgroup controller.
 	// +optional
 	// +kubebuilder:validation:Minimum=1048576
 	// +kubebuilder:validation:Maximum=1125899906842624
 	SoftLimit *resource.Quantity `json:"softLimit,omitempty"`
-	// overrun says what happens to a container that uses more than its share, where NVML
-	// does not limit it. Only a DeviceClass may set it, and not beside the enforcement None.
+	// overrun says what happens to a container that uses more memory than its share, if NVML does not
+	// enforce the limit. Only a DeviceClass may set this field, and not if enforcement is None.
 	// +optional
 	// +kubebuilder:default=Report
 	Overrun Overrun `json:"overrun,omitempty"`
 }
 
-// Overrun is what happens to a container above its share: with Report its claim's status, an
-// Event and a metric say so, with Evict the operator also evicts its pod.
+// Overrun is the response to a container that uses more memory than its share. With Report, the
+// overrun is reported in the claim's status, an Event and a metric. With Evict, the operator also
+// evicts the pod.
 //
 // +kubebuilder:validation:Enum=Report;Evict
 type Overrun string
@@ -156,9 +159,9 @@ const (
 	OverrunEvict  Overrun = "Evict"
 )
 
-// Enforcement is what happens where a node cannot do what is asked for: with Required
-// the claim fails, with Preferred it is prepared without, which its status reports. None
-// does not ask for it.
+// Enforcement says what happens if a node cannot provide a requested feature. With Required, the
+// claim fails. With Preferred, the claim is prepared without the feature, and the claim's status
+// reports this. With None, the feature is not requested.
 //
 // +kubebuilder:validation:Enum=Required;Preferred;None
 type Enforcement string
@@ -170,8 +173,9 @@ const (
 	EnforcementNone      Enforcement = "None"
 )
 
-// EnforcementOverride is what counts where a DeviceClass has Required and its claim something
-// weaker: with Forbidden the DeviceClass, with Allowed the claim.
+// EnforcementOverride says which enforcement applies if a DeviceClass specifies Required and a
+// claim specifies a weaker value. With Forbidden, the DeviceClass's value applies. With Allowed,
+// the claim's value applies.
 //
 // +kubebuilder:validation:Enum=Forbidden;Allowed
 type EnforcementOverride string
@@ -182,18 +186,22 @@ const (
 	EnforcementOverrideAllowed   EnforcementOverride = "Allowed"
 )
 
-// HostDevices says which other devices of the node containers get with a GPU or a partition.
+// HostDevices selects other devices on the node that containers get along with a GPU or a
+// partition.
 type HostDevices struct {
-	// allowed are the devices that claims may name in use. Only a DeviceClass may set it.
+	// allowed lists the devices that claims may request in hostDevices.use. Only a DeviceClass may
+	// set this field.
 	// +optional
 	Allowed []HostDevice `json:"allowed,omitzero"`
-	// use are the devices that containers get. Those of a DeviceClass are allowed too, and
-	// are left out on a node that lacks them, which the claim's status reports. A claim's
-	// list replaces its class's, and the claim fails if one is not allowed or not on the node.
+	// use lists the devices that containers get. A device that a DeviceClass lists here also counts
+	// as allowed. If the node lacks that device, it is skipped, and the claim's status reports this.
+	// A claim's list replaces the DeviceClass's list, and the claim fails if it lists a device that
+	// is not allowed or not on the node.
 	// +optional
 	Use []HostDevice `json:"use,omitzero"`
-	// imexChannel is the number of the channel that IMEX stands for, from 0 to 2047. Jobs
-	// with the same channel can import each other's GPU memory, so only a DeviceClass may set it.
+	// imexChannel is the channel that containers get with the host device IMEX, from 0 to 2047. Jobs
+	// with the same channel can import each other's GPU memory, so only a DeviceClass may set this
+	// field.
 	// +optional
 	// +kubebuilder:default=0
 	// +kubebuilder:validation:Minimum=0
@@ -201,8 +209,9 @@ type HostDevices struct {
 	IMEXChannel *int32 `json:"imexChannel,omitempty"`
 }
 
-// HostDevice is a kind of device that a node has beside its GPUs: that of GDRCopy, those of
-// GPUDirect Storage, all RDMA devices (MOFED), or a channel of the node's IMEX daemon.
+// HostDevice is a kind of device that a node has in addition to its GPUs: the GDRCopy device, the
+// GPUDirect Storage devices (GDS), all RDMA devices (MOFED), or a channel of the node's IMEX
+// daemon.
 //
 // +kubebuilder:validation:Enum=GDRCopy;GDS;MOFED;IMEX
 type HostDevice string

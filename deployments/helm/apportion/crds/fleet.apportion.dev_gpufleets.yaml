@@ -38,9 +38,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          GPUFleet tells the operator where the driver runs and with which settings, and has it move nodes
-          from the device plugin or to another NVIDIA driver. What it leaves out is as in the chart's
-          values.
+          GPUFleet tells Apportion's operator on which nodes to run Apportion, and with which settings.
+          It also controls the migration from NVIDIA's device plugin and upgrades of the NVIDIA driver.
+          Settings that you omit come from the Helm chart's values.
         properties:
           apiVersion:
             description: |-
@@ -68,24 +68,27 @@ spec:
                 nullable: true
                 properties:
                   root:
-                    description: The directory under which it is installed, such as
-                      /run/nvidia/driver.
+                    description: The directory under which the NVIDIA driver is installed,
+                      such as /run/nvidia/driver.
                     pattern: ^/
                     type: string
                   version:
                     description: |-
-                      The version that nodes are to have, such as 590.44.01. The operator empties each node
-                      that has another and labels it apportion.dev/install-driver; it installs nothing itself.
+                      The desired version of the NVIDIA driver, such as 590.44.01. The operator drains the GPUs of
+                      each node that has a different version, and then labels the node apportion.dev/install-driver.
+                      The operator does not install the NVIDIA driver itself.
                     pattern: ^[0-9]{1,5}(\.[0-9]{1,5}){1,2}$
                     type: string
                 type: object
               exporter:
-                description: Whether the exporter runs. It can only turn off what
-                  the chart has turned on.
+                description: |-
+                  Whether the metrics exporter runs. This field can disable the exporter, but cannot enable it if
+                  it is disabled in the chart.
                 type: boolean
               health:
-                description: What follows from GPU faults. Merged with the chart's
-                  settings; a profile's are merged with the fleet's.
+                description: |-
+                  How Apportion responds to GPU faults. The health settings of the chart, the fleet and the
+                  node's profile are merged.
                 nullable: true
                 properties:
                   effects:
@@ -96,12 +99,13 @@ spec:
                       - NoSchedule
                       - NoExecute
                       type: string
-                    description: 'The effects of the health taint by its value, such
-                      as lost: NoExecute.'
+                    description: 'Maps a value of the health taint to the taint''s
+                      effect, for example lost: NoExecute.'
                     nullable: true
                     type: object
                   ignoreXIDs:
-                    description: Xid errors after which a GPU is still used.
+                    description: The Xid errors to ignore. A GPU stays in use after
+                      these errors.
                     items:
                       format: int32
                       type: integer
@@ -110,21 +114,22 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               image:
-                description: The image of the driver's pods, with its tag.
+                description: The container image of Apportion's DaemonSets, including
+                  the tag.
                 type: string
               labels:
                 description: |-
-                  Whether nodes get the labels of GPU Feature Discovery. It can only turn off what
-                  the chart has turned on.
+                  Whether Apportion sets the node labels of GPU Feature Discovery. This field can disable the
+                  labels, but cannot enable them if they are disabled in the chart.
                 type: boolean
               migration:
-                description: How nodes that have a classic device plugin are treated.
+                description: How Apportion treats nodes that run NVIDIA's device plugin.
                 nullable: true
                 properties:
                   deadline:
                     description: |-
-                      How long after a node was chosen its old pods are evicted, such as 24h. Without
-                      one they run to their end.
+                      How long after the start of a node's migration the operator evicts the pods that got their GPUs
+                      from the device plugin, such as 24h. Without a deadline, these pods run until they finish.
                     pattern: ^([0-9]{1,5}[hms]){1,3}$
                     type: string
                   devicePluginOffLabel:
@@ -147,32 +152,33 @@ spec:
                     - value
                     type: object
                   maxParallel:
-                    description: How many nodes are switching or draining at most;
-                      1 by default.
+                    description: The maximum number of nodes that are Switching or
+                      Draining at the same time. Defaults to 1.
                     format: int32
                     minimum: 1
                     type: integer
                   mode:
                     description: |-
-                      Fence (the default) to leave such nodes to the device plugin, Replace to take it off
-                      them, or Off to ignore it, which can put a GPU into two pods.
+                      With Fence (the default), claims cannot get the GPUs of a node that runs NVIDIA's device
+                      plugin. With Replace, the operator removes the device plugin and migrates the nodes to
+                      Apportion. With Off, Apportion ignores the device plugin, so a GPU can be given to two pods.
                     enum:
                     - "Off"
                     - Fence
                     - Replace
                     type: string
                   pause:
-                    description: If true, no more nodes are started and no pods are
-                      evicted.
+                    description: If true, the operator does not begin work on any
+                      more nodes and does not evict pods.
                     type: boolean
                   preflight:
-                    description: The checks that must pass before Replace moves the
-                      first node.
+                    description: The checks that must pass before the operator migrates
+                      the first node in Replace mode.
                     nullable: true
                     properties:
                       ignore:
-                        description: The names of checks whose blockers are accepted,
-                          as for apportion preflight --ignore.
+                        description: The names of checks that must not block the migration,
+                          as with apportion preflight --ignore.
                         items:
                           maxLength: 63
                           type: string
@@ -186,22 +192,25 @@ spec:
                 additionalProperties:
                   type: string
                 description: |-
-                  The labels of the nodes on which the driver runs. Nodes without an NVIDIA
-                  GPU need no exception: they are not counted.
+                  The labels of the nodes on which Apportion runs. You do not need to exclude nodes without an
+                  NVIDIA GPU, because the fleet does not count them.
                 nullable: true
                 type: object
               profiles:
-                description: Settings for some nodes. A node has the first that matches.
+                description: Settings for groups of nodes. Each node uses the first
+                  profile that matches its labels.
                 items:
-                  description: Profile is settings for the nodes with some labels.
+                  description: Profile holds the settings for a group of nodes that
+                    is selected by labels.
                   properties:
                     config:
                       description: How these nodes offer their GPUs.
                       nullable: true
                       properties:
                         exclude:
-                          description: 'More GPUs to exclude: UUIDs, PCI addresses
-                            or product names.'
+                          description: |-
+                            GPUs that Apportion does not offer, in addition to those that the chart excludes. Specify
+                            UUIDs, PCI addresses or product names.
                           items:
                             pattern: ^[^,"]+$
                             type: string
@@ -209,8 +218,9 @@ spec:
                           type: array
                           x-kubernetes-list-type: atomic
                         health:
-                          description: What follows from GPU faults. Merged with the
-                            chart's settings; a profile's are merged with the fleet's.
+                          description: |-
+                            How Apportion responds to GPU faults. The health settings of the chart, the fleet and the
+                            node's profile are merged.
                           nullable: true
                           properties:
                             effects:
@@ -222,12 +232,13 @@ spec:
                                 - NoSchedule
                                 - NoExecute
                                 type: string
-                              description: 'The effects of the health taint by its
-                                value, such as lost: NoExecute.'
+                              description: 'Maps a value of the health taint to the
+                                taint''s effect, for example lost: NoExecute.'
                               nullable: true
                               type: object
                             ignoreXIDs:
-                              description: Xid errors after which a GPU is still used.
+                              description: The Xid errors to ignore. A GPU stays in
+                                use after these errors.
                               items:
                                 format: int32
                                 type: integer
@@ -236,11 +247,12 @@ spec:
                               x-kubernetes-list-type: atomic
                           type: object
                         partitions:
-                          description: MIG partitions that are created on demand.
+                          description: Settings for Multi-Instance GPU (MIG) partitions
+                            that are created on demand.
                           nullable: true
                           properties:
                             enabled:
-                              description: Whether they are offered.
+                              description: Whether nodes offer on-demand partitions.
                               type: boolean
                             profiles:
                               description: The MIG profiles that are offered, such
@@ -253,8 +265,8 @@ spec:
                               x-kubernetes-list-type: atomic
                             replicas:
                               description: |-
-                                Time-slicing of the partitions of some profiles, unless they serve nvidia.com/gpu. The first
-                                entry that matches applies.
+                                Time-slicing settings for partitions, by MIG profile. The first entry that matches applies.
+                                These settings do not apply to partitions that are offered as nvidia.com/gpu.
                               items:
                                 description: PartitionReplicas is the time-slicing
                                   of the partitions of one MIG profile.
@@ -265,11 +277,13 @@ spec:
                                     pattern: ^[-+.*?a-z0-9]+$
                                     type: string
                                   rename:
-                                    description: Whether they ask for nvidia.com/mig-<profile>.shared.
+                                    description: If true, pods request these replicas
+                                      as nvidia.com/mig-<profile>.shared.
                                     type: boolean
                                   replicas:
-                                    description: How many pods that name no amounts
-                                      share one partition.
+                                    description: |-
+                                      How many pods can share one partition if they do not request a specific amount, such as a
+                                      memory size.
                                     format: int32
                                     minimum: 1
                                     type: integer
@@ -283,8 +297,9 @@ spec:
                               x-kubernetes-list-type: atomic
                             strategy:
                               description: |-
-                                The device plugin's MIG strategy: with mixed, partitions serve nvidia.com/mig-<profile>; with
-                                single, nvidia.com/gpu. single needs the chart's deviceClasses.extended.enabled.
+                                The MIG strategy, as in NVIDIA's device plugin. With mixed, pods request partitions as
+                                nvidia.com/mig-<profile>. With single, pods request partitions as nvidia.com/gpu, which
+                                requires the chart value deviceClasses.extended.enabled.
                               enum:
                               - mixed
                               - single
@@ -301,18 +316,19 @@ spec:
                           type: boolean
                         products:
                           description: |-
-                            Sharing for some GPU products, in place of the chart's sharing.products. The first entry that
-                            matches replaces sharing as a whole.
+                            Sharing settings for specific GPU products. This list replaces the chart's sharing.products. A
+                            GPU uses the first entry that matches, and then ignores all settings in the sharing field.
                           items:
-                            description: ProductSharing is about shares of some GPU
-                              products.
+                            description: ProductSharing holds the sharing settings
+                              for specific GPU products.
                             properties:
                               enabled:
-                                description: Whether they are offered.
+                                description: Whether nodes offer shares of GPUs and
+                                  of partitions.
                                 type: boolean
                               maxShares:
-                                description: How many one device has at most; 0 for
-                                  as many as its memory allows.
+                                description: The maximum number of shares per device.
+                                  0 allows as many shares as fit in the device's memory.
                                 format: int32
                                 minimum: 0
                                 type: integer
@@ -328,25 +344,25 @@ spec:
                                 type: string
                               rename:
                                 description: |-
-                                  Whether pods ask for replicas as nvidia.com/gpu.shared. It needs the chart's
+                                  If true, pods request replicas as nvidia.com/gpu.shared. This requires the chart value
                                   deviceClasses.extended.enabled.
                                 type: boolean
                               replicas:
                                 description: |-
-                                  How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU; with 0
-                                  or 1 each gets a whole GPU.
+                                  How many pods can share one GPU if they do not request a specific amount of memory or compute,
+                                  such as pods that request nvidia.com/gpu: 1. With 0 or 1, each such pod gets a whole GPU.
                                 format: int32
                                 minimum: 0
                                 type: integer
                               reservedMemory:
-                                description: The memory of each GPU that no share
-                                  gets, such as 512Mi.
+                                description: The amount of memory on each GPU that
+                                  is never allocated to shares, such as 512Mi.
                                 pattern: ^[0-9]+(Mi|Gi)$
                                 type: string
                               strategy:
                                 description: |-
-                                  How replicas share a GPU: time-slicing, without limits, or mps, with equal parts of its memory
-                                  and compute.
+                                  How replicas share a GPU. With time-slicing, replicas have no limits. With mps (NVIDIA's
+                                  Multi-Process Service), each replica gets an equal part of the GPU's memory and compute.
                                 enum:
                                 - time-slicing
                                 - mps
@@ -359,15 +375,17 @@ spec:
                           type: array
                           x-kubernetes-list-type: atomic
                         sharing:
-                          description: Shares of GPUs and of partitions.
+                          description: Settings for sharing a GPU or a partition between
+                            claims.
                           nullable: true
                           properties:
                             enabled:
-                              description: Whether they are offered.
+                              description: Whether nodes offer shares of GPUs and
+                                of partitions.
                               type: boolean
                             maxShares:
-                              description: How many one device has at most; 0 for
-                                as many as its memory allows.
+                              description: The maximum number of shares per device.
+                                0 allows as many shares as fit in the device's memory.
                               format: int32
                               minimum: 0
                               type: integer
@@ -378,25 +396,25 @@ spec:
                               type: string
                             rename:
                               description: |-
-                                Whether pods ask for replicas as nvidia.com/gpu.shared. It needs the chart's
+                                If true, pods request replicas as nvidia.com/gpu.shared. This requires the chart value
                                 deviceClasses.extended.enabled.
                               type: boolean
                             replicas:
                               description: |-
-                                How many pods that name no amounts, such as those with nvidia.com/gpu: 1, share a GPU; with 0
-                                or 1 each gets a whole GPU.
+                                How many pods can share one GPU if they do not request a specific amount of memory or compute,
+                                such as pods that request nvidia.com/gpu: 1. With 0 or 1, each such pod gets a whole GPU.
                               format: int32
                               minimum: 0
                               type: integer
                             reservedMemory:
-                              description: The memory of each GPU that no share gets,
-                                such as 512Mi.
+                              description: The amount of memory on each GPU that is
+                                never allocated to shares, such as 512Mi.
                               pattern: ^[0-9]+(Mi|Gi)$
                               type: string
                             strategy:
                               description: |-
-                                How replicas share a GPU: time-slicing, without limits, or mps, with equal parts of its memory
-                                and compute.
+                                How replicas share a GPU. With time-slicing, replicas have no limits. With mps (NVIDIA's
+                                Multi-Process Service), each replica gets an equal part of the GPU's memory and compute.
                               enum:
                               - time-slicing
                               - mps
@@ -404,7 +422,8 @@ spec:
                           type: object
                       type: object
                     name:
-                      description: The suffix of the name of the profile's DaemonSet.
+                      description: The name of the profile. It is appended to the
+                        name of the profile's DaemonSet.
                       maxLength: 63
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
@@ -414,8 +433,8 @@ spec:
                     nodeSelector:
                       additionalProperties:
                         type: string
-                      description: The labels of its nodes; without any it matches
-                        all.
+                      description: The labels of the nodes that use this profile.
+                        An empty selector matches all nodes.
                       nullable: true
                       type: object
                   required:
@@ -429,14 +448,14 @@ spec:
                 x-kubernetes-list-type: map
               templatesChecksum:
                 description: |-
-                  Set by the chart: the SHA-256 of the DaemonSets that it gives to the operator. The fleet is
-                  not Ready until an operator with these has rolled them out.
+                  The SHA-256 checksum of the DaemonSet templates that the chart gives to the operator. The chart
+                  sets this field. The fleet is not Ready until the operator has rolled out these templates.
                 maxLength: 64
                 type: string
               tolerations:
                 description: |-
-                  Replaces the tolerations of the driver's pods. Those for NoExecute taints in general and for
-                  the provisioner's taints are kept.
+                  Replaces the chart's tolerations for Apportion's DaemonSets. NoExecute taints and the taints
+                  that the provisioner and preemption set are always tolerated.
                 items:
                   description: |-
                     The pod this Toleration is attached to tolerates any taint that matches
@@ -478,13 +497,13 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               upgrade:
-                description: How nodes are moved to driver.version.
+                description: How nodes are upgraded to the NVIDIA driver version in
+                  driver.version.
                 nullable: true
                 properties:
                   deadline:
-                    description: |-
-                      How long each step of a node may take before the fleet is Degraded; 1h by
-                      default.
+                    description: How long each step of a node's upgrade may take before
+                      the fleet is Degraded. Defaults to 1h.
                     pattern: ^([0-9]{1,5}[hms]){1,3}$
                     type: string
                   evict:
@@ -492,13 +511,14 @@ spec:
                       are evicted.
                     type: boolean
                   maxUnavailable:
-                    description: How many nodes are being upgraded at most; 1 by default.
+                    description: The maximum number of nodes that are upgraded at
+                      the same time. Defaults to 1.
                     format: int32
                     minimum: 1
                     type: integer
                   pause:
-                    description: If true, no more nodes are started and no pods are
-                      evicted.
+                    description: If true, the operator does not begin work on any
+                      more nodes and does not evict pods.
                     type: boolean
                 type: object
             type: object
@@ -509,8 +529,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Ready, Healthy, Progressing, Degraded and Migrating; Stalled while an update has halted; in the
-                  migration mode Replace also PreflightPassed.
+                  The conditions Ready, Healthy, Progressing, Degraded and Migrating. Stalled is present only
+                  while an update is halted. PreflightPassed is present only in the migration mode Replace.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -570,19 +590,21 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               nodes:
-                description: How many nodes have NVIDIA GPUs, or may have.
+                description: The number of nodes that have, or may have, NVIDIA GPUs.
                 format: int32
                 type: integer
               observedGeneration:
-                description: The generation that the status is about; -1 until the
-                  operator has seen the GPUFleet.
+                description: |-
+                  The generation of the GPUFleet that this status describes. The value is -1 until the operator
+                  has seen the GPUFleet.
                 format: int64
                 type: integer
               stages:
                 additionalProperties:
                   format: int32
                   type: integer
-                description: The number of those nodes in each stage.
+                description: The number of GPU nodes in each stage. See status.stage
+                  of a GPUNode.
                 type: object
               worstNodes:
                 description: At most 20 nodes that are not ready, the worst first.

@@ -44,8 +44,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          GPUNode says whether a node can give GPUs to claims, and what it lacks if not. It has the name
-          of its Node, and is written by that node's kubelet plugin.
+          GPUNode reports whether a node can provide GPUs to claims and, if not, what is missing. A
+          GPUNode has the same name as its Node, and is written by Apportion's kubelet plugin on that
+          node.
         properties:
           apiVersion:
             description: |-
@@ -68,13 +69,15 @@ spec:
             description: The node's current state.
             properties:
               blockedBy:
-                description: The reason of that stage, or else the pods that the node
-                  waits for.
+                description: |-
+                  The reason why the current stage is not healthy. If all stages are healthy, this field names
+                  any pods that the node is waiting for.
                 type: string
               blockers:
                 description: |-
-                  The pods ("namespace/name") that hold GPUs without a claim, and those with
-                  claims if listsClaims is true. A holder whose pod is not known is named in other words.
+                  The pods ("namespace/name") that hold GPUs without a claim. If listsClaims is true, pods with
+                  claims are listed too. If the pod that holds a GPU is not known, the entry describes the holder
+                  instead.
                 items:
                   type: string
                 maxItems: 64
@@ -95,8 +98,8 @@ spec:
                       maxLength: 63
                       type: string
                     uid:
-                      description: The pod's UID, if it is known. A later pod with
-                        the same name is then not mistaken for it.
+                      description: The pod's UID, if known. The UID distinguishes
+                        the pod from a later pod with the same name.
                       type: string
                   required:
                   - name
@@ -111,7 +114,8 @@ spec:
                   description: Channel is the IMEX channel of a ComputeDomain.
                   properties:
                     all:
-                      description: Whether its pods have all other channels too.
+                      description: Whether the ComputeDomain's pods also have access
+                        to all other channels.
                       type: boolean
                     computeDomain:
                       description: The ComputeDomain's name.
@@ -195,16 +199,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               driverRoot:
-                description: The directory on the node in which the plugin found the
-                  NVIDIA driver.
+                description: The directory on the node in which Apportion's kubelet
+                  plugin found the NVIDIA driver.
                 type: string
               driverVersion:
-                description: The version of the NVIDIA driver that the plugin uses.
+                description: The version of the NVIDIA driver that Apportion's kubelet
+                  plugin uses.
                 type: string
               fencedBy:
                 description: |-
-                  What keeps the fence closed now: a device plugin, NVIDIA's DRA driver for GPUs, or
-                  only the lack of the label that keeps the device plugin away. It is absent for other reasons.
+                  Why the fence currently keeps claims off the node's GPUs: a device plugin is on the node
+                  (DevicePlugin), NVIDIA's DRA driver for GPUs is on the node (DRADriver), or the node lacks the
+                  label that keeps the device plugin away (MissingLabel). In all other cases, this field is
+                  absent.
                 enum:
                 - DevicePlugin
                 - DRADriver
@@ -212,8 +219,8 @@ spec:
                 type: string
               fencedWithClaims:
                 description: |-
-                  True while a device plugin or NVIDIA's DRA driver is on the node and claims hold GPUs,
-                  which may then be handed out twice.
+                  True while claims hold GPUs on a node that also runs a device plugin or NVIDIA's DRA driver.
+                  These GPUs could be allocated twice.
                 type: boolean
               gpus:
                 description: The number of physical GPUs that the NVIDIA driver lists.
@@ -222,32 +229,33 @@ spec:
                 type: integer
               hasMPSClients:
                 description: |-
-                  True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Their work
-                  would end with the daemon, so the operator does not move the node.
+                  True while NVIDIA's MPS daemon is on the node and pods hold GPUs without a claim. Removing the
+                  daemon would stop the GPU work of these pods, so the operator does not migrate the node.
                 type: boolean
               healthyGPUs:
-                description: How many of them are healthy enough for new claims.
+                description: The number of GPUs that are healthy enough for new claims.
                 format: int32
                 minimum: 0
                 type: integer
               heldWithoutClaims:
-                description: Whether pods hold GPUs without a claim, as those of a
-                  device plugin do.
+                description: Whether any pods hold GPUs without a claim, such as pods
+                  that got GPUs from a device plugin.
                 type: boolean
               installedDriverVersion:
                 description: |-
-                  The version of both the loaded kernel module and the installed
-                  libraries. It is also known while the plugin has released the driver.
+                  The NVIDIA driver version that both the loaded kernel module and the installed libraries have.
+                  It is reported even while Apportion's kubelet plugin has released the NVIDIA driver.
                 type: string
               listsClaims:
                 description: |-
-                  True while the node is being emptied, for a driver upgrade or for the device
-                  plugin. At other times a claim costs no write of this object.
+                  True while the node's GPUs are being drained, for an NVIDIA driver upgrade or for a return to
+                  the device plugin. Only then does the blockers field include pods with claims, so that claims
+                  do not cause updates of this object at other times.
                 type: boolean
               migration:
                 description: |-
-                  How far the node has moved from the device plugin. It is absent without a
-                  fence.
+                  The phase of the node's migration from NVIDIA's device plugin. This field is absent if the
+                  fence, which keeps claims off the device plugin's GPUs, is disabled.
                 enum:
                 - Unknown
                 - Fenced
@@ -258,8 +266,8 @@ spec:
                 type: string
               overruns:
                 description: |-
-                  The pods that use more GPU memory than their shares have now, where the DeviceClass asks for
-                  eviction. The operator evicts them.
+                  The pods that currently use more GPU memory than their shares allow, and whose DeviceClass asks
+                  for eviction. The operator evicts these pods.
                 items:
                   description: Overrun is a pod that uses more GPU memory than its
                     share.
@@ -284,8 +292,8 @@ spec:
                           maxLength: 63
                           type: string
                         uid:
-                          description: The pod's UID, if it is known. A later pod
-                            with the same name is then not mistaken for it.
+                          description: The pod's UID, if known. The UID distinguishes
+                            the pod from a later pod with the same name.
                           type: string
                       required:
                       - name
@@ -307,8 +315,8 @@ spec:
                 type: string
               stage:
                 description: |-
-                  The first stage that is not healthy, Ready if all are, and Unknown if the
-                  kubelet plugin does not run.
+                  The first stage of the node's setup that is not healthy. The value is Ready if all stages are
+                  healthy, and Unknown if Apportion's kubelet plugin is not running.
                 enum:
                 - Unknown
                 - Hardware
@@ -321,8 +329,8 @@ spec:
                 type: string
               stuckPods:
                 description: |-
-                  The pods that have been unable to start for five minutes, and need another device. The operator
-                  evicts those that a controller replaces.
+                  The pods that have been unable to start for five minutes and need a different device. The
+                  operator evicts such a pod if a controller will recreate it.
                 items:
                   description: PodReference identifies a pod.
                   properties:
@@ -335,8 +343,8 @@ spec:
                       maxLength: 63
                       type: string
                     uid:
-                      description: The pod's UID, if it is known. A later pod with
-                        the same name is then not mistaken for it.
+                      description: The pod's UID, if known. The UID distinguishes
+                        the pod from a later pod with the same name.
                       type: string
                   required:
                   - name
