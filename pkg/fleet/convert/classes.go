@@ -71,7 +71,7 @@ func (c *Converter) partitionResources(groups []group, n *notes) ([]string, erro
 			}
 		}
 		if g.flags.migStrategy == string(devicemodel.MIGStrategyMixed) && len(c.layoutsInUse) == 0 {
-			n.add("MIG strategy mixed", "each %s* resource needs a DeviceClass; convert the Nodes too, or add those that are missing below with --mig-profiles", migResource)
+			n.add("MIG strategy mixed", "each %s* resource needs a DeviceClass; convert the Nodes too (kubectl get nodes -o yaml), or list the missing MIG profiles in --mig-profiles", migResource)
 		}
 	}
 	return sorted(resources), nil

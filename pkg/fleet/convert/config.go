@@ -56,7 +56,7 @@ func (c *Converter) readTexts(configMap string, from settings, path string) erro
 		case isConfig(file), content == nil:
 			err = c.readConfig(configMap, name, file)
 		default:
-			c.notes.add(strings.TrimSpace("ConfigMap "+configMap), "%s is skipped; it is no config of the device plugin or of mig-parted", name)
+			c.notes.add(strings.TrimSpace("ConfigMap "+configMap), "%s is skipped; it is not a config of the device plugin or of mig-parted", name)
 		}
 		if err != nil {
 			return err
@@ -109,16 +109,16 @@ func (c *Converter) readSharing(where string, s settings, into *config) error {
 			take[bool](sections, key+".renameByDefault")
 			take[[]any](sections, key+".resources")
 			if on, _ := take[bool](sections, key+".failRequestsGreaterThanOne"); on {
-				c.notes.add(where, "failRequestsGreaterThanOne is not needed; a request for two gets two different GPUs")
+				c.notes.add(where, "failRequestsGreaterThanOne is not needed; a container that requests two replicas gets two different GPUs")
 			}
 		}
 	}
 	section, strategy := cmp.Or(sharing.TimeSlicing, &replication{}), devicemodel.StrategyTimeSlicing
 	if sharing.MPS != nil {
 		section, strategy = sharing.MPS, devicemodel.StrategyMPS
-		c.notes.add(where, "pods under NVIDIA's MPS lose their daemon when their node is moved; drain it first")
+		c.notes.add(where, "migrating a node removes NVIDIA's MPS daemon, which stops the GPU work of pods that use MPS; drain the node first")
 		if sharing.TimeSlicing != nil {
-			c.notes.add(where, "timeSlicing is left out; beside mps the device plugin ignores it")
+			c.notes.add(where, "timeSlicing is left out; the device plugin ignores timeSlicing when mps is also set")
 		}
 	}
 	for _, r := range section.Resources {
@@ -141,10 +141,10 @@ func (c *Converter) readSharing(where string, s settings, into *config) error {
 			}
 			into.partitions = append(into.partitions, fleet.PartitionReplicas{Profile: profile, Replicas: r.Replicas, Rename: section.Rename})
 		default:
-			c.notes.add(where, "%s is left out; the device plugin shares no such resource by %s", name, strategy)
+			c.notes.add(where, "%s is left out; the device plugin cannot share this resource with %s", name, strategy)
 		}
 		if r.Rename != "" || r.Devices != nil && r.Devices != "all" {
-			c.notes.add(where, "rename and devices of %s are left out; the device plugin ignores them", name)
+			c.notes.add(where, "the fields rename and devices of %s are left out; the device plugin ignores them", name)
 		}
 	}
 	return nil

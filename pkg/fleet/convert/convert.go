@@ -101,7 +101,7 @@ func (c *Converter) document(d settings, listed string) error {
 		if kind == "" {
 			where = "a document with the keys " + strings.Join(d.rest(1), ", ")
 		}
-		c.notes.add(where, "skipped; it has no setting of the device plugin")
+		c.notes.add(where, "skipped; it contains no device plugin settings")
 		return nil
 	}
 	c.converted++

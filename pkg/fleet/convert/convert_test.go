@@ -71,11 +71,11 @@ spec:
   devicePlugin: {config: {default: any}}
   daemonsets: {tolerations: [{operator: Exists}]}
 `)
-	const want = `# config any: failRequestsGreaterThanOne is not needed; a request for two gets two different GPUs
-# config any: no counterpart: flags.plugin.deviceIDStrategy
-# config tesla_T4: pods under NVIDIA's MPS lose their daemon when their node is moved; drain it first
-# config tesla_T4: rename and devices of nvidia.com/gpu are left out; the device plugin ignores them
-# ClusterPolicy: no counterpart: toolkit.enabled
+	const want = `# config any: failRequestsGreaterThanOne is not needed; a container that requests two replicas gets two different GPUs
+# config any: no counterpart in Apportion: flags.plugin.deviceIDStrategy
+# config tesla_T4: migrating a node removes NVIDIA's MPS daemon, which stops the GPU work of pods that use MPS; drain the node first
+# config tesla_T4: the fields rename and devices of nvidia.com/gpu are left out; the device plugin ignores them
+# ClusterPolicy: no counterpart in Apportion: toolkit.enabled
 ---
 apiVersion: fleet.apportion.dev/v1alpha1
 kind: GPUFleet
@@ -313,10 +313,10 @@ func TestEachSettingIsConvertedOrNoted(t *testing.T) {
 	for input, wanted := range map[string][]string{
 		"mig: {strategy: single}": {"#   deviceClasses:\n#     extended:\n#       enabled: true\n", "keep the GPU Operator", "convert the Nodes too"},
 		"version: v1\nflags: {migStrategy: mixed, nvidiaDriverRoot: /opt/nvidia}\nimex: {required: true}": {
-			"needs a DeviceClass", "root: /opt/nvidia", "no counterpart: imex.required",
+			"needs a DeviceClass", "root: /opt/nvidia", "no counterpart in Apportion: imex.required",
 		},
 		"devicePlugin: {config: {name: slicing}}":                        {"in the ConfigMap slicing"},
-		"kind: ConfigMap\ndata: {a: 'flags: {gdsEnabled: true}', b: ''}": {"GDS: only some configs have it", "no config is the default"},
+		"kind: ConfigMap\ndata: {a: 'flags: {gdsEnabled: true}', b: ''}": {"GDS: only some configs enable this host device", "no config is the default"},
 		"kind: ConfigMap\ndata: {counters.csv: 'a, b'}":                  {"counters.csv is skipped"},
 		"kind: ResourceFlavor\nmetadata: {name: f}\n---\nkind: ClusterQueue\nspec: {resourceGroups: [{coveredResources: [cpu, nvidia.com/mig-1g.10gb.me]}]}\n---\nkind: LocalQueue": {
 			"{name: nvidia.com/mig-1g.10gb.me, deviceClassNames: [mig-1g.10gb.me.gpu.apportion.dev]}",
@@ -324,7 +324,7 @@ func TestEachSettingIsConvertedOrNoted(t *testing.T) {
 		},
 		daemonSet("a", "containers: [{name: nvidia-device-plugin, env: [{name: MIG_STRATEGY, valueFrom: {}}]}]"): {"kept elsewhere: MIG_STRATEGY"},
 		daemonSet("a", "containers: [{name: nvidia-device-plugin}]") + "\n---\n" + daemonSet("b", "containers: [{name: nvidia-device-plugin, args: [-mig-strategy=single]}]"): {
-			"has other settings for the same nodes",
+			"has different settings for the same nodes",
 		},
 		"flags: {}\n\"a\\nkind: Secret\": 1": {"Secret"},
 	} {

@@ -30,7 +30,7 @@ func hostDevices(groups []group, n *notes) []v1alpha1.HostDevice {
 		}
 		use = append(use, kind.device)
 		if len(without) > 0 {
-			n.add(string(kind.device), "only some configs have it, but a DeviceClass holds for all nodes: pods now get it on every node that has the device")
+			n.add(string(kind.device), "only some configs enable this host device, but a DeviceClass applies to all nodes, so pods will get the device on every node that has one")
 		}
 	}
 	return use

@@ -93,10 +93,10 @@ func (c *Converter) operator(p plugin, s settings) error {
 	}
 	if driver == nil || *driver {
 		p.flags.driverRoot = root
-		c.notes.add("driver", "Apportion installs no NVIDIA driver; keep the GPU Operator for that, with these settings")
+		c.notes.add("driver", "Apportion does not install the NVIDIA driver; keep the GPU Operator and its driver settings to install it")
 	}
 	if manager == nil || *manager {
-		c.notes.add("migManager", "it would undo partitions that are created on demand, so Apportion's operator turns it off on each node that it moves; partitions that exist stay")
+		c.notes.add("migManager", "NVIDIA's MIG Manager would remove on-demand partitions, so Apportion's operator disables the MIG Manager on each migrated node; existing partitions are kept")
 	}
 	delete(s, "driver")
 	take[bool](s, "devicePlugin.config.create")
@@ -120,7 +120,7 @@ func (c *Converter) addPlugin(p plugin, s settings, configs string) error {
 func (c *Converter) readCommand(p *plugin, container corev1.Container) error {
 	unread, err := p.flags.readCommand(container)
 	if len(unread) > 0 {
-		c.notes.add(p.where, "not converted, as the values are kept elsewhere: %s", strings.Join(unread, ", "))
+		c.notes.add(p.where, "these environment settings are not converted, because their values are kept elsewhere: %s", strings.Join(unread, ", "))
 	}
 	return err
 }

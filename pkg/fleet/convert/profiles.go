@@ -67,11 +67,11 @@ func (c *Converter) configsOf(p plugin, all []plugin, n *notes) []config {
 		case isOf(p)(config), !named && len(all) == 1:
 			own = append(own, config)
 		case !slices.ContainsFunc(all, func(other plugin) bool { return isOf(other)(config) }):
-			n.add("config "+config.name, "left out; no device plugin names its ConfigMap")
+			n.add("config "+config.name, "left out; no device plugin in the input uses the ConfigMap that contains this config")
 		}
 	}
 	if p.configMap != "" && len(own) == 0 {
-		n.add(p.where, "the settings are in the ConfigMap %s; convert it together with this file", p.configMap)
+		n.add(p.where, "the settings are in the ConfigMap %s; convert that ConfigMap together with this file", p.configMap)
 	}
 	return own
 }
@@ -91,7 +91,7 @@ func (p plugin) groups(configs []config, n *notes) []group {
 		groups = append(groups, group{config, labels.Merge(p.nodeSelector, labels.Set{label: config.name})})
 	}
 	if len(configs) > 0 && !found {
-		n.add(p.where, "no config is the default, so only nodes with the label %s get one", label)
+		n.add(p.where, "no config is the default, so only nodes with the label %s get a config", label)
 	}
 	return append(groups, rest)
 }
@@ -140,7 +140,7 @@ func (c *Converter) profiles(groups []group, n *notes) ([]fleet.Profile, error) 
 	for i, g := range groups {
 		if j := slices.IndexFunc(groups[:i], func(other group) bool { return maps.Equal(other.nodeSelector, g.nodeSelector) }); j >= 0 {
 			if !reflect.DeepEqual(groups[j].profile().Config, g.profile().Config) {
-				n.add("config "+g.name, "left out; config %s has other settings for the same nodes. Add a profile with a nodeSelector that tells them apart", groups[j].name)
+				n.add("config "+g.name, "left out; config %s has different settings for the same nodes. Add a profile with a nodeSelector that selects only the nodes for this config", groups[j].name)
 			}
 			continue
 		}
@@ -154,7 +154,7 @@ func (c *Converter) profiles(groups []group, n *notes) ([]fleet.Profile, error) 
 			}
 		}
 		if g.single() && len(c.layoutsInUse) == 0 {
-			n.add("MIG strategy single", "partitions do not survive a reboot; convert the Nodes too (kubectl get nodes -o yaml), so that those of their layouts are created again")
+			n.add("MIG strategy single", "partitions do not survive a reboot; convert the Nodes too (kubectl get nodes -o yaml), so that Apportion can recreate the partitions of each node's MIG layout")
 		}
 		if profile := g.profile(); i < len(groups)-1 || !reflect.ValueOf(profile.Config).IsZero() {
 			profiles = append(profiles, profile)

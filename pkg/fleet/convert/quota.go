@@ -52,7 +52,7 @@ func (c *Converter) rewrittenQuotas(extended bool, n *notes) []corev1.ResourceQu
 			continue
 		}
 		if len(quota.Spec.Scopes) > 0 || quota.Spec.ScopeSelector != nil {
-			n.add(where, "a quota with scopes counts no claims; add one without scopes on %s", keyOf(c.DriverName))
+			n.add(where, "a quota with scopes does not count ResourceClaims; add a quota without scopes that limits %s", keyOf(c.DriverName))
 			continue
 		}
 		for _, class := range wanted {
@@ -61,7 +61,7 @@ func (c *Converter) rewrittenQuotas(extended bool, n *notes) []corev1.ResourceQu
 			}
 		}
 		if len(quota.Spec.Hard) > len(read.Spec.Hard) {
-			n.add(where, "rewritten below with its limit on each DeviceClass; each class counts by itself, and a share counts as one device")
+			n.add(where, "rewritten to apply the GPU limit to each DeviceClass; each class is counted separately, and a share counts as one device")
 			quotas = append(quotas, quota)
 		}
 	}

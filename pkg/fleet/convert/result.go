@@ -96,7 +96,7 @@ func driverRoot(groups []group, n *notes) string {
 		}
 	}
 	if roots = sorted(roots); len(roots) > 1 {
-		n.add("nvidiaDriverRoot", "left out; a GPUFleet has one root, and the settings have %s", strings.Join(roots, " and "))
+		n.add("nvidiaDriverRoot", "left out; a GPUFleet supports only one NVIDIA driver root, but the settings specify %s", strings.Join(roots, " and "))
 		return ""
 	}
 	return strings.Join(roots, "")
