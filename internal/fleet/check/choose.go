@@ -120,10 +120,10 @@ var needs = map[Feature][]need{
 		func(n *node, d device) bool {
 			return d.limited() || usesLibrary(n, d) || major(n.status.DriverVersion) >= gpu.MemoryLimitsSince
 		},
-		"the memory of shares is counted, but not limited", fmt.Sprintf("limits need NVIDIA driver %d or newer, or the memory library (docs/guides/memory-library.md)", gpu.MemoryLimitsSince),
+		"the memory limits of shares are not enforced", fmt.Sprintf("limits need NVIDIA driver %d or newer, or the memory library (docs/guides/memory-library.md)", gpu.MemoryLimitsSince),
 	}, {
 		func(n *node, d device) bool { return d.limited() || usesLibrary(n, d) },
-		"the memory of shares is counted, but not limited", "the Node's Event MemoryLimitsUnavailable says why",
+		"the memory limits of shares are not enforced", "the Node's Event MemoryLimitsUnavailable says why",
 	}},
 	MPS: {needWhole, {
 		func(n *node, _ device) bool { return container(n.plugin.Spec.Containers, mpsContainer) != nil },

@@ -67,7 +67,7 @@ func TestChoose(t *testing.T) {
 		},
 		{"only partitions", WholeGPU, one(small(1)), nil, "skipped: no GPU is offered whole"},
 		{"no shares", Share, one(h100(1, func(d *resourceapi.Device) { d.AllowMultipleAllocations = nil })), nil, "skipped: no GPU offers shares"},
-		{"no limits", Share, one(h100(1, with("memoryEnforcement", word("none")))), nil, "skipped: the memory of shares is counted, but not limited"},
+		{"no limits", Share, one(h100(1, with("memoryEnforcement", word("none")))), nil, "skipped: the memory limits of shares are not enforced"},
 		{
 			"the node that comes closest", Share, []*node{nodeWith("a", h100(1)), nodeWith("b", h100(1, with("memoryEnforcement", word("none"))))},
 			usedBy(holding("a", "gpu-00000001")), "skipped: no suitable GPU is free",

@@ -68,7 +68,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 
 func (c *checker) run(ctx context.Context) (Result, error) {
 	c.say("looking for free GPUs")
-	notes, err := c.readNodes(ctx)
+	notes, err := c.awaitNodes(ctx)
 	if err != nil {
 		return Result{}, err
 	}
