@@ -345,6 +345,9 @@ func TestConsolidationKeepsAgeAndBudgets(t *testing.T) {
 	w.Pods = nil
 	w.after(time.Minute) // An empty node is Karpenter's.
 	w.Pods = []*corev1.Pod{&pod}
+	other.Labels = map[string]string{"karpenter.sh/nodepool": "cpus"}
+	w.after(time.Minute) // The pod would keep an empty node without GPUs from being removed.
+	other.Labels = nil
 	w.after(time.Minute, "NodeConsolidated delete")
 }
 

@@ -72,8 +72,8 @@ func (p *Planner) harmlessDestinations(from *Target, costs map[*Target]float64) 
 		}
 
 		withoutGPUs := len(to.Devices.Units) == 0
-		staysAnyway := from.Node.Labels[nodePool] != "" && to.Node.Labels[nodePool] == ""
-		if staysAnyway || withoutGPUs || to.workloads() > 0 && noDearer {
+		staysAnyway := (withoutGPUs || from.Node.Labels[nodePool] != "") && to.Node.Labels[nodePool] == ""
+		if staysAnyway || to.workloads() > 0 && (noDearer || withoutGPUs) {
 			harmless.Add(i)
 		}
 	}
