@@ -45,3 +45,11 @@ func TestThePartsOfAPackageHaveEachOfItsTestsOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestTheExcerptHasTheMessageOfAnEarlySubtest(t *testing.T) {
+	output := "=== RUN   TestA/early\n    the reason\n=== RUN   TestA/late\n    unrelated\n" + strings.Repeat("    a log\n", 200) +
+		"--- FAIL: TestA (2s)\n    --- FAIL: TestA/early (1s)\n    --- PASS: TestA/late (1s)\n"
+	if got := excerpt(output); !strings.Contains(got, "the reason") || strings.Contains(got, "unrelated") {
+		t.Error(got)
+	}
+}

@@ -109,7 +109,8 @@ func logged(ctx context.Context, path string, argv []string) (time.Duration, err
 	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
 }
 
-// excerpt is what comes before and after each failed test, and the end of the output.
+// excerpt is what comes before and after each failed test, and the end of the output. It ends with what
+// failed subtests have said, which "go test -v" prints long before their verdicts.
 func excerpt(output string) string {
 	const around = 40
 	lines := strings.Split(strings.TrimSpace(output), "\n")
@@ -120,7 +121,18 @@ func excerpt(output string) string {
 			kept = append(kept, line)
 		}
 	}
-	return strings.Join(kept, "\n")
+
+	var said []string
+	failed := false
+	for _, line := range lines {
+		if words := strings.Fields(line); len(words) == 3 && words[0] == "===" {
+			failed = strings.Contains(output, "    --- FAIL: "+words[2]+" ")
+		}
+		if failed && len(said) < 2*around {
+			said = append(said, line)
+		}
+	}
+	return strings.Join(append(kept, said...), "\n")
 }
 
 // slowPackage matches what "go test" says of a package that took 10 s or more.
