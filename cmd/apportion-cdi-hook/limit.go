@@ -42,7 +42,7 @@ and the container does not start, unless the limit holds.`,
 	flags.StringVar(&o.gpu, "gpu", "", "UUID of the GPU.")
 	flags.Uint64Var(&o.share.Soft, "soft", 0, "Memory that is guaranteed, in bytes.")
 	flags.Uint64Var(&o.share.Hard, "hard", 0, "Memory that can be allocated at most, in bytes.")
-	flags.BoolVar(&o.share.ReserveAll, "reserve-all", false, "Set a --soft that equals --hard also where the driver uses the dmem controller.")
+	flags.BoolVar(&o.share.ReserveAll, "reserve-all", false, "Apply --soft even if it equals --hard. By default, such a soft limit is skipped where the NVIDIA driver uses the dmem cgroup controller.")
 	o.addFlags(flags)
 	o.fakeMachine.AddFlag(flags, "--driver-root")
 	return cmd

@@ -64,19 +64,19 @@ func defaultOptions() *options {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, ", in which the plugin's directory has the socket ownership/ownership.sock.")
-	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket at which the plugin says who holds which device; if empty, the one below --kubelet-plugins-directory-path.")
-	flags.StringVar(&o.nodeName, "node-name", "", "Name of this node, for the label Hostname; the host's own if empty.")
+	o.driver.AddFlags(flags, ". The default ownership socket is DRIVER-NAME/ownership/ownership.sock in this directory.")
+	flags.StringVar(&o.ownershipSocket, "ownership-socket", "", "Socket of the kubelet plugin's ownership API, which reports the pods that hold each device. If empty, the socket below --kubelet-plugins-directory-path is used.")
+	flags.StringVar(&o.nodeName, "node-name", "", "Name of this node, used as the value of the label Hostname. If empty, the host name is used.")
 	flags.StringVar(&o.nvmlLibrary, "nvml-library", "", "Path of libnvidia-ml.so.1; searched for under --container-driver-root if empty.")
-	flags.StringVarP(&o.collectors, "collectors", "f", "", `File with the fields to export, as lines "NAME, type, help" in DCGM's format; those of DCGM's default list that NVML provides if empty.`)
-	flags.DurationVar(&o.interval, "collect-interval", o.interval, "How often the GPUs are read; when their owners change they are read at once.")
-	flags.DurationVar(&o.retainEnded, "retain-ended", o.retainEnded, "How long the counters of an owner that has gone are still served, so that their last values are scraped.")
+	flags.StringVarP(&o.collectors, "collectors", "f", "", `File that lists the fields to export, in DCGM's format: one "NAME, type, help" per line. If empty, DCGM's default fields are exported where NVML provides them.`)
+	flags.DurationVar(&o.interval, "collect-interval", o.interval, "How often the GPUs are read. The GPUs are also read immediately when their owners change.")
+	flags.DurationVar(&o.retainEnded, "retain-ended", o.retainEnded, "How long to keep serving the counters of a pod or claim after it releases its device, so that Prometheus can scrape the final values.")
 	flags.DurationVar(&o.retainTotals, "retain-totals", o.retainTotals, "How long the counters of a namespace or workload are still served after its last device was released.")
 	flags.IntVar(&o.maxTotals, "max-totals", o.maxTotals, "Maximum number of namespace and workload counters to serve. Counters that are active or ended in the last few minutes are never dropped.")
-	flags.StringSliceVar(&o.podLabels, "pod-labels", nil, "Labels of pods, separated by commas, that the series of their devices get: app.kubernetes.io/name as label_app_kubernetes_io_name.")
-	flags.BoolVar(&o.lowerHostname, "lower-case-hostname", false, "Add the label hostname beside Hostname to the series of GPUs: dcgm-exporter has the former since 4.9 and had the latter before.")
+	flags.StringSliceVar(&o.podLabels, "pod-labels", nil, "Pod labels to add to the metrics of each pod's devices, separated by commas. For example, app.kubernetes.io/name becomes label_app_kubernetes_io_name.")
+	flags.BoolVar(&o.lowerHostname, "lower-case-hostname", false, "Add the label hostname to GPU metrics, in addition to Hostname. dcgm-exporter uses the lower-case name since version 4.9.")
 	flags.StringVar(&o.address, "web.listen-address", o.address, "Where /metrics, /healthz and /livez are served.")
-	flags.StringVar(&o.webConfig, "web.config.file", "", "File with settings for TLS and authentication, in the format of the Prometheus exporter toolkit; plain HTTP for all if empty.")
+	flags.StringVar(&o.webConfig, "web.config.file", "", "File with settings for TLS and authentication, in the format of the Prometheus exporter toolkit. If empty, plain HTTP is served without authentication.")
 }
 
 // Complete checks the flags and works out what depends on them.

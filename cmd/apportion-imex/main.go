@@ -42,10 +42,10 @@ type options struct {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, `. The daemon's files are below "imex" in the driver's directory there.`)
+	o.driver.AddFlags(flags, `. The IMEX daemon's files are in its subdirectory DRIVER-NAME/imex.`)
 	flags.StringVar(&o.CDIRoot, "cdi-root", "/var/run/cdi", "Directory of the CDI specs, which show whether a pod has a channel.")
-	flags.StringVar(&o.PeersFile, "peers-file", "/etc/apportion/peers", "File with the annotation in which the operator names the daemon's peers.")
-	flags.StringVar(&o.HostSocket, "host-socket", "/etc/nvidia-imex/imex_ctrl.sock", "Socket of an nvidia-imex that the host runs, below --container-driver-root.")
+	flags.StringVar(&o.PeersFile, "peers-file", "/etc/apportion/peers", "File that lists the IMEX daemon's peers. The content comes from a pod annotation that Apportion's operator sets.")
+	flags.StringVar(&o.HostSocket, "host-socket", "/etc/nvidia-imex/imex_ctrl.sock", "Socket of the host's own nvidia-imex daemon, if the host runs one. The path is relative to --container-driver-root.")
 	flags.StringVar(&o.Address, "pod-ip", "", "Address at which the daemon listens for its peers.")
 }
 

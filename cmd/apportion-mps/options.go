@@ -39,10 +39,10 @@ func defaultOptions() *options {
 
 // AddFlags adds the flags to a set.
 func (o *options) AddFlags(flags *pflag.FlagSet) {
-	o.driver.AddFlags(flags, `; must be the same path here as on the host. The socket, sockets of daemons and shared memory are below "mps" in the driver's directory there.`)
-	flags.Var(&o.sharedMemory, "shared-memory", "Size of the shared memory of a GPU's clients, which is /dev/shm in their containers; 0 for half of the node's memory.")
-	flags.BoolVar(&o.multiUser, "multi-user", o.multiUser, "Let clients that run as different users use a GPU at the same time; their work is then done as root. It needs NVIDIA driver 555 or newer. Otherwise a user's clients wait until the other user's clients have ended.")
-	flags.StringVar(&o.httpAddress, "http-address", "", "Where /metrics, /healthz and /readyz are served; nowhere if empty.")
+	o.driver.AddFlags(flags, `; must be the same path here as on the host. The sockets and the shared memory for MPS are in its subdirectory DRIVER-NAME/mps.`)
+	flags.Var(&o.sharedMemory, "shared-memory", "Size of the /dev/shm that all MPS clients of a GPU share. With 0, the size is half of the node's memory.")
+	flags.BoolVar(&o.multiUser, "multi-user", o.multiUser, "Let MPS clients with different user IDs use a GPU at the same time. Their GPU work then runs as root. Requires NVIDIA driver 555 or newer. Without this mode, one user's clients wait until the other user's clients have exited.")
+	flags.StringVar(&o.httpAddress, "http-address", "", "Where /metrics, /healthz and /readyz are served; empty to disable.")
 }
 
 // Complete checks the flags.

@@ -33,7 +33,7 @@ func (h *hookOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&h.name, "hook", "", "Run one of the chart's Helm hooks and exit: pre-upgrade, release-nodes, check-delete, pre-delete or post-delete.")
 	flags.StringVar(&h.release.Name, "release-name", "", "Name of the Helm release, for --hook.")
 	flags.StringVar(&h.release.Namespace, "release-namespace", "", "Namespace of the Helm release, for --hook.")
-	flags.StringVar(&h.fleetFile, "fleet", "", "File with the GPUFleet spec of the new revision, for --hook=pre-upgrade; empty if it has no operator.")
+	flags.StringVar(&h.fleetFile, "fleet", "", "File with the GPUFleet spec of the new Helm revision, for --hook=pre-upgrade. Leave empty if that revision does not enable the operator.")
 }
 
 func (h *hookOptions) complete() error {

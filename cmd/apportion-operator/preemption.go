@@ -18,11 +18,11 @@ type preemptionOptions struct {
 }
 
 func (p *preemptionOptions) addFlags(flags *pflag.FlagSet) {
-	flags.BoolVar(&p.enabled, "preemption", false, "Evict pods of lower priority for a pod that gets no devices of the driver.")
-	flags.BoolVar(&p.DryRun, "preemption-dry-run", false, "Only say in Events and metrics what --preemption would evict.")
-	flags.IntVar(&p.EvictionsPerMinute, "preemption-evictions-per-minute", 60, "Average rate of evictions, and how many may happen at once.")
+	flags.BoolVar(&p.enabled, "preemption", false, "Evict pods of lower priority to free GPUs for a pending pod.")
+	flags.BoolVar(&p.DryRun, "preemption-dry-run", false, "Report in Events and metrics which pods --preemption would evict, without evicting them.")
+	flags.IntVar(&p.EvictionsPerMinute, "preemption-evictions-per-minute", 60, "Limit on the average number of evictions per minute. The same number of evictions may happen in one burst.")
 	flags.DurationVar(&p.Delay, "preemption-delay", time.Second, "How long a pod is unschedulable before pods are evicted for it.")
-	flags.BoolVar(&p.NodeClaims, "preemption-nodeclaims", false, "Read the provisioner's NodeClaims, and evict nothing for pods that get a new node.")
+	flags.BoolVar(&p.NodeClaims, "preemption-nodeclaims", false, "Read the provisioner's NodeClaims, and skip preemption for pods that are getting a new node.")
 }
 
 func (p *preemptionOptions) validate() error {

@@ -31,15 +31,15 @@ func defaultOptions() *options {
 func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.config
 	flags.StringVar(&c.DriverName, "driver-name", c.DriverName, "Name of the DRA driver whose parameters are checked.")
-	flags.StringVar(&c.CertificateDir, "certificate-dir", "", "Directory in which another component, such as cert-manager, keeps the certificate as tls.crt and tls.key. If empty the webhook creates its own, and needs --namespace, --service-name, --secret-name and --configuration-name.")
+	flags.StringVar(&c.CertificateDir, "certificate-dir", "", "Directory in which another component, such as cert-manager, keeps the certificate as tls.crt and tls.key. If empty, the webhook creates its own certificate, which requires --namespace, --service-name, --secret-name and --configuration-name.")
 	flags.StringVar(&c.Namespace, "namespace", "", "Namespace of the Service and the Secret.")
 	flags.StringVar(&c.ServiceName, "service-name", "", "Service by which the API server calls the webhook.")
 	flags.StringVar(&c.SecretName, "secret-name", "", "Secret with the certificates; it must exist, and may be empty.")
 	flags.StringVar(&c.ConfigurationName, "configuration-name", "", "ValidatingWebhookConfiguration whose caBundle the webhook keeps up to date.")
-	flags.StringVar(&c.Address, "address", c.Address, "Where reviews are answered, over TLS, at "+admission.Path+".")
+	flags.StringVar(&c.Address, "address", c.Address, "Address at which admission reviews are served over TLS. The path is "+admission.Path+".")
 	flags.StringVar(&c.MetricsAddress, "metrics-address", c.MetricsAddress, "Where /metrics, /healthz and /readyz are served; empty to disable.")
-	flags.DurationVar(&c.CertificateLifetime, "certificate-lifetime", c.CertificateLifetime, "How long a serving certificate is valid; it is renewed when a third of that is left. Not used with --certificate-dir.")
-	flags.BoolVar(&c.Packing, "packing", false, "Also give new pods with a share or a partition a preference for nodes where the request fits on a partly used GPU, at "+admission.PackPath+".")
+	flags.DurationVar(&c.CertificateLifetime, "certificate-lifetime", c.CertificateLifetime, "How long a serving certificate is valid. The certificate is renewed when a third of its lifetime is left. Not used with --certificate-dir.")
+	flags.BoolVar(&c.Packing, "packing", false, "Make new pods prefer nodes where their share or partition fits on a partly used GPU. This webhook is served at "+admission.PackPath+".")
 	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn about likely mistakes in claims.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }

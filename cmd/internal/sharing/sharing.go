@@ -36,19 +36,19 @@ type Flags struct {
 func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.noPartitions, "no-partitions", false, "Offer no MIG partitions on demand.")
 	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles to offer as on-demand partitions, such as 1g.10gb,3g.*; all if empty.")
-	flags.StringVar(&o.migStrategy, "partition-strategy", "", "The device plugin's MIG strategy: with single, partitions serve nvidia.com/gpu; mixed if empty.")
+	flags.StringVar(&o.migStrategy, "partition-strategy", "", "MIG strategy, as in NVIDIA's device plugin: single or mixed. With single, requests for nvidia.com/gpu can get partitions. If empty, mixed is used.")
 	flags.StringVar(&o.partitionReplicas, "partition-replicas", "", `Time-slicing of partitions, as JSON: [{"profile": "1g.10gb", "replicas": 2, "rename": false}].`)
 	command.AddDeprecated(flags, new(string), "partition-free-gpus", "it has no effect: nodes offer partitions on all free GPUs")
 	flags.BoolVar(&o.wholeGPUsFirst, "whole-gpus-first", false, "Publish a node's whole GPUs before its partitions, which saves kube-scheduler time. A request that matches both then gets a whole GPU.")
 	flags.BoolVar(&o.passthrough, "passthrough", false, "Also offer each GPU to virtual machines, through VFIO. Experimental.")
 	flags.BoolVar(&o.ComputeDomains, "compute-domains", false, "Offer the IMEX channels of ComputeDomains, for NVLink between nodes. Experimental.")
 	flags.BoolVar(&o.noShares, "no-shares", false, "Offer no shares: each GPU and each partition is for one claim.")
-	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "How many shares a GPU or partition has at most; 0 for as many as its memory allows.")
+	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "Maximum number of shares of one GPU or partition. With 0, only the device's memory limits the number.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", `The smallest share's memory, such as "2Gi"; empty for 1Mi.`)
-	flags.StringVar(&o.reservedMemory, "sharing-reserved-memory", "", `Memory of each GPU that no share gets, such as "512Mi".`)
+	flags.StringVar(&o.reservedMemory, "sharing-reserved-memory", "", `Amount of each GPU's memory to withhold from shares, such as "512Mi".`)
 	flags.IntVar(&o.replicas, "sharing-replicas", 0, "Number of pods that share a GPU when they request no memory or compute, as with nvidia.com/gpu: 1; 0 gives each pod a whole GPU.")
 	flags.StringVar(&o.strategy, "sharing-strategy", "", "How replicas share a GPU: time-slicing or mps; time-slicing if empty.")
-	flags.BoolVar(&o.rename, "sharing-rename", false, "Replicas serve nvidia.com/gpu.shared in place of nvidia.com/gpu.")
+	flags.BoolVar(&o.rename, "sharing-rename", false, "Offer replicas as nvidia.com/gpu.shared instead of nvidia.com/gpu.")
 	flags.StringVar(&o.products, "sharing-products", "", `Sharing settings by GPU product, as JSON: [{"product": "NVIDIA L4*", "maxShares": 4, "minMemory": "4Gi", "reservedMemory": "512Mi", "disabled": false, "replicas": 4, "strategy": "mps", "rename": false}].`)
 }
 
