@@ -71,8 +71,9 @@ var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/pr
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.
 var parts = map[string][]string{
-	"suite":           {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
-	"suite/lifecycle": {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$", "^TestRolloutWithDefaults$"},
+	"suite":             {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
+	"suite/provisioner": {"WithDefaultTimers$"},
+	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$", "^TestRolloutWithDefaults$"},
 }
 
 // shortParts are those of a run with -short.

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -231,42 +230,6 @@ func asKubeScheduler(r kwok.Rig) {
 	s.Event("FailedScheduling", "no such key: nvlinkDomain")
 	s.Event("NoNodePlanned", "kube-scheduler then tries no other node")
 	s.UntilPods(2)
-}
-
-// consolidation has the guide's settings, with shorter waits. Four of its shares fit on an L4.
-func consolidation(r kwok.Rig) {
-	s := r.NewSpace("thin")
-	r.Kubectl("", "patch", "nodepool/thin", "--type=merge", "-p", `spec: {disruption: {consolidateAfter: 30s}}`)
-	r.StartProvisioner(kwok.Direct, "--consolidate", "--consolidate-after=1s")
-	pod := s.Pod("", "quarter")
-	_, err := r.Client.AppsV1().ReplicaSets(s.Name).Create(r.Context(), &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "serve"}, Spec: appsv1.ReplicaSetSpec{
-		Replicas: new(int32(16)), Selector: &metav1.LabelSelector{MatchLabels: pod.Labels}, Template: corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec},
-	}}, metav1.CreateOptions{})
-	r.Must(err)
-	defer r.Kubectl("", "delete", "-n", s.Name, "replicaset/serve")
-	s.UntilPods(16)
-	s.WantNodes(spot, spot, spot, spot)
-
-	onOneCheapNode := func() string {
-		r.Until("one node is left", func() (bool, any) {
-			claims := s.NodeClaims("case=thin")
-			return len(claims) == 1, len(claims)
-		})
-		s.UntilPods(4)
-		s.WantNodes(spot)
-		return r.Kubectl("", "get", "pods", "-n", s.Name, "-o=name")
-	}
-	r.Kubectl("", "scale", "-n", s.Name, "replicaset/serve", "--replicas=4")
-	before := onOneCheapNode()
-
-	// The large node has room for the shares while its job runs, and afterwards.
-	s.Create(s.Pod("job", "three"))
-	s.UntilPods(5)
-	s.WantNodes(four, spot)
-	r.Kubectl("", "delete", "-n", s.Name, "pod/job")
-	if after := onOneCheapNode(); after != before {
-		r.Errorf("pods were evicted: they were %s and are %s", before, after)
-	}
 }
 
 // workloads end on the nodes that "apportion simulate" foretells, each pod with its planned neighbours.
