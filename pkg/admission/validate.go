@@ -136,14 +136,10 @@ func below(path *field.Path, err error) field.ErrorList {
 	return field.ErrorList{field.Invalid(path, field.OmitValueType{}, strings.ReplaceAll(err.Error(), "\n", "; "))}
 }
 
-// join appends a relative path, which may be empty or begin with an index.
+// join appends a relative path, which may be empty.
 func join(path, rest string) string {
-	switch {
-	case rest == "" || rest == "<nil>": // how a nil path is written
+	if rest == "" || rest == "<nil>" { // how a nil path is written
 		return path
-	case strings.HasPrefix(rest, "["):
-		return path + rest
-	default:
-		return path + "." + rest
 	}
+	return path + "." + rest
 }

@@ -192,9 +192,9 @@ func (i *installation) capabilityMinors() (proc string, minors map[string]int, e
 func parseMinors(text string) (map[string]int, error) {
 	byName := map[string]int{}
 	for line := range strings.Lines(text) {
-		name, number, ok := strings.Cut(strings.TrimSpace(line), " ")
+		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
 		minor, err := strconv.Atoi(number)
-		if !ok || err != nil || minor < 0 {
+		if err != nil || minor < 0 {
 			return nil, fmt.Errorf("line %q is not a capability and its number", strings.TrimSpace(line))
 		}
 		byName[name] = minor
