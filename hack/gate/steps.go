@@ -66,7 +66,7 @@ func gateOf(name string, packages []string) (gate, error) {
 }
 
 // longest are the packages that start first, so that no lane is left with one of them at the end.
-var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/parity", "suite/experimental"}
+var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/operator", "suite/parity", "suite/experimental"}
 
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.
