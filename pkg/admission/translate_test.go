@@ -149,6 +149,9 @@ func TestARestoredPodGetsItsTemplateBack(t *testing.T) {
 	forged := strings.Replace(stored, "2500Mi", "70Gi", 1)
 
 	n := newNamespace(t)
+	n.dryRun = true
+	n.create(forged, "unchanged", 0) // The second call of a dry run finds no template either.
+	n.dryRun = false
 	n.create(forged, "cannot be restored", 0)
 	n.create(strings.Replace(stored, `"resourceClaims":[`, `"resourceClaims":[{"name":"own","resourceClaimName":"own"},`, 1), "unchanged", 1)
 	n.create(forged, "unchanged", 1)
