@@ -10,8 +10,8 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
-// starting reports whether Apportion's pods on the node are new and have yet to come up. With the
-// operator, "helm install --wait" returns before they do.
+// starting reports whether Apportion's pods on the node are new and have yet to come up. Until
+// they are ready, the operator gives even a healthy node the stage Unknown or Exporter.
 func (n *node) starting(within time.Duration) bool {
 	early := []string{fleet.StageUnknown, fleet.StagePlugin, fleet.StageSlices, fleet.StageExporter}
 	unsettled := slices.Contains(early, n.status.Stage) || n.status.Migration == fleet.MigrationUnknown
