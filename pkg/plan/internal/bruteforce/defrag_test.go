@@ -12,10 +12,10 @@ import (
 
 const (
 	benchmarks = "../../../../docs/development/benchmarks.md"
-	// tableTraces is how many traces its table has.
+	// tableTraces is how many traces its table adds up.
 	tableTraces = 20
-	tableHead   = "| Trace | Pods ask for | GPUs | Pods | Free GPUs before | After | Moves |\n" +
-		"|---:|---|---:|---:|---:|---:|---:|\n"
+	tableHead   = "| Pods request | GPUs | Pods | Free GPUs before | Free GPUs after | Moves |\n" +
+		"|---|---:|---:|---:|---:|---:|\n"
 	// maxSmallPods is the most pods that may be moved in a trace that is small enough for brute force.
 	maxSmallPods = 9
 )
@@ -45,7 +45,7 @@ func (r tableRow) String() string {
 
 func defragTable(t *testing.T, count int) string {
 	t.Helper()
-	table, sum := tableHead, tableRow{}
+	sums := map[string]tableRow{}
 	for number := 1; number <= count; number++ {
 		tr := tableTrace(number)
 		w := tr.run(t)
@@ -54,15 +54,21 @@ func defragTable(t *testing.T, count int) string {
 			t.Errorf("trace %d: %v\n%s", number, err, w)
 		}
 		row := tableRow{tr.nodes * tr.gpusPerNode, len(w.pods), got.before.FreeGPUs, got.after.FreeGPUs, got.moves}
-		for i, cell := range row {
-			sum[i] += cell
+		if got.after.FreeGPUs <= got.before.FreeGPUs {
+			t.Errorf("trace %d: the plan frees no GPU\n%s", number, w)
 		}
-		table += fmt.Sprintf("| %d | %s | %s |\n", number, tr.name, row)
+
+		for i, cell := range sums[tr.name] {
+			row[i] += cell
+		}
+		sums[tr.name] = row
 	}
-	if count == tableTraces {
-		table += fmt.Sprintf("| **all** | | %s |\n", sum)
+
+	var table strings.Builder
+	for _, m := range mixes[:min(count, len(mixes))] {
+		fmt.Fprintf(&table, "| %s | %s |\n", m.name, sums[m.name])
 	}
-	return table
+	return tableHead + table.String()
 }
 
 func TestDefragOnTraces(t *testing.T) {
@@ -78,7 +84,7 @@ func TestDefragOnTraces(t *testing.T) {
 	}
 	before, rest, found := strings.Cut(string(page), tableHead)
 	switch {
-	case t.Failed() || strings.Contains(string(page), table):
+	case t.Failed() || count < tableTraces || strings.Contains(string(page), table):
 	case *update && found:
 		_, after, _ := strings.Cut("\n"+rest, "\n\n")
 		if err := os.WriteFile(benchmarks, []byte(before+table+"\n"+after), 0o644); err != nil {
