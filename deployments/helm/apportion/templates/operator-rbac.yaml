@@ -1,6 +1,5 @@
 {{- if include "apportion.runsOperator" . }}
 {{- $name := include "apportion.operator" . }}
-# docs/reference/operator.md has the reason for each verb; a test compares them.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
