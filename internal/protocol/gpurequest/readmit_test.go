@@ -35,6 +35,7 @@ func TestAContainerIsNeverTranslatedTwice(t *testing.T) {
 		{asked: "PARTITION: 5Gi, GPU: 2", added: "GPU: 2"},
 		{asked: "nvidia.com/mig-1g.10gb: 1", added: "GPU: 1", remains: "GPU: 1"},
 		{asked: "MEMORY: 5Gi, GPU: 1", added: "GPU: 2", byLimitRange: "GPU", remains: "GPU: 0"},
+		{asked: "MEMORY: 5Gi, GPU: 1", added: "MEMORY: 2Gi, GPU: 2", byLimitRange: "MEMORY, GPU", remains: "MEMORY: 0, GPU: 0"},
 		{asked: "MEMORY: 5Gi", added: "MEMORY: 2Gi", byLimitRange: "MEMORY", remains: "MEMORY: 0"},
 		{asked: "MEMORY: 5Gi", added: "MEMORY: 2Gi", byLimitRange: "GPU", rejected: true},
 		{asked: "MEMORY: 5Gi", added: "MEMORY: 0", rejected: true},
@@ -48,7 +49,11 @@ func TestAContainerIsNeverTranslatedTwice(t *testing.T) {
 		pod.Spec.Containers[0].Resources = other.Spec.Containers[0].Resources
 		maps.Copy(pod.Annotations, other.Annotations)
 
+		submitted := pod.DeepCopy()
 		again, err := in.Translate(pod, true)
+		if !equality.Semantic.DeepEqual(pod, submitted) {
+			t.Errorf("%+v: the argument was changed, so the webhook's patch would be empty", test)
+		}
 		if (err != nil) != test.rejected {
 			t.Errorf("%+v: %v", test, err)
 		}
@@ -110,7 +115,7 @@ func TestLeftover(t *testing.T) {
 		{"", "MEMORY: 1Gi", "never translated"},
 		{"nodeName: of-hami", "GPUmem: 1000", ""},
 		{claim, "GPU: 1", ""},
-		{claim, "GPU: 0, MEMORY: 0}, claims: [{name: gpu}], requests: {", ""},
+		{claim, "GPU: 0, MEMORY: 0, cpu: 1}, claims: [{name: gpu}], requests: {", ""},
 		{claim, "GPU: 1}, claims: [{name: gpu}], requests: {", "in addition"},
 	} {
 		if got := installed(t, hami).Leftover(podOf(t, "", test.spec, test.limits)); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
@@ -146,7 +151,8 @@ func TestASecondApplyKeepsAChangedAmountForTheAPIServerToReject(t *testing.T) {
 		"MEMORY: 1500Mi, COMPUTE: 26, GPU: 1": "+COMPUTE",
 		"MEMORY: 1500Mi, COMPUTE: 25, GPU: 2": "+GPU",
 	} {
-		if got := Reapply(stored, podOf(t, "", "", limits)); outline(Result{Pod: got}) != short.Replace(want) || len(got.Spec.Tolerations) != 1 {
+		update := podOf(t, "", "", limits)
+		if got := Reapply(stored, update); got == update || outline(Result{Pod: got}) != short.Replace(want) || len(got.Spec.Tolerations) != 1 {
 			t.Errorf("%s: got %v", limits, got.Spec)
 		}
 	}

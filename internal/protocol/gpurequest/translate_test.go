@@ -90,8 +90,9 @@ func TestTranslate(t *testing.T) {
 		{limits: "PARTITION: 1Mi", want: "1xmig 1Gi"},
 		{limits: "MEMORY: 16Ti, COMPUTE: 100", want: "1xgpu 16Ti 100"},
 		{limits: "MEMORY: 2500Mi, GPU: 32", want: "32xgpu 2500Mi"},
-		{limits: "MEMORY: 2500Mi}, requests: {MEMORY: 2500Mi, cpu: 1", want: "1xgpu 2500Mi ?cpu"},
+		{limits: "MEMORY: 2500Mi, cpu: 2}, requests: {MEMORY: 2500Mi, cpu: 1", want: "1xgpu 2500Mi +cpu ?cpu"},
 		{limits: "MEMORY: 1500Mi", spec: strings.Replace(withInit("MEMORY: 1500Mi"), "name:", "restartPolicy: Always, name:", 1), want: "1xgpu 1500Mi 1xgpu 1500Mi"},
+		{limits: "}, requests: {MEMORY: 2500Mi", want: "1xgpu 2500Mi"},
 		{limits: "PARTITION: 20Gi, GPU: 3", want: "3xmig 20Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 2", want: "2xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 0", want: "1xgpu 1Gi"},
@@ -105,7 +106,7 @@ func TestTranslate(t *testing.T) {
 		{limits: "MEMORY: 1500Mi", settings: `{"noMPS": true, "noPartitions": true}`, want: "1xgpu 1500Mi"},
 		{limits: "PARTITION: 4500Mi", settings: `{"noShares": true}`, want: "1xmig 5Gi"},
 		{limits: "MEMORY: 1500Mi", metadata: "annotations: {apportion.dev/requested: 'null'}", want: "1xgpu 1500Mi"},
-		{limits: "PARTITION: 5Gi", settings: `{"noPartitions": true}`, want: "1xmig 5Gi", warning: "creates no partitions"},
+		{limits: "PARTITION: 5Gi", spec: withInit("MEMORY: 1Gi"), settings: `{"noPartitions": true}`, want: "1xmig 5Gi 1xgpu 1Gi", warning: "creates no partitions"},
 
 		{limits: "GPU: 1, GPUmem: 3000", want: "+GPU +GPUmem"},
 		{limits: "GPU: 1, GPUmem: 3000", settings: counts, want: "+GPU +GPUmem"},
@@ -114,6 +115,8 @@ func TestTranslate(t *testing.T) {
 		{limits: "GPUmem: 1024", settings: hami, metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "1xgpu 1Gi", warning: "use-gputype has no effect"},
 
 		{limits: "GPU: 1", settings: hami, metadata: "annotations: {nvidia.com/use-gputype: A100}", want: "+GPU", warning: "use-gputype has no effect"},
+		{limits: "GPU: 1, GPUcores: 0", settings: `{"hami": true, "counts": "all"}`, want: "1xgpu"},
+		{limits: "MEMORY: 2500Mi, GPU: 2", settings: counts, want: "2xgpu 2500Mi"},
 		{limits: "GPU: 7", settings: counts, want: "linked7xgpu numa7xgpu any7xgpu"},
 		{limits: "GPU: 32", settings: counts, want: "32xgpu"},
 		{limits: "GPU: 32, nvidia.com/mig-1g.10gb: 1", settings: counts, want: "+GPU +nvidia.com/mig-1g.10gb"},
@@ -123,6 +126,7 @@ func TestTranslate(t *testing.T) {
 		{limits: "GPU: 8", settings: counts, want: "8xgpu"},
 		{limits: "MEMORY: 1Gi, GPU: 2", metadata: limitRanger("cpu, GPU request for container main"), want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 1Gi, GPU: 2", metadata: limitRanger("GPU request for container main-2; GPUmem request for container main"), want: "2xgpu 1Gi"},
+		{limits: "MEMORY: 1Gi, GPU: 2", metadata: limitRanger("cpu limit for container main; GPU request for container main"), want: "1xgpu 1Gi"},
 		{limits: "MEMORY: 0", refusal: "specify 1Mi to"},
 		{limits: "GPU: 2", want: "+GPU"},
 		{limits: "GPU: 1, example.com/nic: 1", settings: counts, want: "1xgpu +example.com/nic"},
@@ -145,6 +149,8 @@ func TestTranslate(t *testing.T) {
 		{limits: "MEMORY: 1Gi, GPU: 32", spec: withInit("MEMORY: 2Gi"), refusal: "33 devices"},
 		{limits: "MEMORY: 1Gi, PARTITION: 10Gi", refusal: "a share or a partition"},
 		{limits: "apportion.dev/gpumemory: 1Gi", refusal: "valid names are MEMORY"},
+		{limits: "GPU: 1}, requests: {GPU: 2", settings: counts, refusal: "requests has 2"},
+		{limits: "COMPUTE: 25, GPU: 1", settings: counts, refusal: "limits[COMPUTE]"},
 		{limits: "MEMORY: 1Gi}, requests: {MEMORY: 2Gi", refusal: "requests has 2Gi"},
 		{limits: "MEMORY: 1Gi", spec: "nodeName: a", refusal: "use a nodeSelector"},
 		{limits: "MEMORY: 1Gi", settings: `{"noShares": true}`, refusal: "sharing.enabled"},
@@ -171,6 +177,9 @@ func TestTranslate(t *testing.T) {
 			warnings := strings.Join(got.Warnings, "")
 			if outline(got) != short.Replace(test.want) || !strings.Contains(warnings, test.warning) || test.warning == "" && warnings != "" {
 				t.Errorf("got %q with the warnings %q, want %q", outline(got), warnings, test.want)
+			}
+			if (got.Template == nil) != strings.HasPrefix(test.want, "+") {
+				t.Errorf("the template is %v", got.Template)
 			}
 			if again, err := in.Translate(got.Pod, in.CountsIn(nil)); err != nil || !reflect.DeepEqual(again.Pod, got.Pod) {
 				t.Errorf("a second translation changes the pod: %v", err)
@@ -243,5 +252,13 @@ func TestTheConstraintsAndSelectorsOfATemplate(t *testing.T) {
 	}
 	if !LooksGenerated(template.Name) || LooksGenerated("my-"+template.Name) {
 		t.Errorf("LooksGenerated must accept %s only without a prefix", template.Name)
+	}
+}
+
+func TestAPodWithoutASizeIsLeftAlone(t *testing.T) {
+	pod := podOf(t, "", "", "GPU: 1, cpu: 1")
+
+	if got, err := installed(t, "{}").Translate(pod, false); err != nil || !reflect.DeepEqual(got, Result{Pod: pod}) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
