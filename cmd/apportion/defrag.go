@@ -84,7 +84,7 @@ func (o *defragOptions) validate() error {
 	case o.apply && o.fromFiles():
 		return command.Usagef("--apply works on what the cluster has now: leave out -f and -k")
 	case o.limits.MaxMoves < 0:
-		return command.Usagef("--max-moves %d: specify a positive number, or 0 for any", o.limits.MaxMoves)
+		return command.Usagef("--max-moves %d: specify a positive number, or 0 for no limit", o.limits.MaxMoves)
 	case o.timeout <= 0:
 		return command.Usagef("--timeout %s: specify a positive duration, such as 10m", o.timeout)
 	}

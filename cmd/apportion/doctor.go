@@ -175,7 +175,7 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		}
 		warnings = append(warnings, slips...)
 		if o.schedulerCost, err = doctor.SchedulerCost(cmd.Context(), c.typed, o.driver.Name, gpuNodes); err != nil {
-			warnings = append(warnings, "What partitions cost kube-scheduler was not checked: "+err.Error())
+			warnings = append(warnings, "Whether MIG partitions slow kube-scheduler was not checked: "+err.Error())
 		}
 	}
 	if slices.ContainsFunc(gpuNodes, func(n fleet.GPUNode) bool {

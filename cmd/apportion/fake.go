@@ -37,7 +37,7 @@ func newFakeCommand() *cobra.Command {
 		Use:   "fake",
 		Short: fakeShort,
 		Long: `A fake machine is a directory that looks like a node with NVIDIA GPUs. Its directory "root" is
-the machine's driver root, with an NVML library like NVIDIA's: the node driver publishes
+the machine's driver root, with an NVML library like NVIDIA's: the kubelet plugin publishes
 the GPUs and hands them to pods as it does with real ones. A machine can be changed while
 it is in use. GPUs are named by index, UUID or PCI address.`,
 		Example: `# A machine with eight H100

@@ -47,7 +47,7 @@ func newInventoryCommand() *cobra.Command {
 		Short: inventoryShort,
 		Long: `Reads the GPUs of this machine, or fake ones, and shows the devices that the kubelet
 plugin would publish. -o json and -o yaml print the facts that were read; -o slices
-prints the ResourceSlice objects. It tries no memory limit, so memoryEnforcement is
+prints the ResourceSlice objects. It does not test memory limits, so memoryEnforcement is
 "none" here even where the kubelet plugin publishes "nvml". The flags for shares and
 partitions are the kubelet plugin's.`,
 		Example: `# This machine's GPUs
@@ -128,7 +128,7 @@ func (o *inventoryOptions) run(cmd *cobra.Command) (err error) {
 	model := devicemodel.Build(node, policy)
 	if o.output.value == "slices" {
 		if slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.Problem == "" && gpu.MemoryLimits == nil }) {
-			cmd.PrintErrln(`Note: no memory limit was tried; the node driver publishes memoryEnforcement "nvml" where one works.`)
+			cmd.PrintErrln(`Note: memory limits were not tested; the kubelet plugin publishes memoryEnforcement "nvml" where NVML can enforce them.`)
 		}
 		return printDocuments(cmd.OutOrStdout(), report.Slices(o.driverName, o.nodeName, model))
 	}

@@ -45,7 +45,7 @@ func (f *idleFlags) check(cmd *cobra.Command) error {
 	case f.options.AtLeast < 0:
 		return command.Usagef("--for %s is negative: write it like 2h", f.options.AtLeast)
 	case changed("socket") && f.prometheus == "":
-		return command.Usagef("the node driver does not measure use: specify --prometheus, or omit --socket")
+		return command.Usagef("the kubelet plugin does not measure GPU utilization: specify --prometheus, or omit --socket")
 	}
 	// Every pod is idle while it starts. Programs get all, as they always have.
 	if output := cmd.Flag("output").Value.String(); !changed("for") && output != "json" && output != "yaml" {

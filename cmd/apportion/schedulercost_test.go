@@ -90,7 +90,7 @@ func TestDoctorReadsSlicesOnlyOfALargeCluster(t *testing.T) {
 		answers := busyCluster(t, "v1.37.2", test.nodes, devicemodel.Policy{NoPartitions: true})
 		answers[slicesPath] = ""
 		code, got := asPlugin(t, strings.Fields("doctor "+test.node+" -n closed --context gpus --kubeconfig "+kubeconfigFor(t, answers))...)
-		if warns := strings.Contains(got, "What partitions cost kube-scheduler was not checked"); code != 0 || warns != test.warns {
+		if warns := strings.Contains(got, "Whether MIG partitions slow kube-scheduler was not checked"); code != 0 || warns != test.warns {
 			t.Errorf("%+v, with slices forbidden: exit %d: %s", test, code, got)
 		}
 	}

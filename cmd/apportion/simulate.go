@@ -74,7 +74,7 @@ func (o *planFlags) add(cmd *cobra.Command, namespaceUsage string) {
 	o.addNewNodes(cmd)
 	o.addInput(cmd)
 	flags := cmd.Flags()
-	flags.Var(o.policy, "policy", "How devices are chosen: as kube-scheduler will, or so that least is wasted.")
+	flags.Var(o.policy, "policy", "How to choose devices: predict chooses as kube-scheduler would, and best-fit leaves the least unused capacity.")
 	flags.VarP(o.output, "output", "o", "Output format.")
 	flags.BoolVar(&o.details, "details", false, "Give the allocator's own reason for each node and instance type.")
 }

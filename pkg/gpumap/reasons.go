@@ -51,7 +51,7 @@ func limitReasons(pods []simulate.NotPlaced) {
 	for i := range pods {
 		n := &pods[i]
 		if bytes > maxReasonBytes && (n.Like == "" || n.Reason != "") {
-			n.Reason, n.Omitted, n.Candidates = "too many pods have no place to give the reasons of all", n.Omitted+len(n.Candidates), nil
+			n.Reason, n.Omitted, n.Candidates = "too many pods are unschedulable to explain each one", n.Omitted+len(n.Candidates), nil
 		}
 		bytes += len(n.Reason)
 		for _, c := range n.Candidates {

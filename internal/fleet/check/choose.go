@@ -130,7 +130,7 @@ var needs = map[Feature][]need{
 		"MPS is turned off", "set the chart value mps.enabled",
 	}, {
 		func(_ *node, d device) bool { return !beforeVolta(d) },
-		"GPUs before Volta have no percentages in MPS", "",
+		"GPUs before Volta do not support MPS compute limits", "",
 	}},
 	Metrics: {{
 		func(n *node, _ device) bool { return n.exporter != nil },
@@ -144,7 +144,7 @@ var (
 		"no GPU is offered whole", "a GPU is not offered whole while it has an administrator's partitions, or if it is an A100 or A30 in MIG mode",
 	}
 	// needFree has no function, because it depends on the claims. It is every row's last need too.
-	needFree = need{nil, "no suitable GPU is free", `wait until one is, or name another node; "apportion owners" shows who holds them`}
+	needFree = need{nil, "no suitable GPU is free", `wait until a GPU is free, or name another node; "apportion owners" shows who holds them`}
 )
 
 // Major compute capabilities.

@@ -72,7 +72,7 @@ func TestChoose(t *testing.T) {
 			"the node that comes closest", Share, []*node{nodeWith("a", h100(1)), nodeWith("b", h100(1, with("memoryEnforcement", word("none"))))},
 			usedBy(holding("a", "gpu-00000001")), "skipped: no suitable GPU is free",
 		},
-		{"Pascal", MPS, one(h100(1, with("cudaComputeCapability", resourceapi.DeviceAttribute{VersionValue: new("6.1.0")}))), nil, "skipped: GPUs before Volta have no percentages in MPS"},
+		{"Pascal", MPS, one(h100(1, with("cudaComputeCapability", resourceapi.DeviceAttribute{VersionValue: new("6.1.0")}))), nil, "skipped: GPUs before Volta do not support MPS compute limits"},
 		{"no MPS", MPS, edited(nodeWith("a", h100(1)), func(n *node) { n.plugin.Spec.Containers = n.plugin.Spec.Containers[:1] }), nil, "skipped: MPS is turned off"},
 		{"no exporter", Metrics, edited(nodeWith("a", h100(1)), func(n *node) { n.exporter = nil }), nil, "skipped: the exporter has no pod there"},
 

@@ -77,7 +77,7 @@ func judgePartition(n *node, d device, r *measure.Report) Row {
 	measured := fmt.Sprintf("%s has %d of %d published multiprocessors and %s of %s",
 		d.name.Profile, seen.Multiprocessors, multiprocessors, display.MiB(seen.MemoryBytes), display.MiB(d.memory()))
 	if int64(seen.Multiprocessors) != multiprocessors || seen.MemoryBytes*100 < d.memory()*leastMemoryPercent {
-		return failed(`the partition is not what claims are promised; `+reportIt+`, with the output of "nvidia-smi mig -lgip"`, "%s", measured)
+		return failed(`the partition does not match its published capacity; `+reportIt+`, with the output of "nvidia-smi mig -lgip"`, "%s", measured)
 	}
 	return passed("%s", measured)
 }

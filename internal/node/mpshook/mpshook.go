@@ -135,7 +135,7 @@ func (h Hook) checkLimits(c container) error {
 		}
 	}
 	if len(requests) > h.Requests {
-		return fmt.Errorf("the container has %d GPU requests, and its MPS limits would be those of %d: %w", len(requests), h.Requests, errRequests)
+		return fmt.Errorf("the container has %d GPU requests, but its MPS limits would cover only %d: %w", len(requests), h.Requests, errRequests)
 	}
 	return nil
 }

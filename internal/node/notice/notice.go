@@ -40,7 +40,7 @@ type Holder struct {
 // Of returns the notices that hold now.
 func Of(d Device) (all []Notice) {
 	for _, pod := range d.Strangers {
-		all = append(all, Notice{pod, "GPUUsedWithoutClaim", fmt.Sprintf("The pod uses device %s, which other pods hold. A privileged container sees all GPUs: keep it to those of its claims", d.Name)})
+		all = append(all, Notice{pod, "GPUUsedWithoutClaim", fmt.Sprintf("The pod uses device %s, which other pods hold. A privileged container sees all GPUs: make sure that it uses only the GPUs of its own claims", d.Name)})
 	}
 
 	for _, h := range d.Holders {

@@ -174,7 +174,7 @@ func (r *run) count(ctx context.Context) error {
 	for i, outcome := range r.result.Missed {
 		held := func(gain defrag.Gain) bool { return gain.Profile != "" || len(state.Holders[gain.GPU]) > 0 }
 		if outcome.Reason == runStopped && len(outcome.Gains) > 0 && !slices.ContainsFunc(outcome.Gains, held) {
-			r.result.Missed[i].Reason += " before all was ready, but no pod is left there"
+			r.result.Missed[i].Reason += " before all replacement pods were ready, but no pod is left there"
 		}
 	}
 	return nil

@@ -169,7 +169,7 @@ func TestApplyStopsAndOpensAllGPUs(t *testing.T) {
 		w := trap(t)
 		w.afterEviction = func(string) { w.add(plantest.Pod{Name: "other", Wants: plantest.Share("35Gi")}) }
 		result, _, err := w.apply(t.Context(), nil)
-		wantError(t, err, "has got no node (another pod may have taken its place), 1m1s after")
+		wantError(t, err, "has not been scheduled (another pod may have taken its place), 1m1s after")
 		if reason := result.Missed[0].Reason; !strings.HasSuffix(reason, "no pod is left there") {
 			t.Errorf("the reason is %q, although a0 is empty", reason)
 		}

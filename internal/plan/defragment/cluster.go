@@ -61,7 +61,7 @@ func (c *cluster) takeChanged() sets.Set[string] {
 // before it reads and evicts, at least one of two sees the other.
 func (c *cluster) read(ctx context.Context) (*simulate.Input, error) {
 	if !c.cache.StaleSince().IsZero() {
-		return nil, errors.New("a watch of the cluster fails, so what it has now is not known: check the connection and your permissions")
+		return nil, errors.New("a watch of the cluster fails, so the cluster's current state is not known: check the connection and your permissions")
 	}
 	c.takeChanged()
 	objects, err := c.cache.Objects()

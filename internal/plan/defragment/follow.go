@@ -176,7 +176,7 @@ func (r *run) openMeanwhile(ctx context.Context, s *succession, steering *defrag
 	if err := r.closeOnly(ctx, steering.Keep); err != nil {
 		return err
 	}
-	r.say("  the other GPUs are open while %s ends, until %s at the latest", s.old.Name, s.until.Local().Format(time.TimeOnly))
+	r.say("  the other GPUs accept new pods while %s terminates, until %s at the latest", s.old.Name, s.until.Local().Format(time.TimeOnly))
 	if _, err := over(s.until.Add(-closingTime), func() bool { return s.until.IsZero() }); err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (s *succession) trouble() string {
 	if status.Phase == corev1.PodFailed {
 		state = "has failed"
 	} else if !s.scheduled() {
-		state = "has got no node (another pod may have taken its place)"
+		state = "has not been scheduled (another pod may have taken its place)"
 	}
 	return fmt.Sprintf("pod %s, which replaces %s, %s", s.replacement.Name, old, state)
 }

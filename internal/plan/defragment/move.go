@@ -84,7 +84,7 @@ func (r *run) steer(ctx context.Context, steps []defrag.Step, done int) (*simula
 			return nil, nil, err
 		}
 	}
-	return nil, nil, &defrag.OutdatedError{Reason: "the cluster changes too fast to steer a replacement"}
+	return nil, nil, &defrag.OutdatedError{Reason: "the cluster changes too fast to control where the replacement pod is scheduled"}
 }
 
 // check asks whether the rest of a step still holds.

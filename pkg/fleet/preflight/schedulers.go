@@ -89,7 +89,7 @@ func (c *cluster) kai() []Finding {
 	}
 	return slices.Concat(
 		found(Blocker, refused,
-			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the fence. This applies as soon as Apportion is installed, even before the node is migrated. These pods ask for a fraction, or KAI 0.18 was not found.",
+			"On a node with a DRA driver for GPUs, KAI refuses fractions of GPUs, and before 0.17 also nvidia.com/gpu; 0.17 ignores the taints on GPUs that the device plugin still uses. This applies as soon as Apportion is installed, even before the node is migrated. These pods ask for a fraction, or KAI 0.18 was not found.",
 			"Upgrade KAI and ask for whole GPUs. Or keep Apportion off KAI's nodes with the chart value nodeSelector, and ignore this check (docs/reference/schedulers.md)."),
 		found(Warning, miscounted,
 			"KAI counts each published device as a GPU, including partitions that do not exist yet and GPUs that the device plugin still offers, so the fair shares of these pods' queues would be wrong.",

@@ -223,7 +223,7 @@ func TestInvalidReplicas(t *testing.T) {
 		`the strategy "MPS" is unknown; valid values: time-slicing`:    {Sharing: SharingPolicy{Strategy: "MPS"}},
 		"49 replicas are more than the 48 clients":                     {Sharing: SharingPolicy{Replicas: 49, Strategy: StrategyMPS}},
 		"4 replicas do not fit in at most 2 shares":                    {Sharing: SharingPolicy{Replicas: 4, MaxShares: 2}},
-		`product "T4": 2 replicas are shares, which it disables`:       {Products: []ProductPolicy{{"T4", SharingPolicy{Replicas: 2, Disabled: true}}}},
+		`product "T4": 2 replicas require sharing, which is disabled`:  {Products: []ProductPolicy{{"T4", SharingPolicy{Replicas: 2, Disabled: true}}}},
 		`MIG strategy "none" is unknown; valid values: mixed, single`:  {MIGStrategy: "none"},
 		`replicas of partitions "mig-1g.5gb"`:                          {PartitionReplicas: []PartitionReplicas{{"mig-1g.5gb", 2, false}}},
 		`"1g.5gb": the number of replicas is 0`:                        {PartitionReplicas: []PartitionReplicas{{"1g.5gb", 0, false}}},

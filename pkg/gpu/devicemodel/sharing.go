@@ -93,7 +93,7 @@ func (s SharingPolicy) validate(what string) error {
 		errs = append(errs, fmt.Errorf("%s: %w", what, err))
 	}
 	if s.Disabled && s.Replicas > 1 {
-		errs = append(errs, fmt.Errorf("%s: %d replicas are shares, which it disables; specify one or the other", what, s.Replicas))
+		errs = append(errs, fmt.Errorf("%s: %d replicas require sharing, which is disabled; enable sharing or remove the replicas", what, s.Replicas))
 	}
 	return errors.Join(errs...)
 }

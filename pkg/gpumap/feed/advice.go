@@ -22,7 +22,7 @@ import (
 var ErrNotPending = errors.New("it is not pending")
 
 // errAdvice stands for an error of the planner, which may name anybody's pod.
-var errAdvice = errors.New("the pod cannot be explained; those who may list all pods are told more")
+var errAdvice = errors.New("the pod cannot be explained; the details require permission to list all pods")
 
 // Advise answers as "apportion explain pod" does, from the cluster as it is after the call began. It
 // decodes the whole cluster, so calls wait for each other, and after each comes a rest as long as its

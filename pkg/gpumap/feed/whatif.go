@@ -34,7 +34,7 @@ type Question struct {
 }
 
 // errPlan stands for an error of the planner, which may name anybody's pod.
-var errPlan = errors.New("no plan can be made: check the manifests' objects that have no namespace; those who may list all pods are told more")
+var errPlan = errors.New("no plan can be made: check the manifests' objects that have no namespace; the details require permission to list all pods")
 
 const (
 	// podTimeLimit keeps one tenant's pending pod from taking the time of all others' plans and explanations.

@@ -123,7 +123,7 @@ func (o Options) inCluster(c Cluster) Observation {
 		seen.Paused = "the GPU operator has only paused its DRA driver"
 	}
 	if o.UntilLabel != "" && !HasLabel(c.Node, o.UntilLabel) {
-		seen.Unlabelled = "a device plugin may still come, as the Node lacks the label " + o.UntilLabel
+		seen.Unlabelled = "a device plugin may still start on the node, as the Node lacks the label " + o.UntilLabel
 	}
 	return seen
 }

@@ -123,7 +123,7 @@ func (g *gpu) whyNot(place nvml.GpuInstancePlacement, ret nvml.Return) error {
 	if len(instances) == 0 {
 		return fmt.Errorf("%w: no other instance is there, so the GPU may need a reset (apportion device release, then nvidia-smi -i %s --gpu-reset)", err, g.uuid)
 	}
-	return fmt.Errorf("%w: too little is left beside %s; end a pod that has one of them, and if no pod has it, %s", err, names(instances), g.destroyThem(instances))
+	return fmt.Errorf("%w: the GPU has too little capacity left beside %s; delete a pod that uses one of these partitions or, if no pod uses them, %s", err, names(instances), g.destroyThem(instances))
 }
 
 // destroyThem says how an administrator gets rid of instances.

@@ -183,7 +183,7 @@ func TestSomebodyElsesInstancesAreNeverTouched(t *testing.T) {
 		{"a larger one", "3g.40gb", 0, inventory.Partition{Profile: "1g.10gb", Start: 3}, []string{"taken by the 3g.40gb at 0 (GPU instance 1)", "-gi 1 -dci", "-gi 1 -dgi"}},
 		{"a smaller one", "1g.10gb", 6, inventory.Partition{Profile: "3g.40gb", Start: 4}, []string{"taken by the 1g.10gb at 6"}},
 		{"another kind at the same place", "1g.10gb+me", 2, inventory.Partition{Profile: "1g.10gb", Start: 2}, []string{"taken by the 1g.10gb+me at 2"}},
-		{"the engines", "1g.10gb+me", 2, inventory.Partition{Profile: "1g.10gb+me", Start: 0}, []string{"too little is left", "1g.10gb+me at 2"}},
+		{"the engines", "1g.10gb+me", 2, inventory.Partition{Profile: "1g.10gb+me", Start: 0}, []string{"too little capacity left", "1g.10gb+me at 2"}},
 		{"the same profile elsewhere", "2g.20gb", 2, inventory.Partition{Profile: "7g.80gb", Start: 0}, []string{"taken by the 2g.20gb at 2"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

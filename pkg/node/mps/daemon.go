@@ -30,7 +30,7 @@ const (
 )
 
 // errGivenBack is why a daemon was stopped that will be started again later.
-var errGivenBack = errors.New("an administrator asked for the NVIDIA driver")
+var errGivenBack = errors.New("an administrator asked for the NVIDIA driver to be released")
 
 // daemon is the daemon of one GPU, from its first user until it ends after its last user, however
 // often its process is started. The supervisor's lock guards its fields.

@@ -55,7 +55,7 @@ func MakeFor(ctx context.Context, in *simulate.Input, pending *corev1.Pod, optio
 		return nil, err
 	}
 	if !fits {
-		return nil, &NoRoomError{Problem: fmt.Sprintf("the replacements of the pods on node %s would take the room that these leave", found.Node)}
+		return nil, &NoRoomError{Problem: fmt.Sprintf("the replacements of the pods on node %s would take the room that the moves free up", found.Node)}
 	}
 	step := watch.step()
 	step.For = &Room{Namespace: pending.Namespace, Name: pending.Name, UID: pending.UID, Node: found.Node}
@@ -85,7 +85,7 @@ func (l *layout) findRoom(ctx context.Context, in *simulate.Input, pending *core
 	case reason.Kind != room.Kept:
 		return nil, &NoRoomError{Reason: reason}
 	}
-	why := "it holds no GPU, so its replacement cannot be steered"
+	why := "it holds no GPU, so defrag cannot control where its replacement is scheduled"
 	if p := byUID[reason.Pod.UID]; p != nil {
 		why = Describe(p.stays)
 	}

@@ -146,7 +146,7 @@ func Describe(o simulate.Obstacle) string {
 	case ObstacleNotSelected:
 		return "its node or namespace is not selected"
 	case ObstacleTolerates:
-		return "ResourceClaim " + o.Name + " tolerates every taint, so it cannot be steered"
+		return "ResourceClaim " + o.Name + " tolerates every taint, so defrag cannot control which GPU the claim gets"
 	case ObstacleNoPod:
 		return "ResourceClaim " + o.Name + " holds it without a running pod"
 	case ObstacleNoReplacement:

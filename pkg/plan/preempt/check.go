@@ -72,7 +72,7 @@ func (r *reserved) search(ctx context.Context, c *Cluster) (all []*choice, ends 
 	if err != nil {
 		return nil, nil, err
 	}
-	lost := end{Lost, "the pod would no longer fit there without the pods that were chosen, or one of those may no longer be evicted"}
+	lost := end{Lost, "evicting the chosen pods would no longer make enough room, or one of them can no longer be evicted"}
 	ends = map[types.UID]end{}
 	var blocked types.UID
 	for _, h := range r.record.Pods {

@@ -36,12 +36,12 @@ const (
 type objection struct{ topic, text string }
 
 var (
-	nodeIsComing      = objection{"provisioner", "the provisioner has a node on its way"}
-	rateLimited       = objection{"rate", "the limit on evictions per minute is reached; it waits for its turn"}
-	onlyAssumed       = objection{"assumed", "it would need a partition that is withdrawn, and the node does not say whether that would return"}
-	beingDefragmented = objection{"cordon", "the node with the best room is being defragmented; it waits until that has ended"}
-	failedTooOften    = objection{"failures", "pods were evicted in vain for its workload, which pauses until an hour after that and for as long as that pod waits"}
-	closesTooLong     = objection{"slow", "it would need a whole node closed for more than 10 minutes, by the grace period of the pods in its way"}
+	nodeIsComing      = objection{"provisioner", "the provisioner is launching a node for this pod"}
+	rateLimited       = objection{"rate", "the limit on evictions per minute is reached, so this pod waits for its turn"}
+	onlyAssumed       = objection{"assumed", "the pod needs a MIG partition that the node does not publish now, and might not publish after the evictions either"}
+	beingDefragmented = objection{"cordon", "the most suitable node is being defragmented, so preemption waits until `apportion defrag` has finished there"}
+	failedTooOften    = objection{"failures", "an earlier preemption did not get a pod of this workload scheduled. Preemption for the workload is paused for at least an hour after that failure, and for as long as that pod is Pending"}
+	closesTooLong     = objection{"slow", "the pods to evict have a termination grace period of more than 10 minutes, and their whole node would have to stay tainted for that long"}
 )
 
 // whyNot puts the search's reason into words.
@@ -75,12 +75,12 @@ func preempting(pod *corev1.Pod, node string, victims []*corev1.Pod) Event {
 }
 
 func awaiting(pod *corev1.Pod, node string) Event {
-	return Event{Preempting, pod, fmt.Sprintf("Reserved room on node %s that is being made already", node)}
+	return Event{Preempting, pod, fmt.Sprintf("Reserved room on node %s, where pods are already terminating", node)}
 }
 
 func wouldPreempt(pod *corev1.Pod, node string, victims []*corev1.Pod) Event {
 	if len(victims) == 0 {
-		return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve room on node %s that is being made already", node)}
+		return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve room on node %s, where pods are already terminating", node)}
 	}
 	return Event{WouldPreempt, pod, fmt.Sprintf("Dry run: would reserve room on node %s and evict %s", node, describe(pod, victims))}
 }
@@ -99,7 +99,7 @@ func purpose(victim, pod *corev1.Pod) string {
 	if pod.Namespace == victim.Namespace {
 		other = "pod " + pod.Name
 	}
-	return fmt.Sprintf("from node %s to make room for %s with priority %d; its own is %d",
+	return fmt.Sprintf("from node %s to make room for %s with priority %d; this pod's priority is %d",
 		victim.Spec.NodeName, other, corehelpers.PodPriority(pod), corehelpers.PodPriority(victim))
 }
 
@@ -113,7 +113,7 @@ func failed(pod *corev1.Pod, node, why string, f reservation.Failure) Event {
 	if until, ever := pausedUntil(f); !ever {
 		pause = "No more pods will be evicted for it. "
 	} else if f.Count > 0 {
-		pause = fmt.Sprintf("Pods were evicted in vain, so no more will be for %s. ", until.Sub(f.At))
+		pause = fmt.Sprintf("The evictions did not get this pod scheduled, so preemption for its workload is paused for %s. ", until.Sub(f.At))
 	}
 	return Event{PreemptionFailed, pod, fmt.Sprintf("%sRoom on node %s is no longer reserved for it: %s", pause, node, why)}
 }

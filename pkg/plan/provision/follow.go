@@ -249,15 +249,15 @@ func (p *Provisioner) finish(at look, l *launch, node *corev1.Node) []Step {
 			return at.pending[id.Pod] == nil || slices.ContainsFunc(l.served, func(s identity) bool { return s.sameOwner(id) && s.sameShape(id) })
 		})
 		if len(l.Pods) > 0 {
-			return []Step{{Event: p.notUsed(at, l, refusedNode, "got only some of its pods: compare its instance type with what kube-scheduler says")}, release}
+			return []Step{{Event: p.notUsed(at, l, refusedNode, "got only some of its pods: compare its instance type with the pods' FailedScheduling Events")}, release}
 		}
 	case waiting && taken:
-		return []Step{{Event: p.notUsed(at, l, missedNode, "got none of its pods, but another with a claim that tolerates its taints")}, release}
+		return []Step{{Event: p.notUsed(at, l, missedNode, "got none of its pods, because another pod with a claim tolerated the node's taints and was scheduled there")}, release}
 	case waiting:
 		if lacks := p.lacks(at, l.claim, node); lacks != "" {
 			return l.giveUp(p.notReady(at, l, "is no longer ready: "+lacks))
 		}
-		return l.giveUp(p.notUsed(at, l, refusedNode, "got none of its pods: compare its instance type with what kube-scheduler says"))
+		return l.giveUp(p.notUsed(at, l, refusedNode, "got none of its pods: compare its instance type with the pods' FailedScheduling Events"))
 	case len(l.Pods) > 0:
 		// One pod that is deleted while it waits is no news.
 		if pause := p.blame(at, l, missedNode); pause != "" {

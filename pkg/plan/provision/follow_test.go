@@ -87,7 +87,7 @@ func TestFourFailuresOfOneIncidentPauseAnOfferingOnce(t *testing.T) {
 	w.Now = w.Now.Add(15 * time.Minute)
 	for range 5 {
 		w.Now = w.Now.Add(time.Second)
-		if steps := w.provisioner.Follow(&w.Cluster); len(steps) != 4 || steps[3].Delete == nil || !strings.HasSuffix(steps[3].Event.Message, "left out for 3m0s") {
+		if steps := w.provisioner.Follow(&w.Cluster); len(steps) != 4 || steps[3].Delete == nil || !strings.HasSuffix(steps[3].Event.Message, "not tried again for 3m0s") {
 			t.Fatalf("got %+v, want four deletions with a pause of three minutes", steps)
 		}
 	}

@@ -90,17 +90,17 @@ func (i *Initializer) Check(c *Cluster) (all []Initialization) {
 		case !i.publishes(c, node):
 			problem = "neither a device plugin nor the DRA driver offers GPUs there, so Karpenter keeps it until it expires: see `apportion doctor " + node.Name + "`"
 		case c.limitsGPUs(claim):
-			problem = "its NodePool has a limit on " + nvidiaGPU + ", against which Karpenter would no longer count an initialized node. " +
-				"So it stays until it expires: limit nodes or cpu instead"
+			problem = "its NodePool has a limit on " + nvidiaGPU + ", and Karpenter would stop counting the node against that limit if the node were marked as initialized. " +
+				"The node therefore stays until it expires: limit nodes or cpu instead"
 		case age < holdTime && c.podAwaits(claim, node, awaited):
-			problem = fmt.Sprintf("a pod that it may have been launched for is not bound. It is marked as initialized once the pod is, or at the age of %s", holdTime)
+			problem = fmt.Sprintf("a pod that the node may have been launched for is not bound yet. The node is marked as initialized when that pod is bound, or when the NodeClaim is %s old", holdTime)
 		default:
-			message := fmt.Sprintf("Node %s gets %s from DRA and never has it allocatable. It is marked as initialized, so that Karpenter can remove it", node.Name, awaited[0])
+			message := fmt.Sprintf("Node %s gets %s from DRA, so the resource never appears in status.allocatable. The node is marked as initialized, so that Karpenter can remove it", node.Name, awaited[0])
 			all = append(all, Initialization{NodeClaim: withInitialized(claim, c.Now), Node: node, Event: Event{NodeInitialized, message, about}})
 			continue
 		}
 		if told[claim.UID] = age > simulate.StartupTime; told[claim.UID] && !i.told[claim.UID] {
-			all = append(all, Initialization{Event: Event{Misconfigured, fmt.Sprintf("It waits for %s on node %s, but %s", awaited[0], node.Name, problem), about}})
+			all = append(all, Initialization{Event: Event{Misconfigured, fmt.Sprintf("Karpenter waits for %s on node %s, but %s", awaited[0], node.Name, problem), about}})
 		}
 	}
 	i.told = told

@@ -241,14 +241,14 @@ func (p *Provisioner) notLaunched(at look, l *launch, what string) Event {
 // unavailable ends a launch that the cloud could not serve, so that its pods get the next best.
 func (p *Provisioner) unavailable(at look, l *launch, what string) Event {
 	p.refusals.add(at.Now, l.Name, triedOf(l.claim, what), l.Pods)
-	return p.notLaunched(at, l, fmt.Sprintf("%s; that offering is left out for %s", what, shortestPause))
+	return p.notLaunched(at, l, fmt.Sprintf("%s; that offering is not tried again for %s", what, shortestPause))
 }
 
 // notReady ends a launch whose machine did not become a usable node. That pauses its pods too, or they
 // would try one offering after the other with the same bad image.
 func (p *Provisioner) notReady(at look, l *launch, what string) Event {
 	end := p.pauses.notReady(at.Now, l)
-	what = fmt.Sprintf("%s; that offering is left out for %s", what, end.Sub(at.Now).Round(time.Second))
+	what = fmt.Sprintf("%s; that offering is not tried again for %s", what, end.Sub(at.Now).Round(time.Second))
 	return l.event(at, NodeNotReady, what+p.blame(at, l, neverReady))
 }
 

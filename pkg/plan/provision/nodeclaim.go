@@ -28,7 +28,7 @@ func (r *round) makeNodes(plan *simulate.Plan) {
 		planned := &plan.NodeClaims[i]
 		pods := r.newcomers(planned.Pods)
 		claim := nodeClaim(r.nameOf(planned, pods), r.pools[planned.Pool], planned, pods)
-		message := fmt.Sprintf("NodeClaim %s is made for it: %s", claim.Name, offeringOf(claim))
+		message := fmt.Sprintf("NodeClaim %s was created for this pod: %s", claim.Name, offeringOf(claim))
 		if others := valuesOf(claim, corev1.LabelInstanceTypeStable)[1:]; len(others) > 0 {
 			message += "; Karpenter may launch " + display.Some(others, 5) + " instead"
 		}

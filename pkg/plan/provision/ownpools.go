@@ -17,7 +17,7 @@ func (r *round) secondNode(pool *karpenterv1.NodePool) string {
 	if !r.options.ExtendedResources || !r.cluster.classesServe(nvidiaGPU) || !launchesForPods(pool) {
 		return ""
 	}
-	const problem = "Karpenter may launch %s from it for pods that ask for " + nvidiaGPU + ", which then get two nodes until the empty one is removed: %s"
+	const problem = "Karpenter may launch %s from this NodePool for pods that ask for " + nvidiaGPU + ", which then get two nodes until the empty one is removed: %s"
 	name := gpuTypeOf(pool, r.options.InstanceTypes)
 	switch {
 	case name == "":

@@ -86,7 +86,7 @@ func (r *round) run(ctx context.Context) error {
 func (r *round) timeLimit() time.Duration { return cmp.Or(r.options.PodTimeLimit, podTimeLimit) }
 
 func (r *round) tooSlow() string {
-	return fmt.Sprintf("Planning for it, or for its namespace, took too long (%s for pods that ask for the same), so it is left out for %s: simplify its selectors",
+	return fmt.Sprintf("Planning for this pod, or for its namespace, took too long (the limit is %s for pods with the same requests), so the provisioner skips the pod for %s: simplify its selectors",
 		r.timeLimit(), slowPause)
 }
 
@@ -119,7 +119,7 @@ func (r *round) readNodes(in *simulate.Input) {
 	for _, claim := range r.cluster.NodeClaims {
 		if _, has := gate.RequestedDrivers(claim.Annotations); has {
 			r.complain(aboutKarpenter("NodeClaim", claim.Name, claim.UID), Misconfigured,
-				"Karpenter made it for pods with claims, which may therefore get two nodes: set its IGNORE_DRA_REQUESTS to true")
+				"Karpenter created this NodeClaim for pods with claims, which may therefore get two nodes: set Karpenter's IGNORE_DRA_REQUESTS to true")
 		}
 		node := r.cluster.nodeOf(claim)
 		if node != nil && claim.DeletionTimestamp != nil {

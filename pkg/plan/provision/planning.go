@@ -168,9 +168,9 @@ func (p *Provisioner) holdBack(r *round, pods []*corev1.Pod) []*corev1.Pod {
 		case p.now.Before(until) && s.Pod == pod.UID && until.Equal(s.Until):
 			r.hold(pod, "", "") // The failure's Event has told it.
 		case p.now.Before(until):
-			r.hold(pod, NoNodePlanned, fmt.Sprintf("Machines were launched in vain for it or for pods like it, so it gets none before %s", until.UTC().Format(time.RFC3339)))
+			r.hold(pod, NoNodePlanned, fmt.Sprintf("Earlier nodes for this pod or similar pods failed or went unused, so no node is launched for this pod before %s", until.UTC().Format(time.RFC3339)))
 		case mustWait(s, trials) && !gang.MayInclude(pod, kubescheduler.Of(r.cluster.Classes...)):
-			r.hold(pod, NoNodePlanned, "Machines were launched in vain for it or for pods like it, so it waits until the one that is under way is used")
+			r.hold(pod, NoNodePlanned, "Earlier nodes for this pod or similar pods failed or went unused, so this pod waits until the node that is now being launched is in use")
 		default:
 			return false
 		}

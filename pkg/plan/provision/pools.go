@@ -156,7 +156,7 @@ func (p *poolView) inCloud(it *simulate.InstanceType) bool {
 // checkUsable refuses a pool whose nodes would not stay, or not serve claims.
 func (p *poolView) checkUsable(types []*simulate.InstanceType) error {
 	if p.Static {
-		return errors.New("it has replicas, so Karpenter would delete every further node: remove them")
+		return errors.New("it has replicas, so Karpenter would delete every additional node: remove spec.replicas")
 	}
 	// Karpenter would delete its NodeClaims as if there were no capacity.
 	for _, c := range p.Status.Conditions {

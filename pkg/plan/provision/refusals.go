@@ -100,10 +100,10 @@ func (p *Provisioner) Refused(step Step, err error) (Event, bool) {
 		}
 		p.refusals.add(p.now, step.Create.Name, offeringsOf(step.Create), pods)
 		p.batch.again = true
-		return Event{LaunchFailed, fmt.Sprintf("%s is left out for %s: %v", offeringOf(step.Create), shortestPause, err), step.Event.About}, true
+		return Event{LaunchFailed, fmt.Sprintf("%s is not tried again for %s: %v", offeringOf(step.Create), shortestPause, err), step.Event.About}, true
 	case step.Tolerate != nil:
 		p.intolerant[step.Tolerate.UID] = p.now.Add(retryTime)
-		return Event{TolerationRefused, fmt.Sprintf("It cannot be let onto the provisioner's nodes: %v", err), aboutPods(step.Tolerate)}, true
+		return Event{TolerationRefused, fmt.Sprintf("The toleration for the provisioner's nodes cannot be added to this pod: %v", err), aboutPods(step.Tolerate)}, true
 	}
 	return Event{}, false
 }

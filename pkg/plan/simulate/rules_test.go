@@ -90,7 +90,7 @@ func TestNoNodeIsPlannedForASelectorThatFailsOnAnOldNode(t *testing.T) {
 	addTemplate(in, "new", request(1, profile("new")))
 	addPod(in, "a", "template:new")
 	wantPlaces(t, in, usual, "a - the selector `"+profile("new")+"` fails on a device of node old, and kube-scheduler then tries no other node: "+
-		"guard what a device may lack with has(), or write .?name.orValue(...)")
+		"use has() to test for attributes that a device may lack, or write .?name.orValue(...)")
 	old.Spec.Unschedulable = true // Its devices are not looked at then.
 	wantPlaces(t, in, usual, "good: a")
 }
@@ -235,8 +235,8 @@ func TestPlacesOfOtherPodsOnNewNodes(t *testing.T) {
 		spread + zone + ", maxSkew: 1}]":                        {"m a: a c", "m b: b"},
 		spread + host + ", maxSkew: 1}]":                        {"m a: a", "m a: b", "m a: c"},
 		"affinity: {podAntiAffinity" + required + host + "}]}}": {"m a: a", "m a: b", "m a: c"},
-		"affinity: {podAntiAffinity" + required + zone + "}]}}": {"m a: a", "m b: b", "c - m: pod anti-affinity: a pod with app=x has its " + zone},
-		"affinity: {podAffinity" + required + host + "}]}}":     {"m a: a b", "c - m: pod affinity: no pod with app=x has its " + host},
+		"affinity: {podAntiAffinity" + required + zone + "}]}}": {"m a: a", "m b: b", "c - m: pod anti-affinity: a pod with app=x is on a node with the same " + zone},
+		"affinity: {podAffinity" + required + host + "}]}}":     {"m a: a b", "c - m: pod affinity: no pod with app=x is on a node with the same " + host},
 		"containers: [{ports: [{hostPort: 80}]}]":               {"m a: a", "m a: b", "m a: c"},
 	} {
 		in := withPods(3, inZones(machine("m", 1, "", gpus(2)...), "a", "b"))

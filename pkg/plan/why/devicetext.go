@@ -62,7 +62,7 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
 	case d.States[diagnosis.SelectorFails] > 0:
-		return what + ", on which its selector fails: " + cmp.Or(drivername.SelectorRemedy(c.Class, strings.Join(c.Selectors, " ")), "guard what a device may lack with has()")
+		return what + ", on which its selector fails: " + cmp.Or(drivername.SelectorRemedy(c.Class, strings.Join(c.Selectors, " ")), "use has() to test for attributes that a device may lack")
 	case only(diagnosis.OnlyWhole) && partitions:
 		return what + ", which offer no partitions"
 	case only(diagnosis.OnlyPartitions) && !partitions:

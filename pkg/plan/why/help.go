@@ -166,7 +166,7 @@ func (a *Answer) evictText(r *room.Room) string {
 	switch {
 	case r.Assumed || !slices.ContainsFunc(a.Nodes.Groups, forDevices):
 	case a.Preempting:
-		text += " Preemption is on: if it does not, the pod's Events say why."
+		text += " Preemption is on: if it evicts nothing, the pending pod's Events say why."
 	default:
 		text += " kube-scheduler does not preempt for devices; Apportion does only where its opt-in `preemption.enabled` is set."
 	}
@@ -220,7 +220,7 @@ func noRoomTexts(found *room.Answer) (texts []string) {
 		texts = append(texts, "Preemption would not help: "+evict+".")
 	}
 	if slices.ContainsFunc([]*room.Reason{found.NoMove, found.NoEvict}, func(r *room.Reason) bool { return r != nil && r.Kind == room.LimitReached }) {
-		texts = append(texts, "The search for pods to move or evict reached its limit, so there may be some.")
+		texts = append(texts, "The search for pods to move or evict reached its limit, so moving or evicting pods might still help.")
 	}
 	return texts
 }
@@ -231,7 +231,7 @@ func reasonText(r *room.Reason) string {
 	case r == nil:
 		return ""
 	case r.Kind == room.NoNode:
-		return "it would not fit even if they were all gone"
+		return "it would not fit even on an empty node"
 	case r.Kind == room.Doubtful:
 		return r.Problem
 	case r.Kind == room.NeverPreempts:

@@ -95,7 +95,7 @@ func TestWhatWouldHelp(t *testing.T) {
 		}, want: []string{
 			"Ask for less. There is room for two whole GPUs on a.",
 			"Add a node of type g6.12xlarge, g6.24xlarge or g6.48xlarge.",
-			"Neither moving nor evicting pods would help: it would not fit even if they were all gone.",
+			"Neither moving nor evicting pods would help: it would not fit even on an empty node.",
 		}},
 		{name: "a smaller partition, and the cheapest types", cluster: func(c *cluster) {
 			c.node("a", h100, "1g.10gb@0+3g.40gb@4")
@@ -198,8 +198,8 @@ func TestWhatTheSearchDoesNotKnowIsSaid(t *testing.T) {
 	c.asks(whole(1))
 	limit := &room.Reason{Kind: room.LimitReached}
 	for want, change := range map[string]func(a *why.Answer){
-		"The search for pods to move or evict reached its limit, so there may be some.": func(a *why.Answer) { a.Room = &room.Answer{NoMove: limit, NoEvict: limit} },
-		"The search for pods to move or evict failed: no luck.":                         func(a *why.Answer) { a.SearchError = "no luck" },
+		"The search for pods to move or evict reached its limit, so moving or evicting pods might still help.": func(a *why.Answer) { a.Room = &room.Answer{NoMove: limit, NoEvict: limit} },
+		"The search for pods to move or evict failed: no luck.":                                                func(a *why.Answer) { a.SearchError = "no luck" },
 		"Evict x/y (priority 0) from a. This assumes that the node then offers the partition, which it does not publish now.": func(a *why.Answer) {
 			a.Room = &room.Answer{Evict: &room.Room{Node: "a", Pods: []room.Pod{{Namespace: "x", Name: "y"}}, Assumed: true}}
 		},

@@ -31,7 +31,7 @@ func InChild(command []string) Writer {
 
 // ErrHangs means that a write has not returned. Until it has, the GPU's files in sysfs are left
 // alone, as even reading some of them would wait too.
-var ErrHangs = errors.New("the kernel waits for a process that has the GPU open; it goes on when that ends, and else the node needs a restart")
+var ErrHangs = errors.New("the kernel waits for a process that has the GPU open; stop that process, or restart the node")
 
 // session is a Machine with the lock of one GPU.
 type session struct {

@@ -47,7 +47,7 @@ func TestTheOrderOfWrites(t *testing.T) {
 		t.Fatalf("want the writes %v\n%s", want, w)
 	}
 	w.told(1, "urgent Preempting: Reserved room on node a and evicted 2 pods of lower priority (in this namespace: a1, a2)")
-	w.told(2, "Preempted: Evicted from node a to make room for pod urgent with priority 1000; its own is -10")
+	w.told(2, "Preempted: Evicted from node a to make room for pod urgent with priority 1000; this pod's priority is -10")
 	w.told(3, "")
 	w.counted("bound", 1)
 	if evictions := w.value(w.process.metrics.evictions.WithLabelValues("false")); evictions != 2 || w.decoded > 5 {
@@ -145,7 +145,7 @@ func TestThePodIsToldOnceWhyNobodyIsEvicted(t *testing.T) {
 		"a gang":     {victim(func(pod *corev1.Pod) { pod.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{} }), "must stay"},
 		"a budget":   {func(w *world) { w.cluster.AddBudget(plantest.Budget{Namespace: "secret", Name: "secret", Allowed: 1}) }, "budget"},
 		"too large":  {func(w *world) { w.remove("urgent"); w.urgent(plantest.GPUs(3), "large") }, "would not fit"},
-		"a new node": {func(w *world) { w.provisions = map[types.UID]bool{w.find("urgent").UID: true} }, "the provisioner has a node on its way"},
+		"a new node": {func(w *world) { w.provisions = map[types.UID]bool{w.find("urgent").UID: true} }, "the provisioner is launching a node for this pod"},
 		"a cordon": {func(w *world) {
 			request, _ := cordon.Request{GPUs: []string{"gpu-00000000"}, Holder: "defrag", Until: w.now.Add(time.Hour / 2)}.Encode()
 			w.editNode("a", func(n *corev1.Node) { n.Annotations = map[string]string{cordon.Annotation: request} })
@@ -158,7 +158,7 @@ func TestThePodIsToldOnceWhyNobodyIsEvicted(t *testing.T) {
 					s.Annotations = nil
 				}
 			}
-		}, "withdrawn"},
+		}, "does not publish now"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 2)
@@ -188,7 +188,7 @@ func TestEventsNameNoPodOfAnotherNamespace(t *testing.T) {
 	w.urgent(plantest.GPUs(1), "urgent")
 	w.run(time.Minute)
 	want := []string{
-		"a1 Preempted: Evicted from node a to make room for a pod of another namespace with priority 1000; its own is 0",
+		"a1 Preempted: Evicted from node a to make room for a pod of another namespace with priority 1000; this pod's priority is 0",
 		"urgent Preempting: Reserved room on node a and evicted 1 pod of lower priority",
 	}
 	if !slices.Equal(w.events, want) {
@@ -230,7 +230,7 @@ func TestARefusalStopsTheEvictions(t *testing.T) {
 		"in the dry run":  {"try a2", forbidden, "b1 b2", "b", "Room on node a is no longer reserved for it: the eviction of pod a2 was refused"},
 		"by a budget":     {"evict a1", apierrors.NewTooManyRequests("budget", 0), "b1 b2", "b", "the eviction of pod a1 was refused"},
 		"by errors":       {"try a1", apierrors.NewInternalError(errors.New("the webhook is down")), "b1 b2", "b", "the webhook is down"},
-		"after a victim":  {"evict a2", forbidden, "a1", "", "Pods were evicted in vain, so no more will be for 1m0s"},
+		"after a victim":  {"evict a2", forbidden, "a1", "", "The evictions did not get this pod scheduled, so preemption for its workload is paused for 1m0s"},
 		"of a toleration": {"try urgent", forbidden, "", "", "cannot be given a toleration"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -299,7 +299,7 @@ func TestRoomThatIsBeingFreedIsReservedAndNotMadeTwice(t *testing.T) {
 	w.urgent(plantest.GPUs(2), "urgent")
 	w.run(time.Minute)
 	w.expect("", "urgent@b", "small")
-	w.told(1, "urgent Preempting: Reserved room on node b that is being made already")
+	w.told(1, "urgent Preempting: Reserved room on node b, where pods are already terminating")
 }
 
 func TestTheDeadlineFollowsTheGracePeriod(t *testing.T) {

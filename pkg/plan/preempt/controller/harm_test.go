@@ -111,7 +111,7 @@ func TestTheRoomOfASlowPodCountsOnceAndWithItsTime(t *testing.T) {
 	if len(w.bound) != 3 {
 		t.Fatalf("%d pods are bound, want 3\n%s", len(w.bound), w)
 	}
-	w.told(1, "Reserved room on node a that is being made already")
+	w.told(1, "Reserved room on node a, where pods are already terminating")
 	w.run(time.Hour)
 	w.expect("b1 b2 b3", "u4@a", "u5")
 }
@@ -231,7 +231,7 @@ func TestTheNodeIsTaintedWhereACordonWouldNotKeepTheRoom(t *testing.T) {
 				w.run(2 * time.Minute)
 				if victims == "" {
 					w.expect("", "urgent")
-					w.told(1, "a whole node closed for more than 10 minutes")
+					w.told(1, "grace period of more than 10 minutes")
 					return
 				}
 				w.expect(victims, "urgent@a")

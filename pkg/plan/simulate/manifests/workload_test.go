@@ -345,7 +345,7 @@ func TestGPUsWithoutPodsAreWarnedOf(t *testing.T) {
 		object("JobSet", "j", "spec: {replicatedJobs: [{name: a, template: {spec: {template: GPU1}}}, {name: b, dependsOn: [{name: a, status: Complete}], template: {spec: {template: GPU2}}}]}"))
 	want := []string{
 		"Deployment team-a/d: it has no pods now, so no devices are planned for it",
-		"RayCluster team-a/r: no devices are planned for what has no pods now: g",
+		"RayCluster team-a/r: no devices are planned for workloads that have no pods now: g",
 		"InferenceService team-a/i: its runtime mine is not among the files, so what that adds to its pods is not counted",
 		"JobSet team-a/j: its largest stage is planned, without the jobs that run before or after that: a",
 	}

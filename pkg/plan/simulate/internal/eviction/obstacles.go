@@ -58,7 +58,7 @@ func (o Obstacle) String() string {
 	case ObstacleEndsWithNode:
 		return "it belongs to its node, as a DaemonSet's pod or a static pod"
 	case ObstacleGang:
-		return "it may be one of a gang, as it has a PodGroup or another scheduler"
+		return "it may be gang-scheduled, as it has a PodGroup or another scheduler"
 	case ObstacleJob:
 		return "it runs to completion, and its work would be lost"
 	case ObstacleAnnotation:

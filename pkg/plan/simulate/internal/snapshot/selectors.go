@@ -99,5 +99,5 @@ func (p *PodInfo) selectorRemedy(failed string) string {
 			}
 		}
 	}
-	return "guard what a device may lack with has(), or write .?name.orValue(...)"
+	return "use has() to test for attributes that a device may lack, or write .?name.orValue(...)"
 }

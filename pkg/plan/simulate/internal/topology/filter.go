@@ -114,11 +114,11 @@ func (c *Check) refusal(labels map[string]string, nodeClaim string) string {
 	_, has := domainOf(c.Key, labels, nodeClaim)
 	switch {
 	case c.kind == repelled:
-		return "the anti-affinity of another pod keeps this one from its " + c.Key
+		return "the anti-affinity of another pod keeps this pod off nodes with the same " + c.Key
 	case c.kind == avoiding:
-		return fmt.Sprintf("pod anti-affinity: a pod with %s has its %s", c.term.text, c.Key)
+		return fmt.Sprintf("pod anti-affinity: a pod with %s is on a node with the same %s", c.term.text, c.Key)
 	case c.kind == attracted && has:
-		return fmt.Sprintf("pod affinity: no pod with %s has its %s", c.term.text, c.Key)
+		return fmt.Sprintf("pod affinity: no pod with %s is on a node with the same %s", c.term.text, c.Key)
 	case c.kind == attracted:
 		return fmt.Sprintf("it has no label %s, which the pod's affinity needs", c.Key)
 	case has:

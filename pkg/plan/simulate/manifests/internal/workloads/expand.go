@@ -195,7 +195,7 @@ func (e *expansion) withoutExisting(r *reading, sets []podSet) (lacking []missin
 	if len(none) > 0 && len(sets) == 1 {
 		r.warnings = append(r.warnings, "it has no pods now, so no devices are planned for it")
 	} else if len(none) > 0 {
-		r.warnings = append(r.warnings, "no devices are planned for what has no pods now: "+display.Some(none, 3))
+		r.warnings = append(r.warnings, "no devices are planned for workloads that have no pods now: "+display.Some(none, 3))
 	}
 	if len(later) > 0 {
 		r.warnings = append(r.warnings, "its largest stage is planned, without the jobs that run before or after that: "+display.Some(later, 3))
