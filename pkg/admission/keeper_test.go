@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -114,6 +115,11 @@ func TestWhatSomebodyBreaksIsMended(t *testing.T) {
 			for i := range configuration.Webhooks {
 				configuration.Webhooks[i].ClientConfig.CABundle = nil
 			}
+			must(t, a.Tracker().Update(configurationsResource, configuration, ""))
+		}, true},
+		{"certificate taken out of the first webhook only", func(t *testing.T, a *api) {
+			configuration := a.configuration(t)
+			configuration.Webhooks[0].ClientConfig.CABundle = nil
 			must(t, a.Tracker().Update(configurationsResource, configuration, ""))
 		}, true},
 		{"configuration made anew", func(t *testing.T, a *api) {
@@ -297,6 +303,44 @@ func TestTheMutatingConfigurationGetsTheCertificate(t *testing.T) {
 			got := stored.(*admissionregistrationv1.MutatingWebhookConfiguration).Webhooks[0].ClientConfig.CABundle
 			if patches != test.patches || patches > 0 && !bytes.Equal(got, a.secret(t).Data["tls.crt"]) {
 				t.Errorf("after %d patches, the bundle is %q", patches, got)
+			}
+		})
+	}
+}
+
+func TestTheMetricsFollowARenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPI()
+		r := startReplica(t, a)
+		pass(70 * day)
+
+		expiry := samples(t, r.metrics, "apportion_webhook_certificate_expiry_timestamp_seconds")[""]
+		renewals := samples(t, r.metrics, "apportion_webhook_certificate_writes_total")[""]
+		if want := r.mustCall(t, a).NotAfter.Unix(); int64(expiry) != want || renewals != 2 {
+			t.Errorf("got the expiry %v after %v renewals, want %d after 2", expiry, renewals, want)
+		}
+	})
+}
+
+func TestOnlyTheObjectsThatTheRoleNamesAreWatched(t *testing.T) {
+	for translate, want := range map[bool]string{false: "certificates hooks", true: "certificates hooks hooks"} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAPI()
+			config := hookConfig
+			config.Translate = translate
+			go newKeeper(config, a, NewMetrics()).run(t.Context())
+			synctest.Wait()
+
+			var names []string
+			for _, action := range a.Actions() {
+				if watch, is := action.(clienttesting.WatchAction); is {
+					name, _ := watch.GetWatchRestrictions().Fields.RequiresExactMatch("metadata.name")
+					names = append(names, name)
+				}
+			}
+			slices.Sort(names)
+			if strings.Join(names, " ") != want {
+				t.Errorf("watches %q, want %s", names, want)
 			}
 		})
 	}

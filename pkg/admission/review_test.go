@@ -60,6 +60,9 @@ func send(t *testing.T, handler http.Handler, method, contentType string, body [
 	if err != nil {
 		t.Fatal(err)
 	}
+	if kind := response.Header.Get("Content-Type"); response.StatusCode == http.StatusOK && kind != "application/json" {
+		t.Errorf("the answer has the content type %q", kind)
+	}
 	return response.StatusCode, string(answer)
 }
 
@@ -77,7 +80,7 @@ func ask(t *testing.T, handler http.Handler, r *admissionv1.AdmissionReview) *ad
 	if err := json.Unmarshal([]byte(answer), &got); err != nil {
 		t.Fatal(err)
 	}
-	if got.Response == nil || got.Response.UID != r.Request.UID || got.APIVersion != r.APIVersion || got.Kind != r.Kind {
+	if got.Request != nil || got.Response == nil || got.Response.UID != r.Request.UID || got.APIVersion != r.APIVersion || got.Kind != r.Kind {
 		t.Fatalf("answer %s", answer)
 	}
 	return got.Response
@@ -222,4 +225,13 @@ func FuzzReview(f *testing.F) {
 			t.Errorf("refused without a reason: %s", object)
 		}
 	})
+}
+
+func TestAFinishedReviewFreesItsSlot(t *testing.T) {
+	reviewer := newReviewer(driver, NewMetrics())
+	ask(t, reviewer, review(resourceClaims, claim(entry(driver, good))))
+
+	if taken := len(reviewer.slots); taken > 0 {
+		t.Errorf("%d slots stay taken", taken)
+	}
 }

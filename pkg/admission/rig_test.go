@@ -59,6 +59,7 @@ func newAPI() *api {
 				Webhooks: []admissionregistrationv1.ValidatingWebhook{
 					{Name: "claims.hook", ClientConfig: service("hook")},
 					{Name: "theirs", ClientConfig: service("other")},
+					{Name: "namesake", ClientConfig: admissionregistrationv1.WebhookClientConfig{Service: &admissionregistrationv1.ServiceReference{Namespace: "other", Name: "hook"}}},
 					{Name: "classes.hook", ClientConfig: service("hook")},
 					{Name: "url", ClientConfig: admissionregistrationv1.WebhookClientConfig{URL: new("https://example.com")}},
 				},

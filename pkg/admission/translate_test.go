@@ -109,7 +109,16 @@ func TestOnlyARealPodStoresItsTemplate(t *testing.T) {
 	n.create(n.create(podWithShare, "resourceClaimTemplateName", 0), "unchanged", 0)
 
 	n.dryRun = false
-	n.create(podWithShare, n.create(podWithShare, "resourceClaimTemplateName", 1), 1)
+	first := n.create(podWithShare, "resourceClaimTemplateName", 1)
+	n.onCreate = func(*namespace, *resourceapi.ResourceClaimTemplate) error {
+		return errors.New("the template is created again")
+	}
+	n.create(podWithShare, first, 1)
+
+	class, err := n.classes.Get(n.driver)
+	n.must(err)
+	class.Annotations[gpurequest.SettingsAnnotation] = "{"
+	n.create(podWithShare, "JSON", 1)
 
 	n.must(n.index.Replace(nil, ""))
 	n.create(podWithShare, "DeviceClass gpu.apportion.dev is missing", 1)
@@ -132,7 +141,11 @@ func TestTheCreationOfATemplateGoesWrong(t *testing.T) {
 	}{
 		{"resourceClaimTemplateName", 1, racing(1)},
 		{"unexpected spec", 1, racing(8)},
-		{"etcd is down", 0, func(*namespace, *resourceapi.ResourceClaimTemplate) error { return errors.New("etcd is down") }},
+		{"etcd is down", 0, func(n *namespace, template *resourceapi.ResourceClaimTemplate) error {
+			n.onCreate = nil
+			*template = resourceapi.ResourceClaimTemplate{} // A real client returns an empty object with an error.
+			return errors.New("etcd is down")
+		}},
 		{"DRAConsumableCapacity", 0, func(_ *namespace, template *resourceapi.ResourceClaimTemplate) error {
 			template.Spec.Spec.Devices.Requests[0].Exactly.Capacity = nil
 			return nil
@@ -166,6 +179,15 @@ func TestARestoredPodGetsItsTemplateBack(t *testing.T) {
 	}
 }
 
+func TestAPodThatKueueLabelsLaterGetsAnotherTemplate(t *testing.T) {
+	n := newNamespace(t)
+	n.counts = true
+	stored := n.create(strings.Replace(podWithShare, "apportion.dev/gpu-memory: 2500Mi", "deviceclass.resource.kubernetes.io/gpu.apportion.dev: 2", 1), "", 1)
+
+	labeled := strings.Replace(stored, `"metadata":{`, `"metadata":{"labels":{"kueue.x-k8s.io/managed":"true"},`, 1)
+	n.create(labeled, "resourceClaimTemplateName", 2)
+}
+
 func TestASecondApplyKeepsTheClaim(t *testing.T) {
 	n := newNamespace(t)
 	update := n.request("pods", podWithShare)
@@ -187,6 +209,7 @@ func TestEachKindOfObjectGetsItsWarnings(t *testing.T) {
 		"resourceclaims":         "spec: " + withoutUnit,
 		"resourceclaimtemplates": "spec: {spec: " + withoutUnit + "}",
 		"pods":                   "metadata: {annotations: {nvidia.com/use-gputype: A100}}",
+		"deviceclasses":          `spec: {selectors: [{cel: {expression: 'device.driver == "gpu.nvidia.com"'}}]}`,
 		"resourcequotas":         "spec: {hard: {requests.apportion.dev/gpu-memory: 1Gi}}",
 		"limitranges":            "spec: {limits: [{type: Container, max: {apportion.dev/gpu-memory: 1Gi}}]}",
 	} {

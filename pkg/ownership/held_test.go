@@ -282,6 +282,7 @@ func TestWhatTheStatusAddsToAnUnpublishedGPU(t *testing.T) {
 		since        int
 	}{
 		{ours + "data: {uuid: GPU-1}", "GPU-1", allocated},
+		{ours + "data: {uuid: GPU-1, profile: 7}", "", allocated},
 		{"driver: nic.example.com, pool: node, data: {uuid: GPU-1}", "", allocated},
 		{"driver: gpu.example.com, pool: other, data: {uuid: GPU-1}", "", allocated},
 		{ours + "conditions: [{type: Ready, status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z'}]", "", 2026},
@@ -292,10 +293,21 @@ func TestWhatTheStatusAddsToAnUnpublishedGPU(t *testing.T) {
 		claims := parseClaims(t, onePod+`---
 status:
   allocation: {allocationTimestamp: "2025-01-01T00:00:00Z", devices: {results: [{`+ours+`device: gpu-4f3a1b2c}]}}
-  devices: [{device: gpu-4f3a1b2c, `+test.status+`}]`)
+  devices: [{device: gpu-4f3a1b2c, `+test.status+`}, {`+ours+`device: gpu-00000002, data: {uuid: GPU-2}}]`)
 
 		if got := Held(claims, nil, testDriver); len(got) != 1 || got[0].Device.UUID != test.uuid || got[0].Since.Year() != test.since {
 			t.Errorf("%+v: got %+v", test, got)
 		}
+	}
+}
+
+func TestTheStatusDescribesAPartitionWhoseNameDoesNot(t *testing.T) {
+	claims := parseClaims(t, `
+status:
+  allocation: {devices: {results: [{driver: gpu.example.com, pool: node, device: small}]}}
+  devices: [{driver: gpu.example.com, pool: node, device: small, data: {uuid: MIG-1, parentUUID: GPU-1, profile: 1g.10gb+me}}]`)
+
+	if got := Held(claims, nil, testDriver)[0].Device; got.GPUUUID() != "GPU-1" || got.Profile != "1g.10gb+me" {
+		t.Errorf("got %+v", got)
 	}
 }

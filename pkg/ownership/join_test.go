@@ -240,7 +240,7 @@ spec: {schedulingGroup: {podGroupName: g}, resourceClaims: [{name: mine, resourc
 			name: "reserved for a kind of tomorrow: who has started", held: holding("c c1 gpu gpu-1"),
 			claims: `
 metadata: {name: c, uid: c1}
-status: {reservedFor: [{apiGroup: example.com, resource: gangs, name: g, uid: g1}]}
+status: {reservedFor: [{apiGroup: example.com, resource: podgroups, name: g, uid: g1}]}
 `,
 			pods: `
 metadata: {name: a, uid: p1}

@@ -96,6 +96,9 @@ status:
 	if diff := cmp.Diff(want, []*resourceapi.ResourceClaim{PruneClaim(claims[0])}); diff != "" {
 		t.Error(diff)
 	}
+	if got := PruneClaim(&resourceapi.ResourceClaim{}).Status.Allocation; got != nil {
+		t.Errorf("a pending claim has the allocation %v", got)
+	}
 }
 
 func TestPodsReferToClaims(t *testing.T) {

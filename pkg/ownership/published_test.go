@@ -54,16 +54,16 @@ spec:
 	}
 
 	p := NewPublished(testDriver, []*resourceapi.ResourceSlice{slice})
-	partition := parse[resourceapi.Device](t, "{name: small, attributes: {type: {string: mig}}, capacity: {memory: {value: 9728Mi}}}")[0]
+	partition := parse[resourceapi.Device](t, "{name: small, attributes: {type: {string: mig}, profile: {string: 1g.10gb+me}}, capacity: {memory: {value: 9728Mi}}}")[0]
 	p.Learn("a", devicemodel.Device{API: *partition, PartOfGPU: 0.125})
 
 	var got []string
 	for _, d := range p.Devices() {
 		memory, known := p.Memory(d.Pool, d.Name)
-		got = append(got, fmt.Sprintf("%s on %q: %s %v, memory %t %s, %d replicas", d.Name, p.Node(d.Pool), d.Type, d.Fraction, known, &memory, p.Replicas(d.Pool, d.Name)))
+		got = append(got, fmt.Sprintf("%s on %q: %s %v, memory %t %s, %d replicas", d.Name, p.Node(d.Pool), strings.TrimSpace(d.Type+" "+d.Profile), d.Fraction, known, &memory, p.Replicas(d.Pool, d.Name)))
 	}
 	if diff := cmp.Diff([]string{
-		`small on "": mig 0.125, memory true 9728Mi, 0 replicas`,
+		`small on "": mig 1g.10gb+me 0.125, memory true 9728Mi, 0 replicas`,
 		`replicated on "host": gpu 1, memory false 0, 5 replicas`,
 		`shared on "host": gpu 1, memory true 23028Mi, 0 replicas`,
 		`vm on "host": gpu 1, memory false 0, 0 replicas`,
