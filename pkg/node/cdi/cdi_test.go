@@ -226,12 +226,13 @@ func TestSweepLeavesOtherDriversSpecsAlone(t *testing.T) {
 	f := newFixture(t)
 	f.write(t, f.gpus[0])
 	files := map[string]bool{ // name -> kept
-		vendor + "-claim_gone.json":                       false,
-		vendor + "_metadata_gone_gpu.json":                false,
-		vendor + "_metadata_" + string(uid) + "_gpu.json": true,
-		"." + vendor + "-claim_gone.json.tmp-1":           false,
-		"." + vendor + "_metadata_gone_gpu.json.tmp-1":    false,
-		".other.example.com-claim_gone.json.tmp-1":        true,
+		vendor + "-claim_gone.json":                        false,
+		vendor + "_metadata_gone_gpu.json":                 false,
+		vendor + "_metadata_" + string(uid) + "_gpu.json":  true,
+		"." + vendor + "-claim_gone.json.tmp-1":            false,
+		"." + vendor + "_metadata_gone_gpu.json.tmp-1":     false,
+		".other.example.com-claim_gone.json.tmp-1":         true,
+		vendor + "-claim_gone.yaml":                        true,
 		"nvidia.yaml":                                      true,
 		"gpu.nvidia.com-claim_gone.json":                   true,
 		vendor + "-claim_" + string(uid) + ".json":         true,
@@ -268,11 +269,11 @@ func TestNamesAreNeverUsedAgain(t *testing.T) {
 }
 
 func TestContainersDoNotGetTheHostsOwnMPSDaemon(t *testing.T) {
-	library := &specs.Mount{HostPath: "/usr/lib/libcuda.so", ContainerPath: "/usr/lib/libcuda.so"}
-	edits := specs.ContainerEdits{Mounts: []*specs.Mount{{HostPath: "/tmp/nvidia-mps", ContainerPath: "/tmp/nvidia-mps"}, library}}
-	withoutHostMPS(&edits)
-	if len(edits.Mounts) != 1 || edits.Mounts[0] != library {
-		t.Errorf("%d mounts are left", len(edits.Mounts))
+	f := newFixture(t)
+	f.putFile(t, "tmp/nvidia-mps/control", "")
+
+	if _, spec := f.write(t, f.gpus[0]); strings.Contains(spec, "/tmp/nvidia-mps") {
+		t.Errorf("the spec is %s", spec)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/apimachinery/pkg/types"
 	"tags.cncf.io/container-device-interface/specs-go"
 )
@@ -93,6 +94,12 @@ func TestProbeNamesWhatIsMissing(t *testing.T) {
 			t.Errorf("the error is %v, want %q in it", err, want)
 		}
 	}
+
+	common.Mounts = nil
+	common.DeviceNodes = []*specs.DeviceNode{{Path: t.TempDir()}, {HostPath: "/host/driver/dev/gone"}}
+	if err := f.Probe(t.Context(), f.gpus[0]); err == nil || !strings.Contains(err.Error(), "containers need /host/driver/dev/gone") {
+		t.Errorf("with a missing device node, the error is %v", err)
+	}
 }
 
 func TestEachNewDirectoryOfTheEditsIsWatched(t *testing.T) {
@@ -118,9 +125,26 @@ func TestContainersJoinTheGroupOfARestrictedNodeOnce(t *testing.T) {
 		var edits specs.ContainerEdits
 		for range 2 {
 			added, err := i.addNode(&edits, "/card1")
-			if err != nil || !added || edits.DeviceNodes[0].HostPath != file || !slices.Equal(edits.AdditionalGIDs, want) {
+			if err != nil || !added || edits.DeviceNodes[0].HostPath != file || *edits.DeviceNodes[0].GID != 44 || !slices.Equal(edits.AdditionalGIDs, want) {
 				t.Errorf("mode %o: the edits are %+v, %v", mode, edits, err)
 			}
 		}
+	}
+}
+
+func TestTheDRMNodesThatNVCDIFoundAreReplaced(t *testing.T) {
+	f := newFixture(t)
+	f.write(t, f.gpus[0])
+	edits := specs.ContainerEdits{
+		DeviceNodes: []*specs.DeviceNode{{Path: "/dev/dri/card9"}, {Path: "/dev/nvidia3"}},
+		Hooks:       []*specs.Hook{{Args: []string{"../card9::/driver/dev/dri/by-path/pci-card"}}, {Path: "other"}},
+	}
+
+	if ret := f.options.Library.Init(); ret != nvml.SUCCESS {
+		t.Fatal(ret)
+	}
+	must(t, f.known.Load().setDRM(&edits, f.gpus[0]))
+	if !slices.Equal(nodePaths(edits), []string{"/dev/nvidia3"}) || len(edits.Hooks) != 1 || edits.Hooks[0].Path != "other" {
+		t.Errorf("got the nodes %q and %d hooks", nodePaths(edits), len(edits.Hooks))
 	}
 }

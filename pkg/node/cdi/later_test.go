@@ -129,6 +129,7 @@ func TestANoteIsReadBackFromTheSpec(t *testing.T) {
 func TestADeviceNodeThatWasMadeAnewHasItsNewNumbersInTheSpec(t *testing.T) {
 	skipWithoutMknod(t)
 	f := newFixture(t)
+	f.settle(t)
 	_, old := f.write(t, f.gpus[0])
 	node, anew := filepath.Join(f.machine.DriverRoot(), "dev/nvidia-modeset"), filepath.Join(f.machine.DriverRoot(), "dev/nvidia4")
 	var stat unix.Stat_t

@@ -121,6 +121,7 @@ func TestAGPUThatCameBackAsAnotherNumberHasItsNewNode(t *testing.T) {
 	if got := node(); got != "/dev/nvidia3" {
 		t.Errorf("the node is %s", got)
 	}
+	f.settle(t)
 	lib.setAliases(map[string]string{f.gpus[0]: f.gpus[1], f.gpus[1]: f.gpus[0]})
 	if got := node(); got != "/dev/nvidia4" {
 		t.Errorf("the GPU is now /dev/nvidia4, the node is %s", got)

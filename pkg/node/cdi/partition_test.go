@@ -189,6 +189,7 @@ func TestMIGMinors(t *testing.T) {
 	}{
 		{"no such line", "config 1\nmonitor 2\ngpu1/gi7/access 66\n", "no line for the MIG capability gpu3/gi7/access"},
 		{"torn", "config 1\ngpu3/gi7/access", `"gpu3/gi7/access"`},
+		{"a negative number", "gpu3/gi7/access -1\n", `"gpu3/gi7/access -1"`},
 		{"no number", "gpu3/gi7/access x\n", `"gpu3/gi7/access x"`},
 	}
 	for _, test := range tests {

@@ -100,6 +100,7 @@ func (f *fixture) putFile(t *testing.T, name, content string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	must(t, os.RemoveAll(path)) // Only root can overwrite the read-only files in proc.
 	if err := os.WriteFile(path, []byte(content), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -142,4 +143,20 @@ func TestTheErrorSaysWhyUVMCannotBeLoaded(t *testing.T) {
 	want("neither nvidia-modprobe nor modprobe", f.machine.DriverRoot())
 	f.setUVM(t, fakeroot.UVMLoaded)
 	f.write(t, f.gpus[0])
+}
+
+func TestAMissingToolsNodeIsCreatedAndTheOtherNodeStays(t *testing.T) {
+	skipWithoutMknod(t)
+	f := newFixture(t)
+	f.putFile(t, "proc/devices", "Character devices:\n4001 nvidia-uvm\n")
+	f.wantUVM(t, 4001)
+	node := filepath.Join(f.machine.DriverRoot(), "dev/nvidia-uvm")
+	before, err := os.Stat(node)
+	must(t, err)
+
+	must(t, os.Remove(node+"-tools"))
+	f.wantUVM(t, 4001)
+	if after, err := os.Stat(node); err != nil || !os.SameFile(before, after) {
+		t.Errorf("the intact node was replaced: %v", err)
+	}
 }
