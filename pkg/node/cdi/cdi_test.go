@@ -270,7 +270,7 @@ func TestNamesAreNeverUsedAgain(t *testing.T) {
 
 func TestContainersDoNotGetTheHostsOwnMPSDaemon(t *testing.T) {
 	f := newFixture(t)
-	f.putFile(t, "tmp/nvidia-mps/control", "")
+	f.putFile(t, "tmp/nvidia-mps", "") // nvcdi mounts this path only if it is not a directory.
 
 	if _, spec := f.write(t, f.gpus[0]); strings.Contains(spec, "/tmp/nvidia-mps") {
 		t.Errorf("the spec is %s", spec)

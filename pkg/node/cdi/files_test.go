@@ -148,3 +148,28 @@ func TestTheDRMNodesThatNVCDIFoundAreReplaced(t *testing.T) {
 		t.Errorf("got the nodes %q and %d hooks", nodePaths(edits), len(edits.Hooks))
 	}
 }
+
+func TestAFileThatNVCDIFoundIsNotMountedTwice(t *testing.T) {
+	edits := specs.ContainerEdits{Mounts: []*specs.Mount{{ContainerPath: "/bin/nvidia-smi"}}}
+
+	must(t, addMissed(&edits, "/usr/bin/nvidia-smi", func() (string, error) { return "/other", nil }))
+	if len(edits.Mounts) != 1 {
+		t.Errorf("got %d mounts", len(edits.Mounts))
+	}
+}
+
+func TestACapabilityIsALinkOrKeepsTheModeOfItsNode(t *testing.T) {
+	skipWithoutMknod(t)
+	i := &installation{devRoot: t.TempDir()}
+	dir := filepath.Join(i.devRoot, "dev/nvidia-caps")
+	must(t, os.MkdirAll(dir, 0o755))
+	must(t, createNode(dir+"/nvidia-cap1", 4000<<8))
+	must(t, os.Symlink("nvidia-cap1", dir+"/nvidia-cap2"))
+
+	if node, err := i.capabilityNode("", 1); err != nil || node.FileMode == nil || node.FileMode.Perm() != 0o666 {
+		t.Errorf("the node is %+v, %v", node, err)
+	}
+	if node, err := i.capabilityNode("", 2); err != nil || node.HostPath != dir+"/nvidia-cap2" {
+		t.Errorf("the link is %+v, %v", node, err)
+	}
+}

@@ -25,7 +25,7 @@ func TestAFolderThatChangedAroundTheSearchIsReadAgain(t *testing.T) {
 }
 
 func TestARemovedFileIsNoticedAndLeavesTheNextSpec(t *testing.T) {
-	for _, name := range []string{"dev/nvidia-modeset", "dev/dri/card4", "etc/cufile.json"} {
+	for _, name := range []string{"dev/nvidia-modeset", "dev/dri/card4", "etc/cufile.json", "usr/bin/nvidia-smi"} {
 		f := newFixture(t)
 		f.setExtras(t, "graphics", "gds")
 		watch := NewWatch(f.Writer)

@@ -160,3 +160,33 @@ func TestAMissingToolsNodeIsCreatedAndTheOtherNodeStays(t *testing.T) {
 		t.Errorf("the intact node was replaced: %v", err)
 	}
 }
+
+func TestOnlyACharacterDeviceOrALinkCountsAsANode(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	must(t, os.Symlink("/elsewhere", link))
+
+	if !isNodeOf(link, 4000) || isNodeOf(t.TempDir(), 0) {
+		t.Error("want the administrator's link, but no directory")
+	}
+}
+
+func TestADirectoryInPlaceOfANodeStopsContainersOnlyIfAllNeedTheNode(t *testing.T) {
+	for name, fatal := range map[string]bool{"dev/nvidia-uvm": true, "dev/nvidia-uvm-tools": false} {
+		f := newFixture(t)
+		must(t, os.Remove(filepath.Join(f.machine.DriverRoot(), name)))
+		f.putFile(t, name+"/child", "")
+
+		_, err := f.Render(t.Context(), []Device{{Name: "a", GPU: f.gpus[0]}}, "")
+		if (err != nil) != fatal || fatal && !strings.Contains(err.Error(), "create the device node") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestNoNodesAreCreatedWithTheNumbersOfAnotherRoot(t *testing.T) {
+	i := &installation{options: newFixture(t).options, devRoot: t.TempDir()}
+
+	if uvm, err := i.setUpUVM(t.Context()); err != nil || uvm.devices != "" || !uvm.unchanged() {
+		t.Errorf("got %+v, %v", uvm, err)
+	}
+}

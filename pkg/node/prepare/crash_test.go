@@ -360,6 +360,9 @@ func TestGPULockIsHeldAcrossProcesses(t *testing.T) {
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
+	if _, busy, err := n.gpus.lockAll(t.Context(), []string{"GPU-b", "GPU-a"}); busy != 1 || err != nil {
+		t.Errorf("got the busy GPU %d and %v, want the second GPU", busy, err)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	gaveUp := make(chan error, 1)
 	go func() { _, err := n.Prepare(ctx, claim("1", result("gpu-a"))); gaveUp <- err }()

@@ -138,6 +138,10 @@ func TestTheNextTenantDoesNotKeepTheTimeSliceOfTheLast(t *testing.T) {
 	}
 	n.targets["gpu-a"] = healthy
 	n.start(t, dir, "boot-1")
+	n.mustPrepare(t, claim("admin", asAdmin(result("gpu-a"))))
+	if got := n.slices.of["GPU-a"]; got != "Long" {
+		t.Errorf("the time slice was set to %q on a lost GPU, or for admin access", got)
+	}
 	n.mustPrepare(t, claim("2", share("gpu-a", "s2", "10Gi")))
 	if got := n.slices.of["GPU-a"]; got != "Default" {
 		t.Errorf("the time slice is %q, want Default", got)

@@ -6,6 +6,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 )
 
@@ -31,8 +32,9 @@ func TestOnlyAClaimThatToleratesAGPUsFaultGetsIt(t *testing.T) {
 			n := newNode(t, t.TempDir())
 			target := n.targets["gpu-a"]
 			target.Health, target.Problem = test.health, test.health.Reason
-			target.API.Taints = []resourceapi.DeviceTaint{{Key: key, Value: string(test.health.Action), Effect: resourceapi.DeviceTaintEffectNoSchedule}}
+			target.API.Taints = []resourceapi.DeviceTaint{{Key: key, Value: string(test.health.Action), Effect: resourceapi.DeviceTaintEffectNoSchedule}, {Key: key, Value: "reset"}}
 			n.targets["gpu-a"] = target
+			n.mustPrepare(t, claim("admin", asAdmin(result("gpu-a"))))
 			c := claim("1", result("gpu-a"))
 			c.Status.Allocation.Devices.Results[0].Tolerations = test.claim
 			_, err := n.Prepare(t.Context(), c)
@@ -63,7 +65,7 @@ func TestAfterARebootAPreparedClaimDoesNotStartOnAGPUThatCannotWork(t *testing.T
 			well := n.targets["gpu-a"]
 			sick := well
 			sick.Health = health.Status{Action: test.action, Unusable: true}
-			sick.API.Taints = []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health", Value: string(test.action), Effect: test.effect}}
+			sick.API.Taints = []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health", Value: string(test.action), Effect: test.effect}, {Effect: resourceapi.DeviceTaintEffectNone}}
 			n.targets["gpu-a"] = sick
 			n.start(t, dir, "boot-2")
 			if err := n.Reconcile(t.Context()); err != nil {
@@ -82,4 +84,20 @@ func TestAfterARebootAPreparedClaimDoesNotStartOnAGPUThatCannotWork(t *testing.T
 			}
 		})
 	}
+}
+
+func TestAPreparedClaimStartsNoPodWhileTheDriverChanges(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	c := claim("1", result("gpu-a"))
+	n.mustPrepare(t, c)
+	n.change("gpu-a", func(d *devicemodel.Device) {
+		d.Changing = true
+		d.API.Taints = []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health"}}
+	})
+
+	_, err := n.Prepare(t.Context(), c)
+	wantError(t, err, "cannot be used now")
+
+	c.Status.Allocation.Devices.Results[0].Tolerations = []resourceapi.DeviceToleration{{Operator: resourceapi.DeviceTolerationOpExists}}
+	n.mustPrepare(t, c)
 }

@@ -7,12 +7,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
 // vLLM multiplies the variable by CUDA's total, which is the share under NVML's and the library's limits.
@@ -58,7 +61,12 @@ func TestTheLibraryIsDecidedOnceAndKeptWhileItIsUsed(t *testing.T) {
 		t.Helper()
 		c := claim(uid, share("gpu-a", uid, "2500Mi"))
 		c.Annotations = map[string]string{"apportion.dev/per-container": "true"}
-		if got := n.mustPrepare(t, c)[0]; got.Limit() != limit || !strings.Contains(got.NotLimited, why) {
+		got := n.mustPrepare(t, c)[0]
+		edits := n.edits(&Record{Devices: []Device{got}}, got)
+		if mounted := len(edits.Mounts) > 0 && slices.Contains(edits.Env, "CUDA_DEVICE_MEMORY_LIMIT=2621440000"); mounted != (limit == LibraryLimit) {
+			t.Errorf("claim %s has the edits %+v", uid, edits)
+		}
+		if got.Limit() != limit || !strings.Contains(got.NotLimited, why) {
 			t.Errorf("claim %s has the limit %d: %s", uid, got.Limit(), got.NotLimited)
 		}
 	}
@@ -92,5 +100,56 @@ func TestTheLibraryIsDecidedOnceAndKeptWhileItIsUsed(t *testing.T) {
 		if err != nil || readErr != nil || (len(copies) == 0) != (i == 1) {
 			t.Errorf("after %s there are %v: %v, %v", uid, copies, err, readErr)
 		}
+	}
+}
+
+func TestWhichSharesAreToldTheirSize(t *testing.T) {
+	for amounts, want := range map[string]bool{"memory=10500Mi": true, slicedReplica: false, "memory=40Gi": false} {
+		n := withReplicas(newNode(t, t.TempDir()), 4, devicemodel.StrategyTimeSlicing, false)
+		n.change("gpu-a", func(d *devicemodel.Device) { d.HeldBackBytes = 1040 << 20 }) // The GPU has 42000 MiB.
+
+		r, err := n.Prepare(t.Context(), claim("1", taking("gpu", "gpu-a", amounts)))
+		must(t, err)
+		if env := n.edits(r, r.Devices[0]).Env; (len(env) > 0) != want || want && !strings.HasPrefix(env[1], "APPORTION_GPU_MEMORY_FRACTION=0.25") {
+			t.Errorf("%s: got %q", amounts, env)
+		}
+	}
+}
+
+func TestWhichSharesGetNoLibrary(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.PodForLibrary = func(context.Context, *resourceapi.ResourceClaim) (*corev1.Pod, error) { return &corev1.Pod{}, nil }
+	small := share("gpu-a", "s", "2500Mi")
+
+	for _, test := range []struct {
+		claim           *resourceapi.ResourceClaim
+		translated, why string
+	}{
+		{claim("hand-written", small), "", ""},
+		{claim("whole", result("gpu-a")), "true", ""},
+		{claim("partition", share(firstHalf, "s", "2500Mi")), "true", ""},
+		{claim("mps", taking("gpu", "gpu-a", mpsReplica)), "true", ""},
+		{claim("two", result("gpu-b"), small), "true", "several GPUs"},
+		{claim("forged", small), "true", "not generated for its pod"},
+	} {
+		test.claim.Annotations = map[string]string{"apportion.dev/per-container": test.translated}
+		devices := n.mustPrepare(t, test.claim)
+		if got := devices[len(devices)-1].NotLimited; strings.Contains(got, "library") != (test.why != "") || !strings.Contains(got, test.why) {
+			t.Errorf("%s: got %q", test.claim.Name, got)
+		}
+		must(t, n.Unprepare(t.Context(), test.claim.UID))
+	}
+}
+
+func TestALibraryStaysWhileARecordIsUnknown(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	library := filepath.Join(n.Dir, "memory-library-copies/hash.so")
+	must(t, os.Mkdir(filepath.Dir(library), 0o700))
+	must(t, os.WriteFile(library, nil, 0o600))
+	writeRecord(t, n.Dir, "1", "{")
+
+	n.sweepLibraries(t.Context())
+	if !isThere(library) {
+		t.Error("the library was removed")
 	}
 }

@@ -170,6 +170,13 @@ func (n *node) start(t *testing.T, dir, boot string) {
 	n.Preparer = p
 }
 
+// change edits one of the node's devices.
+func (n *node) change(device string, edit func(*devicemodel.Device)) {
+	target := n.targets[device]
+	edit(&target)
+	n.targets[device] = target
+}
+
 // withMemory is a published device of that much memory.
 func withMemory(memory string) resourceapi.Device {
 	return resourceapi.Device{Capacity: map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{"memory": {Value: resource.MustParse(memory)}}}

@@ -98,6 +98,7 @@ func TestWhatAShareGets(t *testing.T) {
 		{name: "but no replica without memory", strategy: sliced, consumed: slicedReplica, class: `"memory":{"overrun":"Evict"}`, holds: "nothing"},
 		{name: "a share with MPS", consumed: compute, want: " MPS:GPU-a/25%/10Gi", holds: "MPS watched"},
 		{name: "a share with MPS and NVML", nvml: true, consumed: compute, want: " MPS:GPU-a/25%/0Gi" + limit, holds: "NVML"},
+		{name: "a config does not raise the allocated compute", consumed: compute, class: `"sharing":{"mps":{"activeThreadPercentage":50}}`, want: " MPS:GPU-a/25%/10Gi", holds: "MPS watched"},
 		{name: "a lower pinned limit", consumed: compute, class: pinned("4Gi"), want: " MPS:GPU-a/25%/4Gi", holds: "MPS watched"},
 		{name: "a higher pinned limit", consumed: compute, class: pinned("30Gi"), want: " MPS:GPU-a/25%/10Gi", holds: "MPS watched"},
 		{name: "no limit is wanted", consumed: compute, class: none, want: " MPS:GPU-a/25%/0Gi", holds: "nothing"},
@@ -117,7 +118,10 @@ func TestWhatAShareGets(t *testing.T) {
 			c := claim("1", taking("gpu", "gpu-a", test.consumed))
 			c.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 				Capacity: &resourceapi.CapacityRequirements{Requests: quantities(test.named)},
-			}}}
+			}}, {Name: "other", Exactly: &resourceapi.ExactDeviceRequest{Capacity: &resourceapi.CapacityRequirements{}}}}
+			if test.named == "" {
+				c.Spec.Devices.Requests[0].Exactly.Capacity = nil
+			}
 			if test.class != "" {
 				configured(c, config(fromClass, "GPUConfig", test.class))
 			}
@@ -237,6 +241,13 @@ func TestWhoDoesNotStartWithoutMPS(t *testing.T) {
 		n.mps.failure = unavailable
 		_, err := n.Prepare(t.Context(), claim("1", taking("gpu", "gpu-a", mpsReplica)))
 		wantError(t, err, "MPS for GPU GPU-a", "no daemon")
+	})
+	t.Run("but a pod that never had it starts again", func(t *testing.T) {
+		n := newNode(t, t.TempDir())
+		n.mps.failure = unavailable
+		for range 2 {
+			n.mustPrepare(t, claim("1", taking("gpu", "gpu-a", mpsReplica)))
+		}
 	})
 	t.Run("a pod that had it before a reboot", func(t *testing.T) {
 		dir := t.TempDir()

@@ -79,6 +79,15 @@ func TestOnlyAClaimsOwnHostDevicesAreRequired(t *testing.T) {
 	_, err = n.Prepare(t.Context(), configured(c,
 		config(fromClass, "GPUConfig", `"hostDevices":{"allowed":["GDS"]}`), config(fromClaim, "GPUConfig", `"hostDevices":{"use":["GDS"]}`)))
 	wantError(t, err, "host device GDS", "this node has no")
+
+	n.change("gpu-a", func(d *devicemodel.Device) {
+		d.API.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{devicemodel.HostDeviceAttribute("GDS"): {BoolValue: new(true)}}
+	})
+	r, err = n.Prepare(t.Context(), configured(claim("2", asAdmin(result("gpu-a")), asAdmin(result("gpu-a"))), c.Status.Allocation.Devices.Config...))
+	must(t, err)
+	if got := fmt.Sprint(r.HostDevicesOf(r.Devices[0])); got != "[GDS]" {
+		t.Errorf("on a node that has it, the claim gets %s", got)
+	}
 }
 
 // failingRemoval cannot destroy partitions.
@@ -107,10 +116,14 @@ func TestAPodEndsWithoutItsGPUOnlyIfARepairWillFollow(t *testing.T) {
 		n.targets[firstHalf] = target
 		n.Partitions = failingRemoval{n.mig, test.err}
 
+		n.changes.Store(0)
 		for range 2 {
 			if err := n.Unprepare(t.Context(), "1"); (err == nil) != test.ends {
 				t.Errorf("%s: the error is %v", name, err)
 			}
+		}
+		if test.ends && n.changes.Load() == 0 {
+			t.Errorf("%s: the end of the claim was not reported", name)
 		}
 		if r, err := n.Record("1"); err != nil || (r == nil) != test.ends {
 			t.Errorf("%s: the record is %v, %v", name, r, err)
@@ -270,11 +283,21 @@ func TestAGPUIsStuckUntilItReturnsFromVFIO(t *testing.T) {
 	target := devicemodel.Device{GPUUUID: summary.GPUs[0].UUID, PCIBusID: inventory.PCIDevices(machine.SysFS())[0].PCIBusID}
 	target.Name.VFIO = true
 	n.targets["gpu-a"] = target
-	devices, err := n.plan(claim("1", result("gpu-a")))
+	c := claim("1", result("gpu-a"))
+	n.mustPrepare(t, c)
+	r, err := n.Prepare(t.Context(), c)
 	must(t, err)
-	must(t, n.inspectLoans(&Record{Devices: devices}))
-	loan := n.loanStep(&devices[0])
-	must(t, loan.Do(t.Context()))
+	if devices, err := n.specDevices(r); err != nil || devices[0].GPU != "" || len(devices[0].Edits.DeviceNodes) == 0 || len(n.repaired) > 0 {
+		t.Errorf("got %+v and %v after the repairs %q, want only VFIO's device nodes", devices, err, n.repaired)
+	}
+
+	// Somebody gives the GPU back to the NVIDIA driver.
+	loan := n.loanStep(&r.Devices[0])
+	must(t, loan.Undo(t.Context()))
+	n.mustPrepare(t, c)
+	if !n.Lender.IsLent(*r.Devices[0].Loan) {
+		t.Error("the GPU was not bound to VFIO again")
+	}
 
 	refusal = os.ErrPermission
 	wantError(t, loan.Undo(t.Context()), "permission denied")
@@ -286,5 +309,37 @@ func TestAGPUIsStuckUntilItReturnsFromVFIO(t *testing.T) {
 	must(t, loan.Undo(t.Context()))
 	if n.AnyStuck() {
 		t.Error("a returned GPU is stuck")
+	}
+}
+
+func TestAPartitionWithoutAClaimKeepsOutAllButAdminAccess(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	_, err := n.mig.Ensure(t.Context(), *n.targets[firstHalf].Partition)
+	must(t, err)
+
+	n.mustPrepare(t, claim("1", asAdmin(result("gpu-a"))))
+	_, err = n.Prepare(t.Context(), claim("2", result("gpu-a")))
+	wantError(t, err, "has the partition 3g.20gb")
+}
+
+func TestNeitherAdminAccessNorANeighborKeepsAPartition(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.ClearLeftovers = func(context.Context, string, bool) error { return nil }
+	n.mustPrepare(t, claim("1", result(firstHalf), result("gpu-b")))
+	n.mustPrepare(t, claim("2", result("gpu-a-mig-3g-20gb-4")))
+	admin := n.mustPrepare(t, claim("3", asAdmin(share(firstHalf, "s", "2500Mi"))))[0]
+	if admin.ShareBytes() != 0 || admin.NotLimited != "" {
+		t.Errorf("admin access counts as a share: %+v", admin)
+	}
+
+	n.Partitions = removal{n.mig, func() {
+		if r, err := n.Record("1"); r != nil || err != nil {
+			t.Errorf("a claim that is being unprepared has the record %v, %v", r, err)
+		}
+	}}
+	released := n.NoteReleased()
+	must(t, n.Unprepare(t.Context(), "1"))
+	if got := n.mig.list(); len(got) != 1 || len(released()) != 1 {
+		t.Errorf("%q are left, and %v were released", got, released())
 	}
 }

@@ -45,6 +45,7 @@ func TestUnpreparesAreForgottenOnceNoCallCanBeOlder(t *testing.T) {
 		call := Arrived(t.Context())
 		time.Sleep(time.Second)
 		u.note("1")
+		u.note("3")
 		later := Arrived(t.Context())
 		if !u.overtook(Arrived(call), "1") || u.overtook(later, "1") || u.overtook(call, "2") {
 			t.Error("the wrong calls are stale")
