@@ -132,7 +132,7 @@ func TestOwnersFromAServer(t *testing.T) {
 		{"no kubeconfig", nil, "no cluster is configured: specify --kubeconfig"},
 		{"no such kubeconfig", []string{"--kubeconfig", "/nowhere/config"}, "read the kubeconfig: stat /nowhere/config: no such file"},
 		{"no such context", []string{"--kubeconfig", kubeconfig(t, closed.URL), "--context", "z"}, `read the kubeconfig: context "z" does not exist`},
-		{"no socket", []string{"--socket", "/nowhere/ownership.sock"}, "there is no socket /nowhere/ownership.sock: is the node driver running here, with --ownership?"},
+		{"no socket", []string{"--socket", "/nowhere/ownership.sock"}, "there is no socket /nowhere/ownership.sock: is the kubelet plugin running here, with --ownership?"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			code, stdout, stderr := call(t, append([]string{"owners"}, test.args...)...)

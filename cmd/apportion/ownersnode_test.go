@@ -145,8 +145,8 @@ func TestSocketsThatDoNotAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for socket, want := range map[string]string{
-		"none": "none: is the node driver running here, with --ownership?",
-		"file": "file: is the node driver running? ",
+		"none": "none: is the kubelet plugin running here, with --ownership?",
+		"file": "file: is the kubelet plugin running? ",
 	} {
 		var out bytes.Buffer
 		if _, err := owners(t.Context(), onNode(), &out, "--socket", filepath.Join(dir, socket)); err == nil || !strings.Contains(err.Error(), want) {
@@ -196,7 +196,7 @@ func TestANodeDriverThatHangs(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out bytes.Buffer
 			_, err := owners(t.Context(), s, &out, args...)
-			if err == nil || !strings.Contains(err.Error(), "ask the node driver on /x: it did not answer within 10s: see its log") {
+			if err == nil || !strings.Contains(err.Error(), "ask the kubelet plugin on /x: it did not answer within 10s: see its log") {
 				t.Errorf("%v: %v", args, err)
 			}
 		})

@@ -40,11 +40,11 @@ func DialNode(socket string) (NodeClient, error) {
 	connection, err := net.Dial("unix", socket)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("there is no socket %s: is the node driver running here, with --ownership? (%w)", socket, err)
+		return nil, fmt.Errorf("there is no socket %s: is the kubelet plugin running here, with --ownership? (%w)", socket, err)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("socket %s is for root only (%w)", socket, err)
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fmt.Errorf("nothing is listening on socket %s: is the node driver running? (%w)", socket, err)
+		return nil, fmt.Errorf("nothing is listening on socket %s: is the kubelet plugin running? (%w)", socket, err)
 	case err != nil:
 		return nil, fmt.Errorf("open the socket of --socket: %w", err)
 	}
@@ -93,7 +93,7 @@ func (s *Node) first(ctx context.Context, snapshots <-chan ownership.Snapshot) (
 		return snapshot, nil
 	case <-timeout.C:
 		_, err := s.Client.Current()
-		return ownership.Snapshot{}, fmt.Errorf("ask the node driver on %s: %w (%w)", s.Socket, errNoAnswer, err)
+		return ownership.Snapshot{}, fmt.Errorf("ask the kubelet plugin on %s: %w (%w)", s.Socket, errNoAnswer, err)
 	}
 }
 

@@ -9,7 +9,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: GPU machines are launched in vain ({{ $labels.reason }}).
+          summary: New GPU nodes fail or go unused ({{ $labels.reason }}).
           description: >-
             About {{ $value | printf "%.0f" }} machines in seven hours were paid for and not used. See
             kubectl get events -A --field-selector reason={{ $labels.reason }}, or the provisioner's log.

@@ -26,7 +26,7 @@ func newMetrics() *metrics {
 		bound:    prometheus.NewCounter(prometheus.CounterOpts{Name: "apportion_provisioner_bound_pods_total", Help: "Planned pods that were on their new nodes when those were released."}),
 		errors:   prometheus.NewCounter(prometheus.CounterOpts{Name: "apportion_provisioner_errors_total", Help: "Rounds in which a read or a write failed."}),
 		rounds:   prometheus.NewCounter(prometheus.CounterOpts{Name: "apportion_provisioner_rounds_total", Help: "Rounds without an error or an overdue plan. A leader has at least one a minute."}),
-		pauses:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "apportion_provisioner_pauses", Help: "Offerings and workloads that are left out because machines were launched in vain."}, []string{"kind"}),
+		pauses:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "apportion_provisioner_pauses", Help: "Offerings and workloads that are paused because new nodes failed or went unused."}, []string{"kind"}),
 		events:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "apportion_provisioner_events_total", Help: "Nodes planned, launched, failed and so on, by the reason of their Events."}, []string{"reason"}),
 		planning: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "apportion_provisioner_plan_duration_seconds", Help: "Time to read the cluster and make a plan."}),
 	}
