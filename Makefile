@@ -35,13 +35,15 @@ linux:
 	@command -v go >/dev/null || { echo "This needs Go: see https://go.dev/doc/install" >&2; exit 1; }
 	@command -v $$(go env CC) >/dev/null || { echo "This needs a C compiler; on Debian and Ubuntu: sudo apt-get install gcc libc6-dev" >&2; exit 1; }
 
+# A program without debug information links faster.
+STRIPPED := -ldflags='-s -w'
 FILES ?= demo/try/pods.yaml
 .PHONY: try
 try: linux ## See pods get fake GPUs, without root, Docker or a cluster. FILES=... runs your manifests.
 	@[ -e $(BIN)/try ] || echo "Compiling. The first time, that takes about five minutes on two cores."
 	@$(MAKE) --silent fake-library
-	@$(COLLECT_LESS) go build -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter
-	@$(COLLECT_LESS) go build -C e2e -o $(abspath $(BIN))/ ./cmd/try
+	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter
+	@$(COLLECT_LESS) go build -C e2e $(STRIPPED) -o $(abspath $(BIN))/ ./cmd/try
 	@$(BIN)/try $(FILES)
 
 .PHONY: packages
@@ -82,6 +84,11 @@ test: linux ## Run all unit and integration tests; RACE=1 with the race detector
 	@# most. "make lint" does the vetting.
 	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
 	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
+
+# The gates run as root, who can also write read-only files.
+.PHONY: test-unprivileged
+test-unprivileged: ## Run the Go tests of make test without root's privileges, even as root.
+	$(COLLECT_LESS) go test -vet=off -timeout 20m -p $$(($$(nproc) * 2)) -exec 'unshare --map-user=1000 --map-group=1000' ./pkg/node/driver ./...
 
 .PHONY: test-fast
 test-fast: ## Test one tree: make test-fast PKG=./pkg/gpu/...

@@ -46,6 +46,7 @@ func gateOf(name string, packages []string) (gate, error) {
 		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 3 * time.Hour}
 		// Package cluster checks that a cluster leaves nothing on the host, so no other may be up.
 		long.alone, _ = endToEnd([]string{"cluster"}, "", nil)
+		long.alone = append(long.alone, target("test-unprivileged"))
 		long.computing, long.clusters = endToEnd(slices.DeleteFunc(slices.Clone(packages), func(pkg string) bool { return pkg == "cluster" }), "", parts)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
 		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-arm64"), target("test-arm64-image"),
