@@ -343,3 +343,34 @@ func TestNeitherAdminAccessNorANeighborKeepsAPartition(t *testing.T) {
 		t.Errorf("%q are left, and %v were released", got, released())
 	}
 }
+
+func TestSharesOfDifferentPartitionsAreNotAddedUp(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", share(firstHalf, "a", "15500Mi")))
+	n.mustPrepare(t, claim("2", share("gpu-a-mig-3g-20gb-4", "b", "15500Mi")))
+
+	_, err := n.Prepare(t.Context(), claim("3", share(firstHalf, "c", "5500Mi")))
+	wantError(t, err, firstHalf, "memory")
+}
+
+func TestAPodEndsAfterItsGPUHasDisappeared(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, configured(claim("1", result(firstHalf), result("gpu-b")), config(fromClaim, "GPUConfig", `"sharing":{"timeSlicing":{"interval":"Long"}}`)))
+	clear(n.targets)
+	n.Partitions = failingRemoval{n.mig, &inventory.UnreachableError{Code: 15}}
+
+	must(t, n.Unprepare(t.Context(), "1"))
+	if !isThere(n.notReset("GPU-b")) {
+		t.Error("the time slice will not be reset when the GPU returns")
+	}
+}
+
+func TestAPartitionStaysWhileAnotherRecordCannotBeRead(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", share(firstHalf, "a", "2500Mi")))
+	must(t, os.Symlink("2.json", n.store.path("2", Prepared)))
+
+	if err := n.Unprepare(t.Context(), "1"); err == nil || len(n.mig.list()) != 1 {
+		t.Errorf("got %v, and the partitions %q", err, n.mig.list())
+	}
+}
