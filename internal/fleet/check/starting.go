@@ -6,6 +6,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -14,11 +16,28 @@ import (
 // they are ready, the operator gives even a healthy node the stage Unknown or Exporter.
 func (n *node) starting(within time.Duration) bool {
 	early := []string{fleet.StageUnknown, fleet.StagePlugin, fleet.StageSlices, fleet.StageExporter}
-	unsettled := slices.Contains(early, n.status.Stage) || n.status.Migration == fleet.MigrationUnknown
+	unsettled := slices.Contains(early, n.status.Stage) || n.status.Migration == fleet.MigrationUnknown || len(n.devices) == 0
 
 	return slices.ContainsFunc([]*corev1.Pod{n.plugin, n.exporter}, func(pod *corev1.Pod) bool {
 		return pod != nil && time.Since(pod.CreationTimestamp.Time) < within && (unsettled || !ready(pod))
 	})
+}
+
+// anyStarting goes by the pods alone while there is no GPUNode, which a kubelet plugin may write
+// only after its pod is ready.
+func (c *checker) anyStarting(ctx context.Context) (bool, error) {
+	if len(c.nodes) > 0 {
+		return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.starting(c.Timeout) }), nil
+	}
+
+	pods, err := c.Client.CoreV1().Pods(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: daemonSelector, Limit: mostNodes})
+	if apierrors.IsForbidden(err) {
+		return false, nil // The rows say that no GPU is published, which needs no permission for pods.
+	}
+	if err != nil {
+		return false, readError("Apportion's pods", err)
+	}
+	return slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool { return time.Since(pod.CreationTimestamp.Time) < c.Timeout }), nil
 }
 
 // awaitNodes reads the nodes until none is starting. After the timeout, the rows say what is wrong.
@@ -26,13 +45,16 @@ func (c *checker) awaitNodes(ctx context.Context) (notes []string, err error) {
 	for announced := false; ; announced = true {
 		c.nodes = nil
 		notes, err = c.readNodes(ctx)
-		i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.starting(c.Timeout) })
-		if err != nil || i < 0 || time.Since(c.started) >= c.Timeout {
+		if err != nil {
+			return nil, err
+		}
+		starting, err := c.anyStarting(ctx)
+		if err != nil || !starting || time.Since(c.started) >= c.Timeout {
 			return notes, err
 		}
 
 		if !announced {
-			c.say("waiting for Apportion's pods to start on %s", c.nodes[i].name)
+			c.say("waiting for Apportion's pods to start")
 		}
 		select {
 		case <-ctx.Done():

@@ -6,30 +6,41 @@ import (
 	"testing/synctest"
 	"time"
 
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
-// readyAt is a GPUNode in which the operator says, until a time, that the plugin is not running.
-type readyAt time.Time
+// readyAt lists some GPUNodes until a time, and a ready one afterwards.
+type readyAt struct {
+	time   time.Time
+	before []fleet.GPUNode
+}
 
 func (at readyAt) List(context.Context, metav1.ListOptions) (*fleet.GPUNodeList, error) {
-	n := gpuNode("a")
-	if time.Now().Before(time.Time(at)) {
-		n = gpuNode("a", fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "its pod is not ready"))
+	if time.Now().Before(at.time) {
+		return &fleet.GPUNodeList{Items: at.before}, nil
 	}
-	return &fleet.GPUNodeList{Items: []fleet.GPUNode{n}}, nil
+	return &fleet.GPUNodeList{Items: []fleet.GPUNode{gpuNode("a")}}, nil
 }
 
 func TestACheckRightAfterTheInstallation(t *testing.T) {
+	notRunning := []fleet.GPUNode{gpuNode("a", fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "its pod is not ready"))}
+
 	for name, test := range map[string]struct {
+		before                  []fleet.GPUNode
 		podAge, readyIn, atMost time.Duration
 		passes                  bool
 	}{
-		"a new pod is waited for":      {time.Second, 5 * time.Second, 10 * time.Second, true},
-		"an old pod is not":            {time.Hour, 5 * time.Second, 0, false},
-		"the cluster's clock is ahead": {-time.Hour, time.Hour, time.Minute, false},
+		"a new pod is waited for":      {notRunning, time.Second, 5 * time.Second, 10 * time.Second, true},
+		"a new pod without a GPUNode":  {nil, time.Second, 5 * time.Second, 10 * time.Second, true},
+		"a new pod without slices":     {[]fleet.GPUNode{gpuNode("a")}, time.Second, 5 * time.Second, 10 * time.Second, true},
+		"an old pod is not waited for": {notRunning, time.Hour, 5 * time.Second, 0, false},
+		"an old pod without a GPUNode": {nil, time.Hour, 5 * time.Second, 0, false},
+		"the cluster's clock is ahead": {notRunning, -time.Hour, time.Hour, time.Minute, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig()
@@ -40,7 +51,11 @@ func TestACheckRightAfterTheInstallation(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			result, err := Run(t.Context(), Options{Client: r.Clientset, GPUNodes: readyAt(began.Add(test.readyIn))})
+			r.PrependReactor("list", "resourceslices", func(clienttesting.Action) (bool, runtime.Object, error) {
+				return time.Since(began) < time.Second, &resourceapi.ResourceSliceList{}, nil
+			})
+
+			result, err := Run(t.Context(), Options{Client: r.Clientset, GPUNodes: readyAt{began.Add(test.readyIn), test.before}})
 			if took := time.Since(began); err != nil || result.Passed != test.passes || took > test.atMost {
 				t.Errorf("%s: after %s: %v\n%s", name, took, err, result.Text())
 			}
