@@ -59,6 +59,13 @@ func follow(t *testing.T, c *cluster.Cluster, name string) {
 	if err != nil || len(steps) == 0 {
 		t.Fatalf("the page has no examples (%v)", err)
 	}
+	defer func() {
+		if t.Failed() {
+			state, err := exec.CommandContext(t.Context(), "sh", "-c", "kubectl get pods,resourceclaims -A -o wide; kubectl events -A | tail -60; apportion doctor").CombinedOutput()
+			t.Logf("the cluster's state (%v):\n%s", err, state)
+		}
+	}()
+
 	dir := t.TempDir()
 	for _, step := range steps {
 		switch {
