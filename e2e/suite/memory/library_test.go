@@ -40,6 +40,8 @@ func TestTheMemoryLibrary(t *testing.T) {
 	r.Step("which containers get it", whoGetsIt)
 	r.Step("the file is damaged, and removed", damaged)
 	r.Step("it is turned off, and the node reboots", func(r shell.Rig) {
+		// Unlike Helm, Install prunes nothing. It would wait for this pod, which is not ready without its file.
+		r.Do("kubectl delete daemonset apportion-memory-library --namespace=" + cluster.DriverNamespace)
 		r.Install("{operator: {enabled: true}, deviceClasses: {share: {enabled: true}}}")
 		r.Await("^$", `kubectl get gpunodes -o jsonpath={..conditions[?(@.type=="MemoryLibrary")]}`)
 		restart(r, "confined", func() { r.Must(r.Cluster.Node(node).Reboot(r.Context())) })
