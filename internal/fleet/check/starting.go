@@ -23,8 +23,8 @@ func (n *node) starting(within time.Duration) bool {
 	})
 }
 
-// anyStarting goes by the pods alone while there is no GPUNode, which a kubelet plugin may write
-// only after its pod is ready.
+// anyStarting reports whether the check should wait. A kubelet plugin's pod can be ready before its
+// GPUNode exists. Without GPUNodes, a few pods are enough to tell whether the installation is new.
 func (c *checker) anyStarting(ctx context.Context) (bool, error) {
 	if len(c.nodes) > 0 {
 		return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.starting(c.Timeout) }), nil
