@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
+	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
@@ -30,25 +31,48 @@ type Offer struct {
 	Consumed map[resourceapi.QualifiedName]resource.Quantity
 }
 
-// Offer judges one device of a driver for a request without admin access. The error is the context's,
-// or says why no node can serve the request, such as for a missing class.
+// ReadDevice is a driver's device in the form in which [Allocator.Offers] judges it.
+type ReadDevice struct {
+	device  *resourceapi.Device
+	content *fit.Content
+}
+
+// Read reads a driver's device once, for any number of requests. The device must not change afterwards.
+func (a *Allocator) Read(driver string, device *resourceapi.Device) ReadDevice {
+	return ReadDevice{device, a.options.Cache.fit.Content(driver, device)}
+}
+
+// Offer is [Allocator.Offers] for one device of a driver.
 func (a *Allocator) Offer(ctx context.Context, request *resourceapi.DeviceSubRequest, driver string, device *resourceapi.Device) (Offer, error) {
-	filter, err := solver.FilterOf(a.options.Cache.fit, a.options.Rules, request, a.classes)
+	offers, err := a.Offers(ctx, request, []ReadDevice{a.Read(driver, device)})
 	if err != nil {
 		return Offer{}, err
 	}
-	content := a.options.Cache.fit.Content(driver, device)
-	verdict, err := filter.Judge(ctx, content)
+	return offers[0], nil
+}
+
+// Offers judges each device for a request without admin access. The error is the context's,
+// or says why no node can serve the request, such as for a missing class.
+func (a *Allocator) Offers(ctx context.Context, request *resourceapi.DeviceSubRequest, devices []ReadDevice) ([]Offer, error) {
+	filter, err := solver.FilterOf(a.options.Cache.fit, a.options.Rules, request, a.classes)
 	if err != nil {
-		return Offer{}, fmt.Errorf("evaluating selectors on device %s: %w", device.Name, err)
+		return nil, err
 	}
-	tolerated, _ := filter.Tolerates(device.Taints)
-	offer := Offer{Suits: verdict.Fits && tolerated, Fails: verdict.SelectErr != nil || verdict.CapacityErr != nil}
-	if len(verdict.Consumed) > 0 {
-		offer.Consumed = make(map[resourceapi.QualifiedName]resource.Quantity, len(verdict.Consumed))
+
+	offers := make([]Offer, len(devices))
+	for i, d := range devices {
+		verdict, err := filter.Judge(ctx, d.content)
+		if err != nil {
+			return nil, fmt.Errorf("evaluating selectors on device %s: %w", d.device.Name, err)
+		}
+		tolerated, _ := filter.Tolerates(d.device.Taints)
+		offers[i] = Offer{Suits: verdict.Fits && tolerated, Fails: verdict.SelectErr != nil || verdict.CapacityErr != nil}
+		if len(verdict.Consumed) > 0 {
+			offers[i].Consumed = make(map[resourceapi.QualifiedName]resource.Quantity, len(verdict.Consumed))
+		}
+		for k := range verdict.Consumed {
+			offers[i].Consumed[d.content.Capacities[k].Name] = verdict.Consumed[k].Quantity.DeepCopy()
+		}
 	}
-	for i := range verdict.Consumed {
-		offer.Consumed[content.Capacities[i].Name] = verdict.Consumed[i].Quantity.DeepCopy()
-	}
-	return offer, nil
+	return offers, nil
 }

@@ -2,6 +2,7 @@ package demand
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -20,8 +21,14 @@ type Estimator struct {
 	alloc  *allocator.Allocator
 	// offers are the devices of instance types, and network are the cluster's devices that are not
 	// bound to one node.
-	offers  map[*deviceset.Set][]offer
-	network []offer
+	offers  map[*deviceset.Set]*offers
+	network *offers
+}
+
+// offers are the devices of a node, and the same devices as the allocator has read them.
+type offers struct {
+	devices []offer
+	read    []allocator.ReadDevice
 }
 
 // offer is a device with the fractions of its node's totals that it takes.
@@ -33,23 +40,24 @@ type offer struct {
 
 // NewEstimator returns an estimator for a cluster, whose network devices belong to no single node.
 func NewEstimator(claims *podclaims.Index, alloc *allocator.Allocator, network *deviceset.Set) *Estimator {
-	return &Estimator{claims: claims, alloc: alloc, offers: map[*deviceset.Set][]offer{}, network: offersOf(network)}
+	return &Estimator{claims: claims, alloc: alloc, offers: map[*deviceset.Set]*offers{}, network: offersOf(alloc, network)}
 }
 
 // offersOf reads all devices of one node.
-func offersOf(s *deviceset.Set) []offer {
+func offersOf(alloc *allocator.Allocator, s *deviceset.Set) *offers {
 	totals := Demand{}
 	for _, u := range s.Units {
 		totals.Add(ofCounters(u.Driver, u.Counters), 1)
 		totals["devices of "+u.Driver]++
 	}
-	var offers []offer
+	all := &offers{}
 	for _, u := range s.Units {
 		for _, device := range u.Devices {
-			offers = append(offers, offer{driver: u.Driver, device: device, parts: sync.OnceValue(func() Demand { return partsOf(u, device, totals) })})
+			all.devices = append(all.devices, offer{driver: u.Driver, device: device, parts: sync.OnceValue(func() Demand { return partsOf(u, device, totals) })})
+			all.read = append(all.read, alloc.Read(u.Driver, device))
 		}
 	}
-	return offers
+	return all
 }
 
 // partsOf returns the fractions of its node's totals that a device takes.
@@ -100,20 +108,15 @@ func (e *Estimator) ofClaim(ctx context.Context, claim *resourceapi.ResourceClai
 }
 
 func (e *Estimator) ofRequest(ctx context.Context, r *resourceapi.DeviceSubRequest, node *deviceset.Set) Demand {
-	if slices.ContainsFunc(e.network, func(o offer) bool {
-		_, suits := e.shareOf(ctx, r, o)
-		return suits
-	}) {
+	for range e.suitable(ctx, r, e.network) {
 		return Demand{} // It may take nothing from the node.
 	}
 	all, found := Demand{}, Demand(nil)
-	for _, o := range e.offers[node] {
-		if share, suits := e.shareOf(ctx, r, o); suits {
-			d := Demand{}
-			d.Add(o.parts(), share)
-			all.Add(d, 1)
-			found = Min(found, d)
-		}
+	for o, share := range e.suitable(ctx, r, e.offers[node]) {
+		d := Demand{}
+		d.Add(o.parts(), share)
+		all.Add(d, 1)
+		found = Min(found, d)
 	}
 	switch {
 	case found == nil:
@@ -126,27 +129,33 @@ func (e *Estimator) ofRequest(ctx context.Context, r *resourceapi.DeviceSubReque
 	return result
 }
 
-// shareOf is the fraction of a device that a request takes, if it may get it. If that cannot be
-// determined, the device suits and nothing is taken, which can only lower a demand.
-func (e *Estimator) shareOf(ctx context.Context, r *resourceapi.DeviceSubRequest, o offer) (share float64, suits bool) {
-	if ctx.Err() != nil {
-		return 0, true
+// suitable yields the devices that a request may get, each with the fraction that it takes. If that
+// cannot be determined, the device suits and nothing is taken, which can only lower a demand.
+func (e *Estimator) suitable(ctx context.Context, r *resourceapi.DeviceSubRequest, of *offers) iter.Seq2[offer, float64] {
+	return func(yield func(offer, float64) bool) {
+		got, err := e.alloc.Offers(ctx, r, of.read)
+		for i, o := range of.devices {
+			share := 1.0
+			switch {
+			case err != nil || got[i].Fails:
+				share = 0
+			case !got[i].Suits:
+				continue
+			case ptr.Deref(o.device.AllowMultipleAllocations, false):
+				name, capacity := deviceset.Divider(o.driver, o.device)
+				share = min(1, deviceset.Ratio(got[i].Consumed[name], capacity.Value))
+			}
+			if !yield(o, share) {
+				return
+			}
+		}
 	}
-	got, err := e.alloc.Offer(ctx, r, o.driver, o.device)
-	switch {
-	case err != nil || got.Fails:
-		return 0, true
-	case !ptr.Deref(o.device.AllowMultipleAllocations, false):
-		return 1, got.Suits
-	}
-	name, capacity := deviceset.Divider(o.driver, o.device)
-	return min(1, deviceset.Ratio(got.Consumed[name], capacity.Value)), got.Suits
 }
 
 // OfClaims is the minimum demand of a pod's claims on a node. Pods that share a claim split it evenly.
 func (e *Estimator) OfClaims(ctx context.Context, claims []*resourceapi.ResourceClaim, node *deviceset.Set) Demand {
 	if e.offers[node] == nil {
-		e.offers[node] = offersOf(node)
+		e.offers[node] = offersOf(e.alloc, node)
 	}
 	sum := Demand{}
 	for _, claim := range claims {
