@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -463,5 +464,40 @@ func TestATaintRuleOfTheClusterCounts(t *testing.T) {
 	stdout, _, err := planCommand(t, fakeCluster(t, append(planObjects(), rule)...), "simulate", "--cluster", "--instance-types", "g6.xlarge")
 	if err != nil || !strings.Contains(stdout, "2 pods: 0 on nodes that exist, 2 on 2 new nodes") {
 		t.Errorf("%v\n%s", err, stdout)
+	}
+}
+
+// Thirteen 3g.40gb partitions leave at most three halves of eight H100s, which have room for twelve of 1g.10gb.
+func TestSimulateAnswersClaimsThatFillANodeWithPartitions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it searches for seconds")
+	}
+	const manifests = `apiVersion: resource.k8s.io/v1
+kind: ResourceClaim
+metadata: {name: sweep}
+spec:
+  devices:
+    requests:
+      - name: small
+        exactly: {deviceClassName: mig.apportion.dev, count: %d, selectors: [{cel: {expression: "device.attributes['gpu.apportion.dev'].profile == '1g.10gb'"}}]}
+      - name: large
+        exactly: {deviceClassName: mig.apportion.dev, count: 13, selectors: [{cel: {expression: "device.attributes['gpu.apportion.dev'].profile == '3g.40gb'"}}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: sweep}
+spec:
+  resourceClaims: [{name: parts, resourceClaimName: sweep}]
+  containers: [{name: main, image: busybox, resources: {claims: [{name: parts}]}}]
+`
+	for small, want := range map[int]int{12: 0, 14: int(errNotPlaced)} {
+		file := filepath.Join(t.TempDir(), "sweep.yaml")
+		if err := os.WriteFile(file, fmt.Appendf(nil, manifests, small), 0o644); err != nil {
+			t.Fatal(err)
+		}
+
+		if code, stdout, stderr := call(t, "simulate", "-f", file, "--instance-types", "p5.48xlarge"); code != want {
+			t.Errorf("%d small partitions: status %d, want %d:\n%s%s", small, code, want, stdout, stderr)
+		}
 	}
 }

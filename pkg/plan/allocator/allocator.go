@@ -51,6 +51,8 @@ type loop struct {
 	reaches  table[reachKey, *reach]
 	compiled table[claimsKey, *compiledClaims]
 	holdings holdings
+	// undecided has a question for each search that has exhausted the budget.
+	undecided sync.Map
 }
 
 type poolKey struct {

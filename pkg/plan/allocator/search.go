@@ -44,6 +44,13 @@ type groupKey struct {
 	before *group
 }
 
+// question is all that determines whether a search is decided within the budget.
+type question struct {
+	groupKey
+	usage  *solver.Usage
+	claims digest
+}
+
 // group is the answer for all alternatives that look alike.
 type group struct {
 	// reach is the reach that was searched.
@@ -168,9 +175,18 @@ func (s *search) group(r *reach, before *taken) (*group, error) {
 	if g, ok := s.groups[key]; ok {
 		return g, nil
 	}
+
+	// A search is deterministic, so one that has exhausted the budget would do so again.
+	asked := question{key, s.usage, s.compiled.content}
+	if _, gaveUp := s.allocator.undecided.Load(asked); gaveUp {
+		return &group{reach: r, solution: solver.Solution{OutOfBudget: true}}, nil
+	}
 	g, err := s.solve(r, s.usageOf(r, before))
 	if err != nil {
 		return nil, err
+	}
+	if g.solution.OutOfBudget {
+		s.allocator.undecided.Store(asked, struct{}{})
 	}
 	s.groups[key] = g
 	return g, nil

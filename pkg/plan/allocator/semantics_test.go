@@ -1,6 +1,7 @@
 package allocator_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -329,6 +331,58 @@ func TestABudgetThatRunsOutKeepsTheTypesThatWereFound(t *testing.T) {
 	}
 	claim.Spec.Devices.Constraints = puzzleConstraints()
 	expect(t, r.place(claims(claim), easy("first"), hard, easy("last")), "first: g0", "last: g0", "hard: unknown")
+}
+
+// watched counts how often a search asks whether to go on, which it does every 256 search nodes.
+type watched struct {
+	context.Context
+	asked int
+}
+
+func (w *watched) Err() error {
+	w.asked++
+	return w.Context.Err()
+}
+
+func TestASearchThatExhaustedTheBudgetIsNotRepeated(t *testing.T) {
+	const budget = 20 * 256
+	r := newRig(t, allocator.Options{Budget: budget})
+	hard := []*allocator.InstanceType{instanceType("hard", puzzle()...)}
+	queens := func(name string, count int64) []*resourceapi.ResourceClaim {
+		claim := request(name, count)
+		claim.Spec.Devices.Constraints = puzzleConstraints()
+		for i := range claim.Spec.Devices.Constraints {
+			claim.Spec.Devices.Constraints[i].Requests = nil
+		}
+		return claims(claim)
+	}
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "starting"}}
+
+	for _, step := range []struct {
+		name              string
+		allocator         *allocator.Allocator
+		on                allocator.Target
+		claims            []*resourceapi.ResourceClaim
+		searches, unknown bool
+	}{
+		{"first", r.Allocator, allocator.Target{ID: "a", InstanceTypes: hard}, queens("c", 9), true, true},
+		{"an equal claim in a fork", r.Fork(), allocator.Target{ID: "b", InstanceTypes: hard}, queens("d", 9), false, true},
+		{"a node of that type", r.Allocator, allocator.Target{ID: "c", Node: node, InstanceTypes: hard}, queens("c", 9), false, true},
+		{"another claim", r.Allocator, allocator.Target{ID: "a", InstanceTypes: hard}, queens("c", 2), false, false},
+		{"other devices in use", r.WithAllocated(schedulerapi.AllocatedState{}), allocator.Target{ID: "a", InstanceTypes: hard}, queens("c", 9), true, true},
+	} {
+		ctx := &watched{Context: t.Context()}
+		got, err := step.allocator.Allocate(ctx, step.on, step.claims)
+		if err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		if unknown := len(got.Dropped) == 1 && got.Dropped[0].Unknown; unknown != step.unknown {
+			t.Errorf("%s: unknown is %v, want %v", step.name, unknown, step.unknown)
+		}
+		if searched := ctx.asked >= budget/256; searched != step.searches {
+			t.Errorf("%s: a long search is %v, want %v", step.name, searched, step.searches)
+		}
+	}
 }
 
 // puzzle returns the squares of a chess board as devices. Eight that differ in row,

@@ -30,10 +30,17 @@ type bounds struct {
 	stamp                         int32
 	// firstCounter are numbers of the pools' first counters.
 	firstCounter []int32
+	// work is how many candidates the checks have looked at.
+	work int
 
 	matching matching
 	volume   volume
 }
+
+// The checks make a search node many times as costly, so they end after leastWork candidates, or after
+// workPerNode for each node of a larger budget. That is safe, as they only leave out what has no solution.
+// With 4 million, 12 small and 13 large partitions that just fill eight H100s are no longer found.
+const leastWork, workPerNode = 6_000_000, 30
 
 // demand is an open request that is scarce.
 type demand struct {
@@ -67,10 +74,11 @@ func (b *bounds) draw() int32 {
 // candidates[from:], cannot lead to a solution. It only looks at the requests before the next
 // one that may end in an error.
 func (s *search) possible(a *alternative, candidates []candidate, has, from int) bool {
-	if s.plan.prospects[a.number].mayFail {
+	b := &s.plan.bounds
+	usedUp := s.budget > 0 && b.work > leastWork && b.work/workPerNode > s.budget
+	if usedUp || s.plan.prospects[a.number].mayFail {
 		return true
 	}
-	b := &s.plan.bounds
 	b.scarce = b.scarce[:0]
 	need := s.count(a) - has
 	open := s.claims.requests[a.position+1 : s.plan.nextError[a.position+1]]
@@ -149,6 +157,7 @@ func (s *search) supplyOf(d *demand, candidates []candidate, total int, now *alt
 	stamp := b.draw()
 	untied := 0
 	for i := range candidates {
+		b.work++
 		c := &candidates[i]
 		if !s.available(a, c, now) {
 			if a.all {

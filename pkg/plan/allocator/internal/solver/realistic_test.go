@@ -7,6 +7,9 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
+	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
 )
 
 // profile is a kind of partition of an 80 GB GPU: how much compute it takes, how many of the 8
@@ -123,3 +126,30 @@ func topology() []row {
 func TestStaysFastPartitionsByPlace(t *testing.T) { check(t, partitions()) }
 
 func TestStaysFastPCIeRoots(t *testing.T) { check(t, topology()) }
+
+// Eleven of 3g leave at most five halves of GPUs, which have room for 20 of 1g. The bounds do not see
+// that, so the search is long.
+func TestTheBoundsOfALongSearchEnd(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it searches for seconds")
+	}
+	c := row{slices: partitionable(8), claims: claims(claim(wants(21, "1g"), wants(11, "3g")))}.input()
+	cache := fit.NewCache()
+	pools, err := solver.NewSnapshot(cache, c.Slices).Pools(c.Node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	compiled, err := solver.Compile(cache, solver.Rules137, c.Claims, c.ClassMap())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := solver.Solve(t.Context(), solver.Problem{Node: c.Node, Pools: pools, Claims: compiled, Usage: solver.NewUsage(c.Allocated()), Budget: 200_000})
+	if err != nil || got.Found {
+		t.Errorf("found is %v: %v", got.Found, err)
+	}
+	const allowed, lastCheck = 6_000_000, 1000
+	if got.Work < allowed || got.Work > allowed+lastCheck {
+		t.Errorf("the bounds looked at %d candidates in %d search nodes, want %d", got.Work, got.Nodes, allowed)
+	}
+}

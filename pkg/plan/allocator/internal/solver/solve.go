@@ -38,6 +38,7 @@ func Solve(ctx context.Context, p Problem) (Solution, error) {
 		return Solution{Nodes: s.nodes}, fmt.Errorf("allocate devices of %s: %w", name, err)
 	}
 	solution.Nodes = s.nodes
+	solution.Work = s.plan.bounds.work
 	return solution, nil
 }
 
@@ -67,6 +68,7 @@ func (s *search) begin(ctx context.Context, p *Problem) {
 	s.deepest, s.deepestHas = 0, 0
 	s.bestFit, s.noReason, s.interrupted = p.BestFit, p.NoReason, nil
 	s.wanted = s.wanted[:0]
+	s.plan.bounds.work = 0
 }
 
 // end drops what belongs to the caller.

@@ -106,6 +106,8 @@ type Solution struct {
 	Reason string
 	// Nodes is how many search nodes were visited.
 	Nodes int
+	// Work is how many candidates the bounds looked at.
+	Work int
 }
 
 // Translate maps choices made among the devices of some pools to the same choices in other

@@ -3,6 +3,7 @@ package solver
 import (
 	"slices"
 
+	resourceapi "k8s.io/api/resource/v1"
 	draapi "k8s.io/dynamic-resource-allocation/api"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
@@ -12,6 +13,8 @@ import (
 // requests must still take with what is left in all the devices they can have.
 type volume struct {
 	names map[volumeName]int32
+	// capacities are the names of capacities, of any driver. Their numbers follow those of names.
+	capacities []resourceapi.QualifiedName
 	// counters maps the number of a counter to the number of its name.
 	counters []int32
 	least    minima // by number of the name
@@ -19,7 +22,7 @@ type volume struct {
 	wants    []volumeTake
 }
 
-// volumeName is the name of a counter of one driver, or of a capacity of any driver.
+// volumeName is the name of a counter of one driver.
 type volumeName struct {
 	driver draapi.UniqueString
 	name   string
@@ -38,6 +41,7 @@ func (s *search) prepareVolume() {
 		v.names = make(map[volumeName]int32)
 	}
 	clear(v.names)
+	v.capacities = v.capacities[:0]
 	for _, p := range s.pools {
 		for i := range p.counters {
 			v.counters = append(v.counters, v.number(volumeName{p.id.driver, p.counters[i].name}))
@@ -52,6 +56,15 @@ func (v *volume) number(name volumeName) int32 {
 		v.names[name] = n
 	}
 	return n
+}
+
+func (v *volume) numberOfCapacity(name resourceapi.QualifiedName) int32 {
+	i := slices.Index(v.capacities, name)
+	if i < 0 {
+		i = len(v.capacities)
+		v.capacities = append(v.capacities, name)
+	}
+	return int32(len(v.names) + i)
 }
 
 // voluminous is false if the scarce demands must take more of something than is left.
@@ -112,7 +125,7 @@ func (s *search) findTakes(c *candidate) {
 	if d.shared {
 		// Counters are paid for by one share, and not by the others.
 		for i, takes := range c.verdict.Consumed {
-			v.addTake(v.number(volumeName{name: string(d.capacities[i].Name)}), takes.Amount)
+			v.addTake(v.numberOfCapacity(d.capacities[i].Name), takes.Amount)
 		}
 		return
 	}
@@ -165,7 +178,7 @@ func (s *search) leftIn(c *candidate, name, stamp int32) fit.Amount {
 		return total
 	}
 	for i := range d.capacities {
-		if b.volume.number(volumeName{name: string(d.capacities[i].Name)}) != name {
+		if b.volume.numberOfCapacity(d.capacities[i].Name) != name {
 			continue
 		}
 		total = total.Plus(d.capacities[i].Value)
