@@ -10,9 +10,10 @@ import (
 
 // Limits of a search. Effort is counted in units of about a microsecond.
 const (
-	// planEffort is for all of a plan, and extraEffort for each of its parts that is worth less.
+	// planEffort is for all of a plan, and extraEffort for each of its parts that is worth less. Four times as
+	// much frees no more GPUs in TestDefragOnTraces, and takes twice as long.
 	planEffort  = 30_000_000
-	extraEffort = 1_000_000
+	extraEffort = 250_000
 	// goalEffort is for one goal, in addition to podEffort for each pod that must leave.
 	goalEffort = 100_000
 	podEffort  = 10_000
