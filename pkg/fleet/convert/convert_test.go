@@ -209,13 +209,35 @@ func TestNodesGetTheSettingsThatTheDevicePluginGaveThem(t *testing.T) {
 				for _, class := range got.Classes {
 					classes = append(classes, *class.Spec.ExtendedResourceName)
 				}
-				diff := cmp.Diff(want, got.Fleet.Spec) + cmp.Diff(want, got.Values.Operator.Fleet) + cmp.Diff(c.classes, classes) + cmp.Diff(c.extended, got.Values.DeviceClasses.Extended.Enabled)
+				diff := cmp.Diff(want, got.Fleet.Spec) + cmp.Diff(c.classes, classes) + cmp.Diff(c.extended, got.Values.DeviceClasses.Extended.Enabled)
 				if diff != "" {
 					t.Errorf("(-want +got):\n%s\nnotes: %q", diff, got.Notes)
 				}
 				slices.Reverse(c.files)
 			}
 		})
+	}
+}
+
+func TestOnlyASingleConfigForAllNodesBecomesPlainValues(t *testing.T) {
+	const (
+		four  = "{replicas: 4, strategy: time-slicing}"
+		chart = "config: {default: all, map: {all: %q, other: %q}}"
+	)
+	for input, values := range map[string]string{
+		slicing(4):                     "{operator: {enabled: true}, sharing: " + four + "}",
+		"flags: {migStrategy: single}": "{operator: {enabled: true}, partitions: {strategy: single}, deviceClasses: {extended: {enabled: true}}}",
+		"flags: {migStrategy: mixed}\nsharing: {timeSlicing: {resources: [{name: nvidia.com/mig-1g.5gb, replicas: 2}]}}": "{operator: {enabled: true}, partitions: {replicas: [{profile: 1g.5gb, replicas: 2}]}}",
+		fmt.Sprintf(chart, slicing(4), "version: v1"):                                                                    "operator: {enabled: true, fleet: {profiles: [{name: other, nodeSelector: {nvidia.com/device-plugin.config: other}}, {name: all, config: {sharing: " + four + "}}]}}",
+		fmt.Sprintf(chart, "version: v1", slicing(4)):                                                                    "operator: {enabled: true, fleet: {profiles: [{name: other, nodeSelector: {nvidia.com/device-plugin.config: other}, config: {sharing: " + four + "}}]}}",
+	} {
+		var want Values
+		if err := yaml.UnmarshalStrict([]byte(values), &want); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, resultOf(t, input).Values); diff != "" {
+			t.Errorf("%s\ngives other values (-want +got):\n%s", input, diff)
+		}
 	}
 }
 

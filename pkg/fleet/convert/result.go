@@ -30,6 +30,31 @@ type Result struct {
 type Values struct {
 	DeviceClasses ClassValues    `json:"deviceClasses,omitzero"`
 	Operator      OperatorValues `json:"operator"`
+	// Sharing and Partitions are set, in place of a profile, if all nodes have the same settings.
+	Sharing    fleet.Sharing   `json:"sharing,omitzero"`
+	Partitions PartitionValues `json:"partitions,omitzero"`
+}
+
+// PartitionValues is the chart's partitions.
+type PartitionValues struct {
+	Strategy string                    `json:"strategy,omitempty"`
+	Replicas []fleet.PartitionReplicas `json:"replicas,omitempty"`
+}
+
+// ValuesOf returns the chart's values for a converted spec, except for the DeviceClasses. A single
+// profile for all nodes becomes plain values, because it would hide every profile that is added
+// after it. Beside other profiles it stays a profile, because they would inherit plain values.
+func ValuesOf(spec fleet.GPUFleetSpec) Values {
+	values := Values{Operator: OperatorValues{Enabled: true, Fleet: spec}}
+	if len(spec.Profiles) != 1 || len(spec.Profiles[0].NodeSelector) > 0 {
+		return values
+	}
+
+	config := spec.Profiles[0].Config
+	values.Operator.Fleet.Profiles = nil
+	values.Sharing = config.Sharing
+	values.Partitions = PartitionValues{Strategy: config.Partitions.Strategy, Replicas: config.Partitions.Replicas}
+	return values
 }
 
 // ClassValues is the chart's deviceClasses.
@@ -73,7 +98,7 @@ func (c *Converter) Result() (Result, error) {
 			TypeMeta:   metav1.TypeMeta{APIVersion: fleet.GroupVersion.String(), Kind: "GPUFleet"},
 			ObjectMeta: metav1.ObjectMeta{Name: fleet.FleetName}, Spec: spec,
 		},
-		Values: Values{Operator: OperatorValues{Enabled: true, Fleet: spec}},
+		Values: ValuesOf(spec),
 	}
 	extended := slices.ContainsFunc(groups, func(g group) bool { return g.single() || g.sharing.Rename != nil })
 	r.Values.DeviceClasses.Extended.Enabled = extended

@@ -21,7 +21,9 @@ type chartValues struct {
 	OpenShift     bool                   `json:"openshift,omitempty"`
 	DeviceClasses convert.ClassValues    `json:"deviceClasses,omitzero"`
 	Operator      convert.OperatorValues `json:"operator,omitzero"`
+	Sharing       fleet.Sharing          `json:"sharing,omitzero"`
 	Partitions    struct {
+		convert.PartitionValues
 		WholeGPUsFirst     bool `json:"wholeGPUsFirst,omitempty"`
 		PublishUnavailable bool `json:"publishUnavailable,omitempty"`
 	} `json:"partitions,omitzero"`
@@ -47,7 +49,11 @@ func (c *cluster) chartValues() chartValues {
 	if len(c.options.Ignore) > 0 {
 		spec.Migration.Preflight = &fleet.Preflight{Ignore: slices.Compact(slices.Sorted(slices.Values(c.options.Ignore)))}
 	}
-	values.Operator = convert.OperatorValues{Enabled: true, Fleet: spec}
+
+	converted := convert.ValuesOf(spec)
+	values.Operator = converted.Operator
+	values.Sharing = converted.Sharing
+	values.Partitions.PartitionValues = converted.Partitions
 	return values
 }
 

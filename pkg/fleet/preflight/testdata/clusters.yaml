@@ -276,6 +276,19 @@ clusters:
         enabled: true
         fleet:
           profiles: [{name: four, nodeSelector: {nvidia.com/device-plugin.config: four}, config: {sharing: {replicas: 4, strategy: time-slicing}}}]
+  - name: one config for all nodes
+    objects:
+      - *configured
+      - <<: *configs
+        data:
+          whole: "{version: v1, sharing: {timeSlicing: {resources: [{name: nvidia.com/gpu, replicas: 2}, {name: nvidia.com/mig-1g.10gb, replicas: 7}]}}}"
+      - {<<: *node, status: {capacity: *mig, allocatable: *mig}}
+    classes: [mig-1g.10gb.gpu.apportion.dev]
+    values:
+      driverName: gpu.apportion.dev
+      operator: {enabled: true}
+      partitions: {wholeGPUsFirst: true, replicas: [{profile: 1g.10gb, replicas: 7}]}
+      sharing: {replicas: 2, strategy: time-slicing}
   - name: the plugin's ConfigMap is missing
     objects: [*node, *configured]
     want: ["MigrationBlocker settings: ConfigMap kube-system/configs: not found"]
