@@ -26,7 +26,7 @@ func NewMetrics() *Metrics {
 		}, []string{"resource", "result"}),
 		expiry: metrics.NewGauge(&metrics.GaugeOpts{
 			Name: "apportion_webhook_certificate_expiry_timestamp_seconds",
-			Help: "When the certificate that the webhook serves with ends, in seconds since 1970; 0 while there is none.",
+			Help: "Expiry time of the webhook's serving certificate, in seconds since 1970, or 0 if there is no certificate.",
 		}),
 		renewals: metrics.NewCounter(&metrics.CounterOpts{
 			Name: "apportion_webhook_certificate_writes_total",

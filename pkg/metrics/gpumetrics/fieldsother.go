@@ -24,20 +24,20 @@ func errorFields() []field {
 	counts := source{symbols: inventory.EventSymbols, number: (*reading).countXIDs, known: true}
 	const corrected, uncorrected = nvml.MEMORY_ERROR_TYPE_CORRECTED, nvml.MEMORY_ERROR_TYPE_UNCORRECTED
 	return []field{
-		gauge("DCGM_FI_DEV_XID_ERRORS", "Number of the last critical error (XID) that was not an application's own and that nothing has cured, 0 if there is none.", source{symbols: inventory.EventSymbols, number: (*reading).lastXID, known: true, explain: meaningOfXID}).standardField(),
-		counter("DCGM_EXP_XID_ERRORS_TOTAL", "How often a critical error (XID) was reported, by xid.", counts).by(ByXID),
-		gauge("DCGM_EXP_XID_ERRORS_COUNT", "How often a critical error (XID) was reported in the last five minutes, by xid.", counts).by(ByXID),
-		counter("DCGM_FI_DEV_ECC_SBE_VOL_TOTAL", "Memory errors that were corrected, since the driver was loaded.", ecc(corrected, nvml.VOLATILE_ECC)),
-		counter("DCGM_FI_DEV_ECC_DBE_VOL_TOTAL", "Memory errors that were not corrected, since the driver was loaded.", ecc(uncorrected, nvml.VOLATILE_ECC)),
-		counter("DCGM_FI_DEV_ECC_SBE_AGG_TOTAL", "Memory errors that were corrected, over the GPU's life.", ecc(corrected, nvml.AGGREGATE_ECC)),
-		counter("DCGM_FI_DEV_ECC_DBE_AGG_TOTAL", "Memory errors that were not corrected, over the GPU's life.", ecc(uncorrected, nvml.AGGREGATE_ECC)),
-		counter("DCGM_FI_DEV_RETIRED_SBE", "Memory pages retired because of errors that were corrected.", fieldValue(nvml.FI_DEV_RETIRED_SBE)),
-		counter("DCGM_FI_DEV_RETIRED_DBE", "Memory pages retired because of errors that were not corrected.", fieldValue(nvml.FI_DEV_RETIRED_DBE)),
-		gauge("DCGM_FI_DEV_RETIRED_PENDING", "1 if memory pages wait for a reboot to be retired, else 0.", fieldValue(nvml.FI_DEV_RETIRED_PENDING)),
-		counter("DCGM_FI_DEV_UNCORRECTABLE_REMAPPED_ROWS", "Memory rows remapped because of errors that were not corrected.", rows(func(r remapped) float64 { return float64(r.uncorrectable) })).standardField(),
-		counter("DCGM_FI_DEV_CORRECTABLE_REMAPPED_ROWS", "Memory rows remapped because of errors that were corrected.", rows(func(r remapped) float64 { return float64(r.correctable) })).standardField(),
+		gauge("DCGM_FI_DEV_XID_ERRORS", "Code of the most recent unresolved critical error (XID), or 0 if there is none. Errors that an application caused are ignored.", source{symbols: inventory.EventSymbols, number: (*reading).lastXID, known: true, explain: meaningOfXID}).standardField(),
+		counter("DCGM_EXP_XID_ERRORS_TOTAL", "Number of critical errors (XIDs), for each error code (label xid).", counts).by(ByXID),
+		gauge("DCGM_EXP_XID_ERRORS_COUNT", "Number of critical errors (XIDs) in the last five minutes, for each error code (label xid).", counts).by(ByXID),
+		counter("DCGM_FI_DEV_ECC_SBE_VOL_TOTAL", "Corrected memory errors since the driver was loaded.", ecc(corrected, nvml.VOLATILE_ECC)),
+		counter("DCGM_FI_DEV_ECC_DBE_VOL_TOTAL", "Uncorrected memory errors since the driver was loaded.", ecc(uncorrected, nvml.VOLATILE_ECC)),
+		counter("DCGM_FI_DEV_ECC_SBE_AGG_TOTAL", "Corrected memory errors over the GPU's lifetime.", ecc(corrected, nvml.AGGREGATE_ECC)),
+		counter("DCGM_FI_DEV_ECC_DBE_AGG_TOTAL", "Uncorrected memory errors over the GPU's lifetime.", ecc(uncorrected, nvml.AGGREGATE_ECC)),
+		counter("DCGM_FI_DEV_RETIRED_SBE", "Memory pages retired because of corrected errors.", fieldValue(nvml.FI_DEV_RETIRED_SBE)),
+		counter("DCGM_FI_DEV_RETIRED_DBE", "Memory pages retired because of uncorrected errors.", fieldValue(nvml.FI_DEV_RETIRED_DBE)),
+		gauge("DCGM_FI_DEV_RETIRED_PENDING", "1 if memory pages will be retired at the next reboot, else 0.", fieldValue(nvml.FI_DEV_RETIRED_PENDING)),
+		counter("DCGM_FI_DEV_UNCORRECTABLE_REMAPPED_ROWS", "Memory rows remapped because of uncorrected errors.", rows(func(r remapped) float64 { return float64(r.uncorrectable) })).standardField(),
+		counter("DCGM_FI_DEV_CORRECTABLE_REMAPPED_ROWS", "Memory rows remapped because of corrected errors.", rows(func(r remapped) float64 { return float64(r.correctable) })).standardField(),
 		gauge("DCGM_FI_DEV_ROW_REMAP_FAILURE", "1 if a memory row could not be remapped, else 0.", rows(func(r remapped) float64 { return truth(r.failed) })).standardField(),
-		gauge("DCGM_FI_DEV_ROW_REMAP_PENDING", "1 if memory rows wait for a reset to be remapped, else 0.", rows(func(r remapped) float64 { return truth(r.pending) })),
+		gauge("DCGM_FI_DEV_ROW_REMAP_PENDING", "1 if memory rows will be remapped at the next GPU reset, else 0.", rows(func(r remapped) float64 { return truth(r.pending) })),
 	}
 }
 
@@ -62,15 +62,15 @@ func linkFields() []field {
 	return []field{
 		// DCGM's own list calls this a counter, but DCGM gives a rate.
 		gauge("DCGM_FI_DEV_NVLINK_BANDWIDTH_TOTAL", "Data sent and received over all NVLink connections since the last sample, in MB (1000000 bytes) per second.", bandwidth).standardField(),
-		counter("DCGM_FI_DEV_NVLINK_CRC_FLIT_ERROR_COUNT_TOTAL", "Checksum errors of flow control on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_CRC_FLIT_ERROR_COUNT_TOTAL)),
-		counter("DCGM_FI_DEV_NVLINK_CRC_DATA_ERROR_COUNT_TOTAL", "Checksum errors of data on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_CRC_DATA_ERROR_COUNT_TOTAL)),
-		counter("DCGM_FI_DEV_NVLINK_REPLAY_ERROR_COUNT_TOTAL", "Packets sent again on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_REPLAY_ERROR_COUNT_TOTAL)),
-		counter("DCGM_FI_DEV_NVLINK_RECOVERY_ERROR_COUNT_TOTAL", "Recoveries of NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_RECOVERY_ERROR_COUNT_TOTAL)),
-		counter("DCGM_FI_DEV_PCIE_REPLAY_COUNTER", "Packets sent again on the PCIe link.", pcie("nvmlDeviceGetPcieReplayCounter", nvml.Device.GetPcieReplayCounter)).standardField(),
-		gauge("DCGM_FI_DEV_PCIE_LINK_GEN", "Generation at which the PCIe link runs.", pcie("nvmlDeviceGetCurrPcieLinkGeneration", nvml.Device.GetCurrPcieLinkGeneration)),
-		gauge("DCGM_FI_DEV_PCIE_LINK_WIDTH", "Lanes on which the PCIe link runs.", pcie("nvmlDeviceGetCurrPcieLinkWidth", nvml.Device.GetCurrPcieLinkWidth)),
-		gauge("DCGM_FI_DEV_PCIE_MAX_LINK_GEN", "Highest generation that the PCIe link can run at.", pcie("nvmlDeviceGetMaxPcieLinkGeneration", nvml.Device.GetMaxPcieLinkGeneration).once()),
-		gauge("DCGM_FI_DEV_PCIE_MAX_LINK_WIDTH", "Most lanes that the PCIe link can run on.", pcie("nvmlDeviceGetMaxPcieLinkWidth", nvml.Device.GetMaxPcieLinkWidth).once()),
+		counter("DCGM_FI_DEV_NVLINK_CRC_FLIT_ERROR_COUNT_TOTAL", "Flow control checksum (CRC) errors on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_CRC_FLIT_ERROR_COUNT_TOTAL)),
+		counter("DCGM_FI_DEV_NVLINK_CRC_DATA_ERROR_COUNT_TOTAL", "Data checksum (CRC) errors on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_CRC_DATA_ERROR_COUNT_TOTAL)),
+		counter("DCGM_FI_DEV_NVLINK_REPLAY_ERROR_COUNT_TOTAL", "Packets retransmitted on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_REPLAY_ERROR_COUNT_TOTAL)),
+		counter("DCGM_FI_DEV_NVLINK_RECOVERY_ERROR_COUNT_TOTAL", "Error recoveries on all NVLink connections.", fieldValue(nvml.FI_DEV_NVLINK_RECOVERY_ERROR_COUNT_TOTAL)),
+		counter("DCGM_FI_DEV_PCIE_REPLAY_COUNTER", "Packets retransmitted on the PCIe link.", pcie("nvmlDeviceGetPcieReplayCounter", nvml.Device.GetPcieReplayCounter)).standardField(),
+		gauge("DCGM_FI_DEV_PCIE_LINK_GEN", "Current generation of the PCIe link.", pcie("nvmlDeviceGetCurrPcieLinkGeneration", nvml.Device.GetCurrPcieLinkGeneration)),
+		gauge("DCGM_FI_DEV_PCIE_LINK_WIDTH", "Current number of lanes of the PCIe link.", pcie("nvmlDeviceGetCurrPcieLinkWidth", nvml.Device.GetCurrPcieLinkWidth)),
+		gauge("DCGM_FI_DEV_PCIE_MAX_LINK_GEN", "Maximum generation of the PCIe link.", pcie("nvmlDeviceGetMaxPcieLinkGeneration", nvml.Device.GetMaxPcieLinkGeneration).once()),
+		gauge("DCGM_FI_DEV_PCIE_MAX_LINK_WIDTH", "Maximum number of lanes of the PCIe link.", pcie("nvmlDeviceGetMaxPcieLinkWidth", nvml.Device.GetMaxPcieLinkWidth).once()),
 	}
 }
 
@@ -83,9 +83,9 @@ func profilingFields() []field {
 		return gauge("DCGM_FI_PROF_"+name, help+", in bytes per second.", gpmBytes(id))
 	}
 	return []field{
-		ratio("GR_ENGINE_ACTIVE", "the time in which any compute or graphics work was done.", nvml.GPM_METRIC_GRAPHICS_UTIL).standardField(),
-		ratio("SM_ACTIVE", "the multiprocessors that were busy, on average over the time.", nvml.GPM_METRIC_SM_UTIL),
-		ratio("SM_OCCUPANCY", "the warps that were active to those that could be.", nvml.GPM_METRIC_SM_OCCUPANCY),
+		ratio("GR_ENGINE_ACTIVE", "the time in which the compute or graphics engine was busy.", nvml.GPM_METRIC_GRAPHICS_UTIL).standardField(),
+		ratio("SM_ACTIVE", "the streaming multiprocessors (SMs) that were busy, averaged over time.", nvml.GPM_METRIC_SM_UTIL),
+		ratio("SM_OCCUPANCY", "the active warps to the maximum number of warps.", nvml.GPM_METRIC_SM_OCCUPANCY),
 		ratio("PIPE_TENSOR_ACTIVE", "the time in which the tensor cores were busy.", nvml.GPM_METRIC_ANY_TENSOR_UTIL).standardField(),
 		ratio("PIPE_FP64_ACTIVE", "the time in which the FP64 units were busy.", nvml.GPM_METRIC_FP64_UTIL),
 		ratio("PIPE_FP32_ACTIVE", "the time in which the FP32 units were busy.", nvml.GPM_METRIC_FP32_UTIL),
@@ -108,8 +108,8 @@ func identityFields() []field {
 		text("DCGM_FI_DRIVER_VERSION", "Version of the NVIDIA driver.", driver).standardField(),
 		text("DCGM_FI_NVML_VERSION", "Version of the NVML library.", library),
 		text("DCGM_FI_CUDA_DRIVER_VERSION", "Highest version of CUDA that the driver supports.", known(cudaVersion)),
-		text("DCGM_FI_DEV_NAME", "Name of the GPU's product.", name),
-		text("DCGM_FI_DEV_BRAND", "Brand of the GPU's product.", brand),
+		text("DCGM_FI_DEV_NAME", "Product name of the GPU.", name),
+		text("DCGM_FI_DEV_BRAND", "Brand of the GPU.", brand),
 		text("DCGM_FI_DEV_SERIAL", "Serial number of the GPU's board.", label("nvmlDeviceGetSerial", nvml.Device.GetSerial)),
 		text("DCGM_FI_DEV_VBIOS_VERSION", "Version of the GPU's VBIOS.", label("nvmlDeviceGetVbiosVersion", nvml.Device.GetVbiosVersion)),
 		text("DCGM_FI_DEV_INFOROM_IMAGE_VER", "Version of the GPU's InfoROM image.", label("nvmlDeviceGetInforomImageVersion", nvml.Device.GetInforomImageVersion)),

@@ -53,7 +53,7 @@ func NewMetrics() *Metrics {
 		}, []string{"operation", "result"}),
 		phases: metrics.NewHistogramVec(&metrics.HistogramOpts{
 			Name: "apportion_operation_phase_duration_seconds", Buckets: durationBuckets,
-			Help: "Time of one phase of an operation (prepare, unprepare, repair), by result (success, error): lock (waiting for the claim and its GPUs), record (writing the claim's record), steps (what is done for the claim), undo (taking it back).",
+			Help: "Time of one phase of an operation (prepare, unprepare, repair), by result (success, error): lock (waiting for the claim and its GPUs), record (writing the claim's record), steps (setting up the devices), undo (reverting that setup).",
 		}, []string{"operation", "phase", "result"}),
 		devices: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_devices",
@@ -61,15 +61,15 @@ func NewMetrics() *Metrics {
 		}, []string{"type", "state"}),
 		nvidiaDriver: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_nvidia_driver_info",
-			Help: "1 for the versions of the NVIDIA driver's loaded kernel module and installed library, and how they fit (state match, library_newer, module_newer, absent).",
+			Help: "1 for the versions of the NVIDIA driver's loaded kernel module and installed library, and whether they match (state match, library_newer, module_newer, absent).",
 		}, []string{"module", "library", "state"}),
 		health: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_device_health",
-			Help: "1 for the state that each GPU of this node is in, with the action that it takes (value of its health taint, empty for none).",
+			Help: "1 for the current health state of each GPU of this node. The label action is the value of the GPU's health taint, or empty if it has none.",
 		}, []string{"uuid", "state", "action"}),
 		fence: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_fence_holders",
-			Help: "Pods that hold GPUs of this node without a claim, with the phase that the fence is in (Unknown, Fenced, Draining, Migrated).",
+			Help: "Pods that hold GPUs of this node without a claim, by the phase of the fence (Unknown, Fenced, Draining, Migrated).",
 		}, []string{"phase"}),
 		watched: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_watched_shares",
@@ -77,7 +77,7 @@ func NewMetrics() *Metrics {
 		}, []string{"state"}),
 		overruns: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_memory_overrun_bytes",
-			Help: "How much more of a device's memory a container uses than its shares have, with the other containers of those shares. It stays for 30 seconds after the overrun.",
+			Help: "Bytes by which a container, together with the other containers that use the same shares, exceeds the memory of those shares. The series remains for 30 seconds after the overrun ends.",
 		}, []string{"namespace", "pod", "container", "device"}),
 		publishErrors: metrics.NewCounterVec(&metrics.CounterOpts{
 			Name: "apportion_publish_errors_total",
