@@ -17,7 +17,7 @@ func TestADeploymentGetsItsFirstNodeFromTheProvisioner(t *testing.T) {
 	k := kwok.New(t)
 	r := rig{T: t, central: k.Central, client: k.Client}
 	must(t, k.Central.StartControllers("deployment-controller"))
-	webhook.Start(t, k.Central, string(documented(t, "kueue-values.yaml")))
+	webhook.Start(t, k.Central, string(documented(t, "change.yaml")))
 	must(t, k.Central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, documented(t, "kueue-configuration.yaml")))
 	k.NewSpace("zero")
 	k.StartProvisioner(kwok.Direct)

@@ -153,7 +153,7 @@ deviceClasses:
 }
 
 func TestTheShareClassGivesNoMoreThanIsCharged(t *testing.T) {
-	class := render(t, documented(t, "kueue-values.yaml")).class(shareClass)
+	class := render(t, documented(t, "change.yaml")).class(shareClass)
 	if class == nil {
 		t.Fatal("the manual's values make no share class")
 	}

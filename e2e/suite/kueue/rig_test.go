@@ -60,13 +60,13 @@ func start(t *testing.T) rig {
 		}
 		must(t, central.Stop())
 	})
-	r := rig{T: t, central: central, installed: render(t, documented(t, "kueue-values.yaml"))}
+	r := rig{T: t, central: central, installed: render(t, documented(t, "change.yaml"))}
 	r.model = devicemodel.Build(h100s(t, 2), r.installed.policy)
 	r.client, err = kubernetes.NewForConfig(central.Config)
 	must(t, err)
 	must(t, central.StartScheduler(t.Context()))
 	must(t, central.StartControllers("job-controller", "deployment-controller", "replicaset-controller", "resourceclaim-controller"))
-	webhook.Start(t, central, string(documented(t, "kueue-values.yaml"))+"\nrequests: {counts: labeled}")
+	webhook.Start(t, central, string(documented(t, "change.yaml"))+"\nrequests: {counts: labeled}")
 	must(t, central.StartKueue(t.Context(), options, documented(t, "kueue-configuration.yaml")))
 
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: nodeName}}

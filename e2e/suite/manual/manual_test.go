@@ -69,7 +69,7 @@ func follow(t *testing.T, c *cluster.Cluster, name string) {
 	dir := t.TempDir()
 	for _, step := range steps {
 		switch {
-		case step.File == "values.yaml":
+		case step.File == "change.yaml":
 			var values map[string]any
 			must(t, yaml.Unmarshal([]byte(step.Text), &values))
 			must(t, c.InstallDriver(t.Context(), values))
