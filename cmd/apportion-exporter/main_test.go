@@ -80,8 +80,8 @@ func TestTheHostsNameAndDCGMsFieldsAreTheDefaults(t *testing.T) {
 	}
 }
 
-func TestTheFlagsInTheManualAreTheProgramsFlags(t *testing.T) {
-	servicetest.ManualHasFlags(t, "../../docs/reference/metrics.md", defaultOptions())
+func TestTheFlagsInTestdataAreTheProgramsFlags(t *testing.T) {
+	servicetest.FileHasFlags(t, "testdata/flags.md", defaultOptions())
 }
 
 func TestTheNamesOfDCGMExporter49(t *testing.T) {

@@ -62,8 +62,8 @@ func TestSettingsComeFromFlagsThenFromTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestTheFlagsInTheManualAreTheProgramsFlags(t *testing.T) {
-	servicetest.ManualHasFlags(t, "../../docs/reference/driver.md", defaultOptions())
+func TestTheFlagsInTestdataAreTheProgramsFlags(t *testing.T) {
+	servicetest.FileHasFlags(t, "testdata/flags.md", defaultOptions())
 }
 
 // TestProgramsBesideThePluginLookInItsFolder compares the defaults of flags with the

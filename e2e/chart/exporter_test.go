@@ -162,8 +162,8 @@ nvmlLibrary: /lib/libnvidia-ml.so.1
 excludeDevices: [a]
 exporter: {fields: "DCGM_FI_DEV_GPU_UTIL, gauge, a", webConfigSecret: web}
 `
-	for part, manual := range map[string]string{"kubelet-plugin": "reference/driver.md", "exporter": "reference/metrics.md"} {
-		text, err := os.ReadFile(filepath.Join("../../docs", manual))
+	for _, part := range []string{"kubelet-plugin", "exporter"} {
+		text, err := os.ReadFile(filepath.Join("../../cmd", "apportion-"+part, "testdata/flags.md"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ exporter: {fields: "DCGM_FI_DEV_GPU_UTIL, gauge, a", webConfigSecret: web}
 				for _, arg := range set.Spec.Template.Spec.Containers[0].Args {
 					flag, _, _ := strings.Cut(arg, "=")
 					if flag != "-v" && flag != "--logging-format" && !strings.Contains(string(text), "\n| `"+flag+"`") {
-						t.Errorf("the %s gets the flag %s, which docs/%s does not have", part, flag, manual)
+						t.Errorf("the %s gets the flag %s, which it does not have", part, flag)
 					}
 				}
 			}

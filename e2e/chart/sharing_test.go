@@ -28,7 +28,7 @@ func container(t *testing.T, values, name string) corev1.Container {
 // TestPolicyReachesThePlugin: what is offered goes to the plugin by the variables of
 // its flags.
 func TestPolicyReachesThePlugin(t *testing.T) {
-	flags, err := os.ReadFile("../../docs/reference/driver.md")
+	flags, err := os.ReadFile("../../cmd/apportion-kubelet-plugin/testdata/flags.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,14 +65,14 @@ func Parse(t *testing.T, o service.Options, args []string, env Environment) {
 	}
 }
 
-// ManualHasFlags checks that a file has the table of the options' flags between its marks.
-func ManualHasFlags(t *testing.T, file string, o service.Options) {
+// FileHasFlags checks that a file has the table of the options' flags between its marks.
+func FileHasFlags(t *testing.T, file string, o service.Options) {
 	t.Helper()
-	manual, err := os.ReadFile(file)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(manual), "<!-- flags -->\n")
+	_, rest, ok := strings.Cut(string(text), "<!-- flags -->\n")
 	got, _, ended := strings.Cut(rest, "<!-- end of flags -->")
 	if !ok || !ended {
 		t.Fatalf("%s has no table between the marks of flags", file)
