@@ -20,7 +20,7 @@ import (
 // readError adds the way out to an error from reading the cluster.
 func readError(what string, err error) error {
 	if apierrors.IsForbidden(err) {
-		return fmt.Errorf("you may not read %s: ask for the permissions in docs/reference/check.md (%w)", what, err)
+		return fmt.Errorf("you may not read %s: ask for the permissions in docs/guides/check.md (%w)", what, err)
 	}
 	return fmt.Errorf("read %s: %w", what, err)
 }
