@@ -24,16 +24,7 @@ BIN := bin
 # Docker, and "auto" is kind where a Docker daemon answers.
 DEMO_CLUSTER ?= auto
 
-.PHONY: help
-help: ## List the targets.
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-
-# The node's programs, the fake GPUs and the clusters need Linux and a C compiler.
-.PHONY: linux
-linux:
-	@[ "$$(uname -s)" = Linux ] || { echo "This needs Linux. On macOS and Windows, open the repository in its dev container or a Linux VM; the CLI alone builds with: go build ./cmd/apportion" >&2; exit 1; }
-	@command -v go >/dev/null || { echo "This needs Go: see https://go.dev/doc/install" >&2; exit 1; }
-	@command -v $$(go env CC) >/dev/null || { echo "This needs a C compiler; on Debian and Ubuntu: sudo apt-get install gcc libc6-dev" >&2; exit 1; }
+##@ Start here
 
 # A program without debug information links faster.
 STRIPPED := -ldflags='-s -w'
@@ -45,6 +36,35 @@ try: linux ## See pods get fake GPUs, without root, Docker or a cluster. FILES=.
 	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter
 	@$(COLLECT_LESS) go build -C e2e $(STRIPPED) -o $(abspath $(BIN))/ ./cmd/try
 	@$(BIN)/try $(FILES)
+
+.PHONY: demo
+demo: linux ## Start a real cluster with fake GPUs and show pods that use them. Needs Docker or root.
+	cd e2e && $(COLLECT_LESS) go run ./cmd/demo up --cluster $(DEMO_CLUSTER)
+
+.PHONY: demo-down
+demo-down: linux ## Stop the demo's cluster and remove all it made.
+	cd e2e && go run ./cmd/demo down --cluster $(DEMO_CLUSTER)
+
+.PHONY: test
+test: linux ## Run all unit and integration tests; RACE=1 with the race detector. Needs no root.
+	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
+	@# Twice as many packages as processors, since some wait, and first the one that waits
+	@# most. "make lint" does the vetting.
+	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
+	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
+
+.PHONY: help
+help: ## List the targets.
+	@awk -F':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+# The node's programs, the fake GPUs and the clusters need Linux and a C compiler.
+.PHONY: linux
+linux:
+	@[ "$$(uname -s)" = Linux ] || { echo "This needs Linux. On macOS and Windows, open the repository in its dev container or a Linux VM; the CLI alone builds with: go build ./cmd/apportion" >&2; exit 1; }
+	@command -v go >/dev/null || { echo "This needs Go: see https://go.dev/doc/install" >&2; exit 1; }
+	@command -v $$(go env CC) >/dev/null || { echo "This needs a C compiler; on Debian and Ubuntu: sudo apt-get install gcc libc6-dev" >&2; exit 1; }
+
+##@ Build
 
 .PHONY: packages
 packages: ## Install the Debian packages that the other targets need. Needs root.
@@ -77,22 +97,57 @@ release: ## Build the files of a release into bin/release: make release VERSION=
 push: ## Build the image, push it and the chart: make push REGISTRY=registry.example.com/gpu [VERSION=] [ARCHS=amd64] [PLAIN_HTTP=true]
 	@cd build && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
 
-.PHONY: test
-test: linux ## Run all unit and integration tests; RACE=1 with the race detector. Needs no root.
-	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
-	@# Twice as many packages as processors, since some wait, and first the one that waits
-	@# most. "make lint" does the vetting.
-	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
-	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
+.PHONY: generate
+generate: ## Generate the config API's files, the ownership service and the fake libnvidia-ml.
+	hack/generate
+
+.PHONY: screenshots
+screenshots: ## Make the README's pictures of the map from the demo. Needs root and chromium.
+	$(MAKE) demo DEMO_CLUSTER=local
+	cd e2e && go run ./cmd/screenshots
+	mkdir -p $(BIN)/shots && cd e2e && go test -count=1 ./browser -run Pending/marks -shots "$(CURDIR)/$(BIN)/shots"
+	cp $(BIN)/shots/move-wide-dark.png docs/images/map-pending.png
+
+.PHONY: clean
+clean: ## Remove what was built.
+	rm -rf $(BIN) e2e/.bin
+
+##@ Check a change
+
+.PHONY: test-fast
+test-fast: ## Test one tree: make test-fast PKG=./pkg/gpu/...
+	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
+
+.PHONY: lint
+lint: ## Check formatting, go.mod files, workflows and generated files, and run vet and the linters.
+	$(COLLECT_LESS) hack/lint
+	hack/check-generated
+
+.PHONY: compat
+compat: ## Check that what was released still works. Needs the repository's history.
+	go run ./hack/compat
+
+# The three gates. PART names a part of e2e-long, ONLY=pattern chooses steps by name, and LANES says how many clusters run at once.
+GATE = go run ./hack/gate -part '$(PART)' -only '$(value ONLY)' $(LANES:%=-lanes %) $@
+
+.PHONY: check
+check: linux ## Run all that must pass before a change lands. Needs root and make packages.
+	@$(GATE)
+
+.PHONY: e2e
+e2e: linux ## Run only its tests of the chart, the images and local clusters.
+	@$(GATE)
+
+.PHONY: e2e-long
+e2e-long: linux ## Run those with their slow scenarios, and the other slow checks; PART=upgrades runs one part. Needs root and make packages.
+	@$(COLLECT_LESS) $(GATE)
+
+##@ More tests
 
 # The gates run as root, who can also write read-only files.
 .PHONY: test-unprivileged
 test-unprivileged: ## Run the Go tests of make test without root's privileges, even as root.
 	$(COLLECT_LESS) go test -vet=off -timeout 20m -p $$(($$(nproc) * 2)) -exec 'unshare --map-user=1000 --map-group=1000' ./pkg/node/driver ./...
-
-.PHONY: test-fast
-test-fast: ## Test one tree: make test-fast PKG=./pkg/gpu/...
-	go test -vet=off $(or $(PKG),$(error name the packages, such as make test-fast PKG=./pkg/gpu/...))
 
 # In a gate, tests that compute get only the processor time that the clusters leave.
 LONG_TIMEOUT := -timeout 2h
@@ -147,15 +202,6 @@ test-karpenter: ## Test what the catalog gives to Karpenter, with Karpenter itse
 	cd pkg/catalog/karpenter && go test ./...
 	cd bench/allocator && go test ./...
 
-.PHONY: lint
-lint: ## Check formatting, go.mod files, workflows and generated files, and run vet and the linters.
-	$(COLLECT_LESS) hack/lint
-	hack/check-generated
-
-.PHONY: compat
-compat: ## Check that what was released still works. Needs the repository's history.
-	go run ./hack/compat
-
 .PHONY: mutate
 mutate: ## Find bugs that a package's tests miss: make mutate PKG=./pkg/admission [SAMPLE=40] [SEED=1] [SURVIVORS=1]
 	$(COLLECT_LESS) hack/mutate $(PKG)
@@ -169,20 +215,7 @@ fuzz: ## Run every fuzz target for FUZZTIME.
 vulncheck: ## Look for known vulnerabilities in what the programs call. Needs the internet.
 	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/...
 
-# The three gates. PART names a part of e2e-long, ONLY=pattern chooses steps by name, and LANES says how many clusters run at once.
-GATE = go run ./hack/gate -part '$(PART)' -only '$(value ONLY)' $(LANES:%=-lanes %) $@
-
-.PHONY: check
-check: linux ## Run all that must pass before a change lands. Needs root and make packages.
-	@$(GATE)
-
-.PHONY: e2e
-e2e: linux ## Run only its tests of the chart, the images and local clusters.
-	@$(GATE)
-
-.PHONY: e2e-long
-e2e-long: linux ## Run those with their slow scenarios, and the other slow checks; PART=upgrades runs one part. Needs root and make packages.
-	@$(COLLECT_LESS) $(GATE)
+##@ More tests on clusters
 
 .PHONY: e2e-prepare
 e2e-prepare: linux ## Build the programs and the image that the tests of clusters share.
@@ -218,9 +251,7 @@ kind-image: ## Build an image for kind's nodes, where kindest/node cannot be pul
 soak: ## Run random claims and faults for 30 minutes, against a model. Needs root.
 	cd e2e && go run ./cmd/soak $(SOAK_FLAGS)
 
-.PHONY: generate
-generate: ## Generate the config API's files, the ownership service and the fake libnvidia-ml.
-	hack/generate
+##@ Benchmarks
 
 # The daemons are measured with the collector as on a node, also under make e2e-long.
 .PHONY: bench
@@ -270,22 +301,3 @@ bench-scheduler: ## Measure kube-scheduler 1.37 and 1.38 in half-full clusters o
 bench-devices: ## Measure only kube-scheduler's allocator, for changes to what a node publishes.
 	cd bench/kube138 && $(GO_138) build -o $(abspath $(BIN))/ ./cmd/schedulercost
 	cd bench/allocator && go run . -scheduler -kube138 $(abspath $(BIN))/schedulercost
-
-.PHONY: demo
-demo: linux ## Start a real cluster with fake GPUs and show pods that use them. Needs Docker or root.
-	cd e2e && $(COLLECT_LESS) go run ./cmd/demo up --cluster $(DEMO_CLUSTER)
-
-.PHONY: screenshots
-screenshots: ## Make the README's pictures of the map from the demo. Needs root and chromium.
-	$(MAKE) demo DEMO_CLUSTER=local
-	cd e2e && go run ./cmd/screenshots
-	mkdir -p $(BIN)/shots && cd e2e && go test -count=1 ./browser -run Pending/marks -shots "$(CURDIR)/$(BIN)/shots"
-	cp $(BIN)/shots/move-wide-dark.png docs/images/map-pending.png
-
-.PHONY: demo-down
-demo-down: linux ## Stop the demo's cluster and remove all it made.
-	cd e2e && go run ./cmd/demo down --cluster $(DEMO_CLUSTER)
-
-.PHONY: clean
-clean: ## Remove what was built.
-	rm -rf $(BIN) e2e/.bin
