@@ -46,11 +46,11 @@ demo-down: linux ## Stop the demo's cluster and remove all it made.
 	cd e2e && go run ./cmd/demo down --cluster $(DEMO_CLUSTER)
 
 .PHONY: test
-test: linux ## Run all unit and integration tests; RACE=1 with the race detector. Needs no root.
+test: linux ## Run all unit and integration tests; RACE=1 with the race detector, SHORT=1 without the slowest. Needs no root.
 	@echo "Testing the driver. On a new machine the libraries are compiled first, which takes minutes."
 	@# Twice as many packages as processors, since some wait, and first the one that waits
 	@# most. "make lint" does the vetting.
-	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
+	$(COLLECT_LESS) go test $(if $(filter 1,$(RACE)),-race) $(if $(filter 1,$(SHORT)),-short) -vet=off -timeout 20m -p $$(($$(nproc) * 2)) ./pkg/node/driver ./...
 	@if command -v node >/dev/null; then node --test pkg/gpumap/server/logic.test.mjs; else echo "Skipped, as node is missing: the tests of the map's page."; fi
 
 .PHONY: help

@@ -30,27 +30,24 @@ type gate struct {
 // gateOf is the one list of checks: .ci/run, the workflows and the Makefile all come here.
 func gateOf(name string, packages []string) (gate, error) {
 	short := gate{first: []step{target("build"), target("e2e-prepare")}, budget: 25 * time.Minute}
-	short.computing, short.clusters = endToEnd(packages, "-short", shortParts)
+	short.computing, short.clusters = endToEnd(except(packages, onlyLong...), "-short", shortParts)
 	switch name {
 	case "e2e":
 		return short, nil
 	case "check":
 		// The unit tests keep both cores busy and have timers, so nothing runs beside them.
-		short.first = append(short.first, target("test RACE=1"))
-		short.computing = slices.Concat([]step{
-			target("lint"), target("compat"), target("test-scheduler CASES=20000"),
-			target("test-nvml-errors"), target("test-karpenter"), target("test-build"),
-		}, short.computing)
+		short.first = append(short.first, target("test RACE=1 SHORT=1"))
+		short.computing = slices.Concat([]step{target("lint"), target("compat")}, short.computing)
 		return short, nil
 	case "e2e-long":
 		long := gate{first: []step{target("build"), target("e2e-prepare LONG=1")}, budget: 3 * time.Hour}
 		// Package cluster checks that a cluster leaves nothing on the host, so no other may be up.
 		long.alone, _ = endToEnd([]string{"cluster"}, "", nil)
 		long.alone = append(long.alone, target("test-unprivileged"))
-		long.computing, long.clusters = endToEnd(slices.DeleteFunc(slices.Clone(packages), func(pkg string) bool { return pkg == "cluster" }), "", parts)
+		long.computing, long.clusters = endToEnd(except(packages, "cluster"), "", parts)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
 		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-arm64"), target("test-arm64-image"),
-			target("test-scheduler"), target("test-bruteforce"))
+			target("test-nvml-errors"), target("test-karpenter"), target("test-build"), target("test-scheduler"), target("test-bruteforce"))
 		long.clusters = append(long.clusters,
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
 		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short", nil)
@@ -64,6 +61,13 @@ func gateOf(name string, packages []string) (gate, error) {
 		return long, nil
 	}
 	return gate{}, fmt.Errorf("unknown gate %q; valid values: check, e2e, e2e-long", name)
+}
+
+// onlyLong are packages that take minutes even with -short, and that rarely fail when the unit tests pass.
+var onlyLong = []string{"suite/provisioner", "suite/launches", "suite/autoscaler", "validation/filters"}
+
+func except(packages []string, unwanted ...string) []string {
+	return slices.DeleteFunc(slices.Clone(packages), func(pkg string) bool { return slices.Contains(unwanted, pkg) })
 }
 
 // longest are the packages that start first, so that no lane is left with one of them at the end.
