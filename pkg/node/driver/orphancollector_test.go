@@ -5,7 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes/fake"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"k8s.io/utils/ptr"
 
@@ -96,6 +98,23 @@ func TestAClaimThatSomebodyMayWantIsNotTakenBack(t *testing.T) {
 		t.Errorf("%d claims are prepared, %v; want both", len(records), err)
 	}
 	o.setAway(false)
+}
+
+func TestAReservedClaimIsAnOrphanOnlyIfNoneOfItsGPUsIsHere(t *testing.T) {
+	for pool, orphan := range map[string]bool{"node-a": false, "node-b": true} {
+		card := resourceapi.DeviceRequestAllocationResult{Driver: "network", Pool: "node-a"}
+		results := []resourceapi.DeviceRequestAllocationResult{card, {Driver: "gpu", Pool: pool}, card}
+		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}, Status: resourceapi.ResourceClaimStatus{
+			Allocation:  &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: results}},
+			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "pod"}},
+		}}
+		c := orphanCollector{config: Config{DriverName: "gpu", NodeName: "node-a"}, client: fake.NewSimpleClientset(claim).ResourceV1()}
+
+		reason, err := c.whyOrphan(t.Context(), ownership.ClaimRef{Namespace: "team", Name: "c"})
+		if err != nil || (reason != "") != orphan {
+			t.Errorf("with its GPU on %s: got %q and %v", pool, reason, err)
+		}
+	}
 }
 
 // The kubelet gave up on a call that waited for the API server, and unprepared the claim.
