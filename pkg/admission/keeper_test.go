@@ -252,7 +252,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestTheMutatingConfigurationGetsTheCertificate(t *testing.T) {
+func TestTheMutatingConfigurationGetsTheOldAndTheNewCertificate(t *testing.T) {
 	mutating := admissionregistrationv1.SchemeGroupVersion.WithResource("mutatingwebhookconfigurations")
 	for name, test := range map[string]struct {
 		packing, translate bool
@@ -275,6 +275,14 @@ func TestTheMutatingConfigurationGetsTheCertificate(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Name: "hooks"},
 				Webhooks:   []admissionregistrationv1.MutatingWebhook{{Name: "pods.hook", ClientConfig: a.configuration(t).Webhooks[0].ClientConfig}},
 			}))
+
+			// A renewal is due, after which the old certificate is served for a while.
+			old, err := maker.create(time.Now().Add(-70 * day))
+			must(t, err)
+			secret := a.secret(t)
+			secret.Data = secretData([]pair{old})
+			must(t, a.Tracker().Update(secretsResource, secret, "gpus"))
+
 			patches := 0
 			a.PrependReactor("*", mutating.Resource, func(action clienttesting.Action) (bool, runtime.Object, error) {
 				switch action.GetVerb() {
@@ -301,8 +309,12 @@ func TestTheMutatingConfigurationGetsTheCertificate(t *testing.T) {
 			stored, err := a.Tracker().Get(mutating, "", "hooks")
 			must(t, err)
 			got := stored.(*admissionregistrationv1.MutatingWebhookConfiguration).Webhooks[0].ClientConfig.CABundle
-			if patches != test.patches || patches > 0 && !bytes.Equal(got, a.secret(t).Data["tls.crt"]) {
+			both := slices.Concat(a.secret(t).Data["tls.crt"], old.certificate)
+			if patches != test.patches || (patches > 0 && !bytes.Equal(got, both)) {
 				t.Errorf("after %d patches, the bundle is %q", patches, got)
+			}
+			if got := a.configuration(t).Webhooks[0].ClientConfig.CABundle; !bytes.Equal(got, both) {
+				t.Errorf("the bundle of the validating webhook is %q", got)
 			}
 		})
 	}
