@@ -50,7 +50,7 @@ func TestDeadlines(t *testing.T) {
 	}{
 		"no victim":           {nil, 90},
 		"the default":         {[]*corev1.Pod{{}}, 120},
-		"the longest":         {[]*corev1.Pod{grace(5), grace(100)}, 190},
+		"the longest":         {[]*corev1.Pod{grace(5), grace(100), grace(10)}, 190},
 		"what is left":        {[]*corev1.Pod{terminating}, 100},
 		"more than fits time": {[]*corev1.Pod{grace(math.MaxInt64)}, 10*365*24*3600 + 90},
 	} {

@@ -222,12 +222,14 @@ func TestTheNodeIsTaintedWhereACordonWouldNotKeepTheRoom(t *testing.T) {
 			w.add(plantest.Pod{Name: "a2", Node: "a", Wants: plantest.GPUs(1), SharedClaim: "kept", Priority: -10, Edit: grace(seconds)})
 		},
 	} {
-		for seconds, victims := range map[int64]string{60: "a1 a2", 601: ""} {
+		for seconds, victims := range map[int64]string{60: "a1 a2 a3", 601: ""} {
 			t.Run(fmt.Sprint(name, "/", seconds), func(t *testing.T) {
-				w := newWorld(t, 2)
+				// The victim that matters is neither the first nor the last.
+				w := newWorld(t, 3)
 				w.low("a1")
 				prepare(w, seconds)
-				w.add(plantest.Pod{Name: "urgent", Wants: plantest.GPUs(2), CPU: "8", Priority: 1000})
+				w.low("a3")
+				w.add(plantest.Pod{Name: "urgent", Wants: plantest.GPUs(3), CPU: "8", Priority: 1000})
 				w.run(2 * time.Minute)
 				if victims == "" {
 					w.expect("", "urgent")
