@@ -185,6 +185,36 @@ func TestNodeClaimsShareTheirTaintsAndNodesDoNot(t *testing.T) {
 	}
 }
 
+func TestANodeClaimKeepsWhatItsPoolsTemplateHas(t *testing.T) {
+	const (
+		team     = "{key: team, effect: NoSchedule}"
+		network  = "{key: network, effect: NoExecute}"
+		pending  = "{key: apportion.dev/slices-pending, effect: NoSchedule}"
+		reserved = "{key: apportion.dev/reserved, value: launching, effect: NoSchedule}"
+	)
+	for name, startupTaints := range map[string]string{
+		"another startup taint":     network,
+		"the provisioner's as well": network + ", " + pending,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, "a")
+			w.set(w.NodePools[0], `spec: {template: {metadata: {labels: {team: red}, annotations: {karpenter.sh/do-not-disrupt: "true", owner: blue}}, spec: {taints: [%s], startupTaints: [%s]}}}`, team, startupTaints)
+			// A pod need not tolerate startup taints.
+			w.set(w.Pods[0], "spec: {tolerations: [{key: team, operator: Exists}]}")
+			w.after(0, "NodePlanned a in a")
+
+			claim := w.NodeClaims[0]
+			want := decode[karpenterv1.NodeClaimSpec](t, "{taints: [%s, %s], startupTaints: [%s, %s]}", team, reserved, network, pending)
+			if !slices.Equal(claim.Spec.Taints, want.Taints) || !slices.Equal(claim.Spec.StartupTaints, want.StartupTaints) {
+				t.Errorf("the taints are %v, and the startup taints %v", claim.Spec.Taints, claim.Spec.StartupTaints)
+			}
+			if claim.Labels["team"] != "red" || claim.Annotations["owner"] != "blue" || claim.Annotations[provision.KeepAnnotation] != "true" {
+				t.Errorf("the labels are %v, and the annotations %v", claim.Labels, claim.Annotations)
+			}
+		})
+	}
+}
+
 func TestAReleasedVersionsNodeClaimIsFollowedToItsEnd(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	w.Pods[0].UID, w.Pods[1].UID = "c2a9e6f0-1b7d-4e38-8f04-5e6d7c8b9a01", "0e4b7a13-92cd-4f6a-b1d8-3c5f7e9a2b46"

@@ -326,7 +326,7 @@ func TestConsolidationKeepsAgeAndBudgets(t *testing.T) {
 	w := newWorld(t, "a")
 	w.options.Consolidate, w.options.ConsolidateAfter = true, time.Hour
 	w.restart()
-	w.set(w.NodePools[0], `spec: {disruption: {budgets: [{nodes: 10%%}, {nodes: "0", reasons: [Drifted]}, {nodes: "0", schedule: "0 13 * * *", duration: 30m}]}}`)
+	w.set(w.NodePools[0], `spec: {disruption: {budgets: [{nodes: 10%%}, {nodes: "0", reasons: [Drifted]}, {nodes: "0", schedule: "0 13 * * *", duration: 30m}, {nodes: "5"}]}}`)
 	w.after(0, "NodePlanned a in a")
 	w.initialize()
 	w.Pods = nil
