@@ -62,14 +62,16 @@ func TestStuckReplacementsAreEvictedEverMoreSlowly(t *testing.T) {
 
 func TestWhichStuckPodsTheOperatorEvicts(t *testing.T) {
 	for name, edit := range map[string][]string{
-		"":                        nil,
-		"nothing replaces it":     {"controller: true", "controller: false"},
-		"a container runs":        {"waiting", "running"},
-		"an init container runs":  {"containerStatuses", "initContainerStatuses", "waiting", "running"},
-		"its claim outlives it":   {"resourceClaimTemplateName", "resourceClaimName"},
-		"it has ended":            {"phase: Running", "phase: Succeeded"},
-		"another node's pod":      {"nodeName: node-a", "nodeName: node-b"},
-		"a later pod of the name": {"uid: p}", "uid: earlier}"},
+		"":                             nil,
+		"nothing replaces it":          {"controller: true", "controller: false"},
+		"a container runs":             {"waiting", "running"},
+		"an init container runs":       {"containerStatuses", "initContainerStatuses", "waiting", "running"},
+		"one of three containers runs": {"{state: {waiting: {}}}", "{state: {waiting: {}}}, {state: {running: {}}}, {state: {waiting: {}}}"},
+		"one of three claims is named": {"TemplateName: gpu}", "TemplateName: gpu}, {name: b, resourceClaimName: b}, {name: c, resourceClaimTemplateName: c}"},
+		"its claim outlives it":        {"resourceClaimTemplateName", "resourceClaimName"},
+		"it has ended":                 {"phase: Running", "phase: Succeeded"},
+		"another node's pod":           {"nodeName: node-a", "nodeName: node-b"},
+		"a later pod of the name":      {"uid: p}", "uid: earlier}"},
 	} {
 		if evicted := evictsStuckPod(t, map[types.UID]round{}, 0, edit...); evicted != (name == "") {
 			t.Errorf("%s: evicted: %t", name, evicted)

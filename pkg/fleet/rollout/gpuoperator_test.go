@@ -127,7 +127,7 @@ func TestTheGPUOperatorsSettingsProtectPodsWithClaims(t *testing.T) {
 	bare := func(pod *corev1.Pod) { pod.OwnerReferences = nil }
 	daemon := func(pod *corev1.Pod) { pod.OwnerReferences[0].Kind = "DaemonSet" }
 	scratch := func(pod *corev1.Pod) {
-		pod.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
+		pod.Spec.Volumes = []corev1.Volume{{Name: "data"}, {VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}, {Name: "token"}}
 	}
 	for _, test := range []struct {
 		change   func(*corev1.Pod)
@@ -142,10 +142,10 @@ func TestTheGPUOperatorsSettingsProtectPodsWithClaims(t *testing.T) {
 	} {
 		w := newWorld(t, fleet.GPUFleetSpec{})
 		w.a.Object.Labels[stateLabel], w.a.SawPodDeletion, w.a.GPUOperator = "pod-deletion-required", true, &test.settings
-		w.a.Claimants = []*corev1.Pod{claimant("job"), claimant("odd")}
+		w.a.Claimants = []*corev1.Pod{claimant("job"), claimant("odd"), claimant("other")}
 		test.change(w.a.Claimants[1])
 		if test.refusal == "" {
-			w.step("evict team/job, evict team/odd")
+			w.step("evict team/job, evict team/odd, evict team/other")
 			continue
 		}
 		w.step("UpgradeBlocked")

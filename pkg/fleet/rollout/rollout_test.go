@@ -95,6 +95,9 @@ func TestWhichNodesMove(t *testing.T) {
 		"a MigrationStarted, b MigrationStarted": {func(w *world) { w.spec.Migration.MaxParallel = 2 }},
 		"a MigrationStarted":                     {func(w *world) { w.a.set("Hardware", "False", fleet.GPUUnhealthy) }},
 		"b MigrationStarted": {
+			func(w *world) { w.a.set("Driver", "False", fleet.DriverMismatch) },
+			func(w *world) { w.a.set("Plugin", "Unknown", fleet.PluginNotRunning) },
+			func(w *world) { meta.RemoveStatusCondition(&w.a.Status.Conditions, "Slices") },
 			func(w *world) { w.a.set("Probe", "False", fleet.CDISpecFailed) },
 			func(w *world) { w.a.Object.Labels[fleet.LabelMigrate] = "false" },
 			func(w *world) { w.a.Object.Labels[fleet.LabelDevicePlugin] = "paused-for-driver-upgrade" },
