@@ -72,17 +72,18 @@ func TestPhases(t *testing.T) {
 
 func TestEachFormOfDeviceIDTaintsItsGPU(t *testing.T) {
 	a, b, both := map[string]string{gpuA: "held"}, map[string]string{gpuB: "held"}, map[string]string{gpuA: "held", gpuB: "held"}
-	for id, want := range map[string]map[string]string{
+	for ids, want := range map[string]map[string]string{
 		gpuA: a, gpuA + "::3": a, migOfB: b, migOfB + "::0": b, "MIG-" + gpuB + "/1/0": b,
 		"nvidia1": a, "nvidia10/gi2": b,
 		"gpu-1": a, "gpu-10": b, "gpu-10-mig-1g10gb-19-0": b,
 		"GPU-dddddddd-0000-4000-8000-000000000004": {},
 		"MIG-dddddddd-0000-4000-8000-000000000004": both,
-		"7": both,
+		"7":               both,
+		gpuA + " " + gpuB: both, // One pod holds two GPUs.
 	} {
-		got := State{Phase: Draining, Holders: Holders{"team/old": {id}}}.Taints(twoGPUs)
+		got := State{Phase: Draining, Holders: Holders{"team/old": strings.Fields(ids)}}.Taints(twoGPUs)
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", id, diff)
+			t.Errorf("%s (-want +got):\n%s", ids, diff)
 		}
 	}
 }

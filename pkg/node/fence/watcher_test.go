@@ -19,7 +19,8 @@ import (
 	podresources "k8s.io/kubelet/pkg/apis/podresources/v1"
 )
 
-// kubelet has one pod with devices, team/listed unless it has another name.
+// kubelet has one pod with devices, team/listed unless it has another name. As on a real node, other
+// pods and containers come before and after the one with devices.
 type kubelet struct {
 	podresources.UnimplementedPodResourcesListerServer
 	offered, given []*podresources.ContainerDevices
@@ -33,9 +34,13 @@ func (k *kubelet) GetAllocatableResources(context.Context, *podresources.Allocat
 
 func (k *kubelet) List(context.Context, *podresources.ListPodResourcesRequest) (*podresources.ListPodResourcesResponse, error) {
 	return &podresources.ListPodResourcesResponse{PodResources: []*podresources.PodResources{
+		{Namespace: "kube-system", Name: "proxy"},
 		{Namespace: "team", Name: stdcmp.Or(k.name, "listed"), Containers: []*podresources.ContainerResources{
-			{Devices: k.given, DynamicResources: []*podresources.DynamicResource{{ClaimResources: k.claimed}}},
+			{Name: "mesh"},
+			{Devices: k.given, DynamicResources: []*podresources.DynamicResource{{}, {ClaimResources: k.claimed}, {}}},
+			{Name: "logs"},
 		}},
+		{Namespace: "kube-system", Name: "dns"},
 	}}, nil
 }
 
@@ -148,6 +153,9 @@ func TestWhatIsSeenOnANode(t *testing.T) {
 		"a user's pod has its name":       {machine{cluster: pods(pod(plugin, "p", corev1.PodRunning))}, Migrated, nil},
 		"an administrator closes it":      {machine{cluster: Cluster{Node: annotated}, saved: migrated}, Fenced, nil},
 		"a pod outlives the plugin":       {machine{kubelet: &kubelet{given: devices("nvidia.com/gpu", gpuB, gpuA)}}, Draining, Holders{"team/listed": {gpuA, gpuB}}},
+		"the kubelet lists each GPU on its own": {
+			machine{kubelet: &kubelet{given: append(devices("nvidia.com/gpu", gpuB), devices("nvidia.com/gpu", gpuA)...)}}, Draining, Holders{"team/listed": {gpuA, gpuB}},
+		},
 		"an init container": {
 			machine{kubelet: &kubelet{}, checkpoint: checkpoint, cluster: pods(pod("job", "uid-1", corev1.PodPending))}, Draining, Holders{"team/job": {gpuA + "::1"}},
 		},

@@ -43,6 +43,7 @@ func TestCheckEviction(t *testing.T) {
 	}{
 		"its consumer":              {nil, ""},
 		"a share of a partition":    {[]string{"0123abcd", "0123abcd-mig-1g-10gb-0", "GPUConfig", "MIGConfig"}, ""},
+		"behind a network card":     {[]string{"results:\n", "results:\n        - {request: card, driver: example.com, pool: node-a, device: eth1}\n"}, ""},
 		"a config for partitions":   {[]string{"GPUConfig", "MIGConfig"}, "no share on the node"},
 		"a pod of another node":     {[]string{"nodeName: node-a", "nodeName: node-b"}, "on another node"},
 		"a share of another node":   {[]string{"pool: node-a", "pool: node-b"}, "no share on the node"},

@@ -103,10 +103,15 @@ func TestPartitionOfAFailedPrepareIsDestroyed(t *testing.T) {
 func TestSharesOfAPartitionKeepItUntilTheLast(t *testing.T) {
 	n := newMIGNode(t, t.TempDir())
 	n.mustPrepare(t, claim("1", share("gpu-a-mig-3g-20gb-0", "s1", "10Gi")))
-	devices := n.mustPrepare(t, claim("2", share("gpu-a-mig-3g-20gb-0", "s2", "10Gi")))
-	if devices[0].MIG.UUID != "MIG-1" || devices[0].NotLimited == "" || devices[0].MemoryLimit != nil {
-		t.Errorf("second share is %+v", devices[0])
+
+	// The share that keeps the partition is in the middle of its claim, and so is that claim among the others.
+	n.mustPrepare(t, claim("0", share("gpu-b", "b0", "1Gi")))
+	n.mustPrepare(t, claim("3", share("gpu-b", "b3", "1Gi")))
+	second := n.mustPrepare(t, claim("2", share("gpu-b", "b1", "1Gi"), share("gpu-a-mig-3g-20gb-0", "s2", "10Gi"), share("gpu-b", "b2", "1Gi")))[1]
+	if second.MIG.UUID != "MIG-1" || second.NotLimited == "" || second.MemoryLimit != nil {
+		t.Errorf("second share is %+v", second)
 	}
+
 	if err := n.Unprepare(t.Context(), "1"); err != nil {
 		t.Fatal(err)
 	}
