@@ -78,6 +78,7 @@ var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/pr
 var parts = map[string][]string{
 	"suite":             {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
 	"suite/provisioner": {"WithDefaultTimers$"},
+	"suite/misbehaving": {"^TestEightGPUsRefusePartitions$"},
 	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$"},
 }
 

@@ -44,7 +44,6 @@ const taintsOfA = "kubectl get resourceslices --field-selector=spec.nodeName=a -
 const restarts = "kubectl get pods -n " + cluster.DriverNamespace + " -o jsonpath={..containerStatuses[*].restartCount}"
 
 func TestNVMLHangsOrIsSlow(t *testing.T) {
-	t.Parallel()
 	r := shell.Start(t, "hang", cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:2", DefaultTimers: true})
 	r.Install("{}")
 	machine := r.Machine("a")
@@ -120,7 +119,6 @@ func TestNVMLHangsOrIsSlow(t *testing.T) {
 }
 
 func TestEightGPUsRefusePartitions(t *testing.T) {
-	t.Parallel()
 	r := shell.Start(t, "refuse", cluster.NodeSpec{Name: "a", FakeGPUs: "gb200:8", DefaultTimers: true}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:1", DefaultTimers: true})
 	r.Install("operator: {enabled: true}")
 	r.Patience = 10 * time.Minute
