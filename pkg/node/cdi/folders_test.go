@@ -28,7 +28,7 @@ func TestARemovedFileIsNoticedAndLeavesTheNextSpec(t *testing.T) {
 	for _, name := range []string{"dev/nvidia-modeset", "dev/dri/card4", "etc/cufile.json", "usr/bin/nvidia-smi"} {
 		f := newFixture(t)
 		f.setExtras(t, "graphics", "gds")
-		f.putFile(t, "proc/devices", withoutModeset)
+		f.unloadModeset(t)
 		watch := NewWatch(f.Writer)
 		watch.Changed() // The writer has not looked for the driver yet.
 

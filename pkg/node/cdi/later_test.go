@@ -29,7 +29,7 @@ func TestWhatAppearsAfterTheFirstClaimIsInTheNextOne(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.path, func(t *testing.T) {
 			f := newFixture(t)
-			f.putFile(t, "proc/devices", withoutModeset)
+			f.unloadModeset(t)
 			path := filepath.Join(f.machine.DriverRoot(), test.path)
 			aside := filepath.Join(t.TempDir(), "aside")
 			if _, err := os.Lstat(path); err != nil {

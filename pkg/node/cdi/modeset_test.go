@@ -3,6 +3,7 @@ package cdi
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -14,6 +15,15 @@ const (
 	// withoutModeset is the kernel's list of devices while that module is not loaded.
 	withoutModeset = "Character devices:\n195 nvidia\n4000 nvidia-uvm\n"
 )
+
+// unloadModeset takes that module off the kernel's list. The other entries stay, because without root
+// the fake's device nodes have other numbers, and new nodes cannot be created.
+func (f *fixture) unloadModeset(t *testing.T) {
+	t.Helper()
+	devices, err := os.ReadFile(filepath.Join(f.machine.DriverRoot(), "proc/devices"))
+	must(t, err)
+	f.putFile(t, "proc/devices", regexp.MustCompile(`(?m)^.* nvidia-modeset\n`).ReplaceAllString(string(devices), ""))
+}
 
 func TestAHeadlessHostGetsTheModesetNodeOnceTheModuleIsLoaded(t *testing.T) {
 	skipWithoutMknod(t)
