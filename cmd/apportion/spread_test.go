@@ -40,6 +40,9 @@ func spreading(t *testing.T, spread bool, replicas ...int) string {
 
 // The expected numbers are those of kube-scheduler, which e2e/suite/order checks.
 func TestThePlannerSpreadsReplicasAsTheSchedulerDoes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	for _, test := range []struct {
 		spread   bool
 		replicas []int

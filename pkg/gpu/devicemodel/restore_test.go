@@ -127,6 +127,9 @@ func withLeaving(m, idle *Model) (all []resourceapi.Device, some bool) {
 }
 
 func TestRestoredSlicesAreTheWholeModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	var r Restorer // One for all, as what it remembers must not mix nodes up.
 	added := 0
 	for _, product := range products.All() {

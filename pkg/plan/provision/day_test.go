@@ -327,6 +327,9 @@ var outages = map[string]outage{
 }
 
 func TestADayOfMachinesInVainIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	for name, test := range vainDays {
 		for state, outage := range outages {
 			t.Run(name+", "+state, func(t *testing.T) {
@@ -348,6 +351,9 @@ func TestADayOfMachinesInVainIsBounded(t *testing.T) {
 }
 
 func TestAWeekCostsEightMachinesADay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	for _, name := range []string{"a CronJob's next Job", "a bad image, and Karpenter is first"} {
 		t.Run(name, func(t *testing.T) {
 			c := newSite(t)

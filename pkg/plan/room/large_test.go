@@ -39,6 +39,9 @@ func withHalves(in *simulate.Input) {
 
 // None of these may reach the limit.
 func TestEvictionOnFullNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	eight, smallest := nodesWith(8), partition("1g.10gb")
 	protected := manyShares()
 	for i := range protected {

@@ -109,6 +109,9 @@ func growthCases() []growthCase {
 // the machine. Reasons and best fit start with an allowance that does not grow with the pods, and that
 // larger inputs would be needed to use up, so they have tests of their own.
 func TestWorkGrowsWithThePods(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	const few, times, mostGrowth = 300, 4, 6
 	for _, c := range growthCases() {
 		t.Run(c.name, func(t *testing.T) {
@@ -224,6 +227,9 @@ func workOf(t *testing.T, in *simulate.Input, options simulate.Options) int {
 }
 
 func TestTheIndexChangesNoPlace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	check := func(name string, in *simulate.Input, policy allocator.Policy) {
 		options := simulate.Options{Policy: policy, Cache: allocator.NewCache()}
 		want, _ := planWith(t, in, options, func(c *pack.Cluster) { c.Exhaustive = true })

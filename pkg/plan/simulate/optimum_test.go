@@ -350,6 +350,9 @@ func scarcePuzzle(r *rand.Rand) *puzzle {
 
 // Plans are valid by an independent model, and seldom worse than the best of all assignments.
 func TestPlansAreNearTheOptimum(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	const cases = 300
 	for name, generate := range map[string]func(*rand.Rand) *puzzle{"spread": spreadPuzzle, "scarce": scarcePuzzle} {
 		for _, policy := range []allocator.Policy{allocator.Predict, allocator.BestFit} {

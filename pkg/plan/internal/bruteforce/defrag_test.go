@@ -142,6 +142,9 @@ func TestDefragAgainstBruteForce(t *testing.T) {
 // The clusters of the search for room have what traces lack: rules between pods, budgets, pods with several
 // devices, and nodes of different policies. A quarter of them are tried.
 func TestDefragKeepsItsPromisesOnGeneratedClusters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	count, withMoves, forPartitions := (*clusters+3)/4, 0, 0
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		w := generate(t, seed)

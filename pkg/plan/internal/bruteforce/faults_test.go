@@ -83,6 +83,9 @@ func (f fault) search(t *testing.T, in *simulate.Input) room.Answer {
 }
 
 func TestBruteForceNoticesFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	unnoticed := maps.Clone(faults)
 	for seed := uint64(0); seed < 200 && len(unnoticed) > 0; seed++ {
 		found := solve(generate(t, seed))

@@ -51,6 +51,9 @@ func shrink(t *testing.T, w *world) *world {
 }
 
 func TestRoomAgainstBruteForce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	counts, failures := map[string]int{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*clusters; seed++ {
 		found := solve(generate(t, seed))

@@ -38,6 +38,9 @@ func (w *world) untilSettled(limit time.Duration) {
 var errTimeout = apierrors.NewTimeoutError("no answer", 0)
 
 func TestAFaultAtAnyRequestCostsNoSecondSetOfVictims(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it computes for a long time")
+	}
 	faults := map[string]func(w *world, do func() error) error{
 		"the request is lost": func(*world, func() error) error { return errTimeout },
 		"the answer is lost":  func(_ *world, do func() error) error { return errors.Join(errTimeout, do()) },
