@@ -161,7 +161,8 @@ func readCalls(t *testing.T) (b binding, users []user) {
 	noError(t, err)
 	paths := []string{goNVML}
 	for _, p := range all {
-		if p.Imports[goNVML] != nil && !strings.Contains(p.PkgPath, "/pkg/fake/") {
+		// Package nvmlcalls forwards every function, but calls only those that its users call.
+		if p.Imports[goNVML] != nil && !strings.Contains(p.PkgPath, "/pkg/fake/") && !strings.HasSuffix(p.PkgPath, "/nvmlcalls") {
 			paths = append(paths, p.PkgPath)
 		}
 	}
