@@ -37,9 +37,10 @@ type bounds struct {
 	volume   volume
 }
 
-// The checks make a search node many times as costly, so they end after leastWork candidates, or after
-// workPerNode for each node of a larger budget. That is safe, as they only leave out what has no solution.
-// With 4 million, 12 small and 13 large partitions that just fill eight H100s are no longer found.
+// The checks make each search node many times as costly, so their work is limited: to workPerNode
+// candidates for each search node of the budget, but to no fewer than leastWork. Stopping them cannot make
+// an answer wrong, because they only prune states without a solution, but it can leave a search undecided.
+// A limit of 4 million is too low to place 12 small and 13 large partitions on eight H100s.
 const leastWork, workPerNode = 6_000_000, 30
 
 // demand is an open request that is scarce.

@@ -12,7 +12,7 @@ import (
 
 // Spread leaves some choice of domains: which zones get a pod more than the others, for example.
 // For a small input, single pods are moved to other domains for as long as that saves anything.
-// Without that, 22 and not 6 of 300 such plans are too dear in TestPlansAreNearTheOptimum.
+// TestPlansAreNearTheOptimum fails without these moves, because too many plans cost more than they need to.
 
 // maxMoves is how many drafts are made to see whether the rules allow a move.
 const maxMoves = 24
