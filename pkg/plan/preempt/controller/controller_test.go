@@ -321,6 +321,23 @@ func TestAVictimThatIsStuckEndsTheAttempt(t *testing.T) {
 	w.expect("a1 a2 b1 b2", "urgent@b")
 }
 
+// While one victim is within its grace period, the attempt is not overdue. It ends because a check finds no room.
+func TestAStuckVictimIsNoticedDuringTheGracePeriodOfAnother(t *testing.T) {
+	for _, victims := range []struct{ slow, stuck string }{{"a1", "a2"}, {"a2", "a1"}} {
+		t.Run(victims.slow+" is slow", func(t *testing.T) {
+			w := twoSets(t)
+			w.edit(victims.slow, grace(300))
+			w.endless[victims.stuck] = true
+
+			w.run(290 * time.Second)
+
+			w.expect("a1 a2 b1 b2", "urgent@b")
+			w.told(1, "would no longer make enough room")
+			w.told(0, "have not ended in time")
+		})
+	}
+}
+
 func TestANodeThatGoesTakesItsReservationAlong(t *testing.T) {
 	w := twoSets(t)
 	w.untilReserved("a")
