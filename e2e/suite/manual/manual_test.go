@@ -52,6 +52,7 @@ func TestTheTasks(t *testing.T) {
 	must(t, err)
 	must(t, machine.SetClique("rack"))
 	t.Run("guides/nvlink", func(t *testing.T) { follow(t, c, "guides/nvlink") })
+	t.Run("guides/health", rehearseAFailure)
 }
 
 func follow(t *testing.T, c *cluster.Cluster, name string) {
