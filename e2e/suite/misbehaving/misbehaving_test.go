@@ -94,6 +94,7 @@ func TestNVMLHangsOrIsSlow(t *testing.T) {
 		remove(r, "ninth")
 		r.Must(machine.EndStalls(""))
 		r.Await("^$", taintsOfA)
+		r.Await(`(?m)^a .* Ready `, "apportion doctor a")
 	})
 
 	r.Step("every call takes 200 ms", func(r shell.Rig) {
@@ -105,9 +106,9 @@ func TestNVMLHangsOrIsSlow(t *testing.T) {
 			if taints := r.Do(taintsOfA); taints != "" {
 				r.Fatalf("devices are withheld: %s", taints)
 			}
+			r.Do("apportion doctor a")
 		}
 		awaitRunning(r, "slow", 1, "a")
-		r.Do("apportion doctor a")
 	})
 
 	if after := r.Do(running); after != before {

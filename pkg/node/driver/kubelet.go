@@ -102,8 +102,13 @@ func (d *Driver) HandleError(ctx context.Context, err error, msg string) {
 	logger := klog.FromContext(ctx)
 	plugin := d.active.Load()
 
+	// The helper publishes in the background. In a call of the kubelet, it only reports that health is late.
+	_, inCall := grpc.Method(ctx)
+
 	var dropped *resourceslice.DroppedFieldsError
 	switch {
+	case inCall && errors.Is(err, kubeletplugin.ErrRecoverable):
+		logger.Info("The kubelet treats the health of the GPUs as unknown, because NVML is slow or hangs", "reason", err)
 	case errors.As(err, &dropped):
 		d.Metrics.publishErrors.WithLabelValues(reasonDroppedFields).Inc()
 		logger.Error(err, "The cluster does not keep some fields of the devices; they are published without those fields", "featureGates", dropped.DisabledFeatures())
