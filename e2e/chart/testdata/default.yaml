@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 value: 1000000000
 preemptionPolicy: Never
 description: Apportion's webhook, which workloads cannot preempt, and which never preempts them.
@@ -48,7 +48,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   hard:
     pods: 1G
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -110,7 +110,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -146,7 +146,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 type: Opaque
 
 ---
@@ -161,7 +161,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -220,7 +220,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 rules:
   # The settings, and which class serves a resource.
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
@@ -244,7 +244,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -264,7 +264,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -286,7 +286,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
 subjects:
   - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
@@ -303,7 +303,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -326,7 +326,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -347,7 +347,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -370,7 +370,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -396,7 +396,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -420,7 +420,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   selector:
     matchLabels:
@@ -688,7 +688,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   selector:
     matchLabels:
@@ -851,7 +851,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   replicas: 2
   selector:
@@ -964,7 +964,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
   annotations:
     # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
     admissions.enforcer/disabled: "true"
@@ -1014,7 +1014,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1129,7 +1129,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   selectors:
     - cel:
@@ -1149,7 +1149,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1168,7 +1168,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   selectors:
     - cel:
@@ -1188,7 +1188,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1241,7 +1241,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1309,7 +1309,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1360,7 +1360,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1403,7 +1403,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1429,7 +1429,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1446,7 +1446,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1463,7 +1463,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1480,7 +1480,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   policyName: apportion-webhook
   validationActions: [Deny]
@@ -1497,7 +1497,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.7.0-dev
+    helm.sh/chart: apportion-0.8.0-dev
 spec:
   policyName: apportion-templates
   validationActions: [Deny]

@@ -49,13 +49,16 @@ func TestAPodThatAReleaseTranslated(t *testing.T) {
 }
 
 // Since 0.6.0, a count of eight has no alternatives, and a pod keeps zeros for the defaults of a LimitRange.
-// That release also gave a smaller init container its own share.
-func TestPodsOfRelease060(t *testing.T) {
+// That release also gave a smaller init container its own share. Since 0.7.0, a pod can be spread.
+func TestPodsOfLaterReleases(t *testing.T) {
 	in := installed(t, "{}")
-	for name, limits := range map[string]string{"eight-gpus": "GPU: 8", "limit-range": "MEMORY: 2500Mi, GPU: 1", "smaller-init": "MEMORY: 12Gi"} {
+	for name, limits := range map[string]string{
+		"92dca42/eight-gpus": "GPU: 8", "92dca42/limit-range": "MEMORY: 2500Mi, GPU: 1", "92dca42/smaller-init": "MEMORY: 12Gi",
+		"e74c5e7/spread": "GPU: 1", "e74c5e7/smaller-init": "MEMORY: 12Gi",
+	} {
 		t.Run(name, func(t *testing.T) {
 			var stored *corev1.Pod
-			if err := json.Unmarshal(samples.Read(t, "92dca42/"+name+"-pod.json"), &stored); err != nil {
+			if err := json.Unmarshal(samples.Read(t, name+"-pod.json"), &stored); err != nil {
 				t.Fatal(err)
 			}
 
@@ -63,7 +66,7 @@ func TestPodsOfRelease060(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			samples.Whole(t, samples.Read(t, "92dca42/"+name+"-template.json"), rebuilt)
+			samples.Whole(t, samples.Read(t, name+"-template.json"), rebuilt)
 			if diff := cmp.Diff(stored, translated(t, in, stored).Pod); diff != "" {
 				t.Errorf("a restore changes the pod (-stored +restored):\n%s", diff)
 			}

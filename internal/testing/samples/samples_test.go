@@ -3,6 +3,7 @@ package samples
 import (
 	"encoding/json"
 	"io/fs"
+	"path"
 	"testing"
 
 	"k8s.io/kube-openapi/pkg/validation/spec"
@@ -39,8 +40,9 @@ func TestWhole(t *testing.T) {
 }
 
 func TestReleasedObjectsLoadWholeAndFitTheCRDs(t *testing.T) {
-	for kind, typed := range map[string]any{"gpufleet": &fleet.GPUFleet{}, "gpunode": &fleet.GPUNode{}} {
-		sample := Read(t, "first/"+kind+".json")
+	for name, typed := range map[string]any{"first/gpufleet": &fleet.GPUFleet{}, "first/gpunode": &fleet.GPUNode{}, "e74c5e7/gpunode": &fleet.GPUNode{}} {
+		kind := path.Base(name)
+		sample := Read(t, name+".json")
 		var object any
 		for _, into := range []any{typed, &object} {
 			if err := json.Unmarshal(sample, into); err != nil {

@@ -39,6 +39,13 @@ func TestReleasedRecordsOfVFIOAndMPSLoadWhole(t *testing.T) {
 	}
 }
 
+func TestAReleasedRecordThatMissedTheLibraryLoadsWhole(t *testing.T) {
+	sample := samples.Read(t, "e74c5e7/missed-library-claim.json")
+	record, err := decodeRecord("missed", Prepared, sample)
+	must(t, err)
+	samples.Whole(t, sample, record)
+}
+
 func TestAReleasedRecordWithSlotsAndSizesLoadsWhole(t *testing.T) {
 	sample := samples.Read(t, "606a82f/claim.json")
 	record, err := decodeRecord("4f97b23d-aa78-4274-b002-3a76e01238f8", Prepared, sample)
