@@ -27,6 +27,7 @@ type Flags struct {
 	migStrategy, partitionReplicas string
 	maxShares, replicas            int
 	minMemory, reservedMemory      string
+	unifiedMemory                  string
 	strategy                       string
 	rename, spread                 bool
 	products                       string
@@ -46,6 +47,7 @@ func (o *Flags) Add(flags *pflag.FlagSet) {
 	flags.IntVar(&o.maxShares, "sharing-max-shares", 0, "Maximum number of shares of one GPU or partition. With 0, only the device's memory limits the number.")
 	flags.StringVar(&o.minMemory, "sharing-min-memory", "", `The smallest share's memory, such as "2Gi"; empty for 1Mi.`)
 	flags.StringVar(&o.reservedMemory, "sharing-reserved-memory", "", `Amount of each GPU's memory to withhold from shares, such as "512Mi".`)
+	flags.StringVar(&o.unifiedMemory, "sharing-unified-memory", "", `Amount of memory to offer for each GPU that uses the node's RAM, such as "96Gi" for a GB10. If empty, such a GPU is not shared by memory.`)
 	flags.IntVar(&o.replicas, "sharing-replicas", 0, "Number of pods that can share one GPU if they request no amount of GPU memory or compute, such as pods that request only nvidia.com/gpu. With 0, each such pod gets a whole GPU.")
 	flags.StringVar(&o.strategy, "sharing-strategy", "", "How replicas share a GPU: time-slicing or mps; time-slicing if empty.")
 	flags.BoolVar(&o.rename, "sharing-rename", false, "Offer replicas as nvidia.com/gpu.shared instead of nvidia.com/gpu.")
@@ -73,7 +75,9 @@ func (o *Flags) Apply(policy *devicemodel.Policy) error {
 		err = fmt.Errorf("--sharing-products, %w", err)
 	}
 	policy.Products = products
-	return errors.Join(minErr, reservedErr, replicasErr, entriesErr, err)
+	unified, unifiedErr := nodeconfig.Bytes("--sharing-unified-memory", o.unifiedMemory, 0)
+	policy.UnifiedMemory = unified
+	return errors.Join(minErr, reservedErr, unifiedErr, replicasErr, entriesErr, err)
 }
 
 // list reads a flag whose value is a JSON list, or empty.

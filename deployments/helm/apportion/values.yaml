@@ -149,6 +149,9 @@ sharing:
   minMemory: ""
   # Memory of each GPU that is never allocated to shares, such as 512Mi; empty means none.
   reservedMemory: ""
+  # Memory to offer for each GPU with unified memory, such as 96Gi for a GB10. This memory is also the
+  # node's RAM, so leave enough for the system and for pods. If empty, such a GPU is not shared by memory.
+  unifiedMemory: ""
   # Number of pods that share a GPU when they request no memory or compute, as with nvidia.com/gpu:
   # 1. This corresponds to the replicas of NVIDIA's device plugin. 0 gives each pod a whole GPU. See
   # docs/guides/replicas.md.

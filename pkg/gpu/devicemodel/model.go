@@ -149,6 +149,7 @@ func Build(node inventory.Node, policy Policy) *Model {
 			m.Skipped = append(m.Skipped, Skipped{UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, Reason: reason, ByPolicy: byPolicy})
 			continue
 		}
+		gpu.MemoryBytes = policy.memoryOf(gpu)
 		name := names[uuidDigits(gpu.UUID)]
 		l := layOut(name, gpu, policy)
 		if l.nothing != "" {

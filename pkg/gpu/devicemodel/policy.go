@@ -72,6 +72,9 @@ type Policy struct {
 	// Sharing is the policy for shares; Products has exceptions, and the first match wins.
 	Sharing  SharingPolicy
 	Products []ProductPolicy
+	// UnifiedMemory is the memory, in bytes, that is published for a GPU with
+	// [inventory.GPU.UnifiedMemory]. With 0, such a GPU has no memory capacity.
+	UnifiedMemory int64
 	// TaintDomain is the domain of taint keys, the driver's name. Keys have no
 	// domain if it is empty.
 	TaintDomain string

@@ -56,6 +56,18 @@ func (p Policy) sharingOf(gpu inventory.GPU) SharingPolicy {
 	return sharing
 }
 
+// leastUnifiedMemory catches an amount whose unit is missing.
+const leastUnifiedMemory = 1 << 30
+
+// memoryOf returns the memory of a GPU in bytes, nil if it is unknown. A reading that failed never
+// gets the stated amount, because that GPU may have much less.
+func (p Policy) memoryOf(gpu inventory.GPU) *uint64 {
+	if gpu.MemoryBytes == nil && gpu.UnifiedMemory && p.UnifiedMemory >= leastUnifiedMemory {
+		return new(uint64(p.UnifiedMemory))
+	}
+	return gpu.MemoryBytes
+}
+
 // isProduct says whether a GPU's product has a name or matches a pattern.
 func isProduct(gpu inventory.GPU, pattern string) bool {
 	pattern, product := strings.ToLower(strings.TrimSpace(pattern)), strings.ToLower(gpu.ProductName)
@@ -65,6 +77,9 @@ func isProduct(gpu inventory.GPU, pattern string) bool {
 
 func (p Policy) validateSharing() error {
 	errs := []error{p.Sharing.validate("sharing policy")}
+	if p.UnifiedMemory != 0 && p.UnifiedMemory < leastUnifiedMemory {
+		errs = append(errs, fmt.Errorf("the unified memory of %d bytes is less than 1Gi; specify an amount with its unit, such as 96Gi", p.UnifiedMemory))
+	}
 	for _, product := range p.Products {
 		what := fmt.Sprintf("sharing policy of product %q", product.Product)
 		if strings.TrimSpace(product.Product) == "" {

@@ -193,9 +193,11 @@ func (g *gpuReading) product() {
 	if major, minor, ret := g.dev.GetCudaComputeCapability(); g.ok("compute capability", ret) {
 		g.gpu.CUDAComputeCapability = computeCapability(major, minor)
 	}
-	if memory, ret := g.dev.GetMemoryInfo(); g.ok("memory", ret) && memory.Total > 0 {
+	memory, ret := g.dev.GetMemoryInfo()
+	if g.ok("memory", ret) && memory.Total > 0 {
 		g.gpu.MemoryBytes = &memory.Total
 	}
+	g.gpu.UnifiedMemory = ret == nvml.ERROR_NOT_SUPPORTED
 	if g.pass.symbols.Has("nvmlDeviceGetMemoryInfo_v2") {
 		if memory, ret := g.dev.GetMemoryInfo_v2(); g.ok("reserved memory", ret) && memory.Reserved < memory.Total {
 			g.gpu.ReservedMemoryBytes = &memory.Reserved

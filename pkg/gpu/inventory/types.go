@@ -95,6 +95,9 @@ type GPU struct {
 	// MemoryBytes is the size of the GPU's memory in bytes
 	// (nvmlMemory_t.total).
 	MemoryBytes *uint64 `json:"memoryBytes,omitempty"`
+	// UnifiedMemory is true if NVML answers "not supported" for MemoryBytes, as it does for a GPU that
+	// uses the node's RAM, such as the GB10.
+	UnifiedMemory bool `json:"unifiedMemory,omitempty"`
 	// ReservedMemoryBytes is the part of MemoryBytes that the driver keeps for itself
 	// (nvmlMemory_v2_t.reserved).
 	ReservedMemoryBytes *uint64 `json:"reservedMemoryBytes,omitempty"`

@@ -92,7 +92,7 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 	case only(diagnosis.NotSelected) && partitions:
 		return what + ", which have no partition that it selects"
 	case only(diagnosis.NotSelected) && slices.ContainsFunc(c.Selectors, gpurequest.IsShareSelector):
-		return what + ", which are not shared by memory: request nvidia.com/gpu. A GPU with unified memory is shared only through sharing.replicas"
+		return what + ", which are not shared by memory: request nvidia.com/gpu. A GPU with unified memory needs the chart value sharing.unifiedMemory"
 	case d.States[diagnosis.NotSelected] > 0 && d.States[diagnosis.TooSmall] == 0:
 		return what + ", which it does not select"
 	case d.States[diagnosis.TooSmall] > 0:

@@ -257,6 +257,10 @@ What a value leaves to the plugin is not set. */}}
 - name: SHARING_RESERVED_MEMORY
   value: {{ .reservedMemory | quote }}
 {{- end }}
+{{- if .unifiedMemory }}
+- name: SHARING_UNIFIED_MEMORY
+  value: {{ .unifiedMemory | quote }}
+{{- end }}
 {{- if .replicas }}
 - name: SHARING_REPLICAS
   value: {{ int .replicas | quote }}
