@@ -124,6 +124,9 @@ func (o *inventoryOptions) run(cmd *cobra.Command) (err error) {
 	if node.Problem != "" {
 		return errors.New(node.Problem)
 	}
+	if err := (driverfiles.Search{Dir: o.driverRoot}).Unsupported(); err != nil && o.machine == "" {
+		cmd.PrintErrf("Warning: %v.\n", err)
+	}
 	policy.Health = health.StepAll(nil, node, health.Setting{}, time.Now())
 	model := devicemodel.Build(node, policy)
 	if o.output.value == "slices" {

@@ -30,6 +30,7 @@ const (
 	DiskNotWritable    Reason = "DiskNotWritable"
 	MPSNotAnswering    Reason = "MPSNotAnswering"
 	CDISpecFailed      Reason = "CDISpecFailed"
+	NoCUDALibrary      Reason = "NoCUDALibrary"
 	ComputeProhibited  Reason = "ComputeProhibited"
 	PartitionsRefused  Reason = "PartitionsRefused"
 	RebindFailed       Reason = "RebindFailed"

@@ -62,6 +62,12 @@ func InitError(lib nvml.Interface, ret nvml.Return) *DriverError {
 	default:
 		e.Problem = "the NVIDIA driver cannot be read: " + ret.Error()
 	}
+
+	if l != nil && ret != givenBack {
+		if err := l.search().Unsupported(); err != nil {
+			e.Problem = err.Error()
+		}
+	}
 	return e
 }
 

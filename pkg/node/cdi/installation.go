@@ -125,6 +125,7 @@ func (i *installation) nvcdi(ctx context.Context, overrides ...nvcdi.Option) (nv
 		nvcdi.WithLibrarySearchPaths(driverfiles.LibraryDirs(i.root)),
 		nvcdi.WithDevRoot(i.devRoot),
 		nvcdi.WithNVIDIACDIHookPath(i.options.HookPath),
+		nvcdi.WithLdconfigPath(i.options.search().Ldconfig()),
 		// This hook takes a memory limit from the container's environment, which
 		// the tenant writes.
 		nvcdi.WithDisabledHooks("apply-cuda-memory-limits"),

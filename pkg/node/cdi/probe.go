@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"tags.cncf.io/container-device-interface/specs-go"
 )
 
 // Probe works out what a container gets for the GPU with a UUID, as [Writer.Render] does, and checks
@@ -14,7 +17,7 @@ import (
 func (w *Writer) Probe(ctx context.Context, gpu string) error {
 	common, own, err := w.baseEdits(ctx, []Device{{Name: "probe", GPU: gpu}})
 	if err != nil {
-		return err
+		return cmp.Or(w.options.search().Unsupported(), err)
 	}
 	var paths []string
 	for _, part := range append(own, common) {
@@ -39,4 +42,12 @@ func (w *Writer) Probe(ctx context.Context, gpu string) error {
 		}
 	}
 	return nil
+}
+
+// LacksCUDA reports whether containers are known to get no libcuda. Distributions package it apart from NVML.
+func (w *Writer) LacksCUDA(ctx context.Context) bool {
+	common, _, err := w.baseEdits(ctx, nil)
+	return err == nil && !slices.ContainsFunc(common.edits.Mounts, func(m *specs.Mount) bool {
+		return strings.HasPrefix(filepath.Base(m.ContainerPath), "libcuda.so")
+	})
 }

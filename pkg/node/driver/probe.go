@@ -148,11 +148,15 @@ func (p *prober) probe(ctx context.Context, specs *cdi.Writer, view follow.View)
 	gpus := slices.DeleteFunc(slices.Clone(view.Node.GPUs), func(gpu inventory.GPU) bool {
 		return gpu.Problem != "" || len(view.Model.DevicesOf(gpu.UUID)) == 0
 	})
+	// A warning taints nothing, because some pods can still use the GPUs.
+	var warning gpunode.Problem
 	if problem = cmp.Or(p.probeDisk(), p.probeHook()); problem.Reason == "" && slices.ContainsFunc(gpus, func(gpu inventory.GPU) bool { return !gpu.Lent }) {
 		hangs := gpunode.Problem{Reason: fleet.NotProbed, Message: "the search for the NVIDIA driver's files hangs; check whether nvidia-smi answers on the node"}
 		p.orAnswer(ctx, &probed{problem: hangs, taints: follow.Probed{Node: string(hangs.Reason)}}, func() {
 			if err := specs.Probe(ctx, ""); err != nil {
 				problem = gpunode.Problem{Reason: fleet.CDISpecFailed, Message: err.Error()}
+			} else if specs.LacksCUDA(ctx) {
+				warning = gpunode.Problem{Reason: fleet.NoCUDALibrary, Message: "the NVIDIA driver has no libcuda, so CUDA fails in containers; install that library on the node"}
 			}
 		})
 	}
@@ -161,7 +165,7 @@ func (p *prober) probe(ctx context.Context, specs *cdi.Writer, view follow.View)
 	}
 	// A GPU that hangs must not keep the others from being published.
 	p.orAnswer(ctx, &probed{}, func() { problem, taints.GPUs = p.probeGPUs(ctx, specs, gpus) })
-	return problem, taints
+	return cmp.Or(problem, warning), taints
 }
 
 // orAnswer calls try, and gives the interim answer meanwhile if all devices would wait for too long.
