@@ -25,6 +25,8 @@ type Device struct {
 	Offenders, Strangers []types.UID
 	// Bytes is its memory if it has shares, and SharedBytes is their sum. HostBytes is what processes outside pods use.
 	Bytes, SharedBytes, HostBytes int64
+	// DriverBytes is the part of Bytes that the NVIDIA driver keeps for itself.
+	DriverBytes int64
 	// MPSDown says that it has no MPS daemon, and MPSSince when the one that it has started.
 	MPSDown  bool
 	MPSSince time.Time
@@ -51,7 +53,7 @@ func Of(d Device) (all []Notice) {
 		if len(d.Strangers) > 0 {
 			tell("NeighborOverrun", fmt.Sprintf("Another pod uses device %s without a claim, so this one may run out of memory; ask your administrator", d.Name))
 		}
-		if d.Bytes > 0 && d.HostBytes > d.Bytes-d.SharedBytes {
+		if d.Bytes > 0 && d.HostBytes > max(0, d.Bytes-d.DriverBytes-d.SharedBytes) {
 			tell("HostProcessUsesMemory", fmt.Sprintf("A process outside pods uses memory of device %s that was allocated to shares, so this pod may run out of memory. "+
 				"Ask your administrator to stop that process, or to set sharing.reservedMemory", d.Name))
 		}

@@ -16,3 +16,16 @@ func TestOnlyAHostProcessThatReachesIntoSharesIsReported(t *testing.T) {
 		}
 	}
 }
+
+// A T4 has 15360 MiB, of which the NVIDIA driver keeps 448.
+func TestADesktopCannotUseWhatTheDriverKeeps(t *testing.T) {
+	for _, test := range []struct {
+		shares, desktop int64
+		want            int
+	}{{14848, 500, 1}, {14848, 64, 0}, {15360, 0, 0}} {
+		got := Of(Device{Holders: []Holder{{Pod: &corev1.Pod{}}}, Bytes: 15360, DriverBytes: 448, SharedBytes: test.shares, HostBytes: test.desktop})
+		if len(got) != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/node/notice"
+	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/ownership"
@@ -23,6 +24,7 @@ const noticeInterval = 5 * time.Second
 // notifier writes each [notice.Notice] as an Event, once. It runs on a goroutine of its own.
 type notifier struct {
 	records claimRecords
+	view    *current.View
 	// owners and watchdog are nil without ownership.
 	owners   *ownershipnode.Owners
 	watchdog *overrun.Watchdog
@@ -38,7 +40,7 @@ type notifier struct {
 
 func newNotifier(in inputs, c core, mps *mpsWatcher, claimsSettled <-chan struct{}) *notifier {
 	return &notifier{
-		records: c.records, owners: c.owners, watchdog: c.overruns.watchdog, events: c.events, mps: mps, claimsSettled: claimsSettled,
+		records: c.records, view: in.view, owners: c.owners, watchdog: c.overruns.watchdog, events: c.events, mps: mps, claimsSettled: claimsSettled,
 		users: &unclaimedUsers{podUID: types.UID(in.config.PodUID), owners: c.owners.Snapshot, hostProc: in.HostProc, processMemory: in.ProcessMemory},
 	}
 }
@@ -123,6 +125,12 @@ func (n *notifier) heldDevices(records []*prepare.Record, pods map[types.UID]*co
 					}
 				}
 			}
+		}
+	}
+
+	for _, gpu := range n.view.Load().Node.GPUs {
+		if device := devices[gpu.UUID]; device != nil && gpu.ReservedMemoryBytes != nil {
+			device.DriverBytes = int64(*gpu.ReservedMemoryBytes)
 		}
 	}
 	return devices, gpuOf
