@@ -19,7 +19,7 @@ func TestAClusterWithoutGPUsDoesNotLookPerfect(t *testing.T) {
 	}
 	r.Found.Context = "staging"
 	text, err := r.Text()
-	if err != nil || !regexp.MustCompile(`(?s)^Context +staging\nGPU nodes +0 of 1\nDevice plugin +none\nApportion +not installed\n.*no GPU node either`).MatchString(text) {
+	if err != nil || !regexp.MustCompile(`(?s)^Context +staging\nGPU nodes +0 of 1\nDevice plugin +none\nApportion +not installed\n.*No node shows a GPU yet`).MatchString(text) {
 		t.Errorf("%v:\n%s", err, text)
 	}
 }

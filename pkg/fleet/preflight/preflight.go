@@ -79,6 +79,7 @@ type check struct {
 	about func(*cluster) bool
 }
 
+func (c *cluster) hasNodes() bool        { return len(c.Nodes) > 0 }
 func (c *cluster) hasGPUNodes() bool     { return len(c.gpuNodes) > 0 }
 func (c *cluster) hasDevicePlugin() bool { return len(c.moving) > 0 }
 
@@ -86,8 +87,8 @@ var checks = []check{
 	{name: KubernetesVersion, run: (*cluster).kubernetesVersion},
 	{name: ExtendedResource, run: (*cluster).extendedResource, needs: []Source{Nodes, DeviceClasses}},
 	{name: FeatureGates, run: (*cluster).featureGates, needs: []Source{Nodes}},
-	{name: KubeletVersion, run: (*cluster).kubeletVersion, needs: []Source{Nodes}, about: (*cluster).hasGPUNodes},
-	{name: ContainerRuntime, run: (*cluster).containerRuntime, needs: []Source{Nodes}, about: (*cluster).hasGPUNodes},
+	{name: KubeletVersion, run: (*cluster).kubeletVersion, needs: []Source{Nodes}, about: (*cluster).hasNodes},
+	{name: ContainerRuntime, run: (*cluster).containerRuntime, needs: []Source{Nodes}, about: (*cluster).hasNodes},
 	{name: NVIDIADriver, run: (*cluster).nvidiaDriver, needs: []Source{Nodes}, about: (*cluster).knowsNVIDIADriver},
 	{name: Platform, run: (*cluster).platformLimits, needs: []Source{Nodes, DaemonSets}},
 	{name: PodSecurity, run: (*cluster).podSecurity, needs: []Source{Nodes, Namespaces}, beforeInstall: true},

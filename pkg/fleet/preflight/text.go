@@ -165,7 +165,7 @@ func (r Report) verdict() string {
 	case unchecked != "":
 		return "No blocker was found, but some checks did not run, and the values may be incomplete."
 	case r.Found.GPUNodes == 0:
-		return "No blocker was found, and no GPU node either. Check that this is the cluster that you mean."
+		return "No blocker was found. No node shows a GPU yet, which is normal on a new machine."
 	}
 	return "No blocker was found."
 }

@@ -150,17 +150,30 @@ func orKeep(remedy string) string {
 	return remedy + ", or keep the device plugin on these nodes with the label " + keepNodes + "."
 }
 
+// possibleGPUNodes are the GPU nodes, or all nodes if none shows a GPU: a new machine has no label for its GPU yet.
+func (c *cluster) possibleGPUNodes() []*corev1.Node {
+	if c.hasGPUNodes() {
+		return c.gpuNodes
+	}
+
+	var all []*corev1.Node
+	for i := range c.Nodes {
+		all = append(all, &c.Nodes[i])
+	}
+	return all
+}
+
 // aboutNodes reports the GPU nodes for which a condition holds: those that a migration would move as
 // its blocker, and those without a device plugin as a warning.
 func (c *cluster) aboutNodes(holds func(*corev1.Node) bool, message, remedy string) []Finding {
-	others := refs("Node", c.gpuNodes, func(node *corev1.Node) bool { return !isMoving(node) && !isKept(node) && holds(node) })
+	others := refs("Node", c.possibleGPUNodes(), func(node *corev1.Node) bool { return !isMoving(node) && !isKept(node) && holds(node) })
 	return append(found(MigrationBlocker, refs("Node", c.moving, holds), message, orKeep(remedy)), found(Warning, others, message, remedy+".")...)
 }
 
 func (c *cluster) kubeletVersion() []Finding {
 	kubelet := func(node *corev1.Node) string { return node.Status.NodeInfo.KubeletVersion }
 	findings := c.aboutNodes(func(node *corev1.Node) bool { return before(kubelet(node), oldestKubernetes) },
-		"These GPU nodes have a kubelet older than 1.34, which Apportion does not support.", "Upgrade them")
+		"These nodes have a kubelet older than 1.34, which Apportion does not support.", "Upgrade them")
 	if before(c.release(), gatesOn) {
 		// Whoever turned the gate on in such a cluster is likely to have done so everywhere.
 		return findings
@@ -169,7 +182,7 @@ func (c *cluster) kubeletVersion() []Finding {
 		func(node *corev1.Node) bool {
 			return !before(kubelet(node), oldestKubernetes) && before(kubelet(node), gatesOn)
 		},
-		"These GPU nodes have a kubelet older than 1.36, in which DRAExtendedResource is off by default (inferred: a kubelet's gates cannot be read). "+
+		"These nodes have a kubelet older than 1.36, in which DRAExtendedResource is off by default (inferred: a kubelet's gates cannot be read). "+
 			"It would not give a pod that asks for nvidia.com/gpu the GPU that the scheduler has allocated.", "Upgrade them")...)
 }
 
@@ -178,14 +191,20 @@ func (c *cluster) containerRuntime() []Finding {
 		text, ok := strings.CutPrefix(node.Status.NodeInfo.ContainerRuntimeVersion, "containerd://")
 		return ok && before(text, version.MajorMinor(major, minor))
 	}
-	optional := refs("Node", c.gpuNodes, func(node *corev1.Node) bool {
+	optional := refs("Node", c.possibleGPUNodes(), func(node *corev1.Node) bool {
 		return !isKept(node) && containerdBefore(node, 2, 0) && !containerdBefore(node, 1, 7)
 	})
-	return append(
+	docker := refs("Node", c.possibleGPUNodes(), func(node *corev1.Node) bool {
+		return !isKept(node) && strings.HasPrefix(node.Status.NodeInfo.ContainerRuntimeVersion, "docker://")
+	})
+
+	return slices.Concat(
 		c.aboutNodes(func(node *corev1.Node) bool { return containerdBefore(node, 1, 7) },
-			"These GPU nodes have containerd older than 1.7, which has no CDI: containers would get no GPU.", "Upgrade them"),
-		found(Warning, optional, "These GPU nodes have containerd 1.7, in which CDI is off by default. Its configuration cannot be read from here.",
-			"Check that containerd's configuration has enable_cdi = true.")...)
+			"These nodes have containerd older than 1.7, which has no CDI: containers would get no GPU.", "Upgrade them"),
+		found(Warning, optional, "These nodes have containerd 1.7, in which CDI is off by default. Its configuration cannot be read from here.",
+			"Check that containerd's configuration has enable_cdi = true."),
+		found(Warning, docker, "These nodes run Docker. cri-dockerd up to 0.4.3 drops CDI devices, so pods would start without a GPU.",
+			"Use containerd or CRI-O as the container runtime."))
 }
 
 // nvidiaDriverOf is the version in GPU Feature Discovery's labels, without its last part. It is nil if there is none.

@@ -123,6 +123,12 @@ clusters:
       - {<<: *node, status: {allocatable: *two, nodeInfo: {containerRuntimeVersion: "containerd://1.6.33"}}}
       - {<<: *node, metadata: {name: b}, status: {allocatable: *two, nodeInfo: {containerRuntimeVersion: "containerd://1.7.27"}}}
     want: ["MigrationBlocker container-runtime: Node a", "Warning container-runtime: Node b"]
+  - name: Docker
+    objects: [{<<: *node, status: {nodeInfo: {containerRuntimeVersion: "docker://29.7.2"}}}]
+    want: ["Warning container-runtime: Node a"]
+  - name: a new machine without a GPU label
+    objects: [{<<: *node, metadata: {name: a}, status: {nodeInfo: {kubeletVersion: v1.33.9, containerRuntimeVersion: "docker://29.7.2"}}}]
+    want: ["Warning kubelet-version: Node a", "Warning container-runtime: Node a"]
   - name: NVIDIA drivers that hang with MIG
     objects:
       - *plugin
