@@ -111,13 +111,21 @@ func (v gpuView) GetDecoderUtilization() (uint32, uint32) { return 0, samplingMi
 
 func (v gpuView) GetPcieThroughput(nvml.PcieUtilCounter) uint32 { return v.busyNow() * 1000 }
 
-// ECC is on and has counted nothing.
+// ECC is on and has counted nothing. A GeForce is delivered with ECC off, and has no counters.
 
 func (v gpuView) GetEccMode() (current, pending nvml.EnableState) {
+	if v.GetBrand() == nvml.BRAND_GEFORCE {
+		return nvml.FEATURE_DISABLED, nvml.FEATURE_DISABLED
+	}
 	return nvml.FEATURE_ENABLED, nvml.FEATURE_ENABLED
 }
 
-func (v gpuView) GetTotalEccErrors(nvml.MemoryErrorType, nvml.EccCounterType) uint64 { return 0 }
+func (v gpuView) GetTotalEccErrors(nvml.MemoryErrorType, nvml.EccCounterType) (uint64, nvml.Return) {
+	if mode, _ := v.GetEccMode(); mode == nvml.FEATURE_DISABLED {
+		return 0, nvml.ERROR_NOT_SUPPORTED
+	}
+	return 0, nvml.SUCCESS
+}
 
 func (v gpuView) GetRetiredPages(nvml.PageRetirementCause) []uint64 { return nil }
 

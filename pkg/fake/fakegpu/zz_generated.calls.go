@@ -639,7 +639,7 @@ func (h device) GetEccMode() (r0 nvml.EnableState, r1 nvml.EnableState, ret nvml
 func (h device) GetTotalEccErrors(a0 nvml.MemoryErrorType, a1 nvml.EccCounterType) (r0 uint64, ret nvml.Return) {
 	v, ret := h.read("GetTotalEccErrors")
 	if ret == nvml.SUCCESS {
-		r0 = v.GetTotalEccErrors(a0, a1)
+		r0, ret = v.GetTotalEccErrors(a0, a1)
 	}
 	return
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"unsafe"
@@ -180,6 +181,10 @@ func startCUDA(dev string) error {
 	found, err := m.CUDADevices(dev)
 	if err != nil {
 		return err
+	}
+	// Of the forms that this variable can have, only whole UUIDs are understood.
+	if visible := os.Getenv("CUDA_VISIBLE_DEVICES"); strings.HasPrefix(visible, "GPU-") || strings.HasPrefix(visible, "MIG-") {
+		found = slices.DeleteFunc(found, func(d fakegpu.CUDADevice) bool { return !strings.Contains(visible, d.UUID) })
 	}
 	if len(found) == 0 {
 		return errNoDevice
