@@ -1,6 +1,6 @@
 // The frame of the page: header, banners and keys.
 import {html, nothing, render} from './third_party/lit-html.js';
-import {age, amount, neighbour} from './logic.mjs';
+import {age, amount, counted, neighbour} from './logic.mjs';
 import {go, keepSearching, signIn, start, state} from './state.mjs';
 import {legend, nodes, observePages, revealSelection} from './nodes.mjs';
 import {panels, takeFiles} from './panels.mjs';
@@ -31,7 +31,7 @@ function figures() {
   const figure = (part, label, fields) => html`<button class="figure ${totals[part] ? part : ''}" @click=${() => go(fields)}><b>${amount(totals[part])}</b> ${label}</button>`;
   const ofState = (part, label = part) => figure(part, label, {state: state.view.state === part ? '' : part});
   return html`<div class="figures">
-    ${figure('used', `of ${amount(totals.gpus)} GPUs used`, {state: '', namespace: '', product: '', q: ''})}
+    ${figure('used', `of ${counted(totals.gpus ?? 0, 'GPU')} used`, {state: '', namespace: '', product: '', q: ''})}
     ${ofState('unused', 'completely free')}${ofState('partial', 'free in pieces')}${totals.fragmented ? ofState('fragmented', 'in gaps') : nothing}
     ${Object.keys(usage).length ? ofState('idle', 'held but idle') : nothing}${ofState('blocked')}${ofState('broken')}
     ${figure('pending', totals.pending === 1 ? 'pod pending' : 'pods pending', {panel: 'pending'})}

@@ -89,6 +89,9 @@ export function arrange(view, map, pageSize, elsewhere = []) {
   return [...groups.values()].sort((a, b) => compare(a.name, b.name));
 }
 
+// isSmall says whether the page has room to list the holders below each GPU.
+export const isSmall = ({totals}) => totals.gpus <= 32;
+
 // lookOf gives a namespace the classes of a colour and a pattern. Seven namespaces differ in colour, and 28 in one of the two.
 export function lookOf(namespace, {looks}) {
   const number = looks.get(namespace);

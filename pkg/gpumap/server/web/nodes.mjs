@@ -1,6 +1,6 @@
 // Nodes and their GPUs. All text goes through lit-html's bindings, which never read it as markup.
 import {html, nothing} from './third_party/lit-html.js';
-import {age, arrange, counted, freeWords, holderName, holdWords, keysOf, lookOf, matches, percent, place, stageWords} from './logic.mjs';
+import {age, arrange, counted, freeWords, gibibytes, holderName, holdWords, isSmall, keysOf, lookOf, matches, percent, place, stageWords} from './logic.mjs';
 import {fateOf, frees, isCurrent, nodesOf, reservedWords, wayWords} from './room.mjs';
 import {changed, go, markedWay, selectedPod, state} from './state.mjs';
 
@@ -80,7 +80,7 @@ function row(node, way) {
         <span>${notes.filter(Boolean).map(note => html`<span class="badge">${note}</span> `)}</span>
         ${node.reserved ? html`<span class="badge info">${reservedWords(node.reserved)}</span>` : nothing}
       </div>
-      ${node.gpus.length ? html`<div class="gpus">${node.gpus.map(gpu => tile(node, gpu, way))}</div>` : html`<p>${node.problem}</p>`}
+      ${node.gpus.length ? html`<div class="gpus ${isSmall(state.map) ? 'roomy' : ''}">${node.gpus.map(gpu => tile(node, gpu, way))}</div>` : html`<p>${node.problem}</p>`}
     </div>`;
 }
 
@@ -111,12 +111,19 @@ function tile(node, gpu, way) {
       </span>
       ${meter('utilization', utilization)}${meter('occupied', memoryBytes / gpu.memoryBytes)}
       <span class="remaining">${gpu.state === 'partial' ? freeWords(gpu) : nothing}</span>
+      ${isSmall(map) ? holds.map((hold, i) => holder(gpu, hold, i)) : nothing}
     </button>`;
+}
+
+function holder(gpu, hold, index) {
+  const size = hold.kind === 'gpu' && gpu.memoryBytes ? ', ' + gibibytes(gpu.memoryBytes) : '';
+  const names = hold.pods?.map(pod => pod.name).join(', ') || holderName(hold);
+  return html`<span class="holder" data-hold=${index}><span><i class="swatch ${lookOf(hold.namespace, state.map)}"></i>${names}</span> <small>${holdWords(hold)}${size}</small></span>`;
 }
 
 function block(hold, classes, index, fate) {
   const title = `${hold.namespace ? hold.namespace + '/' : ''}${holderName(hold)}: ${holdWords(hold)}${fate ? ', ' + fate : ''}`;
-  return html`<span class="block ${classes}" data-hold=${index} .style=${place(hold)} title=${title}><span class=${hold.size < 0.3 ? 'unseen' : ''}>${holderName(hold)}</span>${
+  return html`<span class="block ${classes}" data-hold=${index} .style=${place(hold)} title=${title}><span class=${hold.size < (isSmall(state.map) ? 0.2 : 0.3) ? 'unseen' : ''}>${holderName(hold)}</span>${
     fate ? html`<span class="unseen"> ${fate}. </span>` : nothing}</span>`;
 }
 

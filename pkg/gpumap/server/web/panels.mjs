@@ -93,6 +93,16 @@ function showVerdict() {
   });
 }
 
+const example = `apiVersion: v1
+kind: Pod
+metadata: {name: example}
+spec:
+  containers:
+  - name: main
+    image: ubuntu:24.04
+    resources: {limits: {nvidia.com/gpu: 1}}
+`;
+
 function whatIf() {
   const {manifests, namespace, drain, busy, answer: result, error} = state.whatIf;
   return html`
@@ -106,6 +116,7 @@ function whatIf() {
       <div class="row">
         <button id="simulate" class="primary" ?disabled=${busy}>Simulate</button>
         <button type="button" @click=${clearWhatIf}>Clear</button>
+        ${manifests ? nothing : html`<button type="button" @click=${() => setWhatIf({manifests: example})}>Example</button>`}
         <small>Nothing is written to the cluster.</small>
       </div>
     </form>
