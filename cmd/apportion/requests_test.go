@@ -163,6 +163,7 @@ func TestTheGuidesHalvesAndQuartersFit(t *testing.T) {
 
 func TestANewcomersMistakesGetTheWayOut(t *testing.T) {
 	for command, want := range map[string]string{
+		"explain deployment serve":                                  "write the workload as deployment/serve",
 		"simulate pods.yaml":                                        "put -f before it",
 		"simulate -f ../../deployments/helm/apportion":              "helm template",
 		"explain serve --cluster=false -f ../../demo/try/pods.yaml": "such as serve-0",

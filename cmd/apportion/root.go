@@ -148,6 +148,9 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 			return nil
 		}
 	}
+	if joined := strings.Join(args, "/"); len(args) == 2 && cmd.Name() == "explain" && !strings.Contains(args[1], ".") && parseWorkload(joined).kind != "" {
+		return command.Usagef("unexpected argument %q: write the workload as %s", args[1], joined)
+	}
 	if files := cmd.Flags().ShorthandLookup("f"); len(args) > len(names) && files != nil {
 		return command.Usagef("unexpected argument %q: to read a file, put -f before it", args[len(names)])
 	}

@@ -320,7 +320,7 @@ metadata: {name: settings}
 		t.Fatal(err)
 	}
 	stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge", "--details")
-	if !errors.Is(err, errNotPlaced) || stderr != "Ignored, along with any pods they create (specify those as Pods): ConfigMap settings\n" {
+	if !errors.Is(err, errNotPlaced) || stderr != "Ignored: ConfigMap settings\n" {
 		t.Fatalf("%v, %s", err, stderr)
 	}
 	check(t, withoutReasons(stdout), `

@@ -17,5 +17,8 @@ func (o *Objects) addNodePool(name string, raw []byte, where string) {
 		o.note(fmt.Sprintf("%s: NodePool %s appears twice, and only the first is used", where, name))
 	default:
 		o.NodePools = append(o.NodePools, pool)
+		if pool.Spec.Template.Spec.Requirements == nil {
+			o.note(fmt.Sprintf("%s: NodePool %s has no spec.template.spec.requirements, so it allows every instance type; check the spelling", where, name))
+		}
 	}
 }

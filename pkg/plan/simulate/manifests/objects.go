@@ -99,5 +99,10 @@ func (o *Objects) ignored() string {
 			kinds[i] = kind + " " + strings.Join(all, ", ")
 		}
 	}
+
+	// Harmless objects create no pods.
+	if slices.Equal(o.Ignored, o.harmless) {
+		return "Ignored: " + strings.Join(kinds, "; ")
+	}
 	return "Ignored, along with any pods they create (specify those as Pods): " + strings.Join(kinds, "; ")
 }

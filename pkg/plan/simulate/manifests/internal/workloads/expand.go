@@ -219,6 +219,9 @@ func (e *expansion) noteSkipped(o *Object, r *reading) {
 	k, known := e.kinds[o.groupKind()]
 	switch {
 	case !known && (e.active[o] || e.maker(e.owners(o)) != nil):
+	case !known && o.groupKind().Kind == "HelmRelease":
+		skipped.Reason = `its chart is not rendered: specify the output of "helm template"`
+		skipped.Unknown = true
 	case !known:
 		skipped.Reason, skipped.Unknown = "the pods of this kind cannot be predicted: specify them as Pods", true
 		if o.podSpecs() > 0 {
