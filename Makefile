@@ -30,12 +30,22 @@ DEMO_CLUSTER ?= auto
 STRIPPED := -ldflags='-s -w'
 FILES ?= demo/try/pods.yaml
 .PHONY: try
-try: linux ## See pods get fake GPUs, without root, Docker or a cluster. FILES=... runs your manifests.
-	@[ -e $(BIN)/try ] || echo "Compiling. The first time, that takes about five minutes on two cores."
+try: try-programs ## See pods get fake GPUs, without root, Docker or a cluster. FILES=... runs your manifests.
 	@$(MAKE) --silent fake-library
-	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter
-	@$(COLLECT_LESS) go build -C e2e $(STRIPPED) -o $(abspath $(BIN))/ ./cmd/try
-	@$(BIN)/try $(FILES)
+	@$(BIN)/apportion-try $(FILES)
+
+.PHONY: try-real
+try-real: try-programs ## Test one of this machine's own GPUs, without root or a cluster. FLAGS=... adds flags, such as --busy.
+	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ github.com/NVIDIA/nvidia-container-toolkit/cmd/nvidia-cdi-hook
+	@$(BIN)/apportion-try --real $(FLAGS)
+
+.PHONY: try-programs
+try-programs: linux $(BIN)/pods.yaml
+	@[ -e $(BIN)/apportion-try ] || echo "Compiling. The first time, that takes about four minutes on two cores."
+	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-try
+
+$(BIN)/pods.yaml: demo/try/pods.yaml
+	@install -D -m 644 $< $@
 
 .PHONY: demo
 demo: linux ## Start a real cluster with fake GPUs and show pods that use them. Needs Docker or root.
@@ -76,7 +86,7 @@ packages: ## Install the Debian packages that the other targets need. Needs root
 	command -v npm >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm >/dev/null
 
 .PHONY: build
-build: fake-library ## Build the programs and the fake libnvidia-ml into bin/.
+build: fake-library $(BIN)/pods.yaml ## Build the programs and the fake libnvidia-ml into bin/.
 	$(COLLECT_LESS) go build -o $(BIN)/ ./cmd/...
 
 # Go's linker takes no name for a shared library, so the C linker is told.

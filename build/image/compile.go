@@ -27,6 +27,8 @@ var (
 		"./cmd/apportion-kubelet-plugin", "./cmd/apportion-cdi-hook", "./cmd/apportion-mps-hook", "./cmd/apportion-mps", "./cmd/apportion-exporter",
 		"./cmd/apportion-imex", "./cmd/apportion-webhook", "./cmd/apportion-operator", "./cmd/apportion-provisioner", "./cmd/apportion",
 	}}
+	// tryProgram is in a release's archive, but not in the image.
+	tryProgram = goBuild{what: "apportion-try", packages: []string{"./cmd/apportion-try"}}
 	// toolkitHook is static: it runs on the host, whose C library may be another one or none.
 	toolkitHook = goBuild{
 		what:     "nvidia-cdi-hook",
@@ -99,8 +101,7 @@ func BuildCLI(ctx context.Context, repoRoot, output, system string, options Opti
 
 // BuildTry compiles the program behind "make try". It runs the driver's programs that are beside it.
 func BuildTry(ctx context.Context, repoRoot, output string, options Options) error {
-	try := goBuild{what: "apportion-try", packages: []string{"./cmd/try"}, ldflags: []string{"-X", "main.version=" + options.tag()}}
-	return try.run(ctx, filepath.Join(repoRoot, "e2e"), output, options)
+	return tryProgram.run(ctx, repoRoot, output, options)
 }
 
 // run compiles to output: a file, or a directory if it ends with a slash.

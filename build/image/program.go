@@ -8,7 +8,7 @@ import (
 
 // BuildProgram compiles the program with a name as it is compiled for the driver's image.
 func BuildProgram(ctx context.Context, repoRoot, name, output string) error {
-	for _, build := range []goBuild{ownPrograms, toolkitHook} {
+	for _, build := range []goBuild{ownPrograms, toolkitHook, tryProgram} {
 		for _, pkg := range build.packages {
 			if path.Base(pkg) == name {
 				build.what, build.packages = name, []string{pkg}

@@ -41,7 +41,6 @@ func standInSource(t *testing.T, flag, version string) Source {
 	standin.Tools(t)
 	root := t.TempDir()
 	run(t, "../..", "cp", flag, "LICENSE", "deployments", "demo", root)
-	must(t, os.Mkdir(filepath.Join(root, "e2e"), 0o755))
 	return Source{Root: root, Version: version, Archs: Archs(), Progress: io.Discard}
 }
 

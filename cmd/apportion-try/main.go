@@ -1,104 +1,103 @@
-// Command try shows the driver at work without root, a cluster or a GPU. It runs the kubelet plugin
-// and the exporter on fake nodes, gives devices to the pods of some manifests, and prints what
-// the programs then say. The programs are those in its own directory, where "make try" builds them.
-// A release's Linux archive has it as apportion-try.
-//
-//	try [FILE...]
+// Command apportion-try shows the driver at work without root or a cluster, on fake GPUs or on one of
+// this machine's own. It runs the programs that are in its own directory.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"syscall"
 
-	"golang.org/x/term"
+	"github.com/spf13/cobra"
+
+	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/try"
+	"apportion.dev/apportion/internal/try/host"
 )
 
-// version is set when a release is built.
-var version = "dev"
-
-const usage = `Usage: %s [FILE...]
-
-Shows how pods get fake GPUs, without root, Docker or a cluster. In a terminal, it then serves a map
-of the GPUs until you press Ctrl-C. The files are Kubernetes manifests, or directories of them. The
-default is pods.yaml in the program's own directory.
-
-`
+// interrupted is the exit status after Ctrl-C, unless the map was already being served.
+const interrupted command.Status = 130
 
 func main() {
-	name := filepath.Base(os.Args[0])
-	flags := flag.NewFlagSet(name, flag.ExitOnError)
-	showVersion := flags.Bool("version", false, "Print the version and exit.")
-	flags.Usage = func() {
-		fmt.Fprintf(os.Stderr, usage, name)
-		flags.PrintDefaults()
-	}
-	_ = flags.Parse(os.Args[1:]) // It exits on an error.
-	if *showVersion {
-		fmt.Println(name, "version", version)
-		return
-	}
-
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	// Without this, a reader that ends early would kill the program before it has cleaned up.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	status := run(ctx, flags.Args())
+
+	args := os.Args[1:]
+	// Release 0.7.0 also accepted these flags with one dash.
+	if len(args) > 0 && (args[0] == "-version" || args[0] == "-help") {
+		args[0] = "-" + args[0]
+	}
+
+	status := command.Execute(ctx, newCommand(), args, os.Stderr)
 	stop()
 	os.Exit(status)
 }
 
-// run returns the exit status: 2 for faulty files, 130 if it was interrupted before the map, and
-// 1 for other errors.
-func run(ctx context.Context, paths []string) int {
-	self, err := os.Executable()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "try: find the program's directory:", err)
-		return 1
-	}
-	programs := filepath.Dir(self)
-	if len(paths) == 0 {
-		paths = []string{filepath.Join(programs, "pods.yaml")}
-	}
-
-	cluster, err := load(ctx, paths)
-	status := 2
-	if err == nil {
-		status, err = 1, try(ctx, cluster, programs)
-	}
-	switch {
-	case err == nil:
-		return 0
-	case ctx.Err() != nil:
-		return 130
-	}
-	fmt.Fprintln(os.Stderr, "try:", err)
-	return status
+type options struct {
+	real bool
+	host host.Options
 }
 
-func try(ctx context.Context, cluster *cluster, programs string) (err error) {
-	r, err := start(ctx, cluster, programs)
-	defer func() { err = errors.Join(err, r.stop()) }()
-	if err != nil {
-		return err
+func newCommand() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use: "apportion-try [FILE...]",
+		Long: `Shows how pods get fake GPUs, without root, Docker or a cluster. The files are Kubernetes
+manifests, or directories of them. The default is pods.yaml in the program's own directory.
+
+With --real, it instead runs CUDA on one of this machine's own GPUs, and writes a report.
+
+In a terminal, it then serves a map of the GPUs until you press Ctrl-C.`,
+		RunE: func(cmd *cobra.Command, files []string) error {
+			switch err := o.run(cmd, files); {
+			case errors.Is(err, try.ErrFailed):
+				return command.Status(1)
+			case err != nil && cmd.Context().Err() != nil:
+				return interrupted
+			default:
+				return err
+			}
+		},
 	}
-	fmt.Println("The plugin, the exporter and kube-scheduler's allocator are real. The GPUs are fake,")
-	fmt.Println("the API server and the kubelet are stand-ins, and no container runs.")
-	for _, step := range []func(context.Context) error{r.showOffers, r.runPods, r.showOwners, r.showSpec, r.showMetric, r.showWaiting} {
-		if err := step(ctx); err != nil {
-			return err
+
+	flags := cmd.Flags()
+	flags.BoolVar(&o.real, "real", false, "Test one of this machine's own GPUs. This needs no root, and changes no setting of a GPU.")
+	flags.IntSliceVar(&o.host.Indexes, "gpu", nil, "With --real: choose only among the GPUs that have these indexes in nvidia-smi.")
+	flags.BoolVar(&o.host.Busy, "busy", false, "With --real: also accept a GPU on which other CUDA programs run. The test takes some of its free memory.")
+	flags.BoolVar(&o.host.Partition, "partition", false, "With --real: also create and remove a MIG partition. This needs root and an idle GPU.")
+	flags.StringVar(&o.host.Root, "driver-root", "/", "With --real: the directory below which the NVIDIA driver is searched for.")
+	return cmd
+}
+
+func (o *options) run(cmd *cobra.Command, files []string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find the program's directory: %w", err)
+	}
+	programs := filepath.Dir(self)
+
+	if o.real {
+		if len(files) > 0 {
+			return command.Usagef("--real accepts no manifests, because their claims could change a GPU's settings: leave out %q", files[0])
+		}
+		return try.Real(cmd.Context(), programs, command.Version(), o.host)
+	}
+
+	for _, name := range []string{"gpu", "busy", "partition", "driver-root"} {
+		if cmd.Flags().Changed(name) {
+			return command.Usagef("--%s is for this machine's own GPUs: add --real", name)
 		}
 	}
-	if !term.IsTerminal(int(os.Stdout.Fd())) {
-		return nil
+	if len(files) == 0 {
+		files = []string{filepath.Join(programs, "pods.yaml")}
 	}
-	heading("apportion map, until Ctrl-C")
-	if err := r.apportion(ctx, "map", "--no-browser").Run(); ctx.Err() == nil {
-		return err
+	cluster, err := try.Load(cmd.Context(), files)
+	if err != nil {
+		return command.Usage(err)
 	}
-	return nil
+	return try.Fake(cmd.Context(), programs, cluster)
 }

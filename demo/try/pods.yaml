@@ -12,20 +12,7 @@ spec:
       resources:
         limits: {nvidia.com/gpu: 1}
 ---
-# Two shares of 20 GiB.
-apiVersion: resource.k8s.io/v1
-kind: ResourceClaimTemplate
-metadata: {name: share}
-spec:
-  spec:
-    devices:
-      requests:
-        - name: gpu
-          exactly:
-            deviceClassName: gpu.apportion.dev
-            capacity:
-              requests: {memory: 20Gi}
----
+# Two shares of 19 GiB.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: serve}
@@ -37,40 +24,22 @@ spec:
     metadata:
       labels: {app: serve}
     spec:
-      resourceClaims:
-        - {name: gpu, resourceClaimTemplateName: share}
       containers:
         - name: main
           image: example.com/serve
           resources:
-            claims: [{name: gpu}]
+            limits: {apportion.dev/gpu-memory: 19Gi}
 ---
 # A MIG partition, which is created for the pod.
-apiVersion: resource.k8s.io/v1
-kind: ResourceClaimTemplate
-metadata: {name: partition}
-spec:
-  spec:
-    devices:
-      requests:
-        - name: gpu
-          exactly:
-            deviceClassName: mig.apportion.dev
-            selectors:
-              - cel:
-                  expression: device.attributes["gpu.apportion.dev"].profile == "1g.10gb"
----
 apiVersion: v1
 kind: Pod
 metadata: {name: notebook}
 spec:
-  resourceClaims:
-    - {name: gpu, resourceClaimTemplateName: partition}
   containers:
     - name: main
       image: example.com/notebook
       resources:
-        claims: [{name: gpu}]
+        limits: {apportion.dev/partition-memory: 9Gi}
 ---
 # More GPUs than any node has.
 apiVersion: v1

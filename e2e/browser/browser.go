@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 // Map is a running "apportion map".

@@ -142,6 +142,7 @@ deviceClasses:
 excludeDevices: [GPU-11111111-2222-3333-4444-555555555555, "0000:3b:00.0", NVIDIA T4]
 partitions: {enabled: false}
 sharing:
+  unifiedMemory: 96Gi
   enabled: false
   maxShares: 8
   minMemory: 2Gi

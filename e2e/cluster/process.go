@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"apportion.dev/apportion/e2e/child"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 // process is one long-lived program of the cluster. It outlives the program that

@@ -35,9 +35,9 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"

@@ -16,9 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 )
 

@@ -1,4 +1,5 @@
-package standalone
+// Package standalone_test has the tests of the standalone plugin that need other modules.
+package standalone_test
 
 import (
 	"bytes"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/internal/try/standalone"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 )
 
@@ -28,21 +30,21 @@ func must(t *testing.T, err error) {
 // oldScheduler asks the allocator of 1.36.1 for whole GPUs of a node on which a partition is held.
 type oldScheduler struct {
 	program string
-	plugin  *Plugin
+	plugin  *standalone.Plugin
 	held    *resourceapi.ResourceClaim
 }
 
 // allocate returns the devices, or what the program said when it failed. A count of 0 is all.
 func (s oldScheduler) allocate(t *testing.T, published []*resourceapi.ResourceSlice, count int64) (devices []string, failure string) {
 	t.Helper()
-	request := &resourceapi.ExactDeviceRequest{DeviceClassName: DriverName, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: count}
+	request := &resourceapi.ExactDeviceRequest{DeviceClassName: standalone.DriverName, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: count}
 	if count == 0 {
 		request.AllocationMode = resourceapi.DeviceAllocationModeAll
 	}
 	claim := &resourceapi.ResourceClaim{}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: request}}
 	question, err := json.Marshal(map[string]any{
-		"Node": s.plugin.NodeObject(), "Slices": published, "Class": manifests.DriverClasses(DriverName)[0],
+		"Node": s.plugin.NodeObject(), "Slices": published, "Class": manifests.DriverClasses(standalone.DriverName)[0],
 		"Shares": s.held.Status.Allocation.Devices.Results, "Claims": []*resourceapi.ResourceClaim{claim},
 	})
 	must(t, err)
@@ -71,10 +73,10 @@ func TestTheSchedulerOf1361NeitherPanicsNorGivesOutAPartitionedGPU(t *testing.T)
 	}
 	program, err := cluster.Program(ctx, cluster.PluginProgram)
 	must(t, err)
-	api := StartAPI()
+	api := standalone.StartAPI()
 	t.Cleanup(api.Stop)
-	api.release.Store(&version.Info{GitVersion: "v1.36.2"})
-	s.plugin, err = Start(ctx, Options{Program: program, GPUs: "h100-sxm5-80gb:2", API: api})
+	api.SetVersion(version.Info{GitVersion: "v1.36.2"})
+	s.plugin, err = standalone.Start(ctx, standalone.Options{Program: program, GPUs: "h100-sxm5-80gb:2", API: api})
 	must(t, err)
 	t.Cleanup(func() { must(t, s.plugin.Stop()) })
 	withCounters, devices := s.plugin.Slices(), s.plugin.Devices()
@@ -92,7 +94,7 @@ func TestTheSchedulerOf1361NeitherPanicsNorGivesOutAPartitionedGPU(t *testing.T)
 		t.Errorf("with counters, a claim for two GPUs gets %q%s, want %s too", got, failure, partitioned)
 	}
 
-	api.release.Store(&version.Info{GitVersion: "v1.36.1"})
+	api.SetVersion(version.Info{GitVersion: "v1.36.1"})
 	must(t, s.plugin.Restart(ctx))
 	var published []*resourceapi.ResourceSlice
 	must(t, cluster.Eventually(ctx, "the pool is written again", func(context.Context) (bool, error) {

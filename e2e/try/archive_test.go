@@ -1,4 +1,4 @@
-package main
+package try
 
 import (
 	"bufio"
@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"apportion.dev/apportion/build/release"
 )
@@ -40,7 +41,7 @@ func TestAReleasesArchiveNeedsNoCheckout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make e2e-long runs it")
 	}
-	root, err := filepath.Abs("../../..")
+	root, err := filepath.Abs("../..")
 	must(t, err)
 	home, err := os.MkdirTemp("", "a home ") // Other users cannot enter t.TempDir.
 	must(t, err)
@@ -56,6 +57,11 @@ func TestAReleasesArchiveNeedsNoCheckout(t *testing.T) {
 
 	wantLines(t, user.run(t, try, "--version"), `^apportion-try version 1\.2\.3$`)
 	wantLines(t, user.run(t, try, name+"/share.yaml"), `^node-a .* share +19Gi .* model +Running`, `^devices .*/dev/nvidia\d`)
+
+	m := newMachine(t, filepath.Dir(try), "rtx-4090")
+	start := time.Now()
+	wantLines(t, m.run(t, m.command(t), 0), `^12 passed, 0 failed, 0 not run`)
+	t.Logf("--real took %s", time.Since(start))
 
 	// Without a file it runs the sample pods, from whichever directory.
 	cmd := user.command(t, try)

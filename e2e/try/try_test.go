@@ -1,4 +1,5 @@
-package main
+// Package try tests apportion-try as its users run it.
+package try
 
 import (
 	"bufio"
@@ -19,6 +20,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/page"
 )
 
@@ -32,28 +34,32 @@ func must(t *testing.T, err error) {
 // makeTry is the README's command. When the test ends, no file or process of it may be left.
 func makeTry(t *testing.T, manifest string) *exec.Cmd {
 	t.Helper()
-	temporary, err := os.MkdirTemp("", "t") // t.TempDir is too long for sockets.
-	must(t, err)
-	cmd := exec.Command("make", "--no-print-directory", "-C", "../../..", "try")
+	temporary := publicDir(t)
+	cmd := exec.Command("make", "--no-print-directory", "-C", "../..", "try")
 	cmd.Env = append(os.Environ(), "TMPDIR="+temporary)
 	if manifest != "" {
 		file := filepath.Join(t.TempDir(), "own.yaml")
 		must(t, os.WriteFile(file, []byte(manifest), 0o644))
 		cmd.Args = append(cmd.Args, "FILES="+file)
 	}
-	t.Cleanup(func() {
-		if err := os.Remove(temporary); err != nil {
-			t.Errorf("files are left: %v", err)
-		}
-		processes, err := procfs.AllProcs()
-		must(t, err)
-		for _, process := range processes {
-			if words, _ := process.CmdLine(); strings.Contains(strings.Join(words, " "), temporary) { // It may have ended.
-				t.Errorf("%q still runs", words)
-			}
-		}
-	})
+	t.Cleanup(func() { wantNothingLeft(t, temporary) })
 	return cmd
+}
+
+// wantNothingLeft fails if a directory has a file, or a process names it.
+func wantNothingLeft(t *testing.T, temporary string) {
+	t.Helper()
+	if files, err := os.ReadDir(temporary); err != nil || len(files) > 0 {
+		t.Errorf("got the files %v and %v, want none", files, err)
+	}
+
+	processes, err := procfs.AllProcs()
+	must(t, err)
+	for _, process := range processes {
+		if words, _ := process.CmdLine(); strings.Contains(strings.Join(words, " "), temporary) { // It may have ended.
+			t.Errorf("%q still runs", words)
+		}
+	}
 }
 
 func wantLines(t *testing.T, output []byte, patterns ...string) {
@@ -70,10 +76,10 @@ func TestItShowsAWholeGPUTwoSharesAndAPartition(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
-	wantLines(t, output, `stand-ins, and no container runs`, `^node-a +4 x NVIDIA H100`, ` whole .* train +Running`, ` 1g.10gb@\d .* notebook +Running`,
+	wantLines(t, output, `stand-ins, and no container runs`, `^node-a +4 x NVIDIA H100`, `^serve-0 +apportion.dev/gpu-memory: 19Gi$`, ` whole .* train +Running`, ` 1g.10gb@\d .* notebook +Running`,
 		`created these MIG devices on demand: 1g.10gb$`, `^devices .*/dev/nvidia\d`, `^apportion_device_owner_info\{.*pod="serve-1".*\} 1$`,
 		`^Pod default/pretrain fits on none of the 2 nodes`, `^- Add a node of type `)
-	shares := regexp.MustCompile(`(gpu-\w+) +share +20Gi`).FindAllSubmatch(output, -1)
+	shares := regexp.MustCompile(`(gpu-\w+) +share +19Gi`).FindAllSubmatch(output, -1)
 	if len(shares) != 2 || !bytes.Equal(shares[0][1], shares[1][1]) {
 		t.Errorf("want two shares of one GPU:\n%s", output)
 	}
@@ -122,7 +128,7 @@ func TestAFaultyFileGivesOneError(t *testing.T) {
 		cmd := makeTry(t, manifest)
 		output, err := cmd.CombinedOutput()
 		// make has the status 2 for any failure, and names that of the program.
-		if cmd.ProcessState.ExitCode() != 2 || !regexp.MustCompile(`(?m)\A(Compiling.*\n)?try: .*`+want+`.*\nmake.*Error 2\n\z`).Match(output) {
+		if cmd.ProcessState.ExitCode() != 2 || !regexp.MustCompile(`(?m)\A(Compiling.*\n)?apportion-try: .*`+want+`.*\nmake.*Error 2\n\z`).Match(output) {
 			t.Errorf("got %v and %s, want status 2 and one line with %s", err, output, want)
 		}
 	}
@@ -160,7 +166,7 @@ func TestCtrlCLeavesNothingBehind(t *testing.T) {
 				must(t, err)
 				pressed = true
 			}
-			if strings.HasPrefix(lines.Text(), "try:") {
+			if strings.HasPrefix(lines.Text(), "apportion-try:") {
 				t.Error(lines.Text())
 			}
 		}
@@ -174,7 +180,7 @@ func wantMap(t *testing.T, address, token string) {
 	t.Helper()
 	var body []byte
 	// A partition's UUID is in its claim's status, which the plugin writes after it has prepared the claim.
-	must(t, await(t.Context(), "the partition's UUID on the map", func(ctx context.Context) error {
+	must(t, cluster.Eventually(t.Context(), "the map has the partition's UUID, and utilization", func(ctx context.Context) (bool, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"api/v1/map", nil)
 		must(t, err)
 		request.Header.Set("Authorization", "Bearer "+token)
@@ -182,16 +188,13 @@ func wantMap(t *testing.T, address, token string) {
 		must(t, err)
 		body, err = io.ReadAll(response.Body)
 		must(t, errors.Join(err, response.Body.Close()))
-		if !bytes.Contains(body, []byte(`"uuid":"MIG-`)) {
-			return fmt.Errorf("the map is %s", body)
-		}
-		return nil
+		return bytes.Contains(body, []byte(`"uuid":"MIG-`)) && bytes.Contains(body, []byte(`"utilization":0.7`)), fmt.Errorf("the map is %s", body)
 	}))
 	wantLines(t, body, `"node-b"`, `serve-0`, `pretrain`)
 }
 
 func TestTheREADMEAndTheQuickStartShowRealOutput(t *testing.T) {
-	t.Chdir("../../..")
+	t.Chdir("../..")
 	for _, name := range []string{"README.md", "docs/quick-start.md"} {
 		steps, err := page.Read(name)
 		if err != nil || len(steps) == 0 {

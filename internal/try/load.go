@@ -1,12 +1,15 @@
-package main
+package try
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -29,15 +32,17 @@ const mostPods = 200
 // machines are the fake nodes.
 var machines = []struct{ name, gpus string }{{"node-a", "h100-sxm5-80gb:4"}, {"node-b", "l4:2"}}
 
-// cluster is the objects of the files, on the fake nodes.
-type cluster struct {
+// Cluster is the objects of the files, on the fake nodes.
+type Cluster struct {
 	simulate.Input
 	priorities []*schedulingv1.PriorityClass
 	driver     string
+	// requests has a row for each pod: its name, and the devices that its manifest asks for.
+	requests [][]string
 }
 
-// load reads the files as "apportion simulate" does.
-func load(ctx context.Context, paths []string) (*cluster, error) {
+// Load reads the files as "apportion simulate" does.
+func Load(ctx context.Context, paths []string) (*Cluster, error) {
 	files, err := manifests.LoadContext(ctx, paths, manifests.Options{Stdin: os.Stdin, Namespace: metav1.NamespaceDefault, Kustomize: kustomize.Build})
 	if err != nil {
 		return nil, err
@@ -45,7 +50,7 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 	if err := check(files); err != nil {
 		return nil, err
 	}
-	c := &cluster{priorities: files.PriorityClasses, driver: driverOf(files)}
+	c := &Cluster{priorities: files.PriorityClasses, driver: driverOf(files)}
 	for _, machine := range machines {
 		c.Nodes = append(c.Nodes, newNode(machine.name))
 	}
@@ -56,6 +61,7 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 		_, found := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})["nvidia.com/gpumem"]
 		return found
 	})
+	c.requests = requestsOf(files.Pods)
 	if err := files.Admit(&c.Input); err != nil {
 		return nil, err
 	}
@@ -80,6 +86,24 @@ func load(ctx context.Context, paths []string) (*cluster, error) {
 		return nil, errors.New("the files make no pods: add a Pod, or a workload such as a Deployment")
 	}
 	return c, nil
+}
+
+// requestsOf must see the pods before admission turns their limits into claims.
+func requestsOf(pods []*corev1.Pod) (rows [][]string) {
+	for _, pod := range pods {
+		var asked []string
+		limits := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})
+		for _, name := range slices.Sorted(maps.Keys(limits)) {
+			if amount := limits[name]; strings.Contains(string(name), "/") {
+				asked = append(asked, fmt.Sprintf("%s: %s", name, &amount))
+			}
+		}
+		for _, claim := range pod.Spec.ResourceClaims {
+			asked = append(asked, "the ResourceClaim "+claim.Name)
+		}
+		rows = append(rows, []string{display.Line(pod.Name), display.Line(cmp.Or(strings.Join(asked, ", "), "no GPU"))})
+	}
+	return rows
 }
 
 // check refuses what cannot run on the fake nodes.
@@ -149,7 +173,7 @@ func driverOf(files *manifests.Objects) string {
 }
 
 // dropVolumeClaims takes them from the pods, as the nodes here have no storage.
-func (c *cluster) dropVolumeClaims() (warnings []string) {
+func (c *Cluster) dropVolumeClaims() (warnings []string) {
 	for _, pod := range c.Pods {
 		pod.Spec.Volumes = slices.DeleteFunc(slices.Clone(pod.Spec.Volumes), func(v corev1.Volume) bool {
 			if v.PersistentVolumeClaim != nil {

@@ -1,8 +1,9 @@
-package main
+package try
 
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,17 +15,19 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
+	cdi "tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/e2e/child"
-	"apportion.dev/apportion/e2e/standalone"
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 // rig is the running programs. All their files are in dir.
 type rig struct {
-	*cluster
+	*Cluster
 	// programs is the directory of the driver's programs.
 	programs, dir string
 	api           *standalone.API
@@ -33,14 +36,15 @@ type rig struct {
 
 type node struct {
 	*standalone.Plugin
-	exporter *child.Process
+	exporter    *child.Process
+	exporterLog string
 	// metrics is the exporter's address.
 	metrics string
 }
 
-// start returns when the nodes have published their devices. Call stop also after an error.
-func start(ctx context.Context, c *cluster, programs string) (r *rig, err error) {
-	r = &rig{cluster: c, programs: programs, api: standalone.StartAPI()}
+// newRig starts the API server. Call stop also after an error.
+func newRig(c *Cluster, programs string) (r *rig, err error) {
+	r = &rig{Cluster: c, programs: programs, api: standalone.StartAPI()}
 	if r.dir, err = os.MkdirTemp("", "try-"); err != nil {
 		return r, err
 	}
@@ -52,28 +56,17 @@ func start(ctx context.Context, c *cluster, programs string) (r *rig, err error)
 		standalone.Write(r.api, c.Classes...), standalone.Write(r.api, c.ClaimTemplates...), standalone.Write(r.api, c.priorities...),
 		standalone.Write(r.api, c.Namespaces...), standalone.Write(r.api, c.DisruptionBudgets...),
 		standalone.Write(r.api, c.StorageClasses...), standalone.Write(r.api, c.Volumes...), standalone.Write(r.api, c.VolumeClaims...))
-	if err != nil {
-		return r, err
-	}
-	for i, machine := range machines {
-		if err := r.startNode(ctx, c.Nodes[i], machine.gpus); err != nil {
-			return r, fmt.Errorf("start %s: %w", machine.name, err)
-		}
-	}
-	if err := r.awaitLabels(ctx); err != nil {
-		return r, err
-	}
-
-	for _, note := range r.dropUnmatchedSelectors() {
-		fmt.Fprintln(os.Stderr, display.Line(note))
-	}
-	return r, nil
+	return r, err
 }
 
-func (r *rig) startNode(ctx context.Context, object *corev1.Node, gpus string) error {
-	plugin, err := standalone.Start(ctx, standalone.Options{
-		Program: filepath.Join(r.programs, "apportion-kubelet-plugin"), GPUs: gpus, Driver: r.driver, API: r.api, Node: object, Parent: r.dir, Volatile: r.dir,
-	})
+// startNode starts a plugin and an exporter. The options name the node and its GPUs.
+func (r *rig) startNode(ctx context.Context, o standalone.Options) error {
+	o.Program = filepath.Join(r.programs, "apportion-kubelet-plugin")
+	o.Driver = r.driver
+	o.API = r.api
+	o.Parent = r.dir
+	o.Volatile = r.dir
+	plugin, err := standalone.Start(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -87,11 +80,30 @@ func (r *rig) startNode(ctx context.Context, object *corev1.Node, gpus string) e
 	if err := free.Close(); err != nil {
 		return err
 	}
-	n.exporter, err = child.Start(exec.Command(filepath.Join(r.programs, "apportion-exporter"),
-		"--node-name="+object.Name, "--driver-name="+r.driver, "--web.listen-address="+n.metrics,
-		"--container-driver-root="+plugin.Machine().DriverRoot(), "--kubelet-plugins-directory-path="+plugin.PluginsDir(),
-	), filepath.Join(r.dir, object.Name+"-exporter.log"))
-	return err
+
+	exporter := exec.Command(filepath.Join(r.programs, "apportion-exporter"),
+		"--node-name="+n.Node(), "--driver-name="+r.driver, "--web.listen-address="+n.metrics, "--collect-interval=1s",
+		"--container-driver-root="+n.DriverRoot(), "--find-driver-root", "--kubelet-plugins-directory-path="+n.PluginsDir())
+	exporter.Env = child.Environment()
+	n.exporterLog = filepath.Join(r.dir, n.Node()+"-exporter.log")
+	n.exporter, err = child.Start(exporter, n.exporterLog)
+	if err != nil {
+		return err
+	}
+	return standalone.Write(r.api, exporterPod(n.Node(), free.Addr().(*net.TCPAddr).Port))
+}
+
+// exporterPod is what the map and "apportion top" look for to read a node's metrics.
+func exporterPod(node string, port int) *corev1.Pod {
+	return &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "apportion-system", Name: "exporter-" + node, Labels: map[string]string{
+			"app.kubernetes.io/name": "apportion", "app.kubernetes.io/component": "exporter",
+		}},
+		Spec: corev1.PodSpec{NodeName: node, HostPID: true, Containers: []corev1.Container{
+			{Name: "exporter", Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: int32(port)}}},
+		}},
+		Status: corev1.PodStatus{Phase: corev1.PodRunning, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
+	}
 }
 
 // awaitLabels takes over the labels that the plugins give their nodes, which pods may select by.
@@ -123,14 +135,16 @@ func await(ctx context.Context, what string, attempt func(context.Context) error
 	return nil
 }
 
-// runPods schedules the pods, and has the plugins prepare their claims as the kubelet would.
-func (r *rig) runPods(ctx context.Context) error {
+// schedule binds the pods that fit, and writes all pods and claims to the API server.
+func (r *rig) schedule(ctx context.Context) error {
 	if err := standalone.Schedule(ctx, &r.Input); err != nil {
 		return err
 	}
-	if err := errors.Join(standalone.Write(r.api, r.Claims...), standalone.Write(r.api, r.Pods...)); err != nil {
-		return err
-	}
+	return errors.Join(standalone.Write(r.api, r.Claims...), standalone.Write(r.api, r.Pods...))
+}
+
+// preparePods has the plugins prepare the claims of the pods that have a node, as the kubelet would.
+func (r *rig) preparePods(ctx context.Context) error {
 	for _, pod := range r.Pods {
 		if pod.Spec.NodeName == "" {
 			continue
@@ -160,11 +174,34 @@ func (r *rig) apportion(ctx context.Context, arguments ...string) *exec.Cmd {
 func (r *rig) stop() error {
 	var errs []error
 	for _, n := range r.nodes {
-		if n.exporter != nil {
-			errs = append(errs, n.exporter.Stop(os.Kill))
-		}
-		errs = append(errs, n.Kill(), n.Stop())
+		errs = append(errs, n.kill(), n.Stop())
 	}
 	r.api.Stop()
 	return errors.Join(append(errs, os.RemoveAll(r.dir))...)
+}
+
+// kill ends the node's programs. It may be called again.
+func (n *node) kill() error {
+	if n.exporter == nil {
+		return n.Kill()
+	}
+	return errors.Join(n.exporter.Stop(os.Kill), n.Kill())
+}
+
+// edits returns what the CDI spec of a claim adds to a container.
+func (n *node) edits(claim *resourceapi.ResourceClaim) ([]cdi.ContainerEdits, error) {
+	var spec cdi.Spec
+	data, err := n.Spec(claim)
+	if err == nil {
+		err = json.Unmarshal(data, &spec)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the CDI spec of claim %s: %w", claim.Name, err)
+	}
+
+	all := []cdi.ContainerEdits{spec.ContainerEdits}
+	for _, device := range spec.Devices {
+		all = append(all, device.ContainerEdits)
+	}
+	return all, nil
 }

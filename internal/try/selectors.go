@@ -1,4 +1,4 @@
-package main
+package try
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 
 // dropUnmatchedSelectors removes the node selectors and required affinities that no fake node matches.
 // It needs the labels that the plugins give their nodes.
-func (c *cluster) dropUnmatchedSelectors() (notes []string) {
+func (c *Cluster) dropUnmatchedSelectors() (notes []string) {
 	for _, pod := range c.Pods {
 		pod.Spec = *pod.Spec.DeepCopy() // The pods of a workload share their maps.
 		matches := func(selector map[string]string, affinity *corev1.Affinity) bool {

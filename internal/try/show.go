@@ -1,24 +1,24 @@
-package main
+package try
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"golang.org/x/term"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
-	cdi "tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/try/standalone"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/internal/util/natural"
 )
@@ -57,6 +57,12 @@ func (r *rig) showOffers(context.Context) error {
 	return nil
 }
 
+func (r *rig) showRequests(context.Context) error {
+	heading("What the pods ask for")
+	fmt.Print(display.Table(r.requests))
+	return nil
+}
+
 func (r *rig) showOwners(ctx context.Context) error {
 	heading("apportion owners")
 	if err := r.apportion(ctx, "owners").Run(); err != nil {
@@ -75,6 +81,7 @@ func (r *rig) showOwners(ctx context.Context) error {
 		}
 		if len(made) > 0 {
 			fmt.Printf("On %s, the plugin has created these MIG devices on demand: %s\n", n.Node(), display.Some(made, 4))
+			fmt.Println("After @, the column PART has the first of the GPU's memory slices that a partition occupies.")
 		}
 	}
 	return nil
@@ -98,17 +105,9 @@ func (r *rig) showSpec(context.Context) error {
 	if pod == nil {
 		return nil
 	}
-	var spec cdi.Spec
-	data, err := r.nodeOf(pod).Spec(claim)
-	if err == nil {
-		err = json.Unmarshal(data, &spec)
-	}
+	all, err := r.nodeOf(pod).edits(claim)
 	if err != nil {
-		return fmt.Errorf("read the CDI spec of claim %s: %w", claim.Name, err)
-	}
-	all := []cdi.ContainerEdits{spec.ContainerEdits}
-	for _, device := range spec.Devices {
-		all = append(all, device.ContainerEdits)
+		return err
 	}
 	var devices, files, env []string
 	for _, edits := range all {
@@ -120,7 +119,7 @@ func (r *rig) showSpec(context.Context) error {
 		}
 		env = append(env, edits.Env...)
 	}
-	heading("What the CDI spec of claim %s gives its container", claim.Name)
+	heading("What the container runtime would add to pod %s, from the Container Device Interface (CDI) spec", pod.Name)
 	slices.Sort(files)
 	for _, row := range [][2]string{{"devices", strings.Join(devices, " ")}, {"mounts", display.Some(files, 2)}, {"environment", strings.Join(env, " ")}} {
 		fmt.Print(display.Wrap(row[1], fmt.Sprintf("%-13s", row[0]), strings.Repeat(" ", 13), width))
@@ -134,18 +133,32 @@ func (r *rig) showMetric(ctx context.Context) error {
 	if pod == nil {
 		return nil
 	}
-	const metric = "apportion_device_owner_info"
-	return await(ctx, "the exporter of "+pod.Spec.NodeName, func(ctx context.Context) error {
-		samples, err := scrape(ctx, r.nodeOf(pod).metrics, metric)
+	sample, err := r.awaitOwner(ctx, pod)
+	if err != nil {
+		return err
+	}
+
+	heading("One of the exporter's metrics")
+	l := sample.Metric
+	fmt.Printf("%s{Hostname=%q,gpu=%q,pod=%q,...} %s\n", ownerMetric, l["Hostname"], l["gpu"], l["pod"], sample.Value)
+	return nil
+}
+
+const ownerMetric = "apportion_device_owner_info"
+
+// awaitOwner returns the sample in which the exporter names a pod as the owner of a device.
+func (r *rig) awaitOwner(ctx context.Context, pod *corev1.Pod) (found *model.Sample, err error) {
+	err = await(ctx, "the exporter of "+pod.Spec.NodeName, func(ctx context.Context) error {
+		samples, err := scrape(ctx, r.nodeOf(pod).metrics, ownerMetric)
 		for _, sample := range samples {
 			if l := sample.Metric; string(l["namespace"]) == pod.Namespace && string(l["pod"]) == pod.Name {
-				heading("One of the exporter's metrics")
-				fmt.Printf("%s{Hostname=%q,gpu=%q,pod=%q,...} %s\n", metric, l["Hostname"], l["gpu"], l["pod"], sample.Value)
+				found = sample
 				return nil
 			}
 		}
-		return cmp.Or(err, fmt.Errorf("no sample of %s names pod %s", metric, pod.Name))
+		return cmp.Or(err, fmt.Errorf("no sample of %s names pod %s", ownerMetric, pod.Name))
 	})
+	return found, err
 }
 
 func scrape(ctx context.Context, address, metric string) (_ model.Vector, err error) {
@@ -187,3 +200,23 @@ func (r *rig) showWaiting(ctx context.Context) error {
 	}
 	return nil
 }
+
+// showMap serves the map until ctx ends, if somebody is watching.
+func (r *rig) showMap(ctx context.Context) error {
+	if !term.IsTerminal(int(os.Stdout.Fd())) {
+		return nil
+	}
+
+	heading("More commands to run in another terminal")
+	fmt.Printf("export KUBECONFIG=%s PATH=%s:\"$PATH\"\n", quoted(r.nodes[0].Kubeconfig()), quoted(r.programs))
+	fmt.Print("apportion top\napportion owners -o wide\napportion explain POD\n")
+
+	heading("apportion map, until Ctrl-C")
+	if err := r.apportion(ctx, "map", "--no-browser").Run(); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// quoted is a text as one word for a shell.
+func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

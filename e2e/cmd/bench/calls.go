@@ -11,8 +11,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/e2e/child"
-	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 // callsSettling is how long the daemons run before their calls are counted, so that their first

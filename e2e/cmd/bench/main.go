@@ -25,7 +25,7 @@ import (
 	"github.com/prometheus/procfs"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/try/standalone"
 )
 
 func main() {

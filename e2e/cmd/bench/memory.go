@@ -17,8 +17,8 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"apportion.dev/apportion/e2e/child"
-	"apportion.dev/apportion/e2e/standalone"
+	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 // stubSource is an NVML with 8 H100 in C, so that nothing but the programs themselves

@@ -23,9 +23,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/browser"
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
 )

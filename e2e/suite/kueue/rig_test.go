@@ -21,10 +21,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/webhook"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
 )

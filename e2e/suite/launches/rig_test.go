@@ -26,8 +26,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/kwok"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 )

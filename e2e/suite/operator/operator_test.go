@@ -31,8 +31,8 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/e2e/chart"
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/node/gpunode"
 )
 

@@ -21,8 +21,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
-	"apportion.dev/apportion/e2e/child"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/internal/util/child"
 )
 
 const operatorName = "apportion-operator"

@@ -26,6 +26,7 @@ var mayImport = map[string][]string{
 	"fleet":     {"gpu", "node"},
 	"gpumap":    {"gpu", "node", "ownership", "plan"},
 	"fake":      {"gpu"},
+	"try":       {"gpu", "node", "plan", "fake"},
 	"api":       {},
 	"protocol":  {},
 	"util":      {},
@@ -130,10 +131,10 @@ func wrongArrow(from, to string) string {
 		}
 		return "nobody imports a program, and cmd/internal has only wiring"
 	case "fake":
-		if fromPath == "cmd/apportion" {
+		if fromPath == "cmd/apportion" || fromRoom == "try" {
 			return ""
 		}
-		return "only cmd/apportion, tests and the fake library know that a GPU may be fake"
+		return "only cmd/apportion, try, tests and the fake library know that a GPU may be fake"
 	}
 	if fromRoom == "cmd" || fromRoom == "hack" {
 		return ""

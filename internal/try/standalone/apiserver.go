@@ -2,14 +2,19 @@ package standalone
 
 import (
 	"cmp"
+	"crypto/rand"
+	"crypto/subtle"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +27,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/apimachinery/pkg/version"
@@ -37,6 +43,8 @@ type API struct {
 	server  *httptest.Server
 	ended   chan struct{}
 	release atomic.Pointer[version.Info]
+	// token keeps the machine's other users out. Only the kubeconfig has it.
+	token string
 
 	mu      sync.Mutex
 	version int
@@ -59,7 +67,7 @@ type stored struct {
 // StartAPI serves on a free port of the loopback interface. Stop must be called.
 func StartAPI() *API {
 	a := &API{
-		version: 1, ended: make(chan struct{}),
+		version: 1, token: rand.Text(), ended: make(chan struct{}),
 		objects: map[string]map[types.NamespacedName]stored{}, watchers: map[string][]*watcher{}, traffic: Traffic{},
 		waiting: map[string][]chan struct{}{},
 	}
@@ -73,12 +81,16 @@ func StartAPI() *API {
 	return a
 }
 
-// kubeconfig is one for the server, which authenticates nobody.
+// SetVersion changes the release of Kubernetes that the server reports.
+func (a *API) SetVersion(release version.Info) { a.release.Store(&release) }
+
+// kubeconfig has the server's token.
 func (a *API) kubeconfig() ([]byte, error) {
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.server.Certificate().Raw})
 	return clientcmd.Write(clientcmdapi.Config{
 		Clusters:       map[string]*clientcmdapi.Cluster{"c": {Server: a.server.URL, CertificateAuthorityData: authority}},
-		Contexts:       map[string]*clientcmdapi.Context{"c": {Cluster: "c"}},
+		Contexts:       map[string]*clientcmdapi.Context{"c": {Cluster: "c", AuthInfo: "c"}},
+		AuthInfos:      map[string]*clientcmdapi.AuthInfo{"c": {Token: a.token}},
 		CurrentContext: "c",
 	})
 }
@@ -94,6 +106,11 @@ var paths = request.RequestInfoFactory{APIPrefixes: sets.NewString("api", "apis"
 
 // ServeHTTP answers a request and counts it.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+a.token)) != 1 {
+		refuse(w, apierrors.NewUnauthorized("use the kubeconfig of this stand-in API server"))
+		return
+	}
+
 	info, err := paths.NewRequestInfo(r)
 	if err != nil {
 		refuse(w, apierrors.NewBadRequest(err.Error()))
@@ -109,6 +126,10 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.count(kind, Amount{Requests: 1, Bytes: len(body)})
 	if info.Path == "/version" {
 		_ = json.NewEncoder(w).Encode(a.release.Load()) // The client sees it if that fails.
+		return
+	}
+	if info.Resource == "pods" && info.Subresource == "proxy" {
+		proxyMetrics(w, r, info.Name)
 		return
 	}
 	if _, known := kinds[info.Resource]; !known {
@@ -138,6 +159,19 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", mediaType(kinds[info.Resource]))
 	_, _ = w.Write(data)
+}
+
+// proxyMetrics answers for an exporter's pod, whose process listens on the loopback interface.
+func proxyMetrics(w http.ResponseWriter, r *http.Request, target string) {
+	_, _, port, _ := utilnet.SplitSchemeNamePort(target)
+	proxy := httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL = &url.URL{Scheme: "http", Host: net.JoinHostPort("127.0.0.1", port), Path: "/metrics"}
+			r.Out.Header.Del("Authorization")
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { refuse(w, err) },
+	}
+	proxy.ServeHTTP(w, r)
 }
 
 // refuse answers with an error as the client library knows it.

@@ -77,6 +77,14 @@ func (p *Plugin) Unprepare(ctx context.Context, claim *resourceapi.ResourceClaim
 	return err
 }
 
+// Delete removes a claim and its pods from the API server.
+func (p *Plugin) Delete(claim *resourceapi.ResourceClaim) {
+	for _, pod := range claim.Status.ReservedFor {
+		p.api.drop("pods", types.NamespacedName{Namespace: claim.Namespace, Name: pod.Name})
+	}
+	p.api.drop("resourceclaims", types.NamespacedName{Namespace: claim.Namespace, Name: claim.Name})
+}
+
 func reference(claim *resourceapi.ResourceClaim) *drapb.Claim {
 	return &drapb.Claim{Namespace: claim.Namespace, Name: claim.Name, Uid: string(claim.UID)}
 }

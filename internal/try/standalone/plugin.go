@@ -1,5 +1,5 @@
-// Package standalone runs the real kubelet plugin as a process of its own, on a
-// fake machine, and calls it over its socket as the kubelet does. There is no
+// Package standalone runs the real kubelet plugin as a process of its own, on a fake
+// machine or a real one, and calls it over its socket as the kubelet does. There is no
 // kubelet or container runtime: the caller says which devices claims have, or leaves that to
 // [Schedule]. The API server is a small one in this process. It needs no root.
 //
@@ -27,7 +27,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/e2e/child"
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
@@ -54,10 +55,14 @@ type Options struct {
 	// GPUs are the fake machine's, such as "h100-sxm5-80gb:8". Library is the path of
 	// another NVML to use instead of the fake machine.
 	GPUs, Library string
+	// DriverRoot is a directory below which the NVIDIA driver is searched for, also instead of the fake machine.
+	DriverRoot string
+	// Flags are added to the plugin's, and override them.
+	Flags []string
 	// DriverVersion is that of the NVIDIA driver; fakegpu's default if empty. No hook is
 	// installed, so the plugin limits no memory with any version.
 	DriverVersion string
-	// Environment is added to that of this process.
+	// Environment is added to [child.Environment].
 	Environment []string
 	// Driver is the driver's name; [DriverName] if empty.
 	Driver string
@@ -109,7 +114,7 @@ func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 	if p.cdi, err = os.MkdirTemp(o.Volatile, "plugin-cdi-"); err != nil {
 		return p, err
 	}
-	if o.Library == "" {
+	if o.Library == "" && o.DriverRoot == "" {
 		if err := p.makeMachine(); err != nil {
 			return p, err
 		}
@@ -155,9 +160,11 @@ func (p *Plugin) path(name string) string { return filepath.Join(p.dir, name) }
 // arguments are the plugin's flags. Servers on ports of the node are off.
 func (p *Plugin) arguments() []string {
 	hardware := []string{"--nvml-library=" + p.options.Library}
-	if p.machine != nil {
-		root := p.machine.DriverRoot()
+	if root := p.DriverRoot(); root != "" {
 		hardware = []string{"--nvidia-driver-root=" + root, "--container-driver-root=" + root}
+	}
+	if p.options.DriverRoot != "" {
+		hardware = append(hardware, "--find-driver-root")
 	}
 	return append(hardware,
 		"--node-name="+p.Node(), "--driver-name="+p.driver(), "--cdi-root="+p.cdi,
@@ -170,8 +177,8 @@ func (p *Plugin) arguments() []string {
 // launch runs the process and waits until its slices are published and it answers.
 func (p *Plugin) launch(ctx context.Context) (err error) {
 	synced := p.api.synced(p.Node())
-	command := exec.Command(p.options.Program, p.arguments()...)
-	command.Env = append(os.Environ(), p.options.Environment...)
+	command := exec.Command(p.options.Program, append(p.arguments(), p.options.Flags...)...)
+	command.Env = append(child.Environment(), p.options.Environment...)
 	if p.process, err = child.Start(command, p.path("log")); err != nil {
 		return err
 	}
@@ -261,6 +268,24 @@ func (p *Plugin) NodeObject() *corev1.Node {
 	p.api.mu.Lock()
 	defer p.api.mu.Unlock()
 	return p.api.objects["nodes"][types.NamespacedName{Name: p.Node()}].object.(*corev1.Node)
+}
+
+// Status is what the plugin last wrote to its GPUNode.
+func (p *Plugin) Status() fleet.GPUNodeStatus {
+	p.api.mu.Lock()
+	defer p.api.mu.Unlock()
+	if node, ok := p.api.objects["gpunodes"][types.NamespacedName{Name: p.Node()}].object.(*fleet.GPUNode); ok {
+		return node.Status
+	}
+	return fleet.GPUNodeStatus{}
+}
+
+// DriverRoot is that of the fake machine, or else that of the options.
+func (p *Plugin) DriverRoot() string {
+	if p.machine != nil {
+		return p.machine.DriverRoot()
+	}
+	return p.options.DriverRoot
 }
 
 // Machine is the fake machine.

@@ -34,7 +34,8 @@ func Start(command *exec.Cmd, log string) (*Process, error) {
 		return nil, err
 	}
 	command.Stdout, command.Stderr = file, file
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	// In its own process group, the program gets no Ctrl-C, so its parent can still have it clean up.
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	p := &Process{command: command, log: log, ended: make(chan struct{})}
 	started := make(chan error)
 	go p.run(started)
@@ -94,4 +95,16 @@ func Tail(path string, lines int) string {
 	}
 	all := strings.Split(strings.TrimSpace(string(data)), "\n")
 	return fmt.Sprintf("; the end of %s:\n  %s", path, strings.Join(all[max(0, len(all)-lines):], "\n  "))
+}
+
+// Environment returns the few variables of this process that a program needs to start. Apportion's
+// programs read their flags from the environment, so any other variable could reconfigure them.
+func Environment() []string {
+	kept := []string{}
+	for _, name := range []string{"PATH", "NIX_LD", "NIX_LD_LIBRARY_PATH"} {
+		if value, set := os.LookupEnv(name); set {
+			kept = append(kept, name+"="+value)
+		}
+	}
+	return kept
 }

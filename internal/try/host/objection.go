@@ -1,0 +1,102 @@
+package host
+
+import (
+	"context"
+	"slices"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"github.com/prometheus/procfs"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+const (
+	// leastFree is room for a CUDA context, with some to spare for a desktop.
+	leastFree = 1 << 30
+	// mostForDesktop tells a browser, which NVML lists under both compute and graphics, from a renderer or a game.
+	mostForDesktop = 1 << 30
+)
+
+// Objection says why a GPU of the node must be left alone. It is empty if the GPU may be tested.
+func (h *Host) Objection(ctx context.Context, node inventory.Node, gpu inventory.GPU) (string, error) {
+	switch {
+	case len(h.Indexes) > 0 && !slices.Contains(h.Indexes, gpu.Index):
+		return "--gpu does not name it", nil
+	case gpu.Problem != "":
+		return gpu.Problem, nil
+	}
+
+	return withNVML(ctx, h, func() (string, error) {
+		device, ret := inventory.Handle(h.lib, gpu.UUID)
+		if ret != nvml.SUCCESS {
+			return "it cannot be opened: " + ret.Error(), nil
+		}
+
+		mode, modeRead := device.GetComputeMode()
+		computing, idle := h.use(device)
+		devices := devicemodel.Build(node, devicemodel.Policy{}).DevicesOf(gpu.UUID)
+		switch {
+		case !h.migIsOff(device):
+			return "its MIG mode is on or unknown, and a claim could turn it off", nil
+		case modeRead != nvml.ERROR_NOT_SUPPORTED && (modeRead != nvml.SUCCESS || mode != nvml.COMPUTEMODE_DEFAULT):
+			return "its compute mode is unknown or not the default, and a share would change it", nil
+		case freeBytes(device) < leastFree:
+			return "less than 1 GiB of its memory is known to be free", nil
+		case h.Partition && !slices.ContainsFunc(devices, func(d devicemodel.Device) bool { return d.OnDemand }):
+			return "it has no MIG mode that can be turned on without a reset; leave out --partition", nil
+		case h.Partition && !idle:
+			return "it may be in use, and --partition needs an idle GPU", nil
+		case computing && !h.Busy:
+			return "other CUDA programs may be using it; add --busy to run the test beside them", nil
+		}
+		return "", nil
+	})
+}
+
+// migIsOff is also true for a GPU without MIG, and false while a change is pending.
+func (h *Host) migIsOff(device nvml.Device) bool {
+	if !inventory.NewSymbols(h.lib).Has("nvmlDeviceGetMigMode") {
+		return true
+	}
+	now, pending, ret := device.GetMigMode()
+	return ret == nvml.ERROR_NOT_SUPPORTED || (ret == nvml.SUCCESS && now == nvml.DEVICE_MIG_DISABLE && pending == now)
+}
+
+// use reports whether more than a desktop may run on a GPU, and whether it is certain that nothing does.
+// The server of MPS is in the list of compute processes, so its clients need no list of their own.
+func (h *Host) use(device nvml.Device) (computing, idle bool) {
+	if len(inventory.NewSymbols(h.lib).ProcessLists()) < 2 {
+		return true, false
+	}
+	compute, computeRead := device.GetComputeRunningProcesses()
+	graphics, graphicsRead := device.GetGraphicsRunningProcesses()
+	if computeRead != nvml.SUCCESS || (graphicsRead != nvml.SUCCESS && graphicsRead != nvml.ERROR_NOT_SUPPORTED) {
+		return true, false
+	}
+
+	computing = slices.ContainsFunc(compute, func(c nvml.ProcessInfo) bool {
+		return c.UsedGpuMemory > mostForDesktop || !slices.ContainsFunc(graphics, func(g nvml.ProcessInfo) bool { return g.Pid == c.Pid })
+	})
+	return computing, len(compute)+len(graphics) == 0
+}
+
+// freeBytes is 0 if it is unknown. With unified memory, it is the machine's available RAM.
+func freeBytes(device nvml.Device) uint64 {
+	switch memory, ret := device.GetMemoryInfo(); {
+	case ret == nvml.SUCCESS:
+		return memory.Free
+	case ret != nvml.ERROR_NOT_SUPPORTED:
+		return 0
+	}
+
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0
+	}
+	ram, err := proc.Meminfo()
+	if err != nil || ram.MemAvailableBytes == nil {
+		return 0
+	}
+	return *ram.MemAvailableBytes
+}
