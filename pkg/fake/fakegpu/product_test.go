@@ -19,7 +19,7 @@ func TestProductsAreKnown(t *testing.T) {
 	want := []string{
 		"a100-pcie-80gb", "a100-sxm4-40gb", "a100-sxm4-80gb", "a10g", "a30", "b200", "b300",
 		"gb200", "gb300", "gh200-96gb", "h100-nvl-94gb", "h100-sxm5-80gb", "h200-sxm5-141gb",
-		"l4", "l40s", "rtx-pro-4500-32gb", "rtx-pro-6000-96gb", "t4", "t4g", "v100-sxm2-16gb",
+		"l4", "l40s", "rtx-4090", "rtx-pro-4500-32gb", "rtx-pro-6000-96gb", "t4", "t4g", "v100-sxm2-16gb",
 		"v100-sxm2-32gb", "vgpu-a10-12q", "vgpu-a10-24q", "vgpu-a10-4q", "vgpu-a10-8q",
 		"vgpu-l4-12q", "vgpu-l4-3q", "vgpu-l4-6q",
 	}

@@ -92,6 +92,7 @@ func TestEveryProductOfTheCatalog(t *testing.T) {
 		"h200-sxm5-141gb":   "NVIDIA-H200 143771 hopper 9 0 true",
 		"l4":                "NVIDIA-L4 23034 ada-lovelace 8 9 false",
 		"l40s":              "NVIDIA-L40S 46068 ada-lovelace 8 9 false",
+		"rtx-4090":          "NVIDIA-GeForce-RTX-4090 24564 ada-lovelace 8 9 false",
 		"rtx-pro-4500-32gb": "NVIDIA-RTX-PRO-4500-Blackwell-Server-Edition 32623 blackwell 12 0 false",
 		"rtx-pro-6000-96gb": "NVIDIA-RTX-PRO-6000-Blackwell-Server-Edition 97887 blackwell 12 0 true",
 		"t4":                "Tesla-T4 15360 turing 7 5 false",
