@@ -11,8 +11,6 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/control"
@@ -61,7 +59,7 @@ const (
 	apiServerAgain    = 3 * time.Second
 )
 
-// checkAPIServer waits for an API server that is unreachable, and fails at once if it refuses.
+// checkAPIServer also waits after a refusal, because an API server that is starting forbids requests.
 func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 	for deadline := time.Now().Add(apiServerPatience); ; {
 		attempt, cancel := context.WithTimeout(ctx, apiServerTimeout)
@@ -70,23 +68,17 @@ func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if isRefusal(err) || time.Now().After(deadline) {
+		if time.Now().After(deadline) {
 			return fmt.Errorf("this plugin cannot publish devices to the API server (check its proxy variables, NetworkPolicies and permissions): %w", err)
 		}
 
-		klog.FromContext(ctx).Info("The API server is unreachable, so this plugin does not take over yet", "reason", err)
+		klog.FromContext(ctx).Info("The API server is unreachable or refuses, so this plugin does not take over yet", "reason", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(apiServerAgain):
 		}
 	}
-}
-
-// isRefusal is true for an answer that waiting does not change. An API server that is starting may
-// not accept a token yet, so that is no refusal.
-func isRefusal(err error) bool {
-	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsNotFound(err)
 }
 
 // checkNVIDIADriver fails if the active driver can use the NVIDIA driver and this one cannot. Only

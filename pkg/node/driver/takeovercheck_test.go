@@ -175,10 +175,11 @@ func TestATakeoverWaitsThreeMinutesForTheAPIServer(t *testing.T) {
 		outage, atLeast time.Duration
 		passes          bool
 	}{
-		"a short outage":      {unreachable, 90 * time.Second, 90 * time.Second, true},
-		"a starting server":   {apierrors.NewServiceUnavailable("starting"), 170 * time.Second, 170 * time.Second, true},
-		"it is never reached": {unreachable, time.Hour, 3 * time.Minute, false},
-		"it is forbidden":     {apierrors.NewForbidden(resourceapi.Resource("resourceslices"), "", errors.New("no role")), time.Hour, 0, false},
+		"a short outage":               {unreachable, 90 * time.Second, 90 * time.Second, true},
+		"a starting server":            {apierrors.NewServiceUnavailable("starting"), 170 * time.Second, 170 * time.Second, true},
+		"it is never reached":          {unreachable, time.Hour, 3 * time.Minute, false},
+		"it is forbidden":              {apierrors.NewForbidden(resourceapi.Resource("resourceslices"), "", errors.New("no role")), time.Hour, 3 * time.Minute, false},
+		"its roles are not loaded yet": {apierrors.NewForbidden(resourceapi.Resource("resourceslices"), "", errors.New("unknown")), 15 * time.Second, 15 * time.Second, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

@@ -79,7 +79,8 @@ func (c Client) Write(ctx context.Context, node *corev1.Node, status fleet.GPUNo
 	})
 }
 
-// Follow calls deleted whenever the GPUNode of a node may have been deleted, until ctx ends.
+// Follow calls deleted whenever the GPUNode of a node may have been deleted, or an earlier plugin has
+// reported its end there, until ctx ends.
 func (c Client) Follow(ctx context.Context, node string, deleted func()) {
 	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, node).String()
 	backoff := wait.Backoff{Duration: time.Second, Factor: 2, Jitter: 0.2, Steps: 7, Cap: time.Minute}
@@ -93,12 +94,24 @@ func (c Client) Follow(ctx context.Context, node string, deleted func()) {
 		defer changes.Stop()
 		deleted() // Nobody has watched until now.
 		for change := range changes.ResultChan() {
-			if change.Type == watch.Deleted {
+			if change.Type == watch.Deleted || reportsEnd(change.Object) {
 				deleted()
 			}
 		}
 		return false, nil
 	})
+}
+
+// reportsEnd is true only for what [Client.ReportEnd] writes. The operator also makes the stage
+// Unknown, and answering that would start a fight with it.
+func reportsEnd(object runtime.Object) bool {
+	node, ok := object.(*fleet.GPUNode)
+	if !ok {
+		return false
+	}
+
+	plugin := meta.FindStatusCondition(node.Status.Conditions, fleet.StagePlugin)
+	return plugin != nil && plugin.Status == metav1.ConditionUnknown && (plugin.Reason == string(fleet.PluginStopped) || plugin.Reason == string(fleet.PluginFailed))
 }
 
 // ReportEnd says in the GPUNode of a node why its plugin no longer runs, which makes the stage

@@ -72,7 +72,14 @@ func TestAGPUNodeIsNotReadyFromOnePluginsEndToTheNextOnesReport(t *testing.T) {
 	want(client.Write(ctx, node, healthy), "Ready  T4")
 }
 
-func TestTheDeletionOfAGPUNodeIsHeard(t *testing.T) {
+func TestTheDeletionOfAGPUNodeIsHeard(t *testing.T) { wantHeard(t, "DELETED", "") }
+
+// After a change of the driver's name, the old plugin may stop after the new one has started.
+func TestTheEndOfAnEarlierPluginIsHeard(t *testing.T) {
+	wantHeard(t, "MODIFIED", `{"type":"Plugin","status":"Unknown","reason":"PluginStopped"}`)
+}
+
+func wantHeard(t *testing.T, event, condition string) {
 	changes := make(chan string)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if got := r.URL.Query().Get("fieldSelector"); got != "metadata.name=a" {
@@ -82,7 +89,7 @@ func TestTheDeletionOfAGPUNodeIsHeard(t *testing.T) {
 		for http.NewResponseController(w).Flush() == nil {
 			select {
 			case change := <-changes:
-				fmt.Fprintf(w, `{"type":%q,"object":{"apiVersion":"fleet.apportion.dev/v1alpha1","kind":"GPUNode"}}`, change)
+				fmt.Fprintf(w, `{"type":%q,"object":{"apiVersion":"fleet.apportion.dev/v1alpha1","kind":"GPUNode","status":{"conditions":[%s]}}}`, change, condition)
 			case <-r.Context().Done():
 				return
 			}
@@ -99,7 +106,7 @@ func TestTheDeletionOfAGPUNodeIsHeard(t *testing.T) {
 	client.Follow(ctx, "a", func() {
 		// The first call is for the time before the watch.
 		if calls++; calls == 1 {
-			changes <- "DELETED"
+			changes <- event
 		} else {
 			stop()
 		}
