@@ -15,6 +15,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/internal/fleet/stranded"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 )
@@ -147,12 +148,7 @@ func isOperators(set *appsv1.DaemonSet) bool {
 }
 
 func driverOf(plugin *appsv1.DaemonSet) string {
-	for _, argument := range plugin.Spec.Template.Spec.Containers[0].Args {
-		if name, found := strings.CutPrefix(argument, "--driver-name="); found {
-			return name
-		}
-	}
-	return ""
+	return drivername.OfPlugin(&plugin.Spec.Template.Spec)
 }
 
 // dataDirOf is the directory on the nodes in which the plugin keeps its records of claims.

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
 // EachClaim calls a function with each ResourceClaim of the cluster, and keeps few in memory.
@@ -45,7 +46,8 @@ func holders(claim *resourceapi.ResourceClaim, driver string) (pods []Pod) {
 		return nil
 	}
 	for _, device := range claim.Status.Allocation.Devices.Results {
-		if device.Driver != driver && device.Driver != computedomain.Driver {
+		ours := device.Driver == driver && !drivername.IsNVIDIADevice(device.Driver, device.Device)
+		if !ours && device.Driver != computedomain.Driver {
 			continue
 		}
 		for _, consumer := range claim.Status.ReservedFor {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 )
 
@@ -18,8 +19,26 @@ const (
 // OfClass returns the name under which the chart has a class; empty if it has it under neither.
 func OfClass(class string) string {
 	for _, name := range []string{Default, NVIDIA} {
-		if class == name || class == "mig"+strings.TrimPrefix(name, "gpu") || strings.HasSuffix(class, "."+name) {
+		if class == name || class == PartitionClass(name) || strings.HasSuffix(class, "."+name) {
 			return name
+		}
+	}
+	return ""
+}
+
+// PartitionClass is the chart's class for the partitions of a driver.
+func PartitionClass(driver string) string {
+	_, domain, _ := strings.Cut(driver, ".")
+	return "mig." + domain
+}
+
+// OfPlugin returns the driver's name in a pod of the chart's kubelet plugin; empty for any other pod.
+func OfPlugin(pod *corev1.PodSpec) string {
+	for _, container := range pod.Containers {
+		for _, argument := range container.Args {
+			if name, found := strings.CutPrefix(argument, "--driver-name="); found {
+				return name
+			}
 		}
 	}
 	return ""

@@ -49,7 +49,7 @@ func newFencing(ctx context.Context, in inputs, events *eventRecorder, node *nod
 
 	f.watcher = fence.NewWatcher(ctx, fence.Options{
 		DevicePluginsDir: f.config.DevicePluginsDir, PodResourcesSocket: f.config.PodResourcesSocket,
-		RegistrarDir: f.config.RegistrarDir, DriverName: f.config.DriverName,
+		RegistrarDir: f.config.RegistrarDir, DriverName: f.config.DriverName, CDIDir: f.config.CDIRoot,
 		DevicePluginPod: f.config.DevicePluginPod, UntilLabel: f.config.FenceUntilLabel,
 		File:    filepath.Join(f.config.Dir(), "fence.json"),
 		Cluster: f.cluster, Processes: f.unclaimedProcesses, Proc: in.HostProc,

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"k8s.io/apimachinery/pkg/types"
 	podresources "k8s.io/kubelet/pkg/apis/podresources/v1"
+
+	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
 const (
@@ -58,12 +60,14 @@ type listing struct {
 	offered bool
 	// pods are all that the kubelet runs.
 	pods []types.NamespacedName
+	// draPlugin is one of them that is named like the kubelet plugin of NVIDIA's DRA driver.
+	draPlugin string
 }
 
-// askKubelet returns as much as the kubelet has said. Claims of the DRA driver rival count as
+// askKubelet returns as much as the kubelet has said. Claims of NVIDIA's DRA driver count as
 // holders. The PodResources API leaves out init containers, and knows no pods for a moment after
 // the kubelet has started.
-func askKubelet(ctx context.Context, socket, rival string) (l listing, err error) {
+func askKubelet(ctx context.Context, socket, ownName string) (l listing, err error) {
 	ctx, cancel := context.WithTimeout(ctx, kubeletTimeout)
 	defer cancel()
 	conn, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -89,10 +93,13 @@ func askKubelet(ctx context.Context, socket, rival string) (l listing, err error
 		name := types.NamespacedName{Namespace: pod.Namespace, Name: pod.Name}
 		l.pods = append(l.pods, name)
 		for _, container := range pod.Containers {
+			if container.Name == drivername.NVIDIAContainer && strings.Contains(pod.Name, "kubelet-plugin") {
+				l.draPlugin = name.String()
+			}
 			for _, d := range container.Devices {
 				l.add(name.String(), d.ResourceName, d.DeviceIds)
 			}
-			if devices := claimedFrom(rival, container); len(devices) > 0 {
+			if devices := claimedFromNVIDIA(ownName, container); len(devices) > 0 {
 				l.holders.add(name.String(), devices...)
 			}
 		}
@@ -100,13 +107,15 @@ func askKubelet(ctx context.Context, socket, rival string) (l listing, err error
 	return l, nil
 }
 
-// claimedFrom returns the names of a container's devices of a DRA driver. A GPU that is passed
+// claimedFromNVIDIA returns a container's devices of NVIDIA's DRA driver. A GPU that is passed
 // through to a virtual machine is left out: NVML does not have it.
-func claimedFrom(driver string, container *podresources.ContainerResources) []string {
+func claimedFromNVIDIA(ownName string, container *podresources.ContainerResources) []string {
 	var devices []string
 	for _, claim := range container.DynamicResources {
 		for _, d := range claim.ClaimResources {
-			if driver != "" && d.DriverName == driver && !strings.HasPrefix(d.DeviceName, "gpu-vfio-") {
+			// If this driver has another name, a device counts even if the form of its name is unknown.
+			theirs := drivername.IsNVIDIADevice(d.DriverName, d.DeviceName) || (d.DriverName == nvidiaDriver && ownName != nvidiaDriver)
+			if theirs && !strings.HasPrefix(d.DeviceName, "gpu-vfio-") {
 				devices = append(devices, d.DeviceName)
 			}
 		}
@@ -157,7 +166,7 @@ func parseCheckpoint(data []byte) (g given, registered []string, err error) {
 
 // nvidiaDriver is the name of NVIDIA's DRA driver for GPUs. Its driver compute-domain.nvidia.com
 // hands out none.
-const nvidiaDriver = "gpu.nvidia.com"
+const nvidiaDriver = drivername.NVIDIA
 
 var (
 	// pluginSocket matches the sockets of NVIDIA's device plugin and of GKE's. They show a plugin

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -87,17 +89,21 @@ func IsMPSDaemon(pod *corev1.Pod) bool {
 		slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.HostPath != nil })
 }
 
-// rival is the name of the DRA driver that hands out the same GPUs; empty if this one has that name.
-func (o Options) rival() string {
-	if o.DriverName == nvidiaDriver {
-		return ""
-	}
-	return nvidiaDriver
+// hasNVIDIASpecs reports whether NVIDIA's DRA driver has left the CDI spec of a claim, whose pod may still run.
+func (o Options) hasNVIDIASpecs() bool {
+	specs, _ := fs.Glob(os.DirFS(o.CDIDir), "k8s."+nvidiaDriver+"-claim_*") // The pattern is valid.
+	return len(specs) > 0
 }
 
 // inCluster is what the API server alone says about device plugins.
 func (o Options) inCluster(c Cluster) Observation {
 	seen := Observation{Problem: c.Problem}
+	// This comes before a device plugin, whose removal alone would open nothing.
+	for _, pod := range c.Pods {
+		if drivername.IsNVIDIAPlugin(&pod.Spec) && !ownership.HasEnded(pod) {
+			seen.found(fleet.FencedByDRADriver, fmt.Sprintf("the pod %s/%s of NVIDIA's DRA driver is on the node", pod.Namespace, pod.Name))
+		}
+	}
 	// After a reboot the pod may wait for minutes before it registers.
 	for _, pod := range c.Pods {
 		// Any user can give a pod such a name, but not this folder of the host.
@@ -139,7 +145,7 @@ func (w *Watcher) observe(ctx context.Context) Observation {
 	var readErr error
 	w.checkpoint, readErr = readCheckpoint(w.o.DevicePluginsDir)
 	saved, registered, parseErr := parseCheckpoint(w.checkpoint)
-	listed, kubeletErr := askKubelet(ctx, w.o.PodResourcesSocket, w.o.rival())
+	listed, kubeletErr := askKubelet(ctx, w.o.PodResourcesSocket, w.o.DriverName)
 
 	seen := w.o.inCluster(cluster)
 	seen.Registered = len(registered) > 0
@@ -152,8 +158,11 @@ func (w *Watcher) observe(ctx context.Context) Observation {
 	if i := slices.IndexFunc(listed.pods, func(pod types.NamespacedName) bool { return w.o.isPluginPod(pod.Name) }); i >= 0 && cluster.Pods == nil && before.closed() {
 		seen.Paused = cmp.Or(seen.Paused, fmt.Sprintf("the device plugin's pod %s is still on the node", listed.pods[i]))
 	}
+	if listed.draPlugin != "" && cluster.Pods == nil && before.closed() {
+		seen.Paused = cmp.Or(seen.Paused, "the pod "+listed.draPlugin+" of NVIDIA's DRA driver is still on the node")
+	}
 	// Without a trace of a device plugin or of NVIDIA's DRA driver, the kubelet has nothing to add.
-	if kubeletErr != nil && (seen.Registered || len(saved.holders) > 0 || before.Holders.haveClaims()) {
+	if kubeletErr != nil && (seen.Registered || len(saved.holders) > 0 || before.Holders.haveClaims() || w.o.hasNVIDIASpecs()) {
 		seen.Problem = fmt.Sprintf("ask the kubelet at %s: %v", w.o.PodResourcesSocket, kubeletErr)
 	}
 	if err := cmp.Or(readErr, parseErr); err != nil {
@@ -179,7 +188,8 @@ func (o Options) findSockets(seen *Observation) error {
 	if socket != "" {
 		seen.found(fleet.FencedByDevicePlugin, "a device plugin listens on "+socket)
 	}
-	if o.rival() == "" {
+	// Under NVIDIA's name, that socket may be this plugin's own or its standby's.
+	if o.DriverName == nvidiaDriver {
 		return pluginErr
 	}
 	socket, driverErr := listening(o.RegistrarDir, nvidiaDriverSocket)

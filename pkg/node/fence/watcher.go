@@ -29,6 +29,8 @@ type Options struct {
 	// RegistrarDir is the kubelet's folder for the registration of plugins, in which a Watcher also
 	// makes sockets of its own. DriverName is the name of this DRA driver.
 	RegistrarDir, DriverName string
+	// CDIDir has the CDI specs of all DRA drivers.
+	CDIDir string
 	// DevicePluginPod is a part of the name of the device plugin's pods, besides those of NVIDIA's
 	// and GKE's; empty for none.
 	DevicePluginPod string

@@ -37,7 +37,7 @@ func (k *kubelet) List(context.Context, *podresources.ListPodResourcesRequest) (
 		{Namespace: "kube-system", Name: "proxy"},
 		{Namespace: "team", Name: stdcmp.Or(k.name, "listed"), Containers: []*podresources.ContainerResources{
 			{Name: "mesh"},
-			{Devices: k.given, DynamicResources: []*podresources.DynamicResource{{}, {ClaimResources: k.claimed}, {}}},
+			{Name: "gpus", Devices: k.given, DynamicResources: []*podresources.DynamicResource{{}, {ClaimResources: k.claimed}, {}}},
 			{Name: "logs"},
 		}},
 		{Namespace: "kube-system", Name: "dns"},
@@ -120,7 +120,7 @@ func (m machine) observe(t *testing.T) *Watcher {
 	}
 	w := NewWatcher(t.Context(), Options{
 		DevicePluginsDir: dir, PodResourcesSocket: filepath.Join(dir, "kubelet.sock"), File: filepath.Join(dir, "fence.json"),
-		RegistrarDir: dir, DriverName: m.options.DriverName, DevicePluginPod: m.options.DevicePluginPod, UntilLabel: m.options.UntilLabel,
+		RegistrarDir: dir, CDIDir: dir, DriverName: m.options.DriverName, DevicePluginPod: m.options.DevicePluginPod, UntilLabel: m.options.UntilLabel,
 		Cluster: func() Cluster { return m.cluster }, Changed: func(_, _ State) {},
 		Processes: func() map[string][]int { return map[string][]int{gpuB: {41, 42}} },
 		Proc:      fstest.MapFS{"42/cgroup": {Data: []byte(m.cgroup)}},
@@ -193,6 +193,13 @@ func TestWhoClosesTheFence(t *testing.T) {
 	}
 	renamed, until := pods(pod("accel-plugin-x7k2p", "p", corev1.PodRunning, "/var/lib/kubelet/device-plugins")), Options{UntilLabel: "example.com/plugin=off"}
 	old := Holders{"team/old": {"gpu-1"}}
+	sameName := Options{DriverName: "gpu.nvidia.com"}
+	const registry = "/var/lib/kubelet/plugins_registry/"
+	draPlugin := func(container string, phase corev1.PodPhase, hostPath string) Cluster {
+		p := pod("dra-driver-nvidia-gpu-kubelet-plugin-x7k2p", "p", phase, hostPath)
+		p.Spec.Containers = []corev1.Container{{Name: container}}
+		return pods(p)
+	}
 	for name, test := range map[string]struct {
 		machine machine
 		phase   Phase
@@ -204,7 +211,15 @@ func TestWhoClosesTheFence(t *testing.T) {
 		"beside a device plugin":          {machine{listens: nvidia, kubelet: &kubelet{offered: devices("nvidia.com/gpu", gpuA)}}, Fenced, "DRADriver", nil},
 		"it was killed":                   {machine{leftSocket: nvidia}, Migrated, "", nil},
 		"its driver for compute domains":  {machine{listens: "compute-domain.nvidia.com-reg.sock", kubelet: claimed("compute-domain.nvidia.com", "channel-0")}, Migrated, "", nil},
-		"this driver has its name":        {machine{listens: nvidia, kubelet: claimed("gpu.nvidia.com", "gpu-1"), options: Options{DriverName: "gpu.nvidia.com"}}, Migrated, "", nil},
+		"this driver has its name":        {machine{listens: nvidia, kubelet: claimed("gpu.nvidia.com", "gpu-12345678"), options: sameName}, Migrated, "", nil},
+		"our partition under its name":    {machine{kubelet: claimed("gpu.nvidia.com", "gpu-00000001-1g10gb-0"), options: sameName}, Migrated, "", nil},
+		"its GPU under its name":          {machine{kubelet: claimed("gpu.nvidia.com", "gpu-1"), options: sameName}, Draining, "", Holders{"team/listed": {"gpu-1"}}},
+		"its partition under its name":    {machine{kubelet: claimed("gpu.nvidia.com", "gpu-1-mig-1g10gb-19-0"), options: sameName}, Draining, "", Holders{"team/listed": {"gpu-1-mig-1g10gb-19-0"}}},
+		"its pod starts":                  {machine{cluster: draPlugin("gpus", corev1.PodPending, registry), options: sameName}, Fenced, "DRADriver", nil},
+		"its pod has ended":               {machine{cluster: draPlugin("gpus", corev1.PodFailed, registry)}, Migrated, "", nil},
+		"its pod for compute domains":     {machine{cluster: draPlugin("compute-domains", corev1.PodRunning, registry)}, Migrated, "", nil},
+		"a user's pod imitates it":        {machine{cluster: draPlugin("gpus", corev1.PodRunning, "/data")}, Migrated, "", nil},
+		"its spec, and no kubelet":        {machine{leftSocket: "k8s.gpu.nvidia.com-claim_1.yaml", options: sameName}, Unknown, "", nil},
 		"a pod outlives it":               {machine{kubelet: claimed("gpu.nvidia.com", "gpu-1")}, Draining, "", Holders{"team/listed": {"gpu-1"}}},
 		"a virtual machine outlives it":   {machine{kubelet: claimed("gpu.nvidia.com", "gpu-vfio-0")}, Migrated, "", nil},
 		"a claim of this driver":          {machine{kubelet: claimed("gpu.apportion.dev", "gpu-1")}, Migrated, "", nil},
@@ -237,6 +252,7 @@ func TestAFenceStaysClosedForAPluginThatIsExpectedBack(t *testing.T) {
 	}{
 		"it has left":                      {machine{}, Migrated},
 		"it crashes, and pods are unknown": {machine{kubelet: &kubelet{name: "nvidia-device-plugin-x7k2p"}}, Fenced},
+		"the DRA driver does so":           {machine{kubelet: &kubelet{name: "nvidia-kubelet-plugin-x7k2p"}}, Fenced},
 		"a label of its own is paused":     {machine{cluster: paused("device-plugin", "custom_paused-for-driver-upgrade")}, Fenced},
 		"the DRA driver is paused":         {machine{cluster: paused("dra-driver", "paused-for-driver-upgrade")}, Fenced},
 	} {

@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/ownership"
@@ -70,6 +71,9 @@ func pruneNodePod(pod *corev1.Pod) *corev1.Pod {
 	}
 	keepForMPS(pruned.Spec.InitContainers, pod.Spec.InitContainers, pruned.Status.InitContainerStatuses, pod.Status.InitContainerStatuses)
 	keepForMPS(pruned.Spec.Containers, pod.Spec.Containers, pruned.Status.ContainerStatuses, pod.Status.ContainerStatuses)
+	if len(pruned.Spec.Containers) == 0 && drivername.IsNVIDIAPlugin(&pod.Spec) {
+		pruned.Spec.Containers = []corev1.Container{{Name: drivername.NVIDIAContainer}} // The fence knows the pod by it.
+	}
 	return pruned
 }
 

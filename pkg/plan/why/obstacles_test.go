@@ -95,7 +95,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 			c.taint("node-a", 3, driver+"/cordoned", "")
 			c.taint("node-a", 4, "example.com/health", "audit")
 			c.asks(whole(1))
-		}, []string{"node-a has 6 GPUs: 1 held whole, 1 unhealthy, 1 fenced off for the device plugin, 1 not ready, 1 cordoned for a move or a preemption, 1 tainted (example.com/health=audit)."}},
+		}, []string{"node-a has 6 GPUs: 1 held whole, 1 unhealthy, 1 fenced off for another GPU plugin, 1 not ready, 1 cordoned for a move or a preemption, 1 tainted (example.com/health=audit)."}},
 		{"another product", func(c *cluster) {
 			c.node("node-a", h100, "free")
 			c.node("node-b", l4, "free whole")
