@@ -39,7 +39,7 @@ type doctorOptions struct {
 	neighbours doctor.Warnings
 	// halted is true if an update of the plugin has halted.
 	halted bool
-	// problems are those of admission, which belong to no node.
+	// problems are those that no GPUNode reports.
 	problems []string
 	// schedulerCost follows the report of a large cluster.
 	schedulerCost string
@@ -57,7 +57,8 @@ this node, or reads the hardware if the plugin does not answer, and needs no API
 On a large cluster, it also reports how MIG partitions slow kube-scheduler, and what to set.
 
 The exit status is 3 if a node with GPUs is not ready, a pod is stuck, an update of the plugin
-has halted, the webhook is down, or a pod has a GPU request that the webhook did not convert.`,
+has halted, the webhook is down or has missed a pod, a DeviceClass is missing, or a node runs
+two drivers of one name.`,
 		Example: `# All nodes
 apportion doctor
 # For a script
@@ -164,6 +165,9 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		o.neighbours = doctor.CheckNeighbours(gpuNodes, nodes.Items, validators.Items)
 		o.neighbours.AddReservations(nodes.Items, o.now())
 		o.halted = o.neighbours.AddHaltedUpdates(pods.Items, o.now())
+		if err := o.checkDriverName(cmd.Context(), c, gpuNodes, pods.Items); err != nil {
+			warnings = append(warnings, "The DeviceClasses and the claims of NVIDIA's DRA driver were not checked: "+err.Error())
+		}
 		if err := o.checkMPS(cmd.Context(), c); err != nil {
 			warnings = append(warnings, "Whether pods have lost their MPS daemon was not checked: "+err.Error())
 		}

@@ -78,8 +78,9 @@ var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/pr
 var parts = map[string][]string{
 	"suite":             {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
 	"suite/provisioner": {"WithDefaultTimers$"},
+	"suite/nvidiadra":   {"^TestTheGuide$"},
 	"suite/misbehaving": {"^TestEightGPUsRefusePartitions$"},
-	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgradesWithTheOperator$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$"},
+	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgrade(sWithTheOperator|UnderNVIDIAsName)$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$"},
 }
 
 // shortParts are those of a run with -short.

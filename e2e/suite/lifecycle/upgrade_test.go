@@ -32,9 +32,30 @@ func TestUpgradesWithTheOperator(t *testing.T) {
 	r.step(t, "a policy demands a label", r.upgradeUnderPolicy)
 }
 
+// Under this name, the fence tells the claims of NVIDIA's DRA driver from ours only by their devices.
+func TestUpgradeUnderNVIDIAsName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
+	r := newRelease(t)
+	previous := releases.Commits()[0]
+	r.loadPrevious(t, previous)
+	r.deploy(t, previous, asNVIDIA, withVMs, withOperator)
+	r.holdEachKind(t, []string{asNVIDIA, withVMs})
+
+	r.change(t, asNVIDIA, withVMs)
+	r.servesCount(t, "gpu.nvidia.com")
+	r.holdersKeptRunning(t)
+	r.awaitOutput(t, "Migrated Migrated", "get", "gpunodes", "--output=jsonpath={.items[*].status.migration}")
+	if events := r.kubectl(t, "get", "events", "--output=jsonpath={.items[*].reason}"); strings.Contains(events, "Fenced") || strings.Contains(events, "Draining") {
+		t.Errorf("GPUs were withheld for a while: %s", events)
+	}
+}
+
 const (
 	withVMs     = "passthrough.enabled=true"
 	withLibrary = "memoryLibrary.enabled=true"
+	asNVIDIA    = "driverName=gpu.nvidia.com"
 )
 
 // change is the manual's command, which waits.
@@ -94,7 +115,11 @@ func (r *release) holdEachKind(t *testing.T, values []string) (files []string) {
 	r.stop(t, "--all")
 	r.holders = map[string]types.UID{}
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
-		must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, podWithDevice, name, kinds[name].request, cluster.BusyboxImage, kinds[name].limits)))
+		request := kinds[name].request
+		if slices.Contains(values, asNVIDIA) {
+			request = strings.Replace(request, "apportion.dev", "nvidia.com", 1)
+		}
+		must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, podWithDevice, name, request, cluster.BusyboxImage, kinds[name].limits)))
 		r.holders[name] = r.awaitPod(t, name)
 	}
 	if slices.Contains(values, withLibrary) {

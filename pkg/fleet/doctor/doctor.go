@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/util/display"
 )
 
@@ -25,7 +26,7 @@ var migrationAdvice = map[string]string{
 // fencedAdvice takes the place of the phase's advice where no device plugin is the cause.
 var fencedAdvice = map[string]string{
 	fleet.FencedByDRADriver: "claims get no GPU while NVIDIA's DRA driver is on the node; after the pods that use that driver have terminated, remove NVIDIA's kubelet plugin; " +
-		"with the GPU Operator, label the node nvidia.com/gpu.deploy.dra-driver=false",
+		"see " + drivername.MoveGuide,
 	fleet.FencedByMissingLabel: "claims get no GPU until the node has the label that keeps the device plugin away; " +
 		"check that the operator runs, that the migration is not paused, and that the node has no label " + fleet.LabelMigrate + "=false",
 }

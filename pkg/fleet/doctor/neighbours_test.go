@@ -48,7 +48,7 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 func TestTheAdviceFitsWhatClosesTheFence(t *testing.T) {
 	for by, says := range map[string]string{
 		fleet.FencedByDevicePlugin: "remove the device plugin from the node",
-		fleet.FencedByDRADriver:    "nvidia.com/gpu.deploy.dra-driver=false",
+		fleet.FencedByDRADriver:    "docs/guides/from-nvidia-dra.md",
 		fleet.FencedByMissingLabel: "check that the operator runs",
 	} {
 		gpuNodes := reported()

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 )
 
@@ -43,6 +44,17 @@ func CheckPlugins(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.P
 		checked = append(checked, *byName[name])
 	}
 	return checked
+}
+
+// DriverName is that of the plugin's newest pod, empty if there is none. pods are those that [PluginSelector] selects.
+func DriverName(pods []corev1.Pod) string {
+	newest := &corev1.Pod{}
+	for i := range pods {
+		if pod := &pods[i]; isPlugin(pod) && drivername.OfPlugin(&pod.Spec) != "" && !pod.CreationTimestamp.Before(&newest.CreationTimestamp) {
+			newest = pod
+		}
+	}
+	return drivername.OfPlugin(&newest.Spec)
 }
 
 // isPlugin tells the plugin's pods from others with the same label.

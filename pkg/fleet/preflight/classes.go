@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
@@ -68,46 +67,23 @@ func (c *cluster) secondClass() []Finding {
 	var findings []Finding
 	for _, resource := range resources {
 		ours, others := c.serving(resource)
-		rivals := others
+		// The chart replaces a class that has the name of its own.
+		rivals := slices.DeleteFunc(slices.Clone(others), func(class *resourceapi.DeviceClass) bool { return class.Name == c.options.DriverName })
 		if c.installed {
 			if rivals = slices.Concat(ours, others); len(ours) == 0 || len(rivals) == 1 {
 				continue
 			}
 		}
+
+		remedy := "Remove spec.extendedResourceName from the other class before you set it on Apportion's class. If you remove it later, restart kube-scheduler afterwards. " +
+			"To leave nvidia.com/gpu to the other class, set the chart value extendedResourceName to \"\" and ignore this check."
+		if resource == gpuResource && c.nvidiaKeepsResource() {
+			remedy = `While NVIDIA's DRA driver serves GPUs, set the chart value extendedResourceName to "", as the generated values do, and ignore this check. ` +
+				"If Apportion's class already had the resource, restart kube-scheduler afterwards."
+		}
 		findings = append(findings, found(Blocker, refs("DeviceClass", rivals, func(*resourceapi.DeviceClass) bool { return true }),
 			fmt.Sprintf("Only one DeviceClass can serve %s. With Apportion's class there are several, and kube-scheduler uses the newest class on all nodes, even on nodes without that class's DRA driver.", resource),
-			"Remove spec.extendedResourceName from the other class before you set it on Apportion's class. If you remove it later, restart kube-scheduler afterwards. "+
-				"To leave nvidia.com/gpu to the other class, set the chart value extendedResourceName to \"\" and ignore this check.")...)
+			remedy)...)
 	}
 	return findings
-}
-
-func (c *cluster) nvidiaDRADriver() []Finding {
-	findings := c.nvidiaGPUDriver()
-	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == computedomain.NVIDIAClass }) {
-		findings = append(findings, found(Note, []string{"DeviceClass " + computedomain.NVIDIAClass}, "NVIDIA's DRA driver serves ComputeDomains. Apportion ignores ComputeDomains as long as that driver serves them.",
-			"Leave computeDomains.enabled off, or uninstall NVIDIA's DRA driver first. See docs/guides/nvlink.md.")...)
-	}
-	return findings
-}
-
-func (c *cluster) nvidiaGPUDriver() []Finding {
-	if c.installed && c.options.DriverName == nvidiaDriver {
-		return nil
-	}
-	has := map[string]bool{}
-	for _, pool := range c.Pools {
-		has[pool.Node] = has[pool.Node] || pool.Driver == nvidiaDriver && len(pool.Offers) > 0
-	}
-	publishes := func(node *corev1.Node) bool { return has[node.Name] }
-	if c.options.DriverName != nvidiaDriver {
-		return c.aboutNodes(publishes, "NVIDIA's DRA driver publishes the GPUs of these nodes. Apportion offers none of these GPUs while that driver is on the node, and a migration does not remove that driver.",
-			"To keep manifests written for NVIDIA's DRA driver, uninstall that driver, then set driverName="+nvidiaDriver+". Otherwise, remove its GPU plugin from these nodes (its ComputeDomain plugin can stay)")
-	}
-	objects := refs("Node", c.gpuNodes, publishes)
-	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == nvidiaDriver }) {
-		objects = append(objects, "DeviceClass "+nvidiaDriver)
-	}
-	return found(Blocker, objects, "NVIDIA's DRA driver already has the name "+nvidiaDriver+". Two drivers of one name replace each other's class, slices and socket.",
-		"Uninstall the GPU plugin of NVIDIA's DRA driver first, or install Apportion with another driverName.")
 }

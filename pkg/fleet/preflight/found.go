@@ -66,7 +66,7 @@ func (r Report) foundRows() [][]string {
 // nodeSelector proposes a label that tells the GPU nodes from the others. It is left out of the
 // values, as only the administrator knows whether later nodes will have it.
 func (c *cluster) nodeSelector() []Finding {
-	if c.installed || len(c.gpuNodes) == 0 || len(c.gpuNodes) == len(c.Nodes) {
+	if c.installed || len(c.gpuNodes) == 0 || len(c.gpuNodes) == len(c.Nodes) || c.chartValues().NodeSelector != nil {
 		return nil
 	}
 	// A node must have the label before the plugin runs, and the plugin writes nvidia.com/gpu.present too.

@@ -14,7 +14,7 @@ func TestAClusterWithoutGPUsDoesNotLookPerfect(t *testing.T) {
 	s, o := state{}.snapshot(t)
 	s.Nodes = []corev1.Node{{}}
 	r := Check(s, o)
-	if want := []Name{KubernetesVersion, ExtendedResource, FeatureGates, Platform, SecondClass}; !slices.Equal(r.Passed, want) {
+	if want := []Name{KubernetesVersion, ExtendedResource, FeatureGates, KubeletVersion, ContainerRuntime, Platform, SecondClass}; !slices.Equal(r.Passed, want) {
 		t.Errorf("%v passed, want %v", r.Passed, want)
 	}
 	r.Found.Context = "staging"

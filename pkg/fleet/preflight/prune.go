@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -75,6 +76,7 @@ func (p *poolSums) add(slice *resourceapi.ResourceSlice) {
 	p.seen[key] = seenPool{seen.index, generation}
 	pool := &p.pools[seen.index]
 	for i := range slice.Spec.Devices {
+		pool.NVIDIADevices = drivername.IsNVIDIADevice(pool.Driver, slice.Spec.Devices[i].Name)
 		one := offerOf(&slice.Spec.Devices[i])
 		at := slices.IndexFunc(pool.Offers, func(o Offer) bool { return o.Resource == one.Resource && o.Partitions == one.Partitions })
 		if at < 0 {

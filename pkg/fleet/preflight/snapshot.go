@@ -82,6 +82,8 @@ type Snapshot struct {
 type Pool struct {
 	Driver, Node string
 	Offers       []Offer
+	// NVIDIADevices is true if the devices have the names that NVIDIA's DRA driver gives them.
+	NVIDIADevices bool
 }
 
 // Offer is the GPUs, or the partitions, of a pool that serve one extended resource.

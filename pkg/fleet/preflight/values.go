@@ -27,13 +27,21 @@ type chartValues struct {
 		WholeGPUsFirst     bool `json:"wholeGPUsFirst,omitempty"`
 		PublishUnavailable bool `json:"publishUnavailable,omitempty"`
 	} `json:"partitions,omitzero"`
-	Requests gpurequest.Settings `json:"requests,omitzero"`
+	Requests             gpurequest.Settings `json:"requests,omitzero"`
+	NodeSelector         map[string]string   `json:"nodeSelector,omitempty"`
+	ExtendedResourceName *string             `json:"extendedResourceName,omitempty"`
 }
 
 func (c *cluster) chartValues() chartValues {
 	values := chartValues{DriverName: c.options.DriverName, OpenShift: c.platform.name == openShift, DeviceClasses: c.converted.Values.DeviceClasses}
 	// An installation keeps its order of devices.
 	values.Partitions.WholeGPUsFirst = !c.installed || slices.ContainsFunc(c.published.Nodes(), func(n schedulercost.Node) bool { return n.Partitions > 0 && !n.PartitionsFirst })
+	if c.nvidiaKeepsResource() {
+		values.ExtendedResourceName = new("")
+	}
+	if c.options.DriverName == nvidiaDriver && c.hasNVIDIADriver() {
+		values.NodeSelector = map[string]string{driverLabel: driverApportion}
+	}
 	if c.Autoscaler {
 		values.Partitions.PublishUnavailable = true
 		values.Requests.Counts = gpurequest.CountsLabeled

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/drivername"
 )
 
 // The steps of a migration, and of the way back.
@@ -64,7 +65,7 @@ func (r *round) firstNote(n *Node) (at note) {
 }
 
 const otherDriverAdvice = "is fenced by NVIDIA's DRA driver; after the pods that use that driver have terminated, remove NVIDIA's kubelet plugin; " +
-	"with the GPU Operator, label the node nvidia.com/gpu.deploy.dra-driver=false"
+	"see " + drivername.MoveGuide
 
 // checkFence reports what no label of the operator's can be relied on to mend.
 func (r *round) checkFence(n *Node) {

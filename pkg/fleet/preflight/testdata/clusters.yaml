@@ -233,6 +233,25 @@ clusters:
     driverName: gpu.nvidia.com
     objects: [{<<: *nvidiaClass, spec: {}}]
     want: ["Blocker nvidia-dra-driver: DeviceClass gpu.nvidia.com"]
+  - name: NVIDIA's DRA driver keeps its resource
+    objects: [*nvidiaClass, {<<: *slice, spec: {<<: *sliceSpec, driver: gpu.nvidia.com}}]
+    want: ["Blocker second-class: DeviceClass gpu.nvidia.com"]
+    values: {driverName: gpu.apportion.dev, extendedResourceName: "", partitions: {wholeGPUsFirst: true}}
+  - name: a label confines NVIDIA's DRA driver
+    driverName: gpu.nvidia.com
+    objects:
+      - *nvidiaClass
+      - <<: *plugin
+        spec:
+          selector: *selector
+          template:
+            metadata: {labels: {app: plugin}}
+            spec:
+              nodeSelector: {gpu-driver: nvidia}
+              containers: [{name: gpus, image: dra}]
+              volumes: [{name: registry, hostPath: {path: /var/lib/kubelet/plugins_registry}}]
+    want: ["Warning nvidia-dra-driver: DaemonSet kube-system/nvdp"]
+    values: {driverName: gpu.nvidia.com, nodeSelector: {gpu-driver: apportion}, partitions: {wholeGPUsFirst: true}}
   - name: installed under NVIDIA's name
     driverName: gpu.nvidia.com
     objects:

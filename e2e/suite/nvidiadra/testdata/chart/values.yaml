@@ -1,0 +1,2 @@
+resources: {gpus: {enabled: true}}
+kubeletPlugin: {nodeSelector: {}}
