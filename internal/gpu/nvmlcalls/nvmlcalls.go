@@ -1,13 +1,14 @@
 //go:build linux && cgo
 
-// Package nvmlcalls knows which calls to NVML have not returned yet, and which GPU each is about. It
-// does not decide when a call hangs.
+// Package nvmlcalls keeps a GPU that hangs from holding up its callers. It stops waiting for a read
+// that takes too long, and knows which other calls have not returned yet.
 package nvmlcalls
 
 import (
 	"maps"
-	"strconv"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
@@ -18,21 +19,36 @@ import (
 type Call struct {
 	// Name is that of the method in go-nvml.
 	Name string
-	// GPU is the index or the UUID by which the GPU or its partition was opened. It is empty for a
-	// call that is about no GPU.
+	// GPU is the index, the UUID or the PCI address by which the GPU or its partition was opened. It
+	// is empty for a call that is about no GPU.
 	GPU string
 }
 
-// Tracker follows the calls to the libraries that it has wrapped. The zero value is ready for use.
+// Tracker follows the calls to one library. The zero value is ready for use.
 type Tracker struct {
-	mu          sync.Mutex
-	last        uint64
-	outstanding map[uint64]Call
+	// Look replaces [LookInterval] unless it is zero. Set it before the first call.
+	Look time.Duration
+
+	lib nvml.Interface
+	// installed has the release lock. It is nil for a library without one.
+	installed *inventory.Library
+	// opening is held in Init and Shutdown.
+	opening sync.Mutex
+
+	mu                     sync.Mutex
+	last                   uint64
+	outstanding, abandoned map[uint64]Call
+	// users counts the Inits that have had no Shutdown, and the abandoned reads.
+	users int
+	// attached has the indexes of the GPUs that were opened since NVML was initialized.
+	attached sync.Map
+	// indexes has the index at which each GPU was last seen, by UUID.
+	indexes map[string]int
 }
 
 // Track tracks the calls to a library that has not been loaded yet.
 func Track(lib *inventory.Library) *Tracker {
-	tracker := &Tracker{}
+	tracker := &Tracker{installed: lib}
 	load := lib.Load
 	lib.Load = func(path string) (nvml.Interface, error) {
 		loaded, err := load(path)
@@ -44,21 +60,44 @@ func Track(lib *inventory.Library) *Tracker {
 	return tracker
 }
 
-// Wrap returns a library whose calls are tracked, as are those of its handles. Waiting for events is
-// not tracked, because that is meant to block.
-func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface { return library{lib, scope{tracker: t}} }
+// Wrap returns a library whose calls are tracked, as are those of its handles. Its reads may return
+// [inventory.NoAnswer]. Waiting for events is not tracked, because that is meant to block.
+func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 
-// Outstanding returns the calls that have not returned, by a number that no other call has.
+	t.lib = lib
+	t.outstanding = map[uint64]Call{}
+	t.abandoned = map[uint64]Call{}
+	t.indexes = map[string]int{}
+	return library{lib, scope{tracker: t}}
+}
+
+// Outstanding returns the calls that change something and have not returned, by a number that no
+// other call has. They are never abandoned.
 func (t *Tracker) Outstanding() map[uint64]Call {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.outstanding)
 }
 
+// Abandoned returns the reads that nobody waits for any more, the oldest first.
+func (t *Tracker) Abandoned() (calls []Call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	for _, number := range slices.Sorted(maps.Keys(t.abandoned)) {
+		calls = append(calls, t.abandoned[number])
+	}
+	return calls
+}
+
 // scope is what the calls of a handle are about.
 type scope struct {
 	tracker *Tracker
 	gpu     string
+	// attaching is true for the first opening of a GPU, in which the NVIDIA driver may have to start it.
+	attaching bool
 }
 
 func (s scope) begin(name string) (number uint64) {
@@ -66,9 +105,6 @@ func (s scope) begin(name string) (number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if t.outstanding == nil {
-		t.outstanding = map[uint64]Call{}
-	}
 	t.last++
 	t.outstanding[t.last] = Call{Name: name, GPU: s.gpu}
 	return t.last
@@ -78,60 +114,4 @@ func (s scope) end(number uint64) {
 	s.tracker.mu.Lock()
 	defer s.tracker.mu.Unlock()
 	delete(s.tracker.outstanding, number)
-}
-
-// The wrappers embed NVML's handle first, which is where go-nvml looks for it. Their other methods
-// are generated.
-type (
-	library struct {
-		nvml.Interface
-		scope
-	}
-	device struct {
-		nvml.Device
-		scope
-	}
-	gpuInstance struct {
-		nvml.GpuInstance
-		scope
-	}
-	computeInstance struct {
-		nvml.ComputeInstance
-		scope
-	}
-)
-
-func (l library) DeviceGetHandleByIndex(index int) (nvml.Device, nvml.Return) {
-	l.gpu = strconv.Itoa(index)
-	defer l.end(l.begin("DeviceGetHandleByIndex"))
-	handle, ret := l.Interface.DeviceGetHandleByIndex(index)
-	return l.wrapDevice(handle), ret
-}
-
-func (l library) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) {
-	l.gpu = uuid
-	defer l.end(l.begin("DeviceGetHandleByUUID"))
-	handle, ret := l.Interface.DeviceGetHandleByUUID(uuid)
-	return l.wrapDevice(handle), ret
-}
-
-func (s scope) wrapDevice(handle nvml.Device) nvml.Device {
-	if handle == nil {
-		return nil
-	}
-	return device{handle, s}
-}
-
-func (s scope) wrapGpuInstance(handle nvml.GpuInstance) nvml.GpuInstance {
-	if handle == nil {
-		return nil
-	}
-	return gpuInstance{handle, s}
-}
-
-func (s scope) wrapComputeInstance(handle nvml.ComputeInstance) nvml.ComputeInstance {
-	if handle == nil {
-		return nil
-	}
-	return computeInstance{handle, s}
 }

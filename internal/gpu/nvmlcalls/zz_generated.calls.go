@@ -4,7 +4,11 @@
 
 package nvmlcalls
 
-import "github.com/NVIDIA/go-nvml/pkg/nvml"
+import (
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
 
 func (h device) ClearAccountingPids() (ret nvml.Return) {
 	defer h.end(h.begin("ClearAccountingPids"))
@@ -44,148 +48,265 @@ func (h device) FreezeNvLinkUtilizationCounter(a0 int, a1 int, a2 nvml.EnableSta
 }
 
 func (h device) GetAPIRestriction(a0 nvml.RestrictedAPI) (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetAPIRestriction"))
-	return h.Device.GetAPIRestriction(a0)
+	var v0 nvml.EnableState
+	code := h.read("GetAPIRestriction", func() (ret nvml.Return) { v0, ret = h.Device.GetAPIRestriction(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAccountingBufferSize() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetAccountingBufferSize"))
-	return h.Device.GetAccountingBufferSize()
+	var v0 int
+	code := h.read("GetAccountingBufferSize", func() (ret nvml.Return) { v0, ret = h.Device.GetAccountingBufferSize(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAccountingMode() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetAccountingMode"))
-	return h.Device.GetAccountingMode()
+	var v0 nvml.EnableState
+	code := h.read("GetAccountingMode", func() (ret nvml.Return) { v0, ret = h.Device.GetAccountingMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAccountingPids() (r0 []int, ret nvml.Return) {
-	defer h.end(h.begin("GetAccountingPids"))
-	return h.Device.GetAccountingPids()
+	var v0 []int
+	code := h.read("GetAccountingPids", func() (ret nvml.Return) { v0, ret = h.Device.GetAccountingPids(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAccountingStats(a0 uint32) (r0 nvml.AccountingStats, ret nvml.Return) {
-	defer h.end(h.begin("GetAccountingStats"))
-	return h.Device.GetAccountingStats(a0)
+	var v0 nvml.AccountingStats
+	code := h.read("GetAccountingStats", func() (ret nvml.Return) { v0, ret = h.Device.GetAccountingStats(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAccountingStats_v2(a0 uint32) (r0 nvml.AccountingStats_v2, ret nvml.Return) {
-	defer h.end(h.begin("GetAccountingStats_v2"))
-	return h.Device.GetAccountingStats_v2(a0)
+	var v0 nvml.AccountingStats_v2
+	code := h.read("GetAccountingStats_v2", func() (ret nvml.Return) { v0, ret = h.Device.GetAccountingStats_v2(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAdaptiveClockInfoStatus() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetAdaptiveClockInfoStatus"))
-	return h.Device.GetAdaptiveClockInfoStatus()
+	var v0 uint32
+	code := h.read("GetAdaptiveClockInfoStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetAdaptiveClockInfoStatus(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAdaptiveTgpModeInfo_v1() (r0 nvml.AdaptiveTgpModeInfo_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetAdaptiveTgpModeInfo_v1"))
-	return h.Device.GetAdaptiveTgpModeInfo_v1()
+	var v0 nvml.AdaptiveTgpModeInfo_v1
+	code := h.read("GetAdaptiveTgpModeInfo_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetAdaptiveTgpModeInfo_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAddressingMode() (r0 nvml.DeviceAddressingMode, ret nvml.Return) {
-	defer h.end(h.begin("GetAddressingMode"))
-	return h.Device.GetAddressingMode()
+	var v0 nvml.DeviceAddressingMode
+	code := h.read("GetAddressingMode", func() (ret nvml.Return) { v0, ret = h.Device.GetAddressingMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetApplicationsClock(a0 nvml.ClockType) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetApplicationsClock"))
-	return h.Device.GetApplicationsClock(a0)
+	var v0 uint32
+	code := h.read("GetApplicationsClock", func() (ret nvml.Return) { v0, ret = h.Device.GetApplicationsClock(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetArchitecture() (r0 nvml.DeviceArchitecture, ret nvml.Return) {
-	defer h.end(h.begin("GetArchitecture"))
-	return h.Device.GetArchitecture()
+	var v0 nvml.DeviceArchitecture
+	code := h.read("GetArchitecture", func() (ret nvml.Return) { v0, ret = h.Device.GetArchitecture(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAttributes() (r0 nvml.DeviceAttributes, ret nvml.Return) {
-	defer h.end(h.begin("GetAttributes"))
-	return h.Device.GetAttributes()
+	var v0 nvml.DeviceAttributes
+	code := h.read("GetAttributes", func() (ret nvml.Return) { v0, ret = h.Device.GetAttributes(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetAutoBoostedClocksEnabled() (r0 nvml.EnableState, r1 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetAutoBoostedClocksEnabled"))
-	return h.Device.GetAutoBoostedClocksEnabled()
+	var v0 nvml.EnableState
+	var v1 nvml.EnableState
+	code := h.read("GetAutoBoostedClocksEnabled", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetAutoBoostedClocksEnabled(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetBAR1MemoryInfo() (r0 nvml.BAR1Memory, ret nvml.Return) {
-	defer h.end(h.begin("GetBAR1MemoryInfo"))
-	return h.Device.GetBAR1MemoryInfo()
+	var v0 nvml.BAR1Memory
+	code := h.read("GetBAR1MemoryInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetBAR1MemoryInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBBXTimeData_v1() (r0 nvml.BBXTimeData_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetBBXTimeData_v1"))
-	return h.Device.GetBBXTimeData_v1()
+	var v0 nvml.BBXTimeData_v1
+	code := h.read("GetBBXTimeData_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetBBXTimeData_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBankRemapperStatus_v1() (r0 nvml.EccBankRemapperStatus_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetBankRemapperStatus_v1"))
-	return h.Device.GetBankRemapperStatus_v1()
+	var v0 nvml.EccBankRemapperStatus_v1
+	code := h.read("GetBankRemapperStatus_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetBankRemapperStatus_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBoardId() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetBoardId"))
-	return h.Device.GetBoardId()
+	var v0 uint32
+	code := h.read("GetBoardId", func() (ret nvml.Return) { v0, ret = h.Device.GetBoardId(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBoardPartNumber() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetBoardPartNumber"))
-	return h.Device.GetBoardPartNumber()
+	var v0 string
+	code := h.read("GetBoardPartNumber", func() (ret nvml.Return) { v0, ret = h.Device.GetBoardPartNumber(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBrand() (r0 nvml.BrandType, ret nvml.Return) {
-	defer h.end(h.begin("GetBrand"))
-	return h.Device.GetBrand()
+	var v0 nvml.BrandType
+	code := h.read("GetBrand", func() (ret nvml.Return) { v0, ret = h.Device.GetBrand(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBridgeChipInfo() (r0 nvml.BridgeChipHierarchy, ret nvml.Return) {
-	defer h.end(h.begin("GetBridgeChipInfo"))
-	return h.Device.GetBridgeChipInfo()
+	var v0 nvml.BridgeChipHierarchy
+	code := h.read("GetBridgeChipInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetBridgeChipInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetBusType() (r0 nvml.BusType, ret nvml.Return) {
-	defer h.end(h.begin("GetBusType"))
-	return h.Device.GetBusType()
+	var v0 nvml.BusType
+	code := h.read("GetBusType", func() (ret nvml.Return) { v0, ret = h.Device.GetBusType(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCapabilities() (r0 nvml.DeviceCapabilities, ret nvml.Return) {
-	defer h.end(h.begin("GetCapabilities"))
-	return h.Device.GetCapabilities()
+	var v0 nvml.DeviceCapabilities
+	code := h.read("GetCapabilities", func() (ret nvml.Return) { v0, ret = h.Device.GetCapabilities(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetClkMonStatus() (r0 nvml.ClkMonStatus, ret nvml.Return) {
-	defer h.end(h.begin("GetClkMonStatus"))
-	return h.Device.GetClkMonStatus()
+	var v0 nvml.ClkMonStatus
+	code := h.read("GetClkMonStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetClkMonStatus(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetClock(a0 nvml.ClockType, a1 nvml.ClockId) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetClock"))
-	return h.Device.GetClock(a0, a1)
+	var v0 uint32
+	code := h.read("GetClock", func() (ret nvml.Return) { v0, ret = h.Device.GetClock(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetClockInfo(a0 nvml.ClockType) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetClockInfo"))
-	return h.Device.GetClockInfo(a0)
+	var v0 uint32
+	code := h.read("GetClockInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetClockInfo(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetClockOffsets() (r0 nvml.ClockOffset, ret nvml.Return) {
-	defer h.end(h.begin("GetClockOffsets"))
-	return h.Device.GetClockOffsets()
+	var v0 nvml.ClockOffset
+	code := h.read("GetClockOffsets", func() (ret nvml.Return) { v0, ret = h.Device.GetClockOffsets(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetComputeInstanceId() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstanceId"))
-	return h.Device.GetComputeInstanceId()
+	var v0 int
+	code := h.read("GetComputeInstanceId", func() (ret nvml.Return) { v0, ret = h.Device.GetComputeInstanceId(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetComputeMode() (r0 nvml.ComputeMode, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeMode"))
-	return h.Device.GetComputeMode()
+	var v0 nvml.ComputeMode
+	code := h.read("GetComputeMode", func() (ret nvml.Return) { v0, ret = h.Device.GetComputeMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetComputeRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeRunningProcesses"))
-	return h.Device.GetComputeRunningProcesses()
+	var v0 []nvml.ProcessInfo
+	code := h.read("GetComputeRunningProcesses", func() (ret nvml.Return) { v0, ret = h.Device.GetComputeRunningProcesses(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetConfComputeGpuAttestationReport(a0 *nvml.ConfComputeGpuAttestationReport) (ret nvml.Return) {
@@ -194,235 +315,429 @@ func (h device) GetConfComputeGpuAttestationReport(a0 *nvml.ConfComputeGpuAttest
 }
 
 func (h device) GetConfComputeGpuCertificate() (r0 nvml.ConfComputeGpuCertificate, ret nvml.Return) {
-	defer h.end(h.begin("GetConfComputeGpuCertificate"))
-	return h.Device.GetConfComputeGpuCertificate()
+	var v0 nvml.ConfComputeGpuCertificate
+	code := h.read("GetConfComputeGpuCertificate", func() (ret nvml.Return) { v0, ret = h.Device.GetConfComputeGpuCertificate(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetConfComputeMemSizeInfo() (r0 nvml.ConfComputeMemSizeInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetConfComputeMemSizeInfo"))
-	return h.Device.GetConfComputeMemSizeInfo()
+	var v0 nvml.ConfComputeMemSizeInfo
+	code := h.read("GetConfComputeMemSizeInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetConfComputeMemSizeInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetConfComputeProtectedMemoryUsage() (r0 nvml.Memory, ret nvml.Return) {
-	defer h.end(h.begin("GetConfComputeProtectedMemoryUsage"))
-	return h.Device.GetConfComputeProtectedMemoryUsage()
+	var v0 nvml.Memory
+	code := h.read("GetConfComputeProtectedMemoryUsage", func() (ret nvml.Return) { v0, ret = h.Device.GetConfComputeProtectedMemoryUsage(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCoolerInfo() (r0 nvml.CoolerInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetCoolerInfo"))
-	return h.Device.GetCoolerInfo()
+	var v0 nvml.CoolerInfo
+	code := h.read("GetCoolerInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetCoolerInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCpuAffinity(a0 int) (r0 []uint, ret nvml.Return) {
-	defer h.end(h.begin("GetCpuAffinity"))
-	return h.Device.GetCpuAffinity(a0)
+	var v0 []uint
+	code := h.read("GetCpuAffinity", func() (ret nvml.Return) { v0, ret = h.Device.GetCpuAffinity(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCpuAffinityWithinScope(a0 int, a1 nvml.AffinityScope) (r0 []uint, ret nvml.Return) {
-	defer h.end(h.begin("GetCpuAffinityWithinScope"))
-	return h.Device.GetCpuAffinityWithinScope(a0, a1)
+	var v0 []uint
+	code := h.read("GetCpuAffinityWithinScope", func() (ret nvml.Return) { v0, ret = h.Device.GetCpuAffinityWithinScope(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCudaComputeCapability() (r0 int, r1 int, ret nvml.Return) {
-	defer h.end(h.begin("GetCudaComputeCapability"))
-	return h.Device.GetCudaComputeCapability()
+	var v0 int
+	var v1 int
+	code := h.read("GetCudaComputeCapability", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetCudaComputeCapability(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetCurrPcieLinkGeneration() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetCurrPcieLinkGeneration"))
-	return h.Device.GetCurrPcieLinkGeneration()
+	var v0 int
+	code := h.read("GetCurrPcieLinkGeneration", func() (ret nvml.Return) { v0, ret = h.Device.GetCurrPcieLinkGeneration(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCurrPcieLinkWidth() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetCurrPcieLinkWidth"))
-	return h.Device.GetCurrPcieLinkWidth()
+	var v0 int
+	code := h.read("GetCurrPcieLinkWidth", func() (ret nvml.Return) { v0, ret = h.Device.GetCurrPcieLinkWidth(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCurrentClockFreqs() (r0 nvml.DeviceCurrentClockFreqs, ret nvml.Return) {
-	defer h.end(h.begin("GetCurrentClockFreqs"))
-	return h.Device.GetCurrentClockFreqs()
+	var v0 nvml.DeviceCurrentClockFreqs
+	code := h.read("GetCurrentClockFreqs", func() (ret nvml.Return) { v0, ret = h.Device.GetCurrentClockFreqs(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCurrentClocksEventReasons() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetCurrentClocksEventReasons"))
-	return h.Device.GetCurrentClocksEventReasons()
+	var v0 uint64
+	code := h.read("GetCurrentClocksEventReasons", func() (ret nvml.Return) { v0, ret = h.Device.GetCurrentClocksEventReasons(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetCurrentClocksThrottleReasons() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetCurrentClocksThrottleReasons"))
-	return h.Device.GetCurrentClocksThrottleReasons()
+	var v0 uint64
+	code := h.read("GetCurrentClocksThrottleReasons", func() (ret nvml.Return) { v0, ret = h.Device.GetCurrentClocksThrottleReasons(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDecoderUtilization() (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetDecoderUtilization"))
-	return h.Device.GetDecoderUtilization()
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetDecoderUtilization", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetDecoderUtilization(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetDefaultApplicationsClock(a0 nvml.ClockType) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetDefaultApplicationsClock"))
-	return h.Device.GetDefaultApplicationsClock(a0)
+	var v0 uint32
+	code := h.read("GetDefaultApplicationsClock", func() (ret nvml.Return) { v0, ret = h.Device.GetDefaultApplicationsClock(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDefaultEccMode() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetDefaultEccMode"))
-	return h.Device.GetDefaultEccMode()
+	var v0 nvml.EnableState
+	code := h.read("GetDefaultEccMode", func() (ret nvml.Return) { v0, ret = h.Device.GetDefaultEccMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDetailedEccErrors(a0 nvml.MemoryErrorType, a1 nvml.EccCounterType) (r0 nvml.EccErrorCounts, ret nvml.Return) {
-	defer h.end(h.begin("GetDetailedEccErrors"))
-	return h.Device.GetDetailedEccErrors(a0, a1)
+	var v0 nvml.EccErrorCounts
+	code := h.read("GetDetailedEccErrors", func() (ret nvml.Return) { v0, ret = h.Device.GetDetailedEccErrors(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDeviceHandleFromMigDeviceHandle() (r0 nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("GetDeviceHandleFromMigDeviceHandle"))
-	r0, ret = h.Device.GetDeviceHandleFromMigDeviceHandle()
+	var v0 nvml.Device
+	code := h.read("GetDeviceHandleFromMigDeviceHandle", func() (ret nvml.Return) { v0, ret = h.Device.GetDeviceHandleFromMigDeviceHandle(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	return h.wrapDevice(r0), ret
 }
 
 func (h device) GetDisplayActive() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetDisplayActive"))
-	return h.Device.GetDisplayActive()
+	var v0 nvml.EnableState
+	code := h.read("GetDisplayActive", func() (ret nvml.Return) { v0, ret = h.Device.GetDisplayActive(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDisplayMode() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetDisplayMode"))
-	return h.Device.GetDisplayMode()
+	var v0 nvml.EnableState
+	code := h.read("GetDisplayMode", func() (ret nvml.Return) { v0, ret = h.Device.GetDisplayMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetDramEncryptionMode() (r0 nvml.DramEncryptionInfo, r1 nvml.DramEncryptionInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetDramEncryptionMode"))
-	return h.Device.GetDramEncryptionMode()
+	var v0 nvml.DramEncryptionInfo
+	var v1 nvml.DramEncryptionInfo
+	code := h.read("GetDramEncryptionMode", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetDramEncryptionMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetDriverModel() (r0 nvml.DriverModel, r1 nvml.DriverModel, ret nvml.Return) {
-	defer h.end(h.begin("GetDriverModel"))
-	return h.Device.GetDriverModel()
+	var v0 nvml.DriverModel
+	var v1 nvml.DriverModel
+	code := h.read("GetDriverModel", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetDriverModel(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetDriverModel_v2() (r0 nvml.DriverModel, r1 nvml.DriverModel, ret nvml.Return) {
-	defer h.end(h.begin("GetDriverModel_v2"))
-	return h.Device.GetDriverModel_v2()
+	var v0 nvml.DriverModel
+	var v1 nvml.DriverModel
+	code := h.read("GetDriverModel_v2", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetDriverModel_v2(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetDynamicPstatesInfo() (r0 nvml.GpuDynamicPstatesInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetDynamicPstatesInfo"))
-	return h.Device.GetDynamicPstatesInfo()
+	var v0 nvml.GpuDynamicPstatesInfo
+	code := h.read("GetDynamicPstatesInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetDynamicPstatesInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetEccMode() (r0 nvml.EnableState, r1 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetEccMode"))
-	return h.Device.GetEccMode()
+	var v0 nvml.EnableState
+	var v1 nvml.EnableState
+	code := h.read("GetEccMode", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetEccMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetEncoderCapacity(a0 nvml.EncoderType) (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetEncoderCapacity"))
-	return h.Device.GetEncoderCapacity(a0)
+	var v0 int
+	code := h.read("GetEncoderCapacity", func() (ret nvml.Return) { v0, ret = h.Device.GetEncoderCapacity(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetEncoderSessions() (r0 []nvml.EncoderSessionInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetEncoderSessions"))
-	return h.Device.GetEncoderSessions()
+	var v0 []nvml.EncoderSessionInfo
+	code := h.read("GetEncoderSessions", func() (ret nvml.Return) { v0, ret = h.Device.GetEncoderSessions(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetEncoderStats() (r0 int, r1 uint32, r2 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetEncoderStats"))
-	return h.Device.GetEncoderStats()
+	var v0 int
+	var v1 uint32
+	var v2 uint32
+	code := h.read("GetEncoderStats", func() (ret nvml.Return) { v0, v1, v2, ret = h.Device.GetEncoderStats(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, r2, code
+	}
+	return v0, v1, v2, code
 }
 
 func (h device) GetEncoderUtilization() (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetEncoderUtilization"))
-	return h.Device.GetEncoderUtilization()
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetEncoderUtilization", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetEncoderUtilization(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetEnforcedPowerLimit() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetEnforcedPowerLimit"))
-	return h.Device.GetEnforcedPowerLimit()
+	var v0 uint32
+	code := h.read("GetEnforcedPowerLimit", func() (ret nvml.Return) { v0, ret = h.Device.GetEnforcedPowerLimit(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFBCSessions() (r0 []nvml.FBCSessionInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetFBCSessions"))
-	return h.Device.GetFBCSessions()
+	var v0 []nvml.FBCSessionInfo
+	code := h.read("GetFBCSessions", func() (ret nvml.Return) { v0, ret = h.Device.GetFBCSessions(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFBCStats() (r0 nvml.FBCStats, ret nvml.Return) {
-	defer h.end(h.begin("GetFBCStats"))
-	return h.Device.GetFBCStats()
+	var v0 nvml.FBCStats
+	code := h.read("GetFBCStats", func() (ret nvml.Return) { v0, ret = h.Device.GetFBCStats(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFanControlPolicy_v2(a0 int) (r0 nvml.FanControlPolicy, ret nvml.Return) {
-	defer h.end(h.begin("GetFanControlPolicy_v2"))
-	return h.Device.GetFanControlPolicy_v2(a0)
+	var v0 nvml.FanControlPolicy
+	code := h.read("GetFanControlPolicy_v2", func() (ret nvml.Return) { v0, ret = h.Device.GetFanControlPolicy_v2(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFanSpeed() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetFanSpeed"))
-	return h.Device.GetFanSpeed()
+	var v0 uint32
+	code := h.read("GetFanSpeed", func() (ret nvml.Return) { v0, ret = h.Device.GetFanSpeed(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFanSpeedRPM() (r0 nvml.FanSpeedInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetFanSpeedRPM"))
-	return h.Device.GetFanSpeedRPM()
+	var v0 nvml.FanSpeedInfo
+	code := h.read("GetFanSpeedRPM", func() (ret nvml.Return) { v0, ret = h.Device.GetFanSpeedRPM(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetFanSpeed_v2(a0 int) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetFanSpeed_v2"))
-	return h.Device.GetFanSpeed_v2(a0)
-}
-
-func (h device) GetFieldValues(a0 []nvml.FieldValue) (ret nvml.Return) {
-	defer h.end(h.begin("GetFieldValues"))
-	return h.Device.GetFieldValues(a0)
+	var v0 uint32
+	code := h.read("GetFanSpeed_v2", func() (ret nvml.Return) { v0, ret = h.Device.GetFanSpeed_v2(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpcClkMinMaxVfOffset() (r0 int, r1 int, ret nvml.Return) {
-	defer h.end(h.begin("GetGpcClkMinMaxVfOffset"))
-	return h.Device.GetGpcClkMinMaxVfOffset()
+	var v0 int
+	var v1 int
+	code := h.read("GetGpcClkMinMaxVfOffset", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetGpcClkMinMaxVfOffset(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetGpcClkVfOffset() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetGpcClkVfOffset"))
-	return h.Device.GetGpcClkVfOffset()
+	var v0 int
+	code := h.read("GetGpcClkVfOffset", func() (ret nvml.Return) { v0, ret = h.Device.GetGpcClkVfOffset(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuFabricInfo() (r0 nvml.GpuFabricInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuFabricInfo"))
-	return h.Device.GetGpuFabricInfo()
+	var v0 nvml.GpuFabricInfo
+	code := h.read("GetGpuFabricInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuFabricInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuFabricInfo_v4() (r0 nvml.GpuFabricInfo_v4, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuFabricInfo_v4"))
-	return h.Device.GetGpuFabricInfo_v4()
+	var v0 nvml.GpuFabricInfo_v4
+	code := h.read("GetGpuFabricInfo_v4", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuFabricInfo_v4(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuInstanceById(a0 int) (r0 nvml.GpuInstance, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstanceById"))
-	r0, ret = h.Device.GetGpuInstanceById(a0)
+	var v0 nvml.GpuInstance
+	code := h.read("GetGpuInstanceById", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstanceById(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	return h.wrapGpuInstance(r0), ret
 }
 
 func (h device) GetGpuInstanceId() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstanceId"))
-	return h.Device.GetGpuInstanceId()
+	var v0 int
+	code := h.read("GetGpuInstanceId", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstanceId(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuInstancePossiblePlacements(a0 *nvml.GpuInstanceProfileInfo) (r0 []nvml.GpuInstancePlacement, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstancePossiblePlacements"))
-	return h.Device.GetGpuInstancePossiblePlacements(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 []nvml.GpuInstancePlacement
+	code := h.read("GetGpuInstancePossiblePlacements", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstancePossiblePlacements(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuInstanceProfileInfo(a0 int) (r0 nvml.GpuInstanceProfileInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstanceProfileInfo"))
-	return h.Device.GetGpuInstanceProfileInfo(a0)
+	var v0 nvml.GpuInstanceProfileInfo
+	code := h.read("GetGpuInstanceProfileInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstanceProfileInfo(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuInstanceRemainingCapacity(a0 *nvml.GpuInstanceProfileInfo) (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstanceRemainingCapacity"))
-	return h.Device.GetGpuInstanceRemainingCapacity(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 int
+	code := h.read("GetGpuInstanceRemainingCapacity", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstanceRemainingCapacity(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuInstances(a0 *nvml.GpuInstanceProfileInfo) (r0 []nvml.GpuInstance, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuInstances"))
-	r0, ret = h.Device.GetGpuInstances(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 []nvml.GpuInstance
+	code := h.read("GetGpuInstances", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstances(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	for i := range r0 {
 		r0[i] = h.wrapGpuInstance(r0[i])
 	}
@@ -430,434 +745,785 @@ func (h device) GetGpuInstances(a0 *nvml.GpuInstanceProfileInfo) (r0 []nvml.GpuI
 }
 
 func (h device) GetGpuMaxPcieLinkGeneration() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuMaxPcieLinkGeneration"))
-	return h.Device.GetGpuMaxPcieLinkGeneration()
+	var v0 int
+	code := h.read("GetGpuMaxPcieLinkGeneration", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuMaxPcieLinkGeneration(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGpuOperationMode() (r0 nvml.GpuOperationMode, r1 nvml.GpuOperationMode, ret nvml.Return) {
-	defer h.end(h.begin("GetGpuOperationMode"))
-	return h.Device.GetGpuOperationMode()
+	var v0 nvml.GpuOperationMode
+	var v1 nvml.GpuOperationMode
+	code := h.read("GetGpuOperationMode", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetGpuOperationMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetGraphicsRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetGraphicsRunningProcesses"))
-	return h.Device.GetGraphicsRunningProcesses()
+	var v0 []nvml.ProcessInfo
+	code := h.read("GetGraphicsRunningProcesses", func() (ret nvml.Return) { v0, ret = h.Device.GetGraphicsRunningProcesses(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGridLicensableFeatures() (r0 nvml.GridLicensableFeatures, ret nvml.Return) {
-	defer h.end(h.begin("GetGridLicensableFeatures"))
-	return h.Device.GetGridLicensableFeatures()
+	var v0 nvml.GridLicensableFeatures
+	code := h.read("GetGridLicensableFeatures", func() (ret nvml.Return) { v0, ret = h.Device.GetGridLicensableFeatures(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetGspFirmwareMode() (r0 bool, r1 bool, ret nvml.Return) {
-	defer h.end(h.begin("GetGspFirmwareMode"))
-	return h.Device.GetGspFirmwareMode()
+	var v0 bool
+	var v1 bool
+	code := h.read("GetGspFirmwareMode", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetGspFirmwareMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetGspFirmwareVersion() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetGspFirmwareVersion"))
-	return h.Device.GetGspFirmwareVersion()
+	var v0 string
+	code := h.read("GetGspFirmwareVersion", func() (ret nvml.Return) { v0, ret = h.Device.GetGspFirmwareVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetHostname_v1() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetHostname_v1"))
-	return h.Device.GetHostname_v1()
+	var v0 string
+	code := h.read("GetHostname_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetHostname_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetIndex() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetIndex"))
-	return h.Device.GetIndex()
+	var v0 int
+	code := h.read("GetIndex", func() (ret nvml.Return) { v0, ret = h.Device.GetIndex(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetInforomConfigurationChecksum() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetInforomConfigurationChecksum"))
-	return h.Device.GetInforomConfigurationChecksum()
+	var v0 uint32
+	code := h.read("GetInforomConfigurationChecksum", func() (ret nvml.Return) { v0, ret = h.Device.GetInforomConfigurationChecksum(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetInforomImageVersion() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetInforomImageVersion"))
-	return h.Device.GetInforomImageVersion()
+	var v0 string
+	code := h.read("GetInforomImageVersion", func() (ret nvml.Return) { v0, ret = h.Device.GetInforomImageVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetInforomVersion(a0 nvml.InforomObject) (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetInforomVersion"))
-	return h.Device.GetInforomVersion(a0)
+	var v0 string
+	code := h.read("GetInforomVersion", func() (ret nvml.Return) { v0, ret = h.Device.GetInforomVersion(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetIrqNum() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetIrqNum"))
-	return h.Device.GetIrqNum()
+	var v0 int
+	code := h.read("GetIrqNum", func() (ret nvml.Return) { v0, ret = h.Device.GetIrqNum(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetJpgUtilization() (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetJpgUtilization"))
-	return h.Device.GetJpgUtilization()
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetJpgUtilization", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetJpgUtilization(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetLastBBXFlushTime() (r0 uint64, r1 uint, ret nvml.Return) {
-	defer h.end(h.begin("GetLastBBXFlushTime"))
-	return h.Device.GetLastBBXFlushTime()
+	var v0 uint64
+	var v1 uint
+	code := h.read("GetLastBBXFlushTime", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetLastBBXFlushTime(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetMPSComputeRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetMPSComputeRunningProcesses"))
-	return h.Device.GetMPSComputeRunningProcesses()
+	var v0 []nvml.ProcessInfo
+	code := h.read("GetMPSComputeRunningProcesses", func() (ret nvml.Return) { v0, ret = h.Device.GetMPSComputeRunningProcesses(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMarginTemperature() (r0 nvml.MarginTemperature, ret nvml.Return) {
-	defer h.end(h.begin("GetMarginTemperature"))
-	return h.Device.GetMarginTemperature()
+	var v0 nvml.MarginTemperature
+	code := h.read("GetMarginTemperature", func() (ret nvml.Return) { v0, ret = h.Device.GetMarginTemperature(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMaxClockInfo(a0 nvml.ClockType) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetMaxClockInfo"))
-	return h.Device.GetMaxClockInfo(a0)
+	var v0 uint32
+	code := h.read("GetMaxClockInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetMaxClockInfo(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMaxCustomerBoostClock(a0 nvml.ClockType) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetMaxCustomerBoostClock"))
-	return h.Device.GetMaxCustomerBoostClock(a0)
+	var v0 uint32
+	code := h.read("GetMaxCustomerBoostClock", func() (ret nvml.Return) { v0, ret = h.Device.GetMaxCustomerBoostClock(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMaxMigDeviceCount() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMaxMigDeviceCount"))
-	return h.Device.GetMaxMigDeviceCount()
+	var v0 int
+	code := h.read("GetMaxMigDeviceCount", func() (ret nvml.Return) { v0, ret = h.Device.GetMaxMigDeviceCount(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMaxPcieLinkGeneration() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMaxPcieLinkGeneration"))
-	return h.Device.GetMaxPcieLinkGeneration()
+	var v0 int
+	code := h.read("GetMaxPcieLinkGeneration", func() (ret nvml.Return) { v0, ret = h.Device.GetMaxPcieLinkGeneration(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMaxPcieLinkWidth() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMaxPcieLinkWidth"))
-	return h.Device.GetMaxPcieLinkWidth()
+	var v0 int
+	code := h.read("GetMaxPcieLinkWidth", func() (ret nvml.Return) { v0, ret = h.Device.GetMaxPcieLinkWidth(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemClkMinMaxVfOffset() (r0 int, r1 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMemClkMinMaxVfOffset"))
-	return h.Device.GetMemClkMinMaxVfOffset()
+	var v0 int
+	var v1 int
+	code := h.read("GetMemClkMinMaxVfOffset", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetMemClkMinMaxVfOffset(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetMemClkVfOffset() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMemClkVfOffset"))
-	return h.Device.GetMemClkVfOffset()
+	var v0 int
+	code := h.read("GetMemClkVfOffset", func() (ret nvml.Return) { v0, ret = h.Device.GetMemClkVfOffset(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryAffinity(a0 int, a1 nvml.AffinityScope) (r0 []uint, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryAffinity"))
-	return h.Device.GetMemoryAffinity(a0, a1)
+	var v0 []uint
+	code := h.read("GetMemoryAffinity", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryAffinity(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryBusWidth() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryBusWidth"))
-	return h.Device.GetMemoryBusWidth()
+	var v0 uint32
+	code := h.read("GetMemoryBusWidth", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryBusWidth(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryErrorCounter(a0 nvml.MemoryErrorType, a1 nvml.EccCounterType, a2 nvml.MemoryLocation) (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryErrorCounter"))
-	return h.Device.GetMemoryErrorCounter(a0, a1, a2)
+	var v0 uint64
+	code := h.read("GetMemoryErrorCounter", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryErrorCounter(a0, a1, a2); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryInfo() (r0 nvml.Memory, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryInfo"))
-	return h.Device.GetMemoryInfo()
+	var v0 nvml.Memory
+	code := h.read("GetMemoryInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryInfo_v2() (r0 nvml.Memory_v2, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryInfo_v2"))
-	return h.Device.GetMemoryInfo_v2()
+	var v0 nvml.Memory_v2
+	code := h.read("GetMemoryInfo_v2", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryInfo_v2(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMemoryLimits_v1(a0 string) (r0 nvml.MemoryLimits_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetMemoryLimits_v1"))
-	return h.Device.GetMemoryLimits_v1(a0)
+	var v0 nvml.MemoryLimits_v1
+	code := h.read("GetMemoryLimits_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetMemoryLimits_v1(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMigDeviceHandleByIndex(a0 int) (r0 nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("GetMigDeviceHandleByIndex"))
-	r0, ret = h.Device.GetMigDeviceHandleByIndex(a0)
+	var v0 nvml.Device
+	code := h.read("GetMigDeviceHandleByIndex", func() (ret nvml.Return) { v0, ret = h.Device.GetMigDeviceHandleByIndex(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	return h.wrapDevice(r0), ret
 }
 
 func (h device) GetMigMode() (r0 int, r1 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMigMode"))
-	return h.Device.GetMigMode()
+	var v0 int
+	var v1 int
+	code := h.read("GetMigMode", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetMigMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetMinMaxClockOfPState(a0 nvml.ClockType, a1 nvml.Pstates) (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetMinMaxClockOfPState"))
-	return h.Device.GetMinMaxClockOfPState(a0, a1)
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetMinMaxClockOfPState", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetMinMaxClockOfPState(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetMinMaxFanSpeed() (r0 int, r1 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMinMaxFanSpeed"))
-	return h.Device.GetMinMaxFanSpeed()
+	var v0 int
+	var v1 int
+	code := h.read("GetMinMaxFanSpeed", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetMinMaxFanSpeed(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetMinorNumber() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMinorNumber"))
-	return h.Device.GetMinorNumber()
+	var v0 int
+	code := h.read("GetMinorNumber", func() (ret nvml.Return) { v0, ret = h.Device.GetMinorNumber(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetModuleId() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetModuleId"))
-	return h.Device.GetModuleId()
+	var v0 int
+	code := h.read("GetModuleId", func() (ret nvml.Return) { v0, ret = h.Device.GetModuleId(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetMultiGpuBoard() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetMultiGpuBoard"))
-	return h.Device.GetMultiGpuBoard()
+	var v0 int
+	code := h.read("GetMultiGpuBoard", func() (ret nvml.Return) { v0, ret = h.Device.GetMultiGpuBoard(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetName() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetName"))
-	return h.Device.GetName()
+	var v0 string
+	code := h.read("GetName", func() (ret nvml.Return) { v0, ret = h.Device.GetName(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNumFans() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetNumFans"))
-	return h.Device.GetNumFans()
+	var v0 int
+	code := h.read("GetNumFans", func() (ret nvml.Return) { v0, ret = h.Device.GetNumFans(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNumGpuCores() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetNumGpuCores"))
-	return h.Device.GetNumGpuCores()
+	var v0 int
+	code := h.read("GetNumGpuCores", func() (ret nvml.Return) { v0, ret = h.Device.GetNumGpuCores(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNumaNodeId() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetNumaNodeId"))
-	return h.Device.GetNumaNodeId()
+	var v0 int
+	code := h.read("GetNumaNodeId", func() (ret nvml.Return) { v0, ret = h.Device.GetNumaNodeId(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkCapability(a0 int, a1 nvml.NvLinkCapability) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkCapability"))
-	return h.Device.GetNvLinkCapability(a0, a1)
+	var v0 uint32
+	code := h.read("GetNvLinkCapability", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkCapability(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkErrorCounter(a0 int, a1 nvml.NvLinkErrorCounter) (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkErrorCounter"))
-	return h.Device.GetNvLinkErrorCounter(a0, a1)
+	var v0 uint64
+	code := h.read("GetNvLinkErrorCounter", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkErrorCounter(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkRemoteDeviceType(a0 int) (r0 nvml.IntNvLinkDeviceType, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkRemoteDeviceType"))
-	return h.Device.GetNvLinkRemoteDeviceType(a0)
+	var v0 nvml.IntNvLinkDeviceType
+	code := h.read("GetNvLinkRemoteDeviceType", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkRemoteDeviceType(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkRemotePciInfo(a0 int) (r0 nvml.PciInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkRemotePciInfo"))
-	return h.Device.GetNvLinkRemotePciInfo(a0)
+	var v0 nvml.PciInfo
+	code := h.read("GetNvLinkRemotePciInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkRemotePciInfo(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkState(a0 int) (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkState"))
-	return h.Device.GetNvLinkState(a0)
+	var v0 nvml.EnableState
+	code := h.read("GetNvLinkState", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkState(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkTelemetrySamples_v1(a0 nvml.NvlinkTelemetrySamples_v1) (r0 nvml.NvlinkTelemetrySamples_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkTelemetrySamples_v1"))
-	return h.Device.GetNvLinkTelemetrySamples_v1(a0)
+	var v0 nvml.NvlinkTelemetrySamples_v1
+	code := h.read("GetNvLinkTelemetrySamples_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkTelemetrySamples_v1(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkUtilizationControl(a0 int, a1 int) (r0 nvml.NvLinkUtilizationControl, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkUtilizationControl"))
-	return h.Device.GetNvLinkUtilizationControl(a0, a1)
+	var v0 nvml.NvLinkUtilizationControl
+	code := h.read("GetNvLinkUtilizationControl", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkUtilizationControl(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvLinkUtilizationCounter(a0 int, a1 int) (r0 uint64, r1 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkUtilizationCounter"))
-	return h.Device.GetNvLinkUtilizationCounter(a0, a1)
+	var v0 uint64
+	var v1 uint64
+	code := h.read("GetNvLinkUtilizationCounter", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetNvLinkUtilizationCounter(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetNvLinkVersion(a0 int) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetNvLinkVersion"))
-	return h.Device.GetNvLinkVersion(a0)
+	var v0 uint32
+	code := h.read("GetNvLinkVersion", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkVersion(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvlinkBwMode() (r0 nvml.NvlinkGetBwMode, ret nvml.Return) {
-	defer h.end(h.begin("GetNvlinkBwMode"))
-	return h.Device.GetNvlinkBwMode()
+	var v0 nvml.NvlinkGetBwMode
+	code := h.read("GetNvlinkBwMode", func() (ret nvml.Return) { v0, ret = h.Device.GetNvlinkBwMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetNvlinkSupportedBwModes() (r0 nvml.NvlinkSupportedBwModes, ret nvml.Return) {
-	defer h.end(h.begin("GetNvlinkSupportedBwModes"))
-	return h.Device.GetNvlinkSupportedBwModes()
+	var v0 nvml.NvlinkSupportedBwModes
+	code := h.read("GetNvlinkSupportedBwModes", func() (ret nvml.Return) { v0, ret = h.Device.GetNvlinkSupportedBwModes(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetOfaUtilization() (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetOfaUtilization"))
-	return h.Device.GetOfaUtilization()
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetOfaUtilization", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetOfaUtilization(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetP2PStatus(a0 nvml.Device, a1 nvml.GpuP2PCapsIndex) (r0 nvml.GpuP2PStatus, ret nvml.Return) {
-	defer h.end(h.begin("GetP2PStatus"))
-	return h.Device.GetP2PStatus(a0, a1)
+	var v0 nvml.GpuP2PStatus
+	code := h.read("GetP2PStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetP2PStatus(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPciInfo() (r0 nvml.PciInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetPciInfo"))
-	return h.Device.GetPciInfo()
+	var v0 nvml.PciInfo
+	code := h.read("GetPciInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetPciInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPciInfoExt() (r0 nvml.PciInfoExt, ret nvml.Return) {
-	defer h.end(h.begin("GetPciInfoExt"))
-	return h.Device.GetPciInfoExt()
+	var v0 nvml.PciInfoExt
+	code := h.read("GetPciInfoExt", func() (ret nvml.Return) { v0, ret = h.Device.GetPciInfoExt(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPcieLinkMaxSpeed() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPcieLinkMaxSpeed"))
-	return h.Device.GetPcieLinkMaxSpeed()
+	var v0 uint32
+	code := h.read("GetPcieLinkMaxSpeed", func() (ret nvml.Return) { v0, ret = h.Device.GetPcieLinkMaxSpeed(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPcieReplayCounter() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetPcieReplayCounter"))
-	return h.Device.GetPcieReplayCounter()
+	var v0 int
+	code := h.read("GetPcieReplayCounter", func() (ret nvml.Return) { v0, ret = h.Device.GetPcieReplayCounter(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPcieSpeed() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetPcieSpeed"))
-	return h.Device.GetPcieSpeed()
+	var v0 int
+	code := h.read("GetPcieSpeed", func() (ret nvml.Return) { v0, ret = h.Device.GetPcieSpeed(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPcieThroughput(a0 nvml.PcieUtilCounter) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPcieThroughput"))
-	return h.Device.GetPcieThroughput(a0)
+	var v0 uint32
+	code := h.read("GetPcieThroughput", func() (ret nvml.Return) { v0, ret = h.Device.GetPcieThroughput(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPdi() (r0 nvml.Pdi, ret nvml.Return) {
-	defer h.end(h.begin("GetPdi"))
-	return h.Device.GetPdi()
+	var v0 nvml.Pdi
+	code := h.read("GetPdi", func() (ret nvml.Return) { v0, ret = h.Device.GetPdi(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPerformanceModes() (r0 nvml.DevicePerfModes, ret nvml.Return) {
-	defer h.end(h.begin("GetPerformanceModes"))
-	return h.Device.GetPerformanceModes()
+	var v0 nvml.DevicePerfModes
+	code := h.read("GetPerformanceModes", func() (ret nvml.Return) { v0, ret = h.Device.GetPerformanceModes(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPerformanceState() (r0 nvml.Pstates, ret nvml.Return) {
-	defer h.end(h.begin("GetPerformanceState"))
-	return h.Device.GetPerformanceState()
+	var v0 nvml.Pstates
+	code := h.read("GetPerformanceState", func() (ret nvml.Return) { v0, ret = h.Device.GetPerformanceState(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPersistenceMode() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetPersistenceMode"))
-	return h.Device.GetPersistenceMode()
+	var v0 nvml.EnableState
+	code := h.read("GetPersistenceMode", func() (ret nvml.Return) { v0, ret = h.Device.GetPersistenceMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPgpuMetadataString() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetPgpuMetadataString"))
-	return h.Device.GetPgpuMetadataString()
+	var v0 string
+	code := h.read("GetPgpuMetadataString", func() (ret nvml.Return) { v0, ret = h.Device.GetPgpuMetadataString(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPlatformInfo() (r0 nvml.PlatformInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetPlatformInfo"))
-	return h.Device.GetPlatformInfo()
+	var v0 nvml.PlatformInfo
+	code := h.read("GetPlatformInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetPlatformInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerManagementDefaultLimit() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerManagementDefaultLimit"))
-	return h.Device.GetPowerManagementDefaultLimit()
+	var v0 uint32
+	code := h.read("GetPowerManagementDefaultLimit", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerManagementDefaultLimit(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerManagementLimit() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerManagementLimit"))
-	return h.Device.GetPowerManagementLimit()
+	var v0 uint32
+	code := h.read("GetPowerManagementLimit", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerManagementLimit(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerManagementLimitConstraints() (r0 uint32, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerManagementLimitConstraints"))
-	return h.Device.GetPowerManagementLimitConstraints()
+	var v0 uint32
+	var v1 uint32
+	code := h.read("GetPowerManagementLimitConstraints", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetPowerManagementLimitConstraints(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetPowerManagementMode() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerManagementMode"))
-	return h.Device.GetPowerManagementMode()
+	var v0 nvml.EnableState
+	code := h.read("GetPowerManagementMode", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerManagementMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerMizerMode_v1() (r0 nvml.DevicePowerMizerModes_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerMizerMode_v1"))
-	return h.Device.GetPowerMizerMode_v1()
+	var v0 nvml.DevicePowerMizerModes_v1
+	code := h.read("GetPowerMizerMode_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerMizerMode_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerSource() (r0 nvml.PowerSource, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerSource"))
-	return h.Device.GetPowerSource()
+	var v0 nvml.PowerSource
+	code := h.read("GetPowerSource", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerSource(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerState() (r0 nvml.Pstates, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerState"))
-	return h.Device.GetPowerState()
+	var v0 nvml.Pstates
+	code := h.read("GetPowerState", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerState(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetPowerUsage() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetPowerUsage"))
-	return h.Device.GetPowerUsage()
-}
-
-func (h device) GetProcessUtilization(a0 uint64) (r0 []nvml.ProcessUtilizationSample, ret nvml.Return) {
-	defer h.end(h.begin("GetProcessUtilization"))
-	return h.Device.GetProcessUtilization(a0)
+	var v0 uint32
+	code := h.read("GetPowerUsage", func() (ret nvml.Return) { v0, ret = h.Device.GetPowerUsage(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetProcessesUtilizationInfo() (r0 nvml.ProcessesUtilizationInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetProcessesUtilizationInfo"))
-	return h.Device.GetProcessesUtilizationInfo()
+	var v0 nvml.ProcessesUtilizationInfo
+	code := h.read("GetProcessesUtilizationInfo", func() (ret nvml.Return) { v0, ret = h.Device.GetProcessesUtilizationInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRemappedRows() (r0 int, r1 int, r2 bool, r3 bool, ret nvml.Return) {
-	defer h.end(h.begin("GetRemappedRows"))
-	return h.Device.GetRemappedRows()
+	var v0 int
+	var v1 int
+	var v2 bool
+	var v3 bool
+	code := h.read("GetRemappedRows", func() (ret nvml.Return) { v0, v1, v2, v3, ret = h.Device.GetRemappedRows(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, r2, r3, code
+	}
+	return v0, v1, v2, v3, code
 }
 
 func (h device) GetRemappedRows_v2() (r0 nvml.RemappedRowsInfo_v2, ret nvml.Return) {
-	defer h.end(h.begin("GetRemappedRows_v2"))
-	return h.Device.GetRemappedRows_v2()
+	var v0 nvml.RemappedRowsInfo_v2
+	code := h.read("GetRemappedRows_v2", func() (ret nvml.Return) { v0, ret = h.Device.GetRemappedRows_v2(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRepairStatus() (r0 nvml.RepairStatus, ret nvml.Return) {
-	defer h.end(h.begin("GetRepairStatus"))
-	return h.Device.GetRepairStatus()
+	var v0 nvml.RepairStatus
+	code := h.read("GetRepairStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetRepairStatus(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRetiredPages(a0 nvml.PageRetirementCause) (r0 []uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetRetiredPages"))
-	return h.Device.GetRetiredPages(a0)
+	var v0 []uint64
+	code := h.read("GetRetiredPages", func() (ret nvml.Return) { v0, ret = h.Device.GetRetiredPages(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRetiredPagesPendingStatus() (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("GetRetiredPagesPendingStatus"))
-	return h.Device.GetRetiredPagesPendingStatus()
+	var v0 nvml.EnableState
+	code := h.read("GetRetiredPagesPendingStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetRetiredPagesPendingStatus(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRetiredPages_v2(a0 nvml.PageRetirementCause) (r0 []uint64, r1 []uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetRetiredPages_v2"))
-	return h.Device.GetRetiredPages_v2(a0)
+	var v0 []uint64
+	var v1 []uint64
+	code := h.read("GetRetiredPages_v2", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetRetiredPages_v2(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetRowRemapperHistogram() (r0 nvml.RowRemapperHistogramValues, ret nvml.Return) {
-	defer h.end(h.begin("GetRowRemapperHistogram"))
-	return h.Device.GetRowRemapperHistogram()
+	var v0 nvml.RowRemapperHistogramValues
+	code := h.read("GetRowRemapperHistogram", func() (ret nvml.Return) { v0, ret = h.Device.GetRowRemapperHistogram(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetRunningProcessDetailList() (r0 nvml.ProcessDetailList, ret nvml.Return) {
-	defer h.end(h.begin("GetRunningProcessDetailList"))
-	return h.Device.GetRunningProcessDetailList()
+	var v0 nvml.ProcessDetailList
+	code := h.read("GetRunningProcessDetailList", func() (ret nvml.Return) { v0, ret = h.Device.GetRunningProcessDetailList(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSamples(a0 nvml.SamplingType, a1 uint64) (r0 nvml.ValueType, r1 []nvml.Sample, ret nvml.Return) {
-	defer h.end(h.begin("GetSamples"))
-	return h.Device.GetSamples(a0, a1)
+	var v0 nvml.ValueType
+	var v1 []nvml.Sample
+	code := h.read("GetSamples", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetSamples(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetSerial() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetSerial"))
-	return h.Device.GetSerial()
+	var v0 string
+	code := h.read("GetSerial", func() (ret nvml.Return) { v0, ret = h.Device.GetSerial(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSramEccErrorStatus() (r0 nvml.EccSramErrorStatus, ret nvml.Return) {
-	defer h.end(h.begin("GetSramEccErrorStatus"))
-	return h.Device.GetSramEccErrorStatus()
+	var v0 nvml.EccSramErrorStatus
+	code := h.read("GetSramEccErrorStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetSramEccErrorStatus(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSramUniqueUncorrectedEccErrorCounts(a0 *nvml.EccSramUniqueUncorrectedErrorCounts) (ret nvml.Return) {
@@ -866,63 +1532,113 @@ func (h device) GetSramUniqueUncorrectedEccErrorCounts(a0 *nvml.EccSramUniqueUnc
 }
 
 func (h device) GetSupportedClocksEventReasons() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedClocksEventReasons"))
-	return h.Device.GetSupportedClocksEventReasons()
+	var v0 uint64
+	code := h.read("GetSupportedClocksEventReasons", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedClocksEventReasons(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSupportedClocksThrottleReasons() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedClocksThrottleReasons"))
-	return h.Device.GetSupportedClocksThrottleReasons()
+	var v0 uint64
+	code := h.read("GetSupportedClocksThrottleReasons", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedClocksThrottleReasons(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSupportedEventTypes() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedEventTypes"))
-	return h.Device.GetSupportedEventTypes()
+	var v0 uint64
+	code := h.read("GetSupportedEventTypes", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedEventTypes(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetSupportedGraphicsClocks(a0 int) (r0 int, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedGraphicsClocks"))
-	return h.Device.GetSupportedGraphicsClocks(a0)
+	var v0 int
+	var v1 uint32
+	code := h.read("GetSupportedGraphicsClocks", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetSupportedGraphicsClocks(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetSupportedMemoryClocks() (r0 int, r1 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedMemoryClocks"))
-	return h.Device.GetSupportedMemoryClocks()
+	var v0 int
+	var v1 uint32
+	code := h.read("GetSupportedMemoryClocks", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetSupportedMemoryClocks(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, r1, code
+	}
+	return v0, v1, code
 }
 
 func (h device) GetSupportedPerformanceStates() (r0 []nvml.Pstates, ret nvml.Return) {
-	defer h.end(h.begin("GetSupportedPerformanceStates"))
-	return h.Device.GetSupportedPerformanceStates()
+	var v0 []nvml.Pstates
+	code := h.read("GetSupportedPerformanceStates", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedPerformanceStates(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTargetFanSpeed(a0 int) (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetTargetFanSpeed"))
-	return h.Device.GetTargetFanSpeed(a0)
+	var v0 int
+	code := h.read("GetTargetFanSpeed", func() (ret nvml.Return) { v0, ret = h.Device.GetTargetFanSpeed(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTemperature(a0 nvml.TemperatureSensors) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetTemperature"))
-	return h.Device.GetTemperature(a0)
+	var v0 uint32
+	code := h.read("GetTemperature", func() (ret nvml.Return) { v0, ret = h.Device.GetTemperature(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTemperatureThreshold(a0 nvml.TemperatureThresholds) (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GetTemperatureThreshold"))
-	return h.Device.GetTemperatureThreshold(a0)
+	var v0 uint32
+	code := h.read("GetTemperatureThreshold", func() (ret nvml.Return) { v0, ret = h.Device.GetTemperatureThreshold(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetThermalSettings(a0 uint32) (r0 nvml.GpuThermalSettings, ret nvml.Return) {
-	defer h.end(h.begin("GetThermalSettings"))
-	return h.Device.GetThermalSettings(a0)
+	var v0 nvml.GpuThermalSettings
+	code := h.read("GetThermalSettings", func() (ret nvml.Return) { v0, ret = h.Device.GetThermalSettings(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTopologyCommonAncestor(a0 nvml.Device) (r0 nvml.GpuTopologyLevel, ret nvml.Return) {
-	defer h.end(h.begin("GetTopologyCommonAncestor"))
-	return h.Device.GetTopologyCommonAncestor(a0)
+	var v0 nvml.GpuTopologyLevel
+	code := h.read("GetTopologyCommonAncestor", func() (ret nvml.Return) { v0, ret = h.Device.GetTopologyCommonAncestor(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTopologyNearestGpus(a0 nvml.GpuTopologyLevel) (r0 []nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("GetTopologyNearestGpus"))
-	r0, ret = h.Device.GetTopologyNearestGpus(a0)
+	var v0 []nvml.Device
+	code := h.read("GetTopologyNearestGpus", func() (ret nvml.Return) { v0, ret = h.Device.GetTopologyNearestGpus(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	for i := range r0 {
 		r0[i] = h.wrapDevice(r0[i])
 	}
@@ -930,63 +1646,84 @@ func (h device) GetTopologyNearestGpus(a0 nvml.GpuTopologyLevel) (r0 []nvml.Devi
 }
 
 func (h device) GetTotalEccErrors(a0 nvml.MemoryErrorType, a1 nvml.EccCounterType) (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetTotalEccErrors"))
-	return h.Device.GetTotalEccErrors(a0, a1)
+	var v0 uint64
+	code := h.read("GetTotalEccErrors", func() (ret nvml.Return) { v0, ret = h.Device.GetTotalEccErrors(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetTotalEnergyConsumption() (r0 uint64, ret nvml.Return) {
-	defer h.end(h.begin("GetTotalEnergyConsumption"))
-	return h.Device.GetTotalEnergyConsumption()
-}
-
-func (h device) GetUUID() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetUUID"))
-	return h.Device.GetUUID()
+	var v0 uint64
+	code := h.read("GetTotalEnergyConsumption", func() (ret nvml.Return) { v0, ret = h.Device.GetTotalEnergyConsumption(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetUnrepairableMemoryFlag_v1() (r0 nvml.UnrepairableMemoryStatus_v1, ret nvml.Return) {
-	defer h.end(h.begin("GetUnrepairableMemoryFlag_v1"))
-	return h.Device.GetUnrepairableMemoryFlag_v1()
+	var v0 nvml.UnrepairableMemoryStatus_v1
+	code := h.read("GetUnrepairableMemoryFlag_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetUnrepairableMemoryFlag_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetUtilizationRates() (r0 nvml.Utilization, ret nvml.Return) {
-	defer h.end(h.begin("GetUtilizationRates"))
-	return h.Device.GetUtilizationRates()
+	var v0 nvml.Utilization
+	code := h.read("GetUtilizationRates", func() (ret nvml.Return) { v0, ret = h.Device.GetUtilizationRates(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetVbiosVersion() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("GetVbiosVersion"))
-	return h.Device.GetVbiosVersion()
+	var v0 string
+	code := h.read("GetVbiosVersion", func() (ret nvml.Return) { v0, ret = h.Device.GetVbiosVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetViolationStatus(a0 nvml.PerfPolicyType) (r0 nvml.ViolationTime, ret nvml.Return) {
-	defer h.end(h.begin("GetViolationStatus"))
-	return h.Device.GetViolationStatus(a0)
+	var v0 nvml.ViolationTime
+	code := h.read("GetViolationStatus", func() (ret nvml.Return) { v0, ret = h.Device.GetViolationStatus(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GetVirtualizationMode() (r0 nvml.GpuVirtualizationMode, ret nvml.Return) {
-	defer h.end(h.begin("GetVirtualizationMode"))
-	return h.Device.GetVirtualizationMode()
-}
-
-func (h device) GpmMigSampleGet(a0 int, a1 nvml.GpmSample) (ret nvml.Return) {
-	defer h.end(h.begin("GpmMigSampleGet"))
-	return h.Device.GpmMigSampleGet(a0, a1)
+	var v0 nvml.GpuVirtualizationMode
+	code := h.read("GetVirtualizationMode", func() (ret nvml.Return) { v0, ret = h.Device.GetVirtualizationMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GpmQueryDeviceSupport() (r0 nvml.GpmSupport, ret nvml.Return) {
-	defer h.end(h.begin("GpmQueryDeviceSupport"))
-	return h.Device.GpmQueryDeviceSupport()
+	var v0 nvml.GpmSupport
+	code := h.read("GpmQueryDeviceSupport", func() (ret nvml.Return) { v0, ret = h.Device.GpmQueryDeviceSupport(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GpmQueryIfStreamingEnabled() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("GpmQueryIfStreamingEnabled"))
-	return h.Device.GpmQueryIfStreamingEnabled()
-}
-
-func (h device) GpmSampleGet(a0 nvml.GpmSample) (ret nvml.Return) {
-	defer h.end(h.begin("GpmSampleGet"))
-	return h.Device.GpmSampleGet(a0)
+	var v0 uint32
+	code := h.read("GpmQueryIfStreamingEnabled", func() (ret nvml.Return) { v0, ret = h.Device.GpmQueryIfStreamingEnabled(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) GpmSetStreamingEnabled(a0 uint32) (ret nvml.Return) {
@@ -995,8 +1732,12 @@ func (h device) GpmSetStreamingEnabled(a0 uint32) (ret nvml.Return) {
 }
 
 func (h device) IsMigDeviceHandle() (r0 bool, ret nvml.Return) {
-	defer h.end(h.begin("IsMigDeviceHandle"))
-	return h.Device.IsMigDeviceHandle()
+	var v0 bool
+	code := h.read("IsMigDeviceHandle", func() (ret nvml.Return) { v0, ret = h.Device.IsMigDeviceHandle(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h device) OnSameBoard(a0 nvml.Device) (r0 int, ret nvml.Return) {
@@ -1282,29 +2023,58 @@ func (h gpuInstance) Destroy() (ret nvml.Return) {
 }
 
 func (h gpuInstance) GetComputeInstanceById(a0 int) (r0 nvml.ComputeInstance, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstanceById"))
-	r0, ret = h.GpuInstance.GetComputeInstanceById(a0)
+	var v0 nvml.ComputeInstance
+	code := h.read("GetComputeInstanceById", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetComputeInstanceById(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	return h.wrapComputeInstance(r0), ret
 }
 
 func (h gpuInstance) GetComputeInstancePossiblePlacements(a0 *nvml.ComputeInstanceProfileInfo) (r0 []nvml.ComputeInstancePlacement, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstancePossiblePlacements"))
-	return h.GpuInstance.GetComputeInstancePossiblePlacements(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 []nvml.ComputeInstancePlacement
+	code := h.read("GetComputeInstancePossiblePlacements", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetComputeInstancePossiblePlacements(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h gpuInstance) GetComputeInstanceProfileInfo(a0 int, a1 int) (r0 nvml.ComputeInstanceProfileInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstanceProfileInfo"))
-	return h.GpuInstance.GetComputeInstanceProfileInfo(a0, a1)
+	var v0 nvml.ComputeInstanceProfileInfo
+	code := h.read("GetComputeInstanceProfileInfo", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetComputeInstanceProfileInfo(a0, a1); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h gpuInstance) GetComputeInstanceRemainingCapacity(a0 *nvml.ComputeInstanceProfileInfo) (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstanceRemainingCapacity"))
-	return h.GpuInstance.GetComputeInstanceRemainingCapacity(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 int
+	code := h.read("GetComputeInstanceRemainingCapacity", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetComputeInstanceRemainingCapacity(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h gpuInstance) GetComputeInstances(a0 *nvml.ComputeInstanceProfileInfo) (r0 []nvml.ComputeInstance, ret nvml.Return) {
-	defer h.end(h.begin("GetComputeInstances"))
-	r0, ret = h.GpuInstance.GetComputeInstances(a0)
+	if a0 != nil {
+		a0 = new(*a0)
+	}
+	var v0 []nvml.ComputeInstance
+	code := h.read("GetComputeInstances", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetComputeInstances(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	for i := range r0 {
 		r0[i] = h.wrapComputeInstance(r0[i])
 	}
@@ -1312,8 +2082,12 @@ func (h gpuInstance) GetComputeInstances(a0 *nvml.ComputeInstanceProfileInfo) (r
 }
 
 func (h gpuInstance) GetInfo() (r0 nvml.GpuInstanceInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetInfo"))
-	return h.GpuInstance.GetInfo()
+	var v0 nvml.GpuInstanceInfo
+	code := h.read("GetInfo", func() (ret nvml.Return) { v0, ret = h.GpuInstance.GetInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h computeInstance) Destroy() (ret nvml.Return) {
@@ -1322,8 +2096,12 @@ func (h computeInstance) Destroy() (ret nvml.Return) {
 }
 
 func (h computeInstance) GetInfo() (r0 nvml.ComputeInstanceInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetInfo"))
-	return h.ComputeInstance.GetInfo()
+	var v0 nvml.ComputeInstanceInfo
+	code := h.read("GetInfo", func() (ret nvml.Return) { v0, ret = h.ComputeInstance.GetInfo(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) DeviceDiscoverGpus() (r0 nvml.PciInfo, ret nvml.Return) {
@@ -1332,19 +2110,21 @@ func (h library) DeviceDiscoverGpus() (r0 nvml.PciInfo, ret nvml.Return) {
 }
 
 func (h library) DeviceGetCount() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("DeviceGetCount"))
-	return h.Interface.DeviceGetCount()
-}
-
-func (h library) DeviceGetHandleByPciBusId(a0 string) (r0 nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("DeviceGetHandleByPciBusId"))
-	r0, ret = h.Interface.DeviceGetHandleByPciBusId(a0)
-	return h.wrapDevice(r0), ret
+	var v0 int
+	code := h.read("DeviceGetCount", func() (ret nvml.Return) { v0, ret = h.Interface.DeviceGetCount(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) DeviceGetHandleBySerial(a0 string) (r0 nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("DeviceGetHandleBySerial"))
-	r0, ret = h.Interface.DeviceGetHandleBySerial(a0)
+	var v0 nvml.Device
+	code := h.read("DeviceGetHandleBySerial", func() (ret nvml.Return) { v0, ret = h.Interface.DeviceGetHandleBySerial(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	return h.wrapDevice(r0), ret
 }
 
@@ -1380,13 +2160,21 @@ func (h library) EventSetCreate() (r0 nvml.EventSet, ret nvml.Return) {
 }
 
 func (h library) GetExcludedDeviceCount() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("GetExcludedDeviceCount"))
-	return h.Interface.GetExcludedDeviceCount()
+	var v0 int
+	code := h.read("GetExcludedDeviceCount", func() (ret nvml.Return) { v0, ret = h.Interface.GetExcludedDeviceCount(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) GetExcludedDeviceInfoByIndex(a0 int) (r0 nvml.ExcludedDeviceInfo, ret nvml.Return) {
-	defer h.end(h.begin("GetExcludedDeviceInfoByIndex"))
-	return h.Interface.GetExcludedDeviceInfoByIndex(a0)
+	var v0 nvml.ExcludedDeviceInfo
+	code := h.read("GetExcludedDeviceInfoByIndex", func() (ret nvml.Return) { v0, ret = h.Interface.GetExcludedDeviceInfoByIndex(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) GpmMetricsGet(a0 *nvml.GpmMetricsGetType) (ret nvml.Return) {
@@ -1397,18 +2185,6 @@ func (h library) GpmMetricsGet(a0 *nvml.GpmMetricsGetType) (ret nvml.Return) {
 func (h library) GpmSampleAlloc() (r0 nvml.GpmSample, ret nvml.Return) {
 	defer h.end(h.begin("GpmSampleAlloc"))
 	return h.Interface.GpmSampleAlloc()
-}
-
-func (h library) Init() (ret nvml.Return) { defer h.end(h.begin("Init")); return h.Interface.Init() }
-
-func (h library) InitWithFlags(a0 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("InitWithFlags"))
-	return h.Interface.InitWithFlags(a0)
-}
-
-func (h library) Shutdown() (ret nvml.Return) {
-	defer h.end(h.begin("Shutdown"))
-	return h.Interface.Shutdown()
 }
 
 func (h library) SystemEventSetCreate(a0 *nvml.SystemEventSetCreateRequest) (ret nvml.Return) {
@@ -1432,73 +2208,123 @@ func (h library) SystemGetCPER_v1(a0 *nvml.GetCPER_v1) (ret nvml.Return) {
 }
 
 func (h library) SystemGetConfComputeCapabilities() (r0 nvml.ConfComputeSystemCaps, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetConfComputeCapabilities"))
-	return h.Interface.SystemGetConfComputeCapabilities()
+	var v0 nvml.ConfComputeSystemCaps
+	code := h.read("SystemGetConfComputeCapabilities", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeCapabilities(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetConfComputeGpusReadyState() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetConfComputeGpusReadyState"))
-	return h.Interface.SystemGetConfComputeGpusReadyState()
+	var v0 uint32
+	code := h.read("SystemGetConfComputeGpusReadyState", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeGpusReadyState(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetConfComputeKeyRotationThresholdInfo() (r0 nvml.ConfComputeGetKeyRotationThresholdInfo, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetConfComputeKeyRotationThresholdInfo"))
-	return h.Interface.SystemGetConfComputeKeyRotationThresholdInfo()
+	var v0 nvml.ConfComputeGetKeyRotationThresholdInfo
+	code := h.read("SystemGetConfComputeKeyRotationThresholdInfo", func() (ret nvml.Return) {
+		v0, ret = h.Interface.SystemGetConfComputeKeyRotationThresholdInfo()
+		return ret
+	})
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetConfComputeSettings() (r0 nvml.SystemConfComputeSettings, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetConfComputeSettings"))
-	return h.Interface.SystemGetConfComputeSettings()
+	var v0 nvml.SystemConfComputeSettings
+	code := h.read("SystemGetConfComputeSettings", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeSettings(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetConfComputeState() (r0 nvml.ConfComputeSystemState, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetConfComputeState"))
-	return h.Interface.SystemGetConfComputeState()
+	var v0 nvml.ConfComputeSystemState
+	code := h.read("SystemGetConfComputeState", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeState(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetCudaDriverVersion() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetCudaDriverVersion"))
-	return h.Interface.SystemGetCudaDriverVersion()
+	var v0 int
+	code := h.read("SystemGetCudaDriverVersion", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetCudaDriverVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetCudaDriverVersion_v2() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetCudaDriverVersion_v2"))
-	return h.Interface.SystemGetCudaDriverVersion_v2()
+	var v0 int
+	code := h.read("SystemGetCudaDriverVersion_v2", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetCudaDriverVersion_v2(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetDriverBranch() (r0 nvml.SystemDriverBranchInfo, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetDriverBranch"))
-	return h.Interface.SystemGetDriverBranch()
+	var v0 nvml.SystemDriverBranchInfo
+	code := h.read("SystemGetDriverBranch", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetDriverBranch(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetDriverVersion() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetDriverVersion"))
-	return h.Interface.SystemGetDriverVersion()
+	var v0 string
+	code := h.read("SystemGetDriverVersion", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetDriverVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetHicVersion() (r0 []nvml.HwbcEntry, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetHicVersion"))
-	return h.Interface.SystemGetHicVersion()
+	var v0 []nvml.HwbcEntry
+	code := h.read("SystemGetHicVersion", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetHicVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetNVMLVersion() (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetNVMLVersion"))
-	return h.Interface.SystemGetNVMLVersion()
+	var v0 string
+	code := h.read("SystemGetNVMLVersion", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetNVMLVersion(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetNvlinkBwMode() (r0 uint32, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetNvlinkBwMode"))
-	return h.Interface.SystemGetNvlinkBwMode()
-}
-
-func (h library) SystemGetProcessName(a0 int) (r0 string, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetProcessName"))
-	return h.Interface.SystemGetProcessName(a0)
+	var v0 uint32
+	code := h.read("SystemGetNvlinkBwMode", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetNvlinkBwMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
 }
 
 func (h library) SystemGetTopologyGpuSet(a0 int) (r0 []nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("SystemGetTopologyGpuSet"))
-	r0, ret = h.Interface.SystemGetTopologyGpuSet(a0)
+	var v0 []nvml.Device
+	code := h.read("SystemGetTopologyGpuSet", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetTopologyGpuSet(a0); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	r0, ret = v0, code
 	for i := range r0 {
 		r0[i] = h.wrapDevice(r0[i])
 	}

@@ -82,6 +82,7 @@ func (d *Device) blame(policy Policy, changing string, status health.Status, cla
 	}
 	// It is no Problem: pods that run are not affected, and Prepare finds out for itself.
 	d.Refused = d.OnDemand && !policy.NoTaints && slices.Contains(policy.PartitionsRefused, d.GPUUUID)
+	d.NotAnswering = policy.NotReady[d.GPUUUID] == TaintValueNVMLNotAnswering
 	if value := policy.NotReady[d.GPUUUID]; value != "" {
 		taint(TaintNotReady, value, resourceapi.DeviceTaintEffectNoSchedule)
 	} else if d.Refused {

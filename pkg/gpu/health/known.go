@@ -56,6 +56,20 @@ func Recall(records map[string]Record, node inventory.Node) inventory.Node {
 	return node
 }
 
+// Recorded returns the GPUs as they were when they last answered, without those that are gone. They
+// have no index.
+func Recorded(records map[string]Record) (gpus []inventory.GPU) {
+	for _, record := range records {
+		if record.Known != nil && actionIn(record.Causes, causeAbsent) == None {
+			gpu := *record.Known
+			gpu.Index = -1
+			gpus = append(gpus, gpu)
+		}
+	}
+	slices.SortFunc(gpus, inventory.CompareGPUs)
+	return gpus
+}
+
 // WithLent is the node with the GPUs that claims have lent to virtual machines, given as their UUIDs
 // by PCI address. Those that the NVIDIA driver does not answer for are as they were recorded.
 func WithLent(records map[string]Record, node inventory.Node, lent map[string]string) inventory.Node {

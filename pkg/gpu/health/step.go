@@ -63,6 +63,10 @@ func StepAll(records map[string]Record, node inventory.Node, setting Setting, no
 		taken[gpu.PCIBusID] = gpu.PCIBusID != ""
 	}
 	f.GPU = nil
+	// A GPU that hangs without having told its UUID may be any of the missing ones.
+	if i := slices.IndexFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.NotAnswering && gpu.UUID == "" }); i >= 0 {
+		f.DriverProblem = node.GPUs[i].Problem
+	}
 	for uuid, record := range records {
 		if _, there := next[uuid]; !there && !taken[record.PCIBusID] {
 			next[uuid] = Step(record, f, now)
@@ -85,6 +89,9 @@ func Step(r Record, f Facts, now time.Time) Record {
 	}
 	if f.GPU != nil && r.Serial != "" && f.GPU.Condition.Serial != "" && r.Serial != f.GPU.Condition.Serial {
 		r = Record{} // It is another board.
+	}
+	if f.GPU != nil && f.GPU.NotAnswering {
+		f.DriverProblem = f.GPU.Problem // Its health is unknown, however long that lasts.
 	}
 	before := r.Causes
 	r.Causes = slices.Clone(r.Causes)
@@ -166,7 +173,7 @@ func (r Record) findings(f Facts, now time.Time) []finding {
 	if f.DriverProblem != "" {
 		found = []finding{{causeDriver, Unknown, f.DriverProblem}}
 	}
-	if f.GPU == nil && slices.ContainsFunc(r.Causes, Cause.isPassing) {
+	if (f.GPU == nil || f.GPU.NotAnswering) && slices.ContainsFunc(r.Causes, Cause.isPassing) {
 		found = append(found, finding{causeProblem, None, ""}) // There is more wrong by now.
 	}
 	if f.DriverProblem != "" {
@@ -402,7 +409,7 @@ func (r *Record) tryOut(gpu *inventory.GPU, now time.Time) {
 	switch is := worst(r.Causes); {
 	case is.atLeast(DrainP2P):
 		r.Trial = nil // A relapse.
-	case gpu == nil || is == Fabric || now.Before(trial.Last):
+	case gpu == nil || gpu.NotAnswering || is == Fabric || now.Before(trial.Last):
 		trial.Last, trial.Good = now, 0
 	case now.Sub(trial.Last) >= readingEvery:
 		trial.Last, trial.Good = now, trial.Good+1

@@ -16,6 +16,8 @@ func Advise(ret nvml.Return) error {
 	switch ret {
 	case nvml.ERROR_NO_PERMISSION:
 		advice = "run this program as root in a privileged container; in a virtual machine, its host has to allow it"
+	case NoAnswer:
+		advice = problemNoAnswer
 	case nvml.ERROR_GPU_IS_LOST:
 		advice = problemLost
 	case nvml.ERROR_RESET_REQUIRED:
@@ -41,7 +43,10 @@ func Users(lib nvml.Interface, device nvml.Device) string {
 	var users []string
 	seen := map[uint32]bool{}
 	for _, list := range []func() ([]nvml.ProcessInfo, nvml.Return){device.GetComputeRunningProcesses, device.GetGraphicsRunningProcesses} {
-		processes, _ := list()
+		processes, ret := list()
+		if ret == NoAnswer {
+			return "that are not known, because " + problemNoAnswer
+		}
 		for _, p := range processes {
 			if seen[p.Pid] {
 				continue

@@ -77,7 +77,7 @@ func onlyYes(answer *bool) *bool {
 
 // fabric reads how far the GPU's registration with the NVSwitch fabric has come.
 func (g *gpuReading) fabric() {
-	if !g.pass.symbols.Has("nvmlDeviceGetGpuFabricInfo") {
+	if g.pass.forMetrics || !g.pass.symbols.Has("nvmlDeviceGetGpuFabricInfo") {
 		return
 	}
 	info, ret := g.dev.GetGpuFabricInfo()

@@ -27,6 +27,8 @@ type reading struct {
 	// known are GPUs by PCI address. What hardly ever changes is taken from them.
 	known map[string]GPU
 	depth depth
+	// forMetrics is [Options.ForMetrics].
+	forMetrics bool
 	// settled has the last full readings, and handles gets each GPU and partition that is read, by UUID.
 	settled map[string]settled
 	handles map[string]nvml.Device
@@ -54,7 +56,9 @@ type gpuReading struct {
 	failed bool
 	// unnamed says that go-nvlib had no word for a property, which may also be such a failure.
 	unnamed bool
-	links   []linkState
+	// hangs says that a read got no answer.
+	hangs bool
+	links []linkState
 }
 
 // ok says whether a property was read. Codes about the whole GPU are noted as its
@@ -65,6 +69,8 @@ func (g *gpuReading) ok(property string, ret nvml.Return) bool {
 		return true
 	case nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_FUNCTION_NOT_FOUND, nvml.ERROR_INVALID_ARGUMENT, nvml.ERROR_NOT_FOUND:
 		return false
+	case NoAnswer:
+		g.hangs = true
 	case nvml.ERROR_GPU_IS_LOST:
 		g.gpu.Problem, g.gpu.NeedsReset, g.gpu.Unconfirmed = problemLost, false, false
 	case nvml.ERROR_RESET_REQUIRED:
@@ -94,7 +100,7 @@ func (r *reading) open(index int) (_ *gpuReading, opened bool) {
 func (r *reading) gpu(index int) GPU {
 	g, opened := r.open(index)
 	if !opened {
-		return g.gpu
+		return g.result()
 	}
 	g.identity()
 	known := g.recognize()
@@ -107,7 +113,7 @@ func (r *reading) gpu(index int) GPU {
 		g.condition()
 		g.mig()
 	}
-	if g.gpu.Problem != problemLost && !known {
+	if g.gpu.Problem != problemLost && !known && !r.forMetrics {
 		g.memoryLimits()
 		g.nvlink()
 	}
@@ -115,10 +121,18 @@ func (r *reading) gpu(index int) GPU {
 		g.settle()
 	}
 	// A GPU that broke while it was read would pass for a healthy one with fewer properties.
-	if g.failed && g.gpu.Problem == "" {
+	if g.failed && !g.hangs && g.gpu.Problem == "" {
 		if now, opened := r.open(index); !opened {
-			return now.gpu
+			g = now
 		}
+	}
+	return g.result()
+}
+
+// result is the GPU as it was read. A loss that NVML has reported before it hung still counts.
+func (g *gpuReading) result() GPU {
+	if g.hangs && g.gpu.Problem != problemLost {
+		return notAnswering(g.gpu)
 	}
 	return g.gpu
 }

@@ -24,7 +24,7 @@ func (e *UnreachableError) Unwrap() error { return e.Code }
 // error of the search.
 func Handle(lib nvml.Interface, uuid string) (nvml.Device, nvml.Return) {
 	device, searched := lib.DeviceGetHandleByUUID(uuid)
-	if searched == nvml.SUCCESS || searched == nvml.ERROR_NOT_FOUND || searched == nvml.ERROR_INVALID_ARGUMENT {
+	if searched == nvml.SUCCESS || searched == nvml.ERROR_NOT_FOUND || searched == nvml.ERROR_INVALID_ARGUMENT || searched == NoAnswer {
 		return device, searched
 	}
 	count, ret := lib.DeviceGetCount()

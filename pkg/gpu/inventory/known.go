@@ -43,6 +43,8 @@ func (n *NVML) recall(read []GPU) []GPU {
 	for i, gpu := range silent {
 		if len(silent) == len(missing) {
 			gpu = missing[i].WithProblemOf(gpu)
+		} else if gpu.NotAnswering {
+			gpu = atLastIndex(gpu, n.missing(gpus))
 		}
 		gpus = append(gpus, gpu)
 	}

@@ -133,6 +133,14 @@ func (l *Library) Shutdown() nvml.Return {
 	return ret
 }
 
+// Retain keeps the driver from being released until end is called. The caller must hold an Init.
+func (l *Library) Retain() (end func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.users++
+	return l.end
+}
+
 // begin counts a use of the driver, unless somebody has asked for it. The lock comes first, so
 // either the requester waits for this use, or this use sees the request.
 func (l *Library) begin() bool {

@@ -31,6 +31,8 @@ type Options struct {
 	ProbeLimits LimitsProber
 	// Passthrough reads [Node.PCI].
 	Passthrough bool
+	// ForMetrics leaves out what no metric uses: the links, the fabric and the support for memory limits.
+	ForMetrics bool
 }
 
 // NVML reads the node's GPUs through NVML and sysfs. Its methods may be called
@@ -40,6 +42,8 @@ type NVML struct {
 	sysfs fs.ReadLinkFS
 	poll  time.Duration
 	pci   bool
+	// forMetrics is [Options.ForMetrics].
+	forMetrics bool
 
 	xids *xidLog
 
@@ -59,6 +63,8 @@ type NVML struct {
 	// reading, for as long as the source holds its Init. Both are by UUID.
 	settled map[string]settled
 	handles map[string]nvml.Device
+	// processes is the last result of Processes.
+	processes map[string][]int
 	// limits has what the probe of memory limits found.
 	limits limitsProof
 	// last is the last reading in which the driver could be read.
@@ -73,6 +79,7 @@ var _ Source = (*NVML)(nil)
 func NewNVML(o Options) *NVML {
 	n := &NVML{
 		lib: o.Library, sysfs: o.SysFS, poll: o.PollInterval, pci: o.Passthrough, known: map[string]GPU{}, settled: map[string]settled{},
+		forMetrics: o.ForMetrics,
 	}
 	n.limits = limitsProof{probe: o.ProbeLimits}
 	if n.sysfs == nil {
@@ -137,11 +144,14 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	// Another driver may see other things.
 	sameDriver := n.initialized
 	count, ret := n.count()
-	if ret != nvml.SUCCESS {
+	if ret != nvml.SUCCESS && ret != NoAnswer {
 		sameDriver = false
 		// A driver that was unloaded or replaced since the last read.
 		n.shutdownLogged(logger)
 		count, ret = n.count()
+	}
+	if ret == NoAnswer {
+		return n.unanswered()
 	}
 	if ret != nvml.SUCCESS {
 		n.shutdownLogged(logger)
@@ -151,6 +161,8 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	node := Node{GPUs: make([]GPU, 0, count), Machine: sysfsText(n.sysfs, "class/dmi/id/product_name")}
 	if raw, ret := n.lib.SystemGetDriverVersion(); ret == nvml.SUCCESS {
 		node.DriverVersion = ParseVersion(raw)
+	} else if ret == NoAnswer {
+		return n.unanswered()
 	} else if sameDriver {
 		// A version that changes would mean that all GPUs were reset.
 		node.DriverVersion = n.last.DriverVersion
@@ -161,8 +173,11 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	r.known = n.known
 	r.settled = n.settled
 	r.depth = how
+	r.forMetrics = n.forMetrics
 	if v, ret := r.cudaDriverVersion(); ret == nvml.SUCCESS {
 		node.CUDADriverVersion = cudaVersion(v)
+	} else if ret == NoAnswer {
+		return n.unanswered()
 	}
 	for i := range count {
 		if ctx.Err() != nil {

@@ -3,6 +3,8 @@
 package inventory
 
 import (
+	"maps"
+
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
 	"apportion.dev/apportion/internal/util/natural"
@@ -39,7 +41,7 @@ func (s Symbols) overrunsProcessLists() bool {
 
 // Processes returns the host's IDs of the processes on each of some GPUs, by UUID. Like any
 // other fact, processes that NVML does not list are absent. It never initialises NVML, so it
-// finds none while the driver is given back.
+// finds none while the driver is given back. A GPU that hangs keeps the processes that it had.
 func (n *NVML) Processes(gpus []string) map[string][]int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -50,16 +52,32 @@ func (n *NVML) Processes(gpus []string) map[string][]int {
 	processes := map[string][]int{}
 	for _, uuid := range gpus {
 		device, ret := n.handle(uuid)
-		if ret != nvml.SUCCESS {
-			continue
+		var pids []int
+		if ret == nvml.SUCCESS {
+			pids, ret = processesOn(device, lists)
 		}
-		for _, list := range lists {
-			if infos, ret := list(device); ret == nvml.SUCCESS {
-				for _, info := range infos {
-					processes[uuid] = append(processes[uuid], int(info.Pid))
-				}
+		if ret == NoAnswer {
+			pids = n.processes[uuid]
+		}
+		if len(pids) > 0 {
+			processes[uuid] = pids
+		}
+	}
+	n.processes = maps.Clone(processes)
+	return processes
+}
+
+// processesOn returns the IDs in the lists that can be read. It fails only with [NoAnswer].
+func processesOn(device nvml.Device, lists []func(nvml.Device) ([]nvml.ProcessInfo, nvml.Return)) (pids []int, _ nvml.Return) {
+	for _, list := range lists {
+		switch infos, ret := list(device); ret {
+		case NoAnswer:
+			return nil, ret
+		case nvml.SUCCESS:
+			for _, info := range infos {
+				pids = append(pids, int(info.Pid))
 			}
 		}
 	}
-	return processes
+	return pids, nvml.SUCCESS
 }

@@ -134,6 +134,9 @@ type GPU struct {
 	// Unconfirmed is true if Problem is only that a call failed, with a code that does not say what
 	// is wrong with the GPU, such as a timeout. The next call may succeed.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// NotAnswering is true if Problem is that a read of the GPU hangs. Its other facts are the last
+	// ones that were read.
+	NotAnswering bool `json:"notAnswering,omitempty"`
 }
 
 // WithProblemOf is the GPU as it was known before, with the problem that was read now. Its earlier
@@ -142,6 +145,7 @@ func (g GPU) WithProblemOf(now GPU) GPU {
 	g.Condition = Condition{Serial: g.Condition.Serial}
 	g.Index = now.Index
 	g.Problem, g.NeedsReset, g.Unconfirmed = now.Problem, now.NeedsReset, now.Unconfirmed
+	g.NotAnswering = now.NotAnswering
 	return g
 }
 

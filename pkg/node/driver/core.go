@@ -22,12 +22,11 @@ import (
 // inputs are what the [Driver] gives the constructors of the parts. No part keeps them as a whole.
 type inputs struct {
 	Providers
-	config           Config
-	handover         *handover.Handover
-	publisher        *publisher
-	view             *current.View
-	now              func() time.Time
-	hangLookInterval time.Duration
+	config    Config
+	handover  *handover.Handover
+	publisher *publisher
+	view      *current.View
+	now       func() time.Time
 	// end ends the plugin with a reason.
 	end func(error)
 }

@@ -73,8 +73,7 @@ type Driver struct {
 	// active is nil until this driver holds the lock, and has repaired what the last process left.
 	active atomic.Pointer[active]
 
-	now              func() time.Time
-	hangLookInterval time.Duration
+	now func() time.Time
 	// fail ends Run with a reason. Run sets it before anything can call it.
 	fail context.CancelCauseFunc
 }
@@ -84,7 +83,7 @@ func New(c Config, p Providers) *Driver {
 	return &Driver{
 		config: c, Providers: p,
 		handover: newHandover(c), publisher: newPublisher(c, p.Client), view: current.New(c.firstState().View()),
-		now: time.Now, hangLookInterval: hangLookInterval,
+		now: time.Now,
 	}
 }
 
@@ -145,7 +144,7 @@ func (d *Driver) runActive(ctx context.Context, kubelet *listener) error {
 
 	plugin, err := newActive(ctx, inputs{
 		Providers: d.Providers, config: d.config, handover: d.handover, publisher: d.publisher, view: d.view,
-		now: d.now, hangLookInterval: d.hangLookInterval, end: d.fail,
+		now: d.now, end: d.fail,
 	})
 	if err != nil {
 		return err

@@ -88,7 +88,7 @@ func (f *fencing) unclaimedProcesses() map[string][]int {
 	used := f.records.usedGPUs()
 	var free []string
 	for _, gpu := range f.view.Load().Node.GPUs {
-		if !used[gpu.UUID] && gpu.Problem == "" {
+		if !used[gpu.UUID] && (gpu.Problem == "" || gpu.NotAnswering) {
 			free = append(free, gpu.UUID)
 		}
 	}

@@ -2,12 +2,16 @@ package driver
 
 import (
 	"context"
+	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/record"
 
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
@@ -20,11 +24,11 @@ import (
 
 const hangs = "gpu.apportion.dev/not-ready=NVMLNotAnswering:NoSchedule"
 
-// newHangingRig has three GPUs, and takes a call for a hang after 1.2 seconds.
+// newHangingRig has three GPUs, and takes a read for a hang after 1.2 seconds.
 func newHangingRig(t *testing.T) *rig {
 	t.Helper()
 	r := newProbedRig(t, fakeroot.UVMLoaded, "t4", "t4", "t4")
-	r.hangLookInterval = 100 * time.Millisecond
+	r.hangLookInterval = 300 * time.Millisecond
 	r.start()
 	t.Cleanup(func() { r.must(r.machine.EndStalls("")) })
 	r.wantTaints(untainted, untainted, untainted)
@@ -43,7 +47,7 @@ func TestANodeWhoseNVMLHangsOffersNothingUntilItAnswers(t *testing.T) {
 			r.must(r.machine.Stall("", "", fakegpu.Forever))
 			r.must(r.active().preparer.RefreshSpecs(r.t.Context())) // It stops waiting after two seconds.
 		},
-		"on each GPU, of which a reading reaches only the first": func(r *rig) {
+		"on each GPU": func(r *rig) {
 			for _, gpu := range []string{"0", "1", "2"} {
 				r.must(r.machine.Stall(gpu, "", fakegpu.Forever))
 			}
@@ -83,7 +87,7 @@ func TestAGPUThatHangsIsWithheldAlone(t *testing.T) {
 	r.eventually("an Event", func() bool { return r.hasEvent("NVMLNotAnswering", "node-a", second) })
 	r.mustPrepare(r.claimOf("c", r.devices()[2].Name, "15Gi"))
 	for _, device := range deviceHealth("node-a", r.driver.view.Load().Model, time.Now()).Devices {
-		if device.Health != "Healthy" {
+		if device.Health == "Unhealthy" {
 			t.Errorf("the kubelet is told %+v", device)
 		}
 	}
@@ -92,17 +96,106 @@ func TestAGPUThatHangsIsWithheldAlone(t *testing.T) {
 	r.wantTaints(untainted, untainted, untainted)
 }
 
+func TestSeveralGPUsHangTwice(t *testing.T) {
+	t.Parallel()
+	r := newHangingRig(t)
+	for range 2 {
+		r.must(r.machine.Stall("0", "", fakegpu.Forever))
+		r.must(r.machine.Stall("2", "", fakegpu.Forever))
+		r.wantTaints(hangs, untainted, hangs)
+
+		r.must(r.machine.EndStalls("0"))
+		r.wantTaints(untainted, untainted, hangs)
+		r.must(r.machine.EndStalls(""))
+		r.wantTaints(untainted, untainted, untainted)
+	}
+}
+
+func TestAHangHidesNoFaultAndOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	const lost = "gpu.apportion.dev/health=lost:NoSchedule"
+	r := newHangingRig(t)
+	r.must(r.machine.Stall("0", "", fakegpu.Forever))
+	r.wantTaints(hangs, untainted, untainted)
+	r.skipped.Add(int64(time.Hour))
+	r.must(r.machine.RaiseXID("1", 79))
+	r.wantTaints(hangs, lost, untainted)
+
+	r.stop()
+	r.start()
+	r.eventually("the first reading", func() bool { return len(r.driver.view.Load().Model.Devices) == 3 })
+	r.wantTaints(hangs, lost, untainted)
+	r.mustPrepare(r.claimOf("c", r.devices()[2].Name, "15Gi"))
+
+	r.must(r.machine.EndStalls(""))
+	r.wantTaints(untainted, lost, untainted)
+}
+
+func TestAPluginThatStartsIntoAHangWithholdsTheRecordedGPUs(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"nvmlInit", "nvmlDeviceGetCount"} {
+		r := newHangingRig(t)
+		r.stop()
+		r.must(r.machine.Stall("", call, fakegpu.Forever))
+		r.start()
+		r.eventually("three withheld GPUs", func() bool { return strings.Count(fmt.Sprint(r.devices()), "NVMLNotAnswering") == 3 })
+
+		r.must(r.machine.EndStalls(""))
+		r.wantTaints(untainted, untainted, untainted)
+	}
+}
+
+func TestPodsGetAwayFromAGPUThatHangs(t *testing.T) {
+	t.Parallel()
+	r := newHangingRig(t)
+	devices := r.devices()
+	both := r.claimOf("both", devices[0].Name, "15Gi")
+	claims := r.client.ResourceV1().ResourceClaims(both.Namespace)
+	claim, err := claims.Get(t.Context(), both.Name, metav1.GetOptions{})
+	r.must(err)
+	allocated := &claim.Status.Allocation.Devices
+	allocated.Results = append(allocated.Results, allocated.Results[0])
+	allocated.Results[1].Device = devices[1].Name
+	_, err = claims.UpdateStatus(t.Context(), claim, metav1.UpdateOptions{})
+	r.must(err)
+	r.mustPrepare(both)
+	recorded := func() bool {
+		files, err := filepath.Glob(filepath.Join(r.config.Dir(), "claims", "both*"))
+		r.must(err)
+		return len(files) > 0
+	}
+
+	r.must(r.machine.Stall("0", "", fakegpu.Forever))
+	r.wantTaints(hangs, untainted, untainted)
+	if got := r.unprepare(both)["both"].Error; got != "" || !recorded() {
+		t.Errorf("Unprepare says %q, and the record is there: %t", got, recorded())
+	}
+	r.mustPrepare(r.claimOf("next", devices[1].Name, "15Gi"))
+	late := r.claimOf("late", devices[0].Name, "15Gi")
+	if got := r.prepare(late)["late"].Error; !strings.Contains(got, "does not answer") || !strings.Contains(got, "stop all of its pods") {
+		t.Errorf("Prepare says %q, and must ask for another device", got)
+	}
+
+	r.must(r.machine.EndStalls(""))
+	r.eventually("the end of the record", func() bool { return !recorded() })
+	r.mustPrepare(late)
+}
+
 // watchCalls runs a watcher with its default interval for some time, and returns what it has reported.
 func watchCalls(t *testing.T, gpus []inventory.GPU, length time.Duration, outstanding func() map[uint64]nvmlcalls.Call) (reported []follow.Hung) {
+	events := record.NewFakeRecorder(100)
 	toLoop := make(chan follow.Event, 100)
 	w := &hangWatcher{
-		outstanding: outstanding, ask: func(int) {}, view: current.New(follow.View{Node: inventory.Node{GPUs: gpus}}),
-		events: &eventRecorder{recorder: &record.FakeRecorder{}}, toLoop: toLoop, interval: hangLookInterval,
+		outstanding: outstanding, abandoned: func() []nvmlcalls.Call { return nil }, view: current.New(follow.View{Node: inventory.Node{GPUs: gpus}}),
+		events: &eventRecorder{recorder: events}, toLoop: toLoop, interval: nvmlcalls.LookInterval,
 	}
 	w.latest.Store(&hangReport{})
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
 	w.run(ctx)
+	if len(gpus) == 0 && len(events.Events) > 0 {
+		t.Errorf("a slow start raises an alarm: %s", <-events.Events)
+	}
 
 	close(toLoop)
 	for event := range toLoop {
@@ -111,16 +204,16 @@ func watchCalls(t *testing.T, gpus []inventory.GPU, length time.Duration, outsta
 	return reported
 }
 
-func TestOnlyOneCallThatTakesAMinuteIsAHang(t *testing.T) {
+func TestOnlyOneChangeThatTakesAMinuteIsAHang(t *testing.T) {
 	gpus := []inventory.GPU{
 		{Index: 0, UUID: "GPU-a"},
 		{Index: 1, UUID: "GPU-b", MIG: inventory.MIG{Instances: []inventory.MIGInstance{{UUID: "MIG-b"}}}},
 	}
 	always := func(gpu string) func() map[uint64]nvmlcalls.Call {
-		return func() map[uint64]nvmlcalls.Call { return map[uint64]nvmlcalls.Call{1: {Name: "GetName", GPU: gpu}} }
+		return func() map[uint64]nvmlcalls.Call { return map[uint64]nvmlcalls.Call{1: {Name: "SetMigMode", GPU: gpu}} }
 	}
 	slow := func() map[uint64]nvmlcalls.Call {
-		return map[uint64]nvmlcalls.Call{uint64(time.Now().Unix() / 55): {Name: "GetName", GPU: "0"}}
+		return map[uint64]nvmlcalls.Call{uint64(time.Now().Unix() / 55): {Name: "SetMigMode", GPU: "0"}}
 	}
 	// The whole process stands still for ten minutes.
 	freeze := sync.OnceFunc(func() { time.Sleep(10 * time.Minute) })
@@ -140,7 +233,7 @@ func TestOnlyOneCallThatTakesAMinuteIsAHang(t *testing.T) {
 		"by UUID":                  {gpus, time.Hour, always("GPU-b"), []follow.Hung{{GPUs: []string{"GPU-b"}}}},
 		"by a partition":           {gpus, time.Hour, always("MIG-b"), []follow.Hung{{GPUs: []string{"GPU-b"}}}},
 		"without a GPU":            {gpus, time.Hour, always(""), []follow.Hung{{All: true}}},
-		"a slow start":             {nil, time.Hour, always(""), nil},
+		"a slow start":             {nil, time.Hour, always(""), []follow.Hung{{All: true}}},
 		"one slow call at a time":  {gpus, time.Hour, slow, nil},
 		"a plugin without the CPU": {gpus, 10*time.Minute + 30*time.Second, starved, nil},
 	} {

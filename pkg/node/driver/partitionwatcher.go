@@ -68,11 +68,15 @@ func (w *partitionWatcher) note(err error) error {
 
 	w.mu.Lock()
 	w.history.Refused(refusal, w.now())
+	earned := w.history.Earned(refusal.GPU, w.now())
 	w.mu.Unlock()
 	signal(w.changed)
 
 	if !slices.ContainsFunc(w.view.Load().Model.DevicesOf(refusal.GPU), func(d devicemodel.Device) bool { return d.Refused }) {
 		return err
+	}
+	if earned {
+		err = lastingError{err}
 	}
 	return prepare.Reschedule(fmt.Errorf("%w; this GPU no longer offers partitions, so delete the pod to have it scheduled again", err))
 }

@@ -61,12 +61,8 @@ func TestAGPUThatRefusesPartitionsStopsOfferingThem(t *testing.T) {
 	r.wantLine("Probe 3 PartitionsRefused")
 	r.eventually("an Event", func() bool { return r.hasEvent("PartitionsRefused", "node-a", "CDMM") })
 
-	if got := r.keepsAsking(claim, 2); !strings.Contains(got, "delete the pod") || len(r.driver.Status().StuckPods) > 0 {
-		t.Errorf("after four minutes the pod is told %q, and the stuck pods are %v", got, r.driver.Status().StuckPods)
-	}
-	r.keepsAsking(claim, 1)
-	if stuck := r.driver.Status().StuckPods; len(stuck) != 1 {
-		t.Errorf("five minutes after the first refusal, the stuck pods are %v", stuck)
+	if got := r.keepsAsking(claim, 1); !strings.Contains(got, "delete the pod") || len(r.driver.Status().StuckPods) != 1 {
+		t.Errorf("once its GPU is paused, the pod is told %q, and the stuck pods are %v", got, r.driver.Status().StuckPods)
 	}
 
 	r.keepsAsking(r.claimOf("second", devices[2].Name, "10Gi"), 3)

@@ -153,7 +153,9 @@ func (p *prober) probe(ctx context.Context, specs *cdi.Writer, view follow.View)
 	if problem = cmp.Or(p.probeDisk(), p.probeHook()); problem.Reason == "" && slices.ContainsFunc(gpus, func(gpu inventory.GPU) bool { return !gpu.Lent }) {
 		hangs := gpunode.Problem{Reason: fleet.NotProbed, Message: "the search for the NVIDIA driver's files hangs; check whether nvidia-smi answers on the node"}
 		p.orAnswer(ctx, &probed{problem: hangs, taints: follow.Probed{Node: string(hangs.Reason)}}, func() {
-			if err := specs.Probe(ctx, ""); err != nil {
+			if err := specs.Probe(ctx, ""); errors.Is(err, inventory.NoAnswer) {
+				problem = hangs
+			} else if err != nil {
 				problem = gpunode.Problem{Reason: fleet.CDISpecFailed, Message: err.Error()}
 			} else if specs.LacksCUDA(ctx) {
 				warning = gpunode.Problem{Reason: fleet.NoCUDALibrary, Message: "the NVIDIA driver has no libcuda, so CUDA fails in containers; install that library on the node"}
@@ -220,6 +222,9 @@ func (p *prober) probeGPUs(ctx context.Context, specs *cdi.Writer, gpus []invent
 		var err error
 		if !used[gpu.UUID] {
 			err = specs.Probe(ctx, gpu.UUID)
+		}
+		if errors.Is(err, inventory.NoAnswer) {
+			continue // The hang has its own taint.
 		}
 		if err != nil {
 			first = cmp.Or(first, gpunode.Problem{Reason: fleet.CDISpecFailed, Message: fmt.Sprintf("GPU %s: %v", gpu.UUID, err)})

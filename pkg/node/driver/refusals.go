@@ -50,6 +50,11 @@ const (
 	askedWithin = 3 * time.Minute
 )
 
+// lastingError is a refusal that has already shown that it does not heal by itself.
+type lastingError struct{ error }
+
+func (e lastingError) Unwrap() error { return e.error }
+
 // refusals knows the claims that Prepare keeps refusing. It is not
 // stored: after a restart the time begins again.
 type refusals struct {
@@ -62,7 +67,9 @@ type refusal struct {
 	// true if the last was a [prepare.RescheduleError].
 	first, last      time.Time
 	needsOtherDevice bool
-	devices          []string
+	// lasting is true if the last was a [lastingError].
+	lasting bool
+	devices []string
 	// ofGroup says that pods may lack some users of the claim.
 	ofGroup bool
 	pods    []fleet.PodReference
@@ -79,6 +86,7 @@ func (r *refusals) note(claim *resourceapi.ResourceClaim, err error, now time.Ti
 	}
 	next := refusal{last: now}
 	_, next.needsOtherDevice = errors.AsType[prepare.RescheduleError](err)
+	_, next.lasting = errors.AsType[lastingError](err)
 	// A refused partition needs another device only once its GPU is paused, but the wait began before.
 	if _, partition := errors.AsType[*mig.RefusedError](err); partition || next.needsOtherDevice {
 		next.first = cmp.Or(r.claims[claim.UID].first, now)
@@ -98,12 +106,12 @@ func (r *refusals) note(claim *resourceapi.ResourceClaim, err error, now time.Ti
 	r.claims[claim.UID] = next
 }
 
-// stuck returns the pods of the claims that have been refused for stuckAfter, and still are.
+// stuck returns the pods of the claims that have been refused for stuckAfter or for a lasting reason, and still are.
 func (r *refusals) stuck(now time.Time) (pods []fleet.PodReference) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, uid := range slices.Sorted(maps.Keys(r.claims)) {
-		if c := r.claims[uid]; c.needsOtherDevice && c.last.Sub(c.first) >= stuckAfter && now.Sub(c.last) <= askedWithin {
+		if c := r.claims[uid]; c.needsOtherDevice && (c.lasting || c.last.Sub(c.first) >= stuckAfter) && now.Sub(c.last) <= askedWithin {
 			pods = append(pods, c.pods...)
 		}
 	}

@@ -32,8 +32,6 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"k8s.io/utils/ptr"
 
-	"cmp"
-
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/internal/testing/clocktest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
@@ -242,6 +240,7 @@ func (r *rig) start() {
 	} else {
 		library = calls.Wrap(library)
 	}
+	calls.Look = r.hangLookInterval
 	hardware := inventory.NewNVML(inventory.Options{Library: library, SysFS: r.machine.SysFS(), PollInterval: 250 * time.Millisecond, ProbeLimits: r.config.LimitsProbe(r.onHost), Passthrough: r.config.Policy.Passthrough})
 	var source inventory.Source = hardware
 	if r.wrap != nil {
@@ -251,7 +250,6 @@ func (r *rig) start() {
 	d.now = func() time.Time {
 		return clocktest.Set(time.Now().Add(time.Duration(r.skipped.Load())), time.Duration(r.clock.Load()))
 	}
-	d.hangLookInterval = cmp.Or(r.hangLookInterval, d.hangLookInterval)
 	r.driver, r.ended = d, make(chan error, 1)
 	go func() { r.ended <- d.Run(ctx) }()
 	var once sync.Once

@@ -93,7 +93,7 @@ func notReady(node inventory.Node, hung Hung, probed Probed) map[string]string {
 	reasons := map[string]string{}
 	for _, gpu := range node.GPUs {
 		reasons[gpu.UUID] = cmp.Or(probed.Node, probed.GPUs[gpu.UUID])
-		if hung.All || slices.Contains(hung.GPUs, gpu.UUID) {
+		if gpu.NotAnswering || hung.All || slices.Contains(hung.GPUs, gpu.UUID) {
 			reasons[gpu.UUID] = devicemodel.TaintValueNVMLNotAnswering
 		}
 	}

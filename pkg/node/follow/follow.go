@@ -148,8 +148,7 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		s.probed, s.awaitProbe = e, false
 		return s.rebuild()
 	case Hung:
-		s.hung = e
-		return s.rebuild()
+		return s.setHung(e)
 	case PartitionsRefused:
 		s.refused = e
 		return s.rebuild()
@@ -185,6 +184,18 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 func (s State) rebuild() (State, []Effect) {
 	s, show := s.show(s.view.Node, s.view.Health, s.owned)
 	return s.publish([]Effect{show}, roomLater)
+}
+
+// setHung withholds the GPUs that hang. When one answers again, the claims that ended meanwhile are undone.
+func (s State) setHung(now Hung) (State, []Effect) {
+	ended := s.hung.All || slices.ContainsFunc(s.hung.GPUs, func(gpu string) bool { return !slices.Contains(now.GPUs, gpu) })
+	s.hung = now
+
+	s, effects := s.rebuild()
+	if version := s.view.Node.DriverVersion.Raw; ended && !now.All && version != "" {
+		effects = append(effects, Repair{From: version, To: version})
+	}
+	return s, effects
 }
 
 func (s State) end(err error) (State, []Effect) {
@@ -232,6 +243,10 @@ func (v View) movedTo(gpu inventory.GPU) bool {
 
 // show builds the devices of a node.
 func (s State) show(node inventory.Node, records map[string]health.Record, owned partitions) (State, Effect) {
+	if s.hung.All && len(node.GPUs) == 0 && node.Changing != "" {
+		// NVML has hung since the start, and the previous plugin's devices must not stay on offer.
+		node.GPUs = health.Recorded(records)
+	}
 	node = health.Recall(records, node)
 	records = health.Remember(records, owned.foreignOnly(node))
 	policy := s.policy

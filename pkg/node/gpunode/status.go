@@ -121,6 +121,7 @@ func (f Facts) hardware() Problem {
 	for _, gpu := range f.Node.GPUs {
 		switch problem := f.problemOf(gpu); {
 		case excluded[gpu.PCIBusID]:
+		case gpu.NotAnswering && gpu.UUID != "" && !f.Health[gpu.UUID].Status().Action.IsUnhealthy(): // It is the driver's problem.
 		case problem.Reason == fleet.GPUUnhealthy:
 			return problem
 		default:
@@ -142,7 +143,7 @@ func (f Facts) passthrough() Problem {
 
 func (f Facts) driver() Problem {
 	switch node := f.Node; {
-	case f.Hangs:
+	case f.Hangs || slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.NotAnswering }):
 		return Problem{fleet.NVMLNotAnswering, cmp.Or(f.Hang, "NVML does not answer; if nvidia-smi does not either, restart the node")}
 	case node.Halves.Problem() != "":
 		return Problem{fleet.DriverMismatch, node.Halves.Problem()}

@@ -26,9 +26,9 @@ type Cause struct {
 	Processes string
 }
 
-// refused makes the error of a call a [RefusedError]. It leaves out a lost GPU, which is a matter of health.
+// refused makes the error of a call a [RefusedError]. It leaves out a GPU that is lost or hangs.
 func (g *gpu) refused(call string, ret nvml.Return, err error) error {
-	if ret == nvml.ERROR_GPU_IS_LOST {
+	if ret == nvml.ERROR_GPU_IS_LOST || ret == inventory.NoAnswer {
 		return err
 	}
 

@@ -37,6 +37,8 @@ func Check(ctx context.Context, lib nvml.Interface, uuid string, use Use) (reset
 	}
 	undo := "nvidia-smi -i " + uuid + " -c DEFAULT on the node"
 	switch {
+	case ret == inventory.NoAnswer:
+		return false, fmt.Errorf("read the compute mode of GPU %s: %w", uuid, ret)
 	case ret != nvml.SUCCESS:
 		logger.V(2).Info("The compute mode of a GPU is not known", "gpu", uuid, "reason", ret)
 	case mode == nvml.COMPUTEMODE_PROHIBITED:

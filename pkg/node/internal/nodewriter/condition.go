@@ -12,6 +12,7 @@ import (
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/node/internal/current"
 )
@@ -53,9 +54,14 @@ func (c Condition) Run(ctx context.Context) {
 }
 
 // conditionOf is the condition without its times. It is false while a GPU needs a reset, a
-// reboot or a replacement.
+// reboot or a replacement. A hang alone makes it unknown, because false gets the whole node replaced.
 func conditionOf(v *current.Version) corev1.NodeCondition {
 	condition := corev1.NodeCondition{Type: hardwareReady, Status: corev1.ConditionTrue, Reason: "GPUsReady", Message: "No GPU needs a reset, a reboot or a replacement"}
+	if i := slices.IndexFunc(v.Model.Devices, func(d devicemodel.Device) bool { return d.NotAnswering }); i >= 0 {
+		condition.Status = corev1.ConditionUnknown
+		condition.Reason = devicemodel.TaintValueNVMLNotAnswering
+		condition.Message = "The NVIDIA driver does not answer for GPU " + v.Model.Devices[i].GPUUUID
+	}
 	if v.Node.Problem != "" {
 		condition.Status, condition.Reason, condition.Message = corev1.ConditionUnknown, "DriverProblem", v.Node.Problem
 	}

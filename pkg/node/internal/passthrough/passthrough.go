@@ -70,6 +70,10 @@ func (l *Lender) withGPU(loan Loan, f func(nvml.Device)) error {
 	}
 	if uuid == loan.UUID {
 		f(device)
+		// If a read in f got no answer, this one fails at once.
+		if _, again := device.GetUUID(); again == inventory.NoAnswer {
+			ret = again
+		}
 	}
 	if closed := l.Library.Shutdown(); closed != nvml.SUCCESS {
 		return fmt.Errorf("shut NVML down: %w", closed)

@@ -17,6 +17,8 @@ const (
 	maxGap = 10 * time.Minute
 	// Length is how long a pause lasts.
 	Length = time.Hour
+	// untriedLength is how long the node's other GPUs are paused, which may well work.
+	untriedLength = 10 * time.Minute
 )
 
 // Pause is the time in which a GPU offers no partitions to make.
@@ -29,8 +31,6 @@ type Pause struct {
 // History has what the NVIDIA driver did with a node's partitions. The zero value is ready for use.
 type History struct {
 	gpus map[string]record
-	// anyMade is true once a partition was made on any GPU.
-	anyMade bool
 	// node is the pause of all GPUs.
 	node Pause
 }
@@ -45,7 +45,6 @@ type record struct {
 // Made notes that a partition was made. That ends the GPU's pause, and shows that not all GPUs refuse.
 func (h *History) Made(gpu string) {
 	delete(h.gpus, gpu)
-	h.anyMade = true
 	h.node = Pause{}
 }
 
@@ -63,8 +62,8 @@ func (h *History) Refused(refusal *mig.RefusedError, now time.Time) {
 	r.count++
 	if r.count >= enough && now.Sub(r.first) >= minSpan {
 		r = record{pause: Pause{Until: now.Add(Length), Refusal: refusal}}
-		if !h.anyMade && h.anotherRefuses(refusal.Cause, now) {
-			h.node = r.pause
+		if h.anotherRefuses(refusal.Cause, now) {
+			h.node = Pause{Until: now.Add(untriedLength), Refusal: refusal}
 		}
 	}
 
@@ -92,3 +91,6 @@ func (h *History) PauseOf(gpu string, now time.Time) (Pause, bool) {
 	}
 	return pause, now.Before(pause.Until)
 }
+
+// Earned reports whether a GPU is paused for its own refusals.
+func (h *History) Earned(gpu string, now time.Time) bool { return now.Before(h.gpus[gpu].pause.Until) }

@@ -1,0 +1,134 @@
+//go:build linux && cgo
+
+package nvmlcalls
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+// The age of a call is counted in looks, and not read from a clock. A process that gets no CPU time
+// misses its looks too, so it does not take its own delay for a hang.
+const (
+	// LookInterval is the time between two looks at a call.
+	LookInterval = 5 * time.Second
+	// ChangeLooks make the minute that a change may take, and a read that waits for one.
+	ChangeLooks = 12
+	// readLooks make 20 seconds, which is below Prepare's deadline and NVIDIA's own timeout.
+	readLooks = 4
+)
+
+// read makes a call that changes nothing. After [inventory.NoAnswer] the call may still be under way,
+// so the caller must not touch what it writes to.
+func (s scope) read(name string, call func() nvml.Return) nvml.Return {
+	return s.readInto(name, call, func() {})
+}
+
+// readInto is read for a call with a buffer. After [inventory.NoAnswer], it calls free once NVML no
+// longer uses the buffer.
+func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.Return {
+	if s.hangs() {
+		free()
+		return inventory.NoAnswer
+	}
+
+	returned := make(chan nvml.Return, 1)
+	go func() { returned <- call() }()
+	if ret, answered := s.await(returned); answered {
+		return ret
+	}
+
+	end := s.abandon(name)
+	go func() {
+		<-returned
+		s.tracker.repeatUntilPrompt(call)
+		free()
+		end()
+	}()
+	return inventory.NoAnswer
+}
+
+// hangs reports whether a read of this GPU, or one that is about all of NVML, was abandoned.
+func (s scope) hangs() bool {
+	s.tracker.mu.Lock()
+	defer s.tracker.mu.Unlock()
+
+	for _, call := range s.tracker.abandoned {
+		if call.GPU == s.gpu || call.GPU == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// await waits for a read. It waits longer beside a change, which may hold the lock of all GPUs.
+func (s scope) await(returned <-chan nvml.Return) (ret nvml.Return, answered bool) {
+	unexplained := 0
+	for looks := 0; looks < ChangeLooks && unexplained < readLooks; looks++ {
+		select {
+		case ret := <-returned:
+			return ret, true
+		case <-time.After(s.tracker.look()):
+		}
+		if !s.attaching && len(s.tracker.Outstanding()) == 0 {
+			unexplained++
+		}
+	}
+	return inventory.NoAnswer, false
+}
+
+func (t *Tracker) look() time.Duration { return cmp.Or(t.Look, LookInterval) }
+
+// abandon makes a read a user of NVML and a holder of the release lock, until end is called. Its
+// caller is both at this moment, so neither has to be acquired.
+func (s scope) abandon(name string) (end func()) {
+	t := s.tracker
+	logger := klog.Background().WithValues("call", name, "gpu", s.gpu)
+	logger.Info("A call to NVML does not return, and is no longer waited for")
+	release := func() {}
+	if t.installed != nil {
+		release = t.installed.Retain()
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.users++
+	t.last++
+	number := t.last
+	t.abandoned[number] = Call{Name: name, GPU: s.gpu}
+
+	return func() {
+		defer release()
+		t.mu.Lock()
+		delete(t.abandoned, number)
+		t.mu.Unlock()
+
+		logger.Info("The call to NVML has returned")
+		if ret := t.close(); ret != nvml.SUCCESS {
+			logger.Error(ret, "NVML could not be shut down")
+		}
+	}
+}
+
+// repeatUntilPrompt repeats a read until it takes less than half of the limit. Otherwise a GPU whose
+// calls all time out would seem well between them. It does not keep NVML open just for that.
+func (t *Tracker) repeatUntilPrompt(call func() nvml.Return) {
+	for t.hasOtherUsers() {
+		began := time.Now()
+		_ = call() // An error is an answer too.
+		if time.Since(began) < t.look()*readLooks/2 {
+			return
+		}
+	}
+}
+
+func (t *Tracker) hasOtherUsers() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.users > len(t.abandoned)
+}

@@ -1,0 +1,52 @@
+//go:build linux && cgo
+
+package nvmlcalls
+
+import "github.com/NVIDIA/go-nvml/pkg/nvml"
+
+// Only the first Init and the last Shutdown reach NVML. It would merely count the others (nvml.h), and
+// they might wait there for a read that hangs.
+
+func (l library) Init() nvml.Return { return l.tracker.open(l.Interface.Init) }
+
+func (l library) InitWithFlags(flags uint32) nvml.Return {
+	return l.tracker.open(func() nvml.Return { return l.Interface.InitWithFlags(flags) })
+}
+
+func (l library) Shutdown() nvml.Return { return l.tracker.close() }
+
+func (t *Tracker) open(initialize func() nvml.Return) nvml.Return {
+	t.opening.Lock()
+	defer t.opening.Unlock()
+	if t.addUsers(1) > 1 {
+		return nvml.SUCCESS
+	}
+
+	s := scope{tracker: t}
+	defer s.end(s.begin("Init"))
+	t.attached.Clear()
+	ret := initialize()
+	if ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {
+		t.addUsers(-1)
+	}
+	return ret
+}
+
+func (t *Tracker) close() nvml.Return {
+	t.opening.Lock()
+	defer t.opening.Unlock()
+	if t.addUsers(-1) > 0 {
+		return nvml.SUCCESS
+	}
+
+	s := scope{tracker: t}
+	defer s.end(s.begin("Shutdown"))
+	return t.lib.Shutdown()
+}
+
+func (t *Tracker) addUsers(count int) (users int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.users = max(t.users+count, 0)
+	return t.users
+}
