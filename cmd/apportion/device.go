@@ -106,7 +106,9 @@ func (o *releaseOptions) run(ctx context.Context, gpu string) (said string, err 
 	ctx, cancel := context.WithTimeout(ctx, freeWithin)
 	defer cancel()
 	if err := release.Free(ctx, append(daemons, string(folder), computedomain.DaemonDir(o.driver.Folder()))...); err != nil {
-		return "", fmt.Errorf("the plugin, the exporter or an MPS or IMEX daemon still uses the NVIDIA driver, see their logs: %w", err)
+		// A request that stayed would keep the node's other GPUs from new pods.
+		return "", errors.Join(fmt.Errorf("the plugin, the exporter or an MPS or IMEX daemon still uses the NVIDIA driver, see their logs; "+
+			"nothing was released, and if a GPU hangs, reboot the node: %w", err), folder.End())
 	}
 	return fmt.Sprintf("Apportion does not use the NVIDIA driver until %s, or until you run this command with --back.", until.Format(time.TimeOnly)), nil
 }

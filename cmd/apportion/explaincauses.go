@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -88,7 +89,7 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input) (string, error) {
 
 	installation, err := gpurequest.Find("", in.Classes)
 	if installation == nil {
-		return "", err
+		return awaitedDevice(pod, in), err
 	}
-	return installation.Leftover(pod), nil
+	return cmp.Or(installation.Leftover(pod), awaitedDevice(pod, in)), nil
 }

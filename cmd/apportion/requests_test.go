@@ -213,7 +213,7 @@ func TestAMistakenNameForGPUMemoryGetsTheRightOne(t *testing.T) {
 	c.AddNode(plantest.Node{Name: "a", GPUs: 1, Product: "l4"})
 	pod := podWithLimits("nvidia.com/gpu-memory: 12Gi")
 
-	if code, said := simulated(t, pod, "--instance-types=g6.xlarge"); code != 3 || !strings.Contains(said, "apportion.dev/gpu-memory") {
+	if code, said := simulated(t, podWithLimits("nvidia.com/gpu_memory: 8Gi"), "--instance-types=g6.xlarge"); code != 3 || !strings.Contains(said, "apportion.dev/gpu-memory") {
 		t.Errorf("simulate has status %d: %s", code, said)
 	}
 	if code, said := explained(t, pod, "-f", savedAsFile(t, c)); code != 3 || !strings.Contains(said, "apportion.dev/gpu-memory") {

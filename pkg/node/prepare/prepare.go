@@ -179,12 +179,18 @@ func (p *Preparer) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim
 	if err != nil {
 		return nil, err
 	}
+	if err := answering(devices); err != nil {
+		return nil, err
+	}
 	var record *Record
 	err = p.inTime(ctx, gpus(devices), func(ctx context.Context) (err error) {
 		p.planLibrary(ctx, claim, devices)
 		record, err = p.prepareClaim(ctx, ref, devices)
 		return err
 	})
+	if errors.Is(err, inventory.NoAnswer) {
+		return nil, noAnswer(gpus(devices)...)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -355,13 +361,8 @@ func (p *Preparer) undo(ctx context.Context, operation string, record *Record) (
 	defer func() { p.Observe(operation, "undo", time.Since(started), err) }()
 	p.undoing.Store(record.Claim.UID, true)
 	defer p.undoing.Delete(record.Claim.UID)
-	for _, step := range slices.Backward(p.steps(record)) {
-		if step.Undo == nil {
-			continue
-		}
-		if err := step.Undo(ctx); err != nil {
-			return fmt.Errorf("undo %s of claim %s: %w", step.Name, record.Claim, err)
-		}
+	if err := p.undoSteps(ctx, record); err != nil {
+		return err
 	}
 	// gofail: var undoAfterSteps struct{}
 	p.releases.note(record)
@@ -371,6 +372,18 @@ func (p *Preparer) undo(ctx context.Context, operation string, record *Record) (
 	// gofail: var undoAfterRecord struct{}
 	p.sweepLibraries(ctx)
 	p.Changed()
+	return nil
+}
+
+func (p *Preparer) undoSteps(ctx context.Context, record *Record) error {
+	for _, step := range slices.Backward(p.steps(record)) {
+		if step.Undo == nil {
+			continue
+		}
+		if err := step.Undo(ctx); err != nil {
+			return fmt.Errorf("undo %s of claim %s: %w", step.Name, record.Claim, err)
+		}
+	}
 	return nil
 }
 
@@ -409,6 +422,9 @@ func (p *Preparer) takeBack(ctx context.Context, uid types.UID, started time.Tim
 	if record == nil {
 		return p.Specs.Remove(uid)
 	}
+	if slices.ContainsFunc(record.Devices, p.hangs) {
+		return p.takeBackAroundHang(ctx, record)
+	}
 	if err := p.releaseCompute(ctx, uid, record.Devices); err != nil {
 		return err
 	}
@@ -419,7 +435,11 @@ func (p *Preparer) takeBack(ctx context.Context, uid types.UID, started time.Tim
 	}
 	defer release()
 	// gofail: var unprepareLocked struct{}
-	err = p.undo(ctx, opUnprepare, record)
+	return p.undoLaterOrFail(ctx, record, p.undo(ctx, opUnprepare, record))
+}
+
+// undoLaterOrFail takes the result of an undo, and postpones the rest if a repair will follow.
+func (p *Preparer) undoLaterOrFail(ctx context.Context, record *Record, err error) error {
 	_, noDriver := errors.AsType[*inventory.DriverError](err)
 	_, noGPU := errors.AsType[*inventory.UnreachableError](err)
 	_, stuck := errors.AsType[stuckError](err)

@@ -83,7 +83,7 @@ func (p *Preparer) repairClaim(ctx context.Context, uid types.UID) error {
 	}
 	defer unlock()
 	r, err := p.store.get(uid)
-	if err != nil || r == nil {
+	if err != nil || r == nil || slices.ContainsFunc(r.Devices, p.hangs) {
 		return err
 	}
 	release, err := p.gpus.lock(ctx, gpus(r.Devices))

@@ -150,8 +150,12 @@ func (s *Snapshot) unservedShare(p *PodInfo) string {
 		return problem + ": " + ourLine
 	}
 
-	const likelyMistake = "nvidia.com/gpu-memory"
-	for _, name := range []corev1.ResourceName{gpurequest.ShareMemory, gpurequest.PartitionMemory, likelyMistake, "nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"} {
+	known := []corev1.ResourceName{gpurequest.ShareMemory, gpurequest.PartitionMemory, "nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"}
+	// Nobody asks for a million devices, so such an amount is meant as memory.
+	likelyMistakes := slices.DeleteFunc(slices.Sorted(maps.Keys(p.Load.Requests)), func(name corev1.ResourceName) bool {
+		return name != "nvidia.com/gpu-memory" && (!strings.HasPrefix(string(name), "nvidia.com/") || new(p.Load.Requests[name]).CmpInt64(1e6) < 0)
+	})
+	for _, name := range slices.Concat(known, likelyMistakes) {
 		offers := func(t *NodeInfo) bool { return !new(t.Node.Status.Allocatable[name]).IsZero() }
 		switch amount := p.Load.Requests[name]; {
 		case amount.IsZero() || slices.Contains(p.Extended, name) || slices.ContainsFunc(s.Nodes, offers):
@@ -159,7 +163,7 @@ func (s *Snapshot) unservedShare(p *PodInfo) string {
 			return fmt.Sprintf("nothing offers the resource %s", name)
 		case name == gpurequest.ShareMemory || name == gpurequest.PartitionMemory:
 			return fmt.Sprintf("its request for %s %s", name, gpurequest.NeverTranslated)
-		case name == likelyMistake:
+		case !slices.Contains(known, name):
 			return fmt.Sprintf("nothing offers the resource %s: %s", name, ourLine)
 		default:
 			return fmt.Sprintf("it asks for part of a GPU with HAMi's resource %s: set the chart value requests.hami (for files, --translate hami) and create the pod again, or %s", name, ourLine)

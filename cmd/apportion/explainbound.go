@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// awaitedDevice says why a bound pod with devices has not started. It is empty for any other pod.
+func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {
+	// The kubelet prepares a pod's devices before it creates the sandbox.
+	prepared := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue
+	})
+	if pod.Status.Phase != corev1.PodPending || prepared {
+		return ""
+	}
+
+	answer := ""
+	for _, claim := range in.Claims {
+		reserved := slices.ContainsFunc(claim.Status.ReservedFor, func(r resourceapi.ResourceClaimConsumerReference) bool { return r.Name == pod.Name && r.UID == pod.UID })
+		if !reserved || claim.Namespace != pod.Namespace || claim.Status.Allocation == nil {
+			continue
+		}
+		for _, result := range claim.Status.Allocation.Devices.Results {
+			if problem := deviceProblem(result, in.Slices); problem != "" {
+				return fmt.Sprintf("it cannot get its device %s: %s. Delete the pod, so that its replacement gets another device", result.Device, problem)
+			}
+		}
+		answer = fmt.Sprintf("it has not started yet. If its devices cannot be prepared, `kubectl events -n %s --for pod/%s` says why", pod.Namespace, pod.Name)
+	}
+	return answer
+}
+
+// deviceProblem is what the ResourceSlices say is wrong with an allocated device.
+func deviceProblem(result resourceapi.DeviceRequestAllocationResult, published []*resourceapi.ResourceSlice) string {
+	for _, slice := range published {
+		i := slices.IndexFunc(slice.Spec.Devices, func(d resourceapi.Device) bool { return d.Name == result.Device })
+		if i < 0 || slice.Spec.Driver != result.Driver || slice.Spec.Pool.Name != result.Pool {
+			continue
+		}
+
+		for _, taint := range slice.Spec.Devices[i].Taints {
+			tolerated := slices.ContainsFunc(result.Tolerations, func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) })
+			switch reason := deviceset.NotReadyReason(result.Driver, taint); {
+			case reason == fleet.NVMLNotAnswering:
+				return "the NVIDIA driver does not answer; " + deviceset.HangRemedy
+			case reason == fleet.PartitionsRefused:
+				return "the NVIDIA driver refuses to create partitions; " + deviceset.RefusalRemedy
+			case !tolerated && taint.Effect != resourceapi.DeviceTaintEffectNone && taint.Key != result.Driver+"/"+devicemodel.TaintCordoned:
+				return fmt.Sprintf("it has the taint %s, which `apportion doctor %s` explains", taint, result.Pool)
+			}
+		}
+	}
+	return ""
+}

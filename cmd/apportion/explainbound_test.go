@@ -1,0 +1,44 @@
+package main
+
+import (
+	"regexp"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
+	const driver = "gpu.apportion.dev"
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train", UID: "1"}}
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Status: resourceapi.ResourceClaimStatus{
+		ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Name: "train", UID: "1"}},
+		Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{
+			Results: []resourceapi.DeviceRequestAllocationResult{{Driver: driver, Pool: "a", Device: "gpu-1"}},
+		}},
+	}}
+
+	for _, test := range []struct {
+		phase            corev1.PodPhase
+		key, value, want string
+	}{
+		{corev1.PodPending, "not-ready", "NVMLNotAnswering", "gpu-1.*does not answer.*Delete the pod"},
+		{corev1.PodPending, "not-ready", "PartitionsRefused", "gpu-1.*DCGM.*Delete the pod"},
+		{corev1.PodPending, "health", "lost", "health=lost:NoSchedule.*apportion doctor a"},
+		{corev1.PodPending, "cordoned", "", "kubectl events -n team --for pod/train"},
+		{corev1.PodRunning, "not-ready", "NVMLNotAnswering", "^$"},
+	} {
+		pod.Status.Phase = test.phase
+		slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: driver, Pool: resourceapi.ResourcePool{Name: "a"}, Devices: []resourceapi.Device{{
+			Name: "gpu-1", Taints: []resourceapi.DeviceTaint{{Key: driver + "/" + test.key, Value: test.value, Effect: resourceapi.DeviceTaintEffectNoSchedule}},
+		}}}}
+
+		got, err := boundPodProblem(pod, &simulate.Input{Claims: []*resourceapi.ResourceClaim{claim}, Slices: []*resourceapi.ResourceSlice{slice}})
+		if err != nil || !regexp.MustCompile(test.want).MatchString(got) {
+			t.Errorf("%+v: the answer is %q, %v", test, got, err)
+		}
+	}
+}
