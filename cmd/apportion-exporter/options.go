@@ -17,6 +17,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/cmd/internal/service"
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/release"
 	"apportion.dev/apportion/pkg/metrics/exporter"
@@ -58,7 +59,7 @@ type options struct {
 
 func defaultOptions() *options {
 	return &options{
-		driver: service.DefaultDriver(), interval: time.Second, retainEnded: 5 * time.Minute, retainTotals: time.Hour, maxTotals: 2000, address: ":9400",
+		driver: service.DefaultDriver(), interval: 5 * time.Second, retainEnded: 5 * time.Minute, retainTotals: time.Hour, maxTotals: 2000, address: ":9400",
 		listening: func(net.Addr) {},
 	}
 }
@@ -166,19 +167,22 @@ func (o *options) Run(ctx context.Context) (err error) {
 	if library == nil {
 		found := inventory.OpenLibrary(o.nvmlLibrary, o.driver.Root)
 		found.Release, found.FindRoot = release.In(o.driver.Folder()), o.driver.FindRoot
+		nvmlcalls.Track(found)
 		library = found
 	}
 	reader, err := gpumetrics.NewReader(library, o.fields)
 	if err != nil {
 		return err
 	}
-	source := inventory.NewNVML(inventory.Options{Library: library, SysFS: inventory.SysFS(o.driver.Root)})
+	source := inventory.NewNVML(inventory.Options{Library: library, SysFS: inventory.SysFS(o.driver.Root), ForMetrics: true})
 	// NVML is released when nobody uses it any more.
 	defer func() { err = errors.Join(err, reader.Close(), source.Close()) }()
 	e := exporter.New(exporter.Options{
 		PodLabels: o.podLabels, LowerCaseHostname: o.lowerHostname,
 		Fields: reader.Fields(), Hostname: o.nodeName, Interval: o.interval,
-		RetainEnded: o.retainEnded, RetainTotals: o.retainTotals, MaxTotals: o.maxTotals,
+		// The other GPUs keep their values while a reading waits for one that hangs.
+		MaxSampleAge: max(10*o.interval, 50*time.Second),
+		RetainEnded:  o.retainEnded, RetainTotals: o.retainTotals, MaxTotals: o.maxTotals,
 		ContainerOf: exporter.ContainerOf(os.DirFS("/proc")),
 	})
 	err = o.serve(ctx, e, func(ctx context.Context) error {

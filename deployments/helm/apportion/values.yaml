@@ -421,7 +421,7 @@ exporter:
   # Port of the exporter's /metrics and probes, in its pods and its Service.
   port: 9400
   # How often the exporter reads the GPUs, such as 1s.
-  collectInterval: 1s
+  collectInterval: 5s
   # GPU fields to export, as lines of "NAME, type, help" in DCGM's format. If empty, the fields in
   # docs/reference/metrics.md are exported.
   fields: ""

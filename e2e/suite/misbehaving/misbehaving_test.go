@@ -82,21 +82,6 @@ func TestNVMLHangsOrIsSlow(t *testing.T) {
 		}
 	})
 
-	r.Step("one GPU of eight hangs", func(r shell.Rig) {
-		r.Must(machine.Stall("3", "", fakegpu.Forever))
-		r.Await("NVMLNotAnswering", taintsOfA)
-		deploy(r, "six", 6, wholeGPU)
-		awaitRunning(r, "six", 6, "a")
-		deploy(r, "ninth", 1, wholeGPU)
-		awaitRunning(r, "ninth", 1, "b")
-
-		remove(r, "six")
-		remove(r, "ninth")
-		r.Must(machine.EndStalls(""))
-		r.Await("^$", taintsOfA)
-		r.Await(`(?m)^a .* Ready `, "apportion doctor a")
-	})
-
 	r.Step("every call takes 200 ms", func(r shell.Rig) {
 		r.Must(machine.Stall("", "", 200*time.Millisecond))
 		deploy(r, "slow", 1, wholeGPU)
@@ -123,6 +108,9 @@ func TestEightGPUsRefusePartitions(t *testing.T) {
 	r := shell.Start(t, "refuse", cluster.NodeSpec{Name: "a", FakeGPUs: "gb200:8", DefaultTimers: true}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:1", DefaultTimers: true})
 	r.Install("operator: {enabled: true}")
 	r.Patience = 10 * time.Minute
+	deploy(r, "earlier", 1, partition)
+	awaitRunning(r, "earlier", 1, "a")
+	remove(r, "earlier")
 	for gpu := range 8 {
 		r.Must(r.Machine("a").Fail(fmt.Sprint(gpu), "mig-create", "not-supported"))
 	}

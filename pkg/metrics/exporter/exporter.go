@@ -296,6 +296,6 @@ func (e *Exporter) charge(sample gpumetrics.Sample, usages []deviceUsage) {
 			},
 		})
 	}
-	e.charger.chargeLent(there)
+	e.charger.chargeUnlisted(there, slices.ContainsFunc(sample.Devices, func(d gpumetrics.Device) bool { return d.UUID == "" }))
 	e.charger.sweep(there)
 }

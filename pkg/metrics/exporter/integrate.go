@@ -25,16 +25,13 @@ type span struct {
 	from, to float64
 }
 
-// maxGap is how long a GPU may be unreadable and still be charged for afterwards. After a
-// longer time it may have been missing.
+// maxGap is how long a GPU may be missing from the samples, or its energy unknown, and still be charged
+// for afterwards. The time between two samples that both have the GPU is charged however long it is.
 const maxGap = time.Minute
 
 // charge charges the time and energy between the last reading and this one.
 func (c *charger) charge(r *reading) {
 	now, g := c.now, c.gpu(r.gpu.UUID)
-	if now.Sub(g.timed) > maxGap {
-		g.timed = time.Time{}
-	}
 	if now.Sub(g.metered) > maxGap {
 		g.metered = time.Time{}
 	}
@@ -59,11 +56,11 @@ func (c *charger) charge(r *reading) {
 	g.settle()
 }
 
-// chargeLent charges the time of GPUs that NVML does not list because virtual machines have them, and
-// adds them to there. Their energy is not known.
-func (c *charger) chargeLent(there map[string]bool) {
+// chargeUnlisted charges the time of held GPUs that the sample does not name, and adds them to there:
+// those that virtual machines have, and all if some GPU has not told its UUID. Their energy is not known.
+func (c *charger) chargeUnlisted(there map[string]bool, someUnnamed bool) {
 	for uuid, g := range c.gpus {
-		if there[uuid] || !slices.ContainsFunc(g.holds, func(h hold) bool { return h.owner.Device.IsVFIO() }) {
+		if there[uuid] || !slices.ContainsFunc(g.holds, func(h hold) bool { return someUnnamed || h.owner.Device.IsVFIO() }) {
 			continue
 		}
 		r := reading{gpu: gpumetrics.GPUIdentity{UUID: uuid, Index: -1}}

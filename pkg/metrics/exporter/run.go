@@ -132,15 +132,26 @@ func (r *runner) signal() {
 func (r *runner) loop(ctx context.Context) error {
 	ticker := time.NewTicker(r.exporter.o.Interval)
 	defer ticker.Stop()
+	wake := r.wake
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
-		case <-r.wake:
+		case <-wake:
 		}
+
+		began := time.Now()
 		if err := r.sample(ctx); err != nil {
 			return err
+		}
+
+		// Some reads lock all GPUs, so a slow reading is followed by a whole interval without any.
+		if interval := r.exporter.o.Interval; time.Since(began) > interval/2 {
+			ticker.Reset(interval)
+			wake = nil
+		} else {
+			wake = r.wake
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (r *reading) openGPU() nvml.Device {
 	}
 
 	// The searches end with the inventory's next reading, which finds the new index or the fault.
-	if ret != nvml.SUCCESS && r.gpu.Problem == "" {
+	if ret != nvml.SUCCESS && ret != inventory.NoAnswer && r.gpu.Problem == "" {
 		dev, ret = inventory.Handle(r.reader.lib, r.gpu.UUID)
 	}
 	if !r.ok("handle", ret) {

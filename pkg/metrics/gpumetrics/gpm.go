@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
 // gpmSymbols are the functions of NVML's GPM, which measures between two samples.
@@ -94,7 +96,7 @@ func (r *reading) measure() []Value {
 		return s.values
 	}
 	s.values = nil
-	if !r.ok("GPM sample buffer", s.allocate(r.reader.lib)) || !r.ok("GPM sample", r.sample(s.spare)) {
+	if !r.ok("GPM sample buffer", s.allocate(r.reader.lib)) || !r.ok("GPM sample", r.sample(s)) {
 		s.taken = false
 		return nil
 	}
@@ -123,11 +125,19 @@ func (r *reading) supportsGPM(s *gpmSampler) bool {
 	return *s.supported
 }
 
-func (r *reading) sample(buffer nvml.GpmSample) nvml.Return {
+// sample fills the spare buffer. It calls the device's methods, because go-nvml's functions of the
+// same names would go around a handle that stops waiting.
+func (r *reading) sample(s *gpmSampler) (ret nvml.Return) {
 	if r.instance != nil {
-		return r.reader.lib.GpmMigSampleGet(r.gpuDev, r.instance.ID, buffer)
+		ret = r.gpuDev.GpmMigSampleGet(r.instance.ID, s.spare)
+	} else {
+		ret = r.dev.GpmSampleGet(s.spare)
 	}
-	return r.reader.lib.GpmSampleGet(r.dev, buffer)
+
+	if ret == inventory.NoAnswer {
+		s.spare = nil // NVML may still write to it. It is freed when the call returns.
+	}
+	return ret
 }
 
 // compare gives the metrics between two samples.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -98,7 +99,7 @@ func (r *reading) processesBusy() map[uint32]float64 {
 	}
 	p := &r.state.processes
 	p.follow(r.now)
-	samples, ret := processSamples(r.dev, p.lastSeen)
+	samples, ret := nvmlcalls.ProcessSamples(r.dev, p.lastSeen)
 	switch {
 	case ret == nvml.ERROR_NOT_FOUND, ret == nvml.ERROR_INSUFFICIENT_SIZE && len(samples) == 0:
 		samples = nil

@@ -26,7 +26,7 @@ type reading struct {
 	now         time.Time
 	// since is the start of the period over which values were measured, zero if none was.
 	since time.Time
-	// lost is true once a call reported that the GPU is lost; no more are made.
+	// lost is true once a call reported that the GPU is lost or hangs; no more are made.
 	lost bool
 
 	// made are the results of calls that several fields need, by name.
@@ -54,7 +54,7 @@ func (r *reading) ok(what string, ret nvml.Return) bool {
 		return true
 	case nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_FUNCTION_NOT_FOUND, nvml.ERROR_NOT_FOUND:
 		return false
-	case nvml.ERROR_GPU_IS_LOST:
+	case nvml.ERROR_GPU_IS_LOST, inventory.NoAnswer:
 		r.lost = true
 	}
 	r.logger.V(5).Info("Value cannot be read", "value", what, "gpu", r.gpu.UUID, "reason", ret.Error())
