@@ -29,8 +29,12 @@ func sum(r shell.Rig, metrics, pattern string) (total float64) {
 }
 
 // wantSixGPUsCharged checks for 45 seconds, which begin with an event, that six pods are charged all the time.
-func wantSixGPUsCharged(r shell.Rig, event func()) {
-	const charged = `apportion_namespace_gpu_seconds_total{.*namespace="default"`
+func wantSixGPUsCharged(r shell.Rig, name string, event func()) {
+	deploy(r, name, 6, wholeGPU)
+	awaitRunning(r, name, 6, "a")
+	defer remove(r, name)
+
+	charged := `apportion_allocated_gpu_seconds_total{[^\n]*pod="` + name
 	command := scrape(r)
 	read := func() (seconds float64, at time.Time) {
 		metrics := r.Do(command)
@@ -41,7 +45,7 @@ func wantSixGPUsCharged(r shell.Rig, event func()) {
 		return sum(r, metrics, charged), time.Now().Add(-time.Duration(age * float64(time.Second)))
 	}
 
-	r.Await(`(?s)(apportion_allocated_gpu_seconds_total{[^\n]*pod="six.*){6}`, command)
+	r.Await(`(?s)(`+charged+`.*){6}`, command)
 	before, from := read()
 	event()
 	after, until := read()
@@ -62,23 +66,17 @@ func TestOneGPUOfEightHangs(t *testing.T) {
 	r.Install("{}")
 	machine := r.Machine("a")
 	t.Cleanup(func() { r.Must(machine.EndStalls("")) })
-	serves := func(r shell.Rig) {
-		deploy(r, "six", 6, wholeGPU)
-		awaitRunning(r, "six", 6, "a")
-		wantSixGPUsCharged(r, func() {})
+	serves := func(r shell.Rig, name string) {
+		wantSixGPUsCharged(r, name, func() {})
 		r.Await(`^(NVMLNotAnswering )+(lost ?)+$`, taintsOfA)
 		if up := sum(r, r.Do(scrape(r)), "apportion_device_up"); up != 6 {
 			r.Errorf("%v GPUs are up", up)
 		}
-		remove(r, "six")
 	}
 
 	r.Step("the hang begins beside running pods", func(r shell.Rig) {
-		deploy(r, "six", 6, wholeGPU)
-		awaitRunning(r, "six", 6, "a")
-		wantSixGPUsCharged(r, func() { r.Must(machine.Stall("1", "", fakegpu.Forever)) })
+		wantSixGPUsCharged(r, "first", func() { r.Must(machine.Stall("1", "", fakegpu.Forever)) })
 		r.Await("NVMLNotAnswering", taintsOfA)
-		remove(r, "six")
 	})
 
 	r.Step("a second GPU falls off the bus", func(r shell.Rig) {
@@ -89,14 +87,14 @@ func TestOneGPUOfEightHangs(t *testing.T) {
 		if time.Since(began) > time.Minute {
 			r.Error("that is more than a minute")
 		}
-		serves(r)
+		serves(r, "second")
 	})
 
 	r.Step("Apportion is updated during the hang", func(r shell.Rig) {
 		r.Do("kubectl rollout restart daemonset -n " + cluster.DriverNamespace)
 		r.Do("kubectl rollout status daemonset --timeout=3m -n " + cluster.DriverNamespace)
 		r.Await(`(?s)(Devices are tainted.*){2}`, "kubectl get events -A --field-selector=reason=NVMLNotAnswering")
-		serves(r)
+		serves(r, "third")
 	})
 
 	r.Must(machine.EndStalls(""))

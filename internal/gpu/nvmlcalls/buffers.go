@@ -31,6 +31,15 @@ func (h device) GpmMigSampleGet(instance int, sample nvml.GpmSample) nvml.Return
 	return h.readInto("GpmMigSampleGet", func() nvml.Return { return h.Device.GpmMigSampleGet(instance, sample) }, func() { free(sample) })
 }
 
+// GpmSampleGet and GpmMigSampleGet of go-nvml's library would go around the handle's methods.
+func (library) GpmSampleGet(handle nvml.Device, sample nvml.GpmSample) nvml.Return {
+	return handle.GpmSampleGet(sample)
+}
+
+func (library) GpmMigSampleGet(handle nvml.Device, instance int, sample nvml.GpmSample) nvml.Return {
+	return handle.GpmMigSampleGet(instance, sample)
+}
+
 func free(sample nvml.GpmSample) {
 	if ret := sample.Free(); ret != nvml.SUCCESS {
 		klog.Background().Error(ret, "Memory of NVML was not freed")

@@ -125,13 +125,12 @@ func (r *reading) supportsGPM(s *gpmSampler) bool {
 	return *s.supported
 }
 
-// sample fills the spare buffer. It calls the device's methods, because go-nvml's functions of the
-// same names would go around a handle that stops waiting.
+// sample fills the spare buffer.
 func (r *reading) sample(s *gpmSampler) (ret nvml.Return) {
 	if r.instance != nil {
-		ret = r.gpuDev.GpmMigSampleGet(r.instance.ID, s.spare)
+		ret = r.reader.lib.GpmMigSampleGet(r.gpuDev, r.instance.ID, s.spare)
 	} else {
-		ret = r.dev.GpmSampleGet(s.spare)
+		ret = r.reader.lib.GpmSampleGet(r.dev, s.spare)
 	}
 
 	if ret == inventory.NoAnswer {
