@@ -145,6 +145,8 @@ func TestOnlySoftLimitsThatClaimsAskForReachTheAncestors(t *testing.T) {
 	n.wantLimit(t, n.Pods, 0, math.MaxUint64)
 	n.start(n.limit("1000", "1000"), n.limit("30", "200"), n.limit("400", "400", "--reserve-all"))
 	n.wantLimit(t, n.Container, 430, 1600)
+	n.start(n.limit("200", "1000", "--default-soft"))
+	n.wantLimit(t, n.Container, 0, 1000)
 
 	n = newNode(t, fakegpu.MemoryBackendMisc)
 	n.start(n.limit("1000", "1000"))

@@ -43,6 +43,7 @@ and the container does not start, unless the limit holds.`,
 	flags.Uint64Var(&o.share.Soft, "soft", 0, "Memory that is guaranteed, in bytes.")
 	flags.Uint64Var(&o.share.Hard, "hard", 0, "Memory that can be allocated at most, in bytes.")
 	flags.BoolVar(&o.share.ReserveAll, "reserve-all", false, "Apply --soft even if it equals --hard. By default, such a soft limit is skipped where the NVIDIA driver uses the dmem cgroup controller.")
+	flags.BoolVar(&o.share.DefaultSoft, "default-soft", false, "Skip --soft where the NVIDIA driver uses the dmem cgroup controller, even if it is below --hard.")
 	o.addFlags(flags)
 	o.fakeMachine.AddFlag(flags, "--driver-root")
 	return cmd

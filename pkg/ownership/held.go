@@ -79,7 +79,7 @@ func (o *Owner) prepared(s *resourceapi.AllocatedDeviceStatus) {
 		o.Since = c.LastTransitionTime.UTC()
 	}
 	isMIG := o.Device.IsPartition()
-	if s.Data == nil || !isMIG && o.Device.UUID != "" && !bytes.Contains(s.Data.Raw, []byte(`"memoryLimitBytes"`)) {
+	if s.Data == nil || !isMIG && o.Device.UUID != "" && !bytes.Contains(s.Data.Raw, []byte(`Bytes"`)) {
 		return // It has nothing to add: most need not be decoded.
 	}
 	var data DeviceData
@@ -98,6 +98,7 @@ func (o *Owner) prepared(s *resourceapi.AllocatedDeviceStatus) {
 		o.Device.GPUInstanceID = data.GPUInstance
 	}
 	o.MemoryLimitBytes = data.MemoryLimitBytes
+	o.BurstBytes = data.BurstBytes
 }
 
 // DeviceData is what a driver writes to status.devices[].data of a claim, as JSON.
@@ -116,4 +117,6 @@ type DeviceData struct {
 	AdminAccess   bool              `json:"adminAccess,omitempty"`
 	// MemoryLimitBytes is how much each container may use of a share's GPU.
 	MemoryLimitBytes *int64 `json:"memoryLimitBytes,omitempty"`
+	// BurstBytes is the most memory that a share may use, if that is more than it consumes.
+	BurstBytes int64 `json:"burstBytes,omitempty"`
 }

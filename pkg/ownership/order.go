@@ -113,7 +113,7 @@ func (o *Owner) EqualTo(other *Owner) bool {
 	device.GPUInstanceID, others.GPUInstanceID = nil, nil
 	return device == others && ptr.Equal(o.Device.GPUInstanceID, other.Device.GPUInstanceID) &&
 		o.Claim == other.Claim && o.Request == other.Request && o.AdminAccess == other.AdminAccess &&
-		maps.Equal(o.Consumed, other.Consumed) && ptr.Equal(o.MemoryLimitBytes, other.MemoryLimitBytes) &&
+		maps.Equal(o.Consumed, other.Consumed) && ptr.Equal(o.MemoryLimitBytes, other.MemoryLimitBytes) && o.BurstBytes == other.BurstBytes &&
 		o.Since.Equal(other.Since) && slices.EqualFunc(o.Consumers, other.Consumers, equalConsumers)
 }
 

@@ -32,6 +32,8 @@ type Owner struct {
 	// MemoryLimitBytes is the limit that the hardware driver enforces for each container; nil
 	// where nothing limits it.
 	MemoryLimitBytes *int64 `json:"memoryLimitBytes,omitempty"`
+	// BurstBytes is the most memory that a share may use, if that is more than it consumes.
+	BurstBytes int64 `json:"burstBytes,omitempty"`
 	// Since is when the claim was prepared on the node, or allocated where that is not
 	// known. In UTC.
 	Since time.Time `json:"since,omitzero"`

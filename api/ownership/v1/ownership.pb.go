@@ -11,12 +11,13 @@
 package ownershipv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -586,6 +587,7 @@ type Owner struct {
 	MemoryLimitBytes *int64                 `protobuf:"varint,6,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3,oneof" json:"memory_limit_bytes,omitempty"`
 	Since            *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
 	Consumers        []*Consumer            `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	BurstBytes       int64                  `protobuf:"varint,9,opt,name=burst_bytes,json=burstBytes,proto3" json:"burst_bytes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -674,6 +676,13 @@ func (x *Owner) GetConsumers() []*Consumer {
 		return x.Consumers
 	}
 	return nil
+}
+
+func (x *Owner) GetBurstBytes() int64 {
+	if x != nil {
+		return x.BurstBytes
+	}
+	return 0
 }
 
 type Device struct {
@@ -1128,7 +1137,7 @@ const file_api_ownership_v1_ownership_proto_rawDesc = "" +
 	"\x06device\x18\x03 \x01(\tR\x06device\x12\x19\n" +
 	"\bshare_id\x18\x04 \x01(\tR\ashareId\x12\x1b\n" +
 	"\tclaim_uid\x18\x05 \x01(\tR\bclaimUid\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\tR\arequest\"\xf3\x03\n" +
+	"\arequest\x18\x06 \x01(\tR\arequest\"\x94\x04\n" +
 	"\x05Owner\x126\n" +
 	"\x06device\x18\x01 \x01(\v2\x1e.apportion.ownership.v1.DeviceR\x06device\x123\n" +
 	"\x05claim\x18\x02 \x01(\v2\x1d.apportion.ownership.v1.ClaimR\x05claim\x12\x18\n" +
@@ -1137,7 +1146,9 @@ const file_api_ownership_v1_ownership_proto_rawDesc = "" +
 	"\bconsumed\x18\x05 \x03(\v2+.apportion.ownership.v1.Owner.ConsumedEntryR\bconsumed\x121\n" +
 	"\x12memory_limit_bytes\x18\x06 \x01(\x03H\x00R\x10memoryLimitBytes\x88\x01\x01\x120\n" +
 	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12>\n" +
-	"\tconsumers\x18\b \x03(\v2 .apportion.ownership.v1.ConsumerR\tconsumers\x1a;\n" +
+	"\tconsumers\x18\b \x03(\v2 .apportion.ownership.v1.ConsumerR\tconsumers\x12\x1f\n" +
+	"\vburst_bytes\x18\t \x01(\x03R\n" +
+	"burstBytes\x1a;\n" +
 	"\rConsumedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +

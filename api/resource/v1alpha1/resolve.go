@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
 )
 
 // Settings are what the configs for a device say together.
@@ -27,6 +28,8 @@ type MemorySettings struct {
 	SoftLimit *resource.Quantity
 	// Overrun is the class's alone. It is empty if the class leaves the share unlimited.
 	Overrun Overrun
+	// LimitPercent is the class's alone. It is 0 if the class does not set it.
+	LimitPercent int32
 }
 
 // MPSSettings say how processes use MPS.
@@ -72,6 +75,7 @@ func Resolve(class, claim []Config) (Settings, error) {
 	}
 	s.Memory.Enforcement = cmp.Or(s.Memory.Enforcement, EnforcementPreferred)
 	s.Memory.Overrun = cmp.Or(ofClass.Memory.Overrun, OverrunReport)
+	s.Memory.LimitPercent = ofClass.Memory.LimitPercent
 	if s.Memory.Enforcement == EnforcementNone && ofClass.Memory.Enforcement == EnforcementNone {
 		s.Memory.Overrun = ""
 	}
@@ -91,6 +95,7 @@ func (s *Settings) set(c content) {
 		s.Memory.Enforcement = cmp.Or(c.memory.Enforcement, s.Memory.Enforcement)
 		s.Memory.SoftLimit = cmp.Or(c.memory.SoftLimit, s.Memory.SoftLimit)
 		s.Memory.Overrun = cmp.Or(c.memory.Overrun, s.Memory.Overrun)
+		s.Memory.LimitPercent = ptr.Deref(c.memory.LimitPercent, s.Memory.LimitPercent)
 	}
 	if c.sharing != nil && c.sharing.TimeSlicing != nil {
 		s.TimeSlice = cmp.Or(c.sharing.TimeSlicing.Interval, s.TimeSlice)

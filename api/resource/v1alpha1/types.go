@@ -144,6 +144,13 @@ type Memory struct {
 	// +optional
 	// +kubebuilder:default=Report
 	Overrun Overrun `json:"overrun,omitempty"`
+	// limitPercent lets a share use this percentage of the memory that it reserves, from 100 to 1000.
+	// Above 100, the memory of the device's other shares is no longer guaranteed. Only a DeviceClass
+	// may set this field, and not if enforcement is None.
+	// +optional
+	// +kubebuilder:validation:Minimum=100
+	// +kubebuilder:validation:Maximum=1000
+	LimitPercent *int32 `json:"limitPercent,omitempty"`
 }
 
 // Overrun is the response to a container that uses more memory than its share. With Report, the

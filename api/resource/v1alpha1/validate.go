@@ -66,6 +66,13 @@ func validateMemory(m *Memory) field.ErrorList {
 	path := field.NewPath("memory")
 	errs := slices.Concat(validateEnforcement(path.Child("enforcement"), m.Enforcement), validateBytes(path.Child("softLimit"), m.SoftLimit),
 		validateEnum(path.Child("overrun"), m.Overrun, OverrunReport, OverrunEvict))
+	switch percent := m.LimitPercent; {
+	case percent == nil:
+	case *percent < 100 || *percent > 1000:
+		errs = append(errs, field.Invalid(path.Child("limitPercent"), *percent, "must be from 100 to 1000"))
+	case m.Enforcement == EnforcementNone:
+		errs = append(errs, field.Forbidden(path.Child("limitPercent"), "with the enforcement None a share has no limit; leave one of them out"))
+	}
 	if m.Overrun != "" && m.Enforcement == EnforcementNone {
 		errs = append(errs, field.Forbidden(path.Child("overrun"), "with the enforcement None a share is not watched; leave one of them out"))
 	}
@@ -103,6 +110,9 @@ func ValidateForClaim(config Config) field.ErrorList {
 	}
 	if c.memory != nil && c.memory.Overrun != "" {
 		errs = append(errs, field.Forbidden(field.NewPath("memory", "overrun"), "only a DeviceClass can set it; leave it out"))
+	}
+	if c.memory != nil && c.memory.LimitPercent != nil {
+		errs = append(errs, field.Forbidden(field.NewPath("memory", "limitPercent"), "only a DeviceClass can set it; leave it out"))
 	}
 	if c.override != "" {
 		errs = append(errs, field.Forbidden(field.NewPath("enforcementOverride"), "only a DeviceClass can set it; leave it out"))

@@ -201,6 +201,11 @@ func (in *Memory) DeepCopyInto(out *Memory) {
 		x := (*in).DeepCopy()
 		*out = &x
 	}
+	if in.LimitPercent != nil {
+		in, out := &in.LimitPercent, &out.LimitPercent
+		*out = new(int32)
+		**out = **in
+	}
 	return
 }
 

@@ -74,6 +74,9 @@ func installHook(from, to string) error {
 // kills the hook only if it fails to time out by itself, which would report the reason.
 func (c Config) limitHook(gpu string, limit prepare.MemoryLimit) *specs.Hook {
 	args := []string{"limit-memory", "--gpu", gpu, "--soft", strconv.FormatInt(limit.Soft, 10), "--hard", strconv.FormatInt(limit.Hard, 10)}
+	if limit.DefaultSoft {
+		args = append(args, "--default-soft")
+	}
 	if limit.ReserveAll {
 		args = append(args, "--reserve-all")
 	}

@@ -95,6 +95,7 @@ func (f deviceFacts) owners(records []*prepare.Record) []ownership.Owner {
 				Device:  f.device(device),
 				Claim:   ownership.ClaimRef(record.Claim),
 				Request: device.Request, AdminAccess: device.AdminAccess, Consumed: devicemodel.WithoutTurn(device.Consumed), Since: record.Since,
+				BurstBytes: device.BurstBytes,
 			}
 			if device.MemoryLimit != nil {
 				owner.MemoryLimitBytes = ptr.To(device.MemoryLimit.Hard)

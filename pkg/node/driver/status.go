@@ -25,7 +25,7 @@ func statusDevices(c Config, record *prepare.Record, model *devicemodel.Model) [
 			continue
 		}
 		seen[device.CDIDevice] = true
-		data := ownership.DeviceData{UUID: device.GPU, Consumed: devicemodel.WithoutTurn(device.Consumed), AdminAccess: device.AdminAccess}
+		data := ownership.DeviceData{UUID: device.GPU, Consumed: devicemodel.WithoutTurn(device.Consumed), AdminAccess: device.AdminAccess, BurstBytes: device.BurstBytes}
 		if device.MemoryLimit != nil {
 			data.MemoryLimitBytes = &device.MemoryLimit.Hard
 		}
@@ -85,7 +85,7 @@ func conditions(c Config, record *prepare.Record, device prepare.Device) []*meta
 			fmt.Sprintf("NVML limits each container to %d bytes", device.MemoryLimit.Hard)))
 	case device.Limit() == prepare.LibraryLimit:
 		out = append(out, condition("MemoryEnforced", metav1.ConditionFalse, "LimitedByLibrary",
-			fmt.Sprintf("The preloaded library HAMi-core (SHA-256 %.12s) limits each container to %d bytes, which a program can bypass", device.MemoryLibrary, device.ShareBytes())))
+			fmt.Sprintf("The preloaded library HAMi-core (SHA-256 %.12s) limits each container to %d bytes, which a program can bypass", device.MemoryLibrary, device.CeilingBytes())))
 	case device.Limit() == prepare.MPSLimit:
 		out = append(out, condition("MemoryEnforced", metav1.ConditionFalse, "LimitedByMPS",
 			fmt.Sprintf("MPS limits each process to %d bytes, which a program can change; %s", device.MPS.PinnedBytes, device.NotLimited)))

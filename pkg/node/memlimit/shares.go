@@ -5,6 +5,8 @@ package memlimit
 type Share struct {
 	Limit
 	ReserveAll bool
+	// DefaultSoft says that a lower soft limit is a default too, as for a share that may burst.
+	DefaultSoft bool
 }
 
 // Total is the limit of a container with these shares of one GPU: their sum.
@@ -13,7 +15,7 @@ type Share struct {
 // dmem.min of all ancestors, and nothing takes it back when the runtime removes the cgroup.
 func Total(shares []Share, backend Backend) (total Limit, err error) {
 	for _, share := range shares {
-		if backend == Dmem && share.Soft == share.Hard && !share.ReserveAll {
+		if backend == Dmem && (share.Soft == share.Hard || share.DefaultSoft) && !share.ReserveAll {
 			share.Soft = 0
 		}
 		if total, err = total.plus(share.Limit); err != nil {

@@ -83,7 +83,7 @@ func sumMPS(devices []Device) MPS {
 			continue
 		case own.PinnedBytes > 0:
 		case d.MemoryLimit != nil || d.NotLimited != "":
-			own.PinnedBytes = d.ShareBytes()
+			own.PinnedBytes = d.CeilingBytes()
 		default:
 			own.PinnedBytes = mps.AllMemory
 		}

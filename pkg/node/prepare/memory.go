@@ -18,14 +18,17 @@ func limitMemory(d *Device, settings v1alpha1.MemorySettings, a amounts) error {
 	if !needsLimit(d, a) {
 		return nil
 	}
-	hard := a.of(devicemodel.CapacityMemory)
-	if hard == 0 {
+	reserved := a.of(devicemodel.CapacityMemory)
+	if reserved == 0 {
 		return withoutMemory(d, settings)
 	}
 	// A claim for a partition may say None too, but that must not hide it from the watchdog.
 	if settings.Overrun == "" {
 		d.Unlimited = "memory.enforcement is None in the DeviceClass"
 		return nil
+	}
+	if ceiling := min((reserved>>20*int64(settings.LimitPercent)/100)<<20, d.planned.target.MemoryBytes); ceiling > reserved {
+		d.BurstBytes = ceiling
 	}
 	if reason := whyNVMLCannotLimit(d); reason != "" {
 		if settings.Enforcement == v1alpha1.EnforcementRequired {
@@ -34,13 +37,14 @@ func limitMemory(d *Device, settings v1alpha1.MemorySettings, a amounts) error {
 		d.NotLimited, d.EvictOnOverrun = reason, settings.Overrun == v1alpha1.OverrunEvict
 		return nil
 	}
-	soft := hard
+	soft := reserved
 	if settings.SoftLimit != nil {
-		if soft = settings.SoftLimit.Value(); soft > hard {
-			return fmt.Errorf("request %s: memory.softLimit %s is above the share's memory %s; specify at most that", d.Request, settings.SoftLimit, resource.NewQuantity(hard, resource.BinarySI))
+		if soft = settings.SoftLimit.Value(); soft > reserved {
+			return fmt.Errorf("request %s: memory.softLimit %s is above the share's memory %s; specify at most that", d.Request, settings.SoftLimit, resource.NewQuantity(reserved, resource.BinarySI))
 		}
 	}
-	d.MemoryLimit = &MemoryLimit{Soft: soft, Hard: hard, ReserveAll: settings.SoftLimit != nil && soft == hard}
+	hard := d.CeilingBytes()
+	d.MemoryLimit = &MemoryLimit{Soft: soft, Hard: hard, ReserveAll: settings.SoftLimit != nil && soft == hard, DefaultSoft: settings.SoftLimit == nil && soft < hard}
 	return nil
 }
 
@@ -96,7 +100,7 @@ func pinMemory(d *Device) {
 	if wanted := d.NotLimited != "" || d.MemoryLimit != nil && d.isMPSReplica(); d.MPS == nil || !wanted {
 		return
 	}
-	if most := d.ShareBytes(); d.MPS.PinnedBytes == 0 || d.MPS.PinnedBytes > most {
+	if most := d.CeilingBytes(); d.MPS.PinnedBytes == 0 || d.MPS.PinnedBytes > most {
 		d.MPS.PinnedBytes = most
 	}
 }
@@ -131,7 +135,7 @@ func (d Device) Limit() Limit {
 	return NoLimit
 }
 
-// seesWholeDevice is false where CUDA reports the share as the total memory.
+// seesWholeDevice is false where CUDA reports the share's ceiling as the total memory.
 func (d Device) seesWholeDevice() bool { return d.Limit() == NoLimit || d.Limit() == MPSLimit }
 
 // contextBytes is room for a CUDA context, whose size does not depend on the share.
@@ -152,7 +156,7 @@ func sizeEnv(shares []Device) []string {
 	utilization := fraction(bytes/10*9, largest.TotalBytes)
 	if bytes > 0 && !slices.ContainsFunc(shares, Device.seesWholeDevice) {
 		headroom := min(max(bytes/10, contextBytes), bytes/2)
-		utilization = fraction(bytes-headroom, bytes)
+		utilization = fraction(bytes-headroom, largest.CeilingBytes())
 	}
 
 	return []string{

@@ -106,6 +106,8 @@ type Device struct {
 	// EvictOnOverrun is true if the DeviceClass wants a pod evicted that uses more than
 	// [Device.WatchedBytes].
 	EvictOnOverrun bool `json:"evictOnOverrun,omitempty"`
+	// BurstBytes is the ceiling of a share that may use more than it reserves, and 0 for any other.
+	BurstBytes int64 `json:"burstBytes,omitempty"`
 	// ClearLimit is true for a device without a limit on a GPU that has limits: its containers must
 	// not get the limit of an earlier one.
 	ClearLimit bool `json:"clearLimit,omitempty"`
@@ -164,6 +166,8 @@ type MemoryLimit struct {
 	Hard int64 `json:"hard"`
 	// ReserveAll is true if Soft equals Hard because the claim asks for that, and not by default.
 	ReserveAll bool `json:"reserveAll,omitempty"`
+	// DefaultSoft is true if Soft is below Hard only because the share may burst.
+	DefaultSoft bool `json:"defaultSoft,omitempty"`
 }
 
 // MPS is how a container uses the GPU's MPS daemon.
@@ -195,8 +199,11 @@ func (d Device) WatchedBytes() int64 {
 	if d.NotLimited == "" {
 		return 0
 	}
-	return d.ShareBytes()
+	return d.CeilingBytes()
 }
+
+// CeilingBytes is the most memory that a share may use. Every limit and the watchdog go by it.
+func (d Device) CeilingBytes() int64 { return max(d.ShareBytes(), d.BurstBytes) }
 
 func (d Device) hasMPS() bool { return d.MPS != nil }
 

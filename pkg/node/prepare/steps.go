@@ -215,7 +215,7 @@ func (p *Preparer) edits(r *Record, d Device) specs.ContainerEdits {
 		edits = p.mpsEdits(r, d.GPU, r.ofRequest(d.Request))
 	}
 	if d.Limit() == LibraryLimit {
-		library := memlibrary.Store(p.Dir).Edits(d.MemoryLibrary, d.ShareBytes())
+		library := memlibrary.Store(p.Dir).Edits(d.MemoryLibrary, d.CeilingBytes())
 		edits.Env = append(edits.Env, library.Env...)
 		edits.Mounts = append(edits.Mounts, library.Mounts...)
 	}

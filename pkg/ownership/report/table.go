@@ -154,6 +154,8 @@ func memoryText(v View, owner *ownership.Owner) string {
 		return whole.String()
 	case consumes && consumed.IsZero():
 		return "any"
+	case consumes && owner.BurstBytes > 0:
+		return consumed.String() + ".." + resource.NewQuantity(owner.BurstBytes, resource.BinarySI).String()
 	case consumes:
 		return consumed.String()
 	case known:

@@ -125,7 +125,7 @@ func ownerToProto(o ownership.Owner) *ownershipv1.Owner {
 			Profile: d.Profile, ShareId: string(d.ShareID), Fraction: d.Fraction,
 		},
 		Claim:   &ownershipv1.Claim{Namespace: o.Claim.Namespace, Name: o.Claim.Name, Uid: string(o.Claim.UID)},
-		Request: o.Request, AdminAccess: o.AdminAccess, Consumed: o.Consumed, MemoryLimitBytes: o.MemoryLimitBytes,
+		Request: o.Request, AdminAccess: o.AdminAccess, Consumed: o.Consumed, MemoryLimitBytes: o.MemoryLimitBytes, BurstBytes: o.BurstBytes,
 		Since: timestamp(o.Since), Consumers: each(o.Consumers, consumerToProto),
 	}
 	if d.GPUInstanceID != nil {
@@ -177,6 +177,7 @@ func ownerFromProto(m *ownershipv1.Owner) ownership.Owner {
 	if d != nil && d.GpuInstanceId != nil {
 		o.Device.GPUInstanceID = ptr.To(int(d.GetGpuInstanceId()))
 	}
+	o.BurstBytes = m.GetBurstBytes()
 	if m != nil && m.MemoryLimitBytes != nil {
 		o.MemoryLimitBytes = ptr.To(m.GetMemoryLimitBytes())
 	}
