@@ -41,6 +41,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.CertificateLifetime, "certificate-lifetime", c.CertificateLifetime, "How long a serving certificate is valid. The certificate is renewed when a third of its lifetime is left. Not used with --certificate-dir.")
 	flags.BoolVar(&c.Packing, "packing", false, "Make new pods prefer nodes where their share or partition fits on a partly used GPU. This webhook is served at "+admission.PackPath+".")
 	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn about likely mistakes in claims.")
+	flags.BoolVar(&c.MemoryQuota, "memory-quota", false, "Also enforce ResourceQuotas on GPU memory. This needs --translate.")
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/util/podstatus"
 )
 
@@ -34,6 +35,12 @@ func (o *doctorOptions) checkAdmission(ctx context.Context, c *clients) (warning
 	warnings = slices.Concat(
 		installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims.Items)),
 		installation.IneffectiveKeys(quotas.Items, ranges.Items))
+	for _, quota := range quotas.Items {
+		namespace := func() (*corev1.Namespace, error) {
+			return c.typed.CoreV1().Namespaces().Get(ctx, quota.Namespace, metav1.GetOptions{})
+		}
+		warnings = append(warnings, memoryquota.Warnings(installation, &quota, namespace)...)
+	}
 	o.neighbours.AddMissedLibraries(claims.Items, o.driver.Name)
 
 	return warnings, errors.Join(templatesErr, claimsErr, quotasErr, rangesErr, o.checkWebhook(ctx, c, installation), o.checkPods(ctx, c, installation))

@@ -16,6 +16,7 @@ import (
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -64,11 +65,7 @@ const claimCreationTime = 10 * time.Second
 
 // awaitedRetry recognizes a stored pod for which the claim controller has failed to create a claim.
 func awaitedRetry(pod *corev1.Pod, now time.Time) string {
-	missing := slices.ContainsFunc(pod.Spec.ResourceClaims, func(claim corev1.PodResourceClaim) bool {
-		_, _, err := resourceclaim.Name(pod, &claim)
-		return err != nil
-	})
-	if !missing || pod.CreationTimestamp.IsZero() || now.Sub(pod.CreationTimestamp.Time) < claimCreationTime {
+	if !memoryquota.AwaitsClaim(pod) || pod.CreationTimestamp.IsZero() || now.Sub(pod.CreationTimestamp.Time) < claimCreationTime {
 		return ""
 	}
 	return fmt.Sprintf("the pod's ResourceClaim has not been created. After a failure, such as a full quota, Kubernetes' claim controller waits up to 17 minutes for its next retry. "+

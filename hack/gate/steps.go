@@ -51,8 +51,8 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.clusters = append(long.clusters,
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
 		_, oldest := endToEnd([]string{"suite", "suite/lifecycle", "suite/install"}, "-short", nil)
-		_, recovery := endToEnd([]string{"suite/recovery"}, "", nil)
-		oldest = append(oldest, recovery...)
+		_, inFull := endToEnd([]string{"suite/recovery", "suite/quota"}, "", nil)
+		oldest = append(oldest, inFull...)
 		for i, s := range oldest {
 			oldest[i] = step{s.name + " on " + kubebugs.Recommended, "E2E_KUBERNETES=" + kubebugs.Recommended + " " + s.command}
 		}
@@ -79,7 +79,7 @@ var parts = map[string][]string{
 	"suite":             {"^Test(TheCheck|TheOperator|Killed|AKilled|TenUpdates)", "^Test(EverySample|OwnersStay|RandomClaims|WithoutTheFence)", disruptions},
 	"suite/provisioner": {"WithDefaultTimers$"},
 	"suite/nvidiadra":   {"^TestTheGuide$"},
-	"suite/misbehaving": {"^TestEightGPUsRefusePartitions$"},
+	"suite/misbehaving": {"^TestEightGPUsRefusePartitions$", "^TestOneGPUOfEightHangs$", "^TestALongHang"},
 	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgrade(sWithTheOperator|UnderNVIDIAsName)$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$"},
 }
 

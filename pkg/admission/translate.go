@@ -17,11 +17,13 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
 	resourcelisters "k8s.io/client-go/listers/resource/v1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 )
 
 // The API server chooses between the first two by the labels of a pod's namespace.
@@ -37,6 +39,8 @@ type translator struct {
 	client  typedresource.ResourceV1Interface
 	classes resourcelisters.DeviceClassLister
 	counts  bool
+	// namespaces may be read only where quotas on memory are on.
+	namespaces typedcorev1.NamespaceInterface
 }
 
 func (t translator) installation() (*gpurequest.Installation, error) {
@@ -179,7 +183,7 @@ func patching(request *admissionv1.AdmissionRequest, pod *corev1.Pod, result gpu
 }
 
 // warn allows every object, with warnings about likely mistakes.
-func (t translator) warn(_ context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
+func (t translator) warn(ctx context.Context, request *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error) {
 	in, err := t.installation()
 	if err != nil {
 		return nil, err
@@ -206,7 +210,10 @@ func (t translator) warn(_ context.Context, request *admissionv1.AdmissionReques
 	case "resourcequotas":
 		var quota corev1.ResourceQuota
 		err = json.Unmarshal(request.Object.Raw, &quota)
-		response.Warnings = in.IneffectiveKeys([]corev1.ResourceQuota{quota}, nil)
+		response.Warnings = append(in.IneffectiveKeys([]corev1.ResourceQuota{quota}, nil),
+			memoryquota.Warnings(in, &quota, func() (*corev1.Namespace, error) {
+				return t.namespaces.Get(ctx, request.Namespace, metav1.GetOptions{})
+			})...)
 	case "limitranges":
 		var limitRange corev1.LimitRange
 		err = json.Unmarshal(request.Object.Raw, &limitRange)

@@ -65,6 +65,8 @@ type Config struct {
 	// Translate turns the GPU requests in pods' limits into claims, and warns of slips in claims. It keeps
 	// the same caBundle as Packing.
 	Translate bool
+	// MemoryQuota enforces ResourceQuotas on GPU memory. It needs Translate.
+	MemoryQuota bool
 }
 
 func (c Config) mutates() bool { return c.Packing || c.Translate }
@@ -93,6 +95,9 @@ func (c Config) Validate() error {
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsAddress); err != nil && c.MetricsAddress != "" {
 		errs = append(errs, fmt.Errorf("--metrics-address %q: specify host:port, :port, or nothing", c.MetricsAddress))
+	}
+	if c.MemoryQuota && !c.Translate {
+		errs = append(errs, errors.New("--memory-quota needs --translate"))
 	}
 	if c.CertificateLifetime < MinCertificateLifetime {
 		errs = append(errs, fmt.Errorf("--certificate-lifetime %s: specify at least %s", c.CertificateLifetime, MinCertificateLifetime))
@@ -151,19 +156,25 @@ func (s *Server) Run(ctx context.Context) error {
 		serve(PackPath, packer{s.config.DriverName, s.client.ResourceV1()}.answer)
 	}
 	var wg sync.WaitGroup
+	ended := make(chan error, 3)
 	if s.classes != nil {
 		wg.Go(func() { s.classes.RunWithContext(ctx) })
 		t := translator{driver: s.config.DriverName, client: s.client.ResourceV1(), classes: resourcelisters.NewDeviceClassLister(s.classes.GetIndexer())}
+		t.namespaces = s.client.CoreV1().Namespaces()
 		serve(warnPath, t.warn)
 		serve(translatePath, t.answer)
 		t.counts = true
 		serve(countsPath, t.answer)
+		if s.config.MemoryQuota {
+			q := newQuotas(s.client, t)
+			serve(quotaPath, q.answer)
+			wg.Go(func() { ended <- q.watch(ctx) })
+		}
 	}
 	secure := s.server(ctx, reviews)
 	secure.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate}
 	plain := s.server(ctx, s.statusHandler())
 
-	ended := make(chan error, 2)
 	start := func(what, address string, serve func(net.Listener) error) error {
 		listener, err := s.listen("tcp", address)
 		if err != nil {

@@ -52,6 +52,15 @@ requests:
   # once. This needs counts, and slows kube-scheduler; see docs/guides/replicas.md.
   spread: false
 
+# ResourceQuotas on the GPU memory of a namespace; see docs/guides/quotas.md.
+memoryQuota:
+  # Enforce the key limits.apportion.dev/gpu-memory in namespaces with the label
+  # apportion.dev/memory-quota=true. While the webhook is down, no claim can be created there.
+  enabled: false
+  # Memory of the cluster's largest GPU, such as 80Gi. A device of unknown size, such as a whole GPU
+  # before it is allocated, counts as this much. Required if the quota is enabled.
+  largestGPU: ""
+
 # The DeviceClasses.
 deviceClasses:
   # The class for GPUs.

@@ -62,6 +62,7 @@ func Start(t testing.TB, central *cluster.Central, text string) (stop func()) {
 	client, err := kubernetes.NewForConfig(account)
 	must(err)
 	config := admission.Config{DriverName: "gpu.apportion.dev", CertificateDir: dir, Address: address, CertificateLifetime: time.Hour, Packing: true, Translate: true}
+	config.MemoryQuota = bytes.Contains(manifests, []byte("--memory-quota"))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- admission.New(config, client, admission.NewMetrics()).Run(ctx) }()

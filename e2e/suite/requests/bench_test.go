@@ -2,7 +2,6 @@ package requests
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -43,7 +42,6 @@ func BenchmarkBinding(b *testing.B) {
 		}
 	}
 
-	median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 	b.ReportMetric(median(times[0]), "ms/claim")
 	b.ReportMetric(median(times[1]), "ms/line")
 	b.ReportMetric(median(times[1])/median(times[0]), "ratio")

@@ -10,6 +10,9 @@ import (
 	"k8s.io/klog/v2"
 )
 
+// QuotaKey limits the GPU memory of a namespace, in a ResourceQuota.
+const QuotaKey = "limits." + ShareMemory
+
 // IneffectiveKeys names each key of ResourceQuotas and LimitRanges that does not limit GPUs as it
 // seems to, and what does. Kubernetes checks both kinds after requests in limits have become claims.
 func (in *Installation) IneffectiveKeys(quotas []corev1.ResourceQuota, ranges []corev1.LimitRange) (lines []string) {
@@ -39,6 +42,12 @@ func (in *Installation) quotaProblem(quota corev1.ResourceQuotaSpec, key string)
 	_, limitsShares := quota.Hard[corev1.ResourceName(in.classOf(ShareMemory)+corev1.ResourceClaimsPerClass)]
 
 	switch {
+	case key == string(QuotaKey) && in.LargestGPU == "":
+		return "is not enforced. Set the chart value memoryQuota.enabled (docs/guides/quotas.md)"
+	case key == string(QuotaKey) && scoped:
+		return "is not enforced, because claims match no scope. Move this key to a ResourceQuota without scopes"
+	case key == string(QuotaKey):
+		return ""
 	case in.translatesSize(name):
 		return "limits nothing, because such requests become claims. " + in.whatWorks(name)
 	case scoped && ofClass && selectsDriver(in.classes[class], in.Class.Name):
@@ -90,7 +99,7 @@ func (in *Installation) mayTranslate(name corev1.ResourceName) bool {
 func (in *Installation) whatWorks(name corev1.ResourceName) string {
 	advice := "Limit devices with " + in.classOf(name) + corev1.ResourceClaimsPerClass + " in a ResourceQuota without scopes"
 	if IsSize(name) {
-		advice += ", or memory with Kueue's resources.transformations"
+		advice += ", or memory with " + string(QuotaKey)
 	}
 	return advice + " (docs/guides/quotas.md)"
 }

@@ -42,6 +42,8 @@ type Settings struct {
 	NoShares     bool   `json:"noShares,omitempty"`
 	NoMPS        bool   `json:"noMPS,omitempty"`
 	NoPartitions bool   `json:"noPartitions,omitempty"`
+	// LargestGPU is the chart's memoryQuota.largestGPU. It is empty unless quotas on memory are enforced.
+	LargestGPU string `json:"largestGPU,omitempty"`
 }
 
 // CountsIn says whether counts are translated in a namespace with these labels.
@@ -83,6 +85,11 @@ func Find(driver string, classes []*resourceapi.DeviceClass) (*Installation, err
 // selectsDriver says whether a class names the driver in a selector, as each class for it must.
 func selectsDriver(class *resourceapi.DeviceClass, driver string) bool {
 	return class != nil && drivername.Mentions(class.Spec.Selectors, driver)
+}
+
+// Serves reports whether a class selects GPUs or partitions of this driver.
+func (in *Installation) Serves(class string) bool {
+	return selectsDriver(in.classes[class], in.Class.Name)
 }
 
 // classOfCount returns our class that serves a resource, empty for none. The names are those that the

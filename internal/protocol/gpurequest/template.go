@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 )
 
 const (
@@ -37,6 +38,19 @@ func PartitionAmount(selector string) string {
 		return ""
 	}
 	return fmt.Sprintf("%s: %dGi", PartitionMemory, least)
+}
+
+// LargestPartition is the size in bytes of the largest profile that a generated selector allows, apart
+// from a product's smallest. It is 0 for any other selector, even one that begins alike.
+func (in *Installation) LargestPartition(selector resourceapi.DeviceSelector) int64 {
+	var driver string
+	var least, below int64
+	expression := ptr.Deref(selector.CEL, resourceapi.CELDeviceSelector{}).Expression
+	_, err := fmt.Sscanf(expression, partitionSelector, &driver, &least, &below)
+	if err != nil || least < 1 || least > maxMemory/gibibyte || expression != fmt.Sprintf(partitionSelector, in.Class.Name, least, 2*least) {
+		return 0
+	}
+	return (below - 1) * gibibyte
 }
 
 // IsShareSelector reports whether a selector was generated for a share in limits.

@@ -19,6 +19,7 @@ import (
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -111,6 +112,7 @@ var keptAnnotations = []string{
 	cordon.HoldAnnotation,
 	kubescheduler.Annotation,
 	gpurequest.SettingsAnnotation,
+	memoryquota.UnsizedAnnotation,
 	batchv1.JobIndexFailureCountAnnotation,
 }
 

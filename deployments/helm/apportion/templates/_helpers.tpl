@@ -318,6 +318,9 @@ the templates repeat the defaults of those, here and elsewhere. */}}
 {{- if and (kindIs "map" .memory) (eq (toString .memory.overrun) "Evict") (not (and $root.Values.operator.enabled $root.Values.ownership.enabled)) }}
 {{- fail "deviceClasses: with memory.overrun Evict the operator evicts the pods that the plugin names; set operator.enabled and ownership.enabled, or choose Report" }}
 {{- end }}
+{{- if and (kindIs "map" .memory) (not (regexMatch "^(null|[1-9][0-9]{2}|1000)$" (toJson .memory.limitPercent))) }}
+{{- fail (printf "deviceClasses: memory.limitPercent is %s; specify a whole number from 100 to 1000" (toJson .memory.limitPercent)) }}
+{{- end }}
 config:
   - opaque:
       driver: {{ $root.Values.driverName }}

@@ -77,6 +77,9 @@ With the operator, a profile may offer what the values do not. */}}
 {{- if ($v.requests).spread }}
 {{- $_ := set $settings "spread" true }}
 {{- end }}
+{{- if ($v.memoryQuota).enabled }}
+{{- $_ := set $settings "largestGPU" $v.memoryQuota.largestGPU }}
+{{- end }}
 {{- if not $v.operator.enabled }}
 {{- $undivided := or (gt (int $v.sharing.replicas) 1) (eq (int $v.sharing.maxShares) 1) }}
 {{- $_ := set $settings "noShares" (or (not $v.sharing.enabled) (and $undivided (empty $v.sharing.products))) }}

@@ -5,9 +5,15 @@ metadata:
   name: {{ include "apportion.webhook" . }}
   labels:
     {{- include "apportion.webhookLabels" . | nindent 4 }}
-  {{- if .Values.webhook.certManager.enabled }}
+  {{- if or .Values.webhook.certManager.enabled (.Values.memoryQuota).enabled }}
   annotations:
+    {{- if .Values.webhook.certManager.enabled }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ include "apportion.webhook" . }}
+    {{- end }}
+    {{- if (.Values.memoryQuota).enabled }}
+    # AKS would otherwise take over the namespaceSelector, and Helm 4 would report a conflict.
+    admissions.enforcer/disabled: "true"
+    {{- end }}
   {{- end }}
 webhooks:
   # Claims and templates cannot be changed once they are made.
@@ -42,6 +48,24 @@ webhooks:
     failurePolicy: Ignore
     sideEffects: None
     {{- include "apportion.webhookCall" (list . "warn") | nindent 4 }}
+  {{- end }}
+  {{- if (.Values.memoryQuota).enabled }}
+  - name: memory-quota.{{ .Values.driverName }}
+    namespaceSelector:
+      matchLabels: {apportion.dev/memory-quota: "true"}
+    rules:
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims], scope: Namespaced, operations: [CREATE]}
+      - {apiGroups: [resource.k8s.io], apiVersions: [v1], resources: [resourceclaims/status], scope: Namespaced, operations: [UPDATE]}
+    matchPolicy: Equivalent
+    matchConditions:
+      # Releasing a claim never needs the webhook.
+      - name: is-created-or-gets-our-devices
+        expression: >-
+          oldObject == null || (!oldObject.?status.?allocation.hasValue() &&
+          object.?status.?allocation.?devices.?results.orValue([]).exists(result, result.driver == "{{ .Values.driverName }}"))
+    failurePolicy: Fail
+    sideEffects: NoneOnDryRun
+    {{- include "apportion.webhookCall" (list . "quota") | nindent 4 }}
   {{- end }}
   - name: quota-warnings.{{ .Values.driverName }}
     rules:

@@ -54,6 +54,9 @@ spec:
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
             {{- end }}
             - --translate=true
+            {{- if (.Values.memoryQuota).enabled }}
+            - --memory-quota=true
+            {{- end }}
             {{- if (.Values.packing).enabled }}
             - --packing=true
             {{- end }}

@@ -76,6 +76,14 @@ rules:
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
   # An admission policy keeps it to creating its own.
   - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create]}
+  {{- if (.Values.memoryQuota).enabled }}
+  # Quotas on GPU memory. An admission policy keeps it to its own key and annotations.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [resourcequotas], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [resourcequotas/status], verbs: [update]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, patch]}
+  {{- end }}
   {{- if $packing }}
   # What a new pod asks for.
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get]}

@@ -23,6 +23,8 @@ type Evictions struct {
 	quotas       map[string][]*corev1.ResourceQuota
 	jobs         map[types.UID]*batchv1.Job
 	statefulSets map[types.UID]*appsv1.StatefulSet
+	// overMemory names the quota on GPU memory that might refuse a pod's replacement.
+	overMemory map[types.UID]string
 }
 
 // NewEvictions reads a cluster, which it never changes.
@@ -30,6 +32,7 @@ func NewEvictions(in *model.Input) *Evictions {
 	e := &Evictions{
 		schedulers: kubescheduler.Of(in.Classes...), quotas: map[string][]*corev1.ResourceQuota{},
 		jobs: map[types.UID]*batchv1.Job{}, statefulSets: map[types.UID]*appsv1.StatefulSet{},
+		overMemory: quota.MemoryAgainstReplacements(in),
 	}
 	for _, q := range in.Quotas {
 		e.quotas[q.Namespace] = append(e.quotas[q.Namespace], q)
@@ -60,7 +63,7 @@ func (e *Evictions) MoveObstacle(rules MoveRules, pod *corev1.Pod, node *corev1.
 		set.Status.UpdateRevision != pod.Labels[appsv1.StatefulSetRevisionLabel]) {
 		return Obstacle{ObstacleChanged, set.Name}
 	}
-	if name := quota.AgainstReplacement(e.quotas[pod.Namespace], pod); name != "" {
+	if name := cmp.Or(quota.AgainstReplacement(e.quotas[pod.Namespace], pod), e.overMemory[pod.UID]); name != "" {
 		return Obstacle{ObstacleQuota, name}
 	}
 	return Obstacle{}

@@ -47,8 +47,8 @@ type Input struct {
 	CSINodes       []*storagev1.CSINode
 	// DisruptionBudgets keep pods from being evicted, and so nodes from being consolidated.
 	DisruptionBudgets []*policyv1.PodDisruptionBudget
-	// Quotas, Jobs and StatefulSets change no plan. They tell whether it is safe to evict for a pod, and
-	// whether an evicted pod comes back.
+	// Quotas, Jobs and StatefulSets tell whether it is safe to evict for a pod, and whether an evicted
+	// pod comes back. Of these, only an enforced quota on GPU memory changes a plan.
 	Quotas       []*corev1.ResourceQuota
 	Jobs         []*batchv1.Job
 	StatefulSets []*appsv1.StatefulSet

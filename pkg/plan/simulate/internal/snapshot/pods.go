@@ -134,7 +134,7 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 			break
 		}
 	}
-	p.Problem = Brief(p.Problem)
+	p.Problem = Brief(cmp.Or(p.Problem, s.overMemory[p.Name]))
 	return p
 }
 

@@ -54,7 +54,9 @@ type Snapshot struct {
 	hardware       map[hardwareKey]*Hardware
 	// departing are the pods whose resources count as free.
 	departing map[types.UID]bool
-	stopwatch stopwatch
+	// overMemory has the refusal for each pending pod that a quota on GPU memory holds back.
+	overMemory map[types.NamespacedName]string
+	stopwatch  stopwatch
 	// Work counts how often a pod was compared with a node.
 	Work     int
 	Warnings []string
@@ -103,6 +105,7 @@ func Read(ctx context.Context, in *model.Input, settings model.Options) (_ *Snap
 		}
 		s.Pending = append(s.Pending, s.NewPod(pod))
 	}
+	s.holdBackOverMemory()
 	s.readDaemonSets()
 	if err := s.NewDaemonPlacer().addToNodes(ctx); err != nil {
 		return nil, err

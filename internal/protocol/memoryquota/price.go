@@ -1,0 +1,116 @@
+// Package memoryquota has the arithmetic of ResourceQuotas on GPU memory. The webhook enforces it, and
+// the planner predicts it. It is pure.
+package memoryquota
+
+import (
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+)
+
+const (
+	mebibyte = 1 << 20
+	// mostBytes is more than any claim can get. It keeps sums from overflowing.
+	mostBytes = 1 << 44
+	// mostSlices is the number of memory slices of the GPUs that have the most.
+	mostSlices = 8
+)
+
+// prices say what claims cost.
+type prices struct {
+	installation *gpurequest.Installation
+	// largestGPU is the chart's amount. unsized is the price of a device whose size is not known.
+	largestGPU, unsized int64
+}
+
+// cost is what a claim counts for.
+type cost struct {
+	bytes int64
+	// estimated is true if it includes a device whose size is not known.
+	estimated bool
+}
+
+func (c cost) plus(count int64, each cost) cost {
+	return cost{min(c.bytes+count*each.bytes, mostBytes), c.estimated || each.estimated}
+}
+
+// of is the memory in a claim's allocation, or else the most that it can get.
+func (p prices) of(claim *resourceapi.ResourceClaim) (sum cost) {
+	if claim.Status.Allocation == nil {
+		return p.ofRequests(claim)
+	}
+
+	for _, result := range claim.Status.Allocation.Devices.Results {
+		if result.Driver == p.installation.Class.Name && !ptr.Deref(result.AdminAccess, false) {
+			// A device that is not shared is given whole, however little memory the claim asks for.
+			sum = sum.plus(1, p.ofDevice(result.ConsumedCapacity, selectorsOf(claim, result.Request)))
+		}
+	}
+	return sum
+}
+
+func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
+	for _, request := range claim.Spec.Devices.Requests {
+		if request.Exactly != nil && ptr.Deref(request.Exactly.AdminAccess, false) {
+			continue
+		}
+
+		var most cost
+		for _, way := range deviceset.Alternatives(&request) {
+			count := min(max(way.Count, 1), resourceapi.AllocationResultsMaxSize)
+			if way.AllocationMode == resourceapi.DeviceAllocationModeAll {
+				count = resourceapi.AllocationResultsMaxSize
+			}
+			each := p.ofDevice(ptr.Deref(way.Capacity, resourceapi.CapacityRequirements{}).Requests, way.Selectors)
+			if all := (cost{}).plus(count, each); all.bytes > most.bytes && p.installation.Serves(way.DeviceClassName) {
+				most = all
+			}
+		}
+		sum = sum.plus(1, most)
+	}
+	return sum
+}
+
+func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity, selectors []resourceapi.DeviceSelector) cost {
+	for _, name := range []string{"memory", p.installation.Class.Name + "/memory"} {
+		if amount, stated := amounts[resourceapi.QualifiedName(name)]; stated {
+			// kube-scheduler rounds a request up in the same way.
+			return cost{bytes: (bytesOf(amount, mostBytes) + mebibyte - 1) / mebibyte * mebibyte}
+		}
+	}
+
+	for _, selector := range selectors {
+		if largest := p.installation.LargestPartition(selector); largest > 0 {
+			// The selector also allows a GPU's smallest partition, however large that is.
+			return cost{bytes: min(max(largest, p.largestGPU/mostSlices), p.largestGPU)}
+		}
+	}
+	return cost{bytes: p.unsized, estimated: true}
+}
+
+// selectorsOf returns those of a request or an alternative, by its name in an allocation.
+func selectorsOf(claim *resourceapi.ResourceClaim, allocated string) []resourceapi.DeviceSelector {
+	name, alternative, _ := strings.Cut(allocated, "/")
+	for _, request := range claim.Spec.Devices.Requests {
+		for _, way := range deviceset.Alternatives(&request) {
+			if request.Name == name && way.Name == alternative {
+				return way.Selectors
+			}
+		}
+	}
+	return nil
+}
+
+func bytesOf(amount resource.Quantity, most int64) int64 {
+	if amount.CmpInt64(most) > 0 {
+		return most
+	}
+	return max(amount.Value(), 0)
+}
+
+func quantity(bytes int64) *resource.Quantity { return resource.NewQuantity(bytes, resource.BinarySI) }
