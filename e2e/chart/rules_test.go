@@ -142,8 +142,8 @@ func TestRulesAreOfMetricsThatExist(t *testing.T) {
 	}
 	want := []string{
 		"ApportionExporterDown", "ApportionExporterMissing", "ApportionSamplesStale", "ApportionNVMLUnusable",
-		"ApportionOwnershipStale", "ApportionOwnershipErrors", "ApportionGPULost", "ApportionGPUXid", "ApportionGPUMemoryDefect",
-		"ApportionGPUIdle",
+		"ApportionOwnershipStale", "ApportionOwnershipErrors", "ApportionGPULost", "ApportionGPUUnhealthy", "ApportionGPUNotReady",
+		"ApportionGPUXid", "ApportionGPUMemoryDefect", "ApportionGPUIdle",
 		"ApportionMemoryOverrun", "ApportionSharesNotMeasured", "ApportionWebhookDown", "ApportionWebhookUnreachable",
 	}
 	if diff := cmp.Diff(want, alerts); diff != "" {

@@ -96,24 +96,28 @@ var counters = regexp.MustCompile("_total$")
 func (s *scraped) run(t *testing.T, e *exporter.Exporter, start time.Time) {
 	time.Sleep(s.first)
 	for after := s.first; after <= observed; after += s.interval {
-		families, err := e.Gather()
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		for _, f := range families {
-			if !s.metrics.MatchString(f.GetName()) {
-				continue
-			}
-			for _, m := range f.Metric {
-				fmt.Fprintf(&s.text, "%s{scraper=\"%s+%s\"", f.GetName(), s.interval, s.first)
-				for _, l := range m.Label {
-					fmt.Fprintf(&s.text, ",%s=%q", l.GetName(), l.GetValue())
-				}
-				fmt.Fprintf(&s.text, "} %v %d\n", m.Counter.GetValue()+m.Gauge.GetValue(), start.Add(after).UnixMilli())
-			}
-		}
+		s.scrape(t, e, start.Add(after))
 		time.Sleep(s.interval)
+	}
+}
+
+func (s *scraped) scrape(t *testing.T, e *exporter.Exporter, at time.Time) {
+	families, err := e.Gather()
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	for _, f := range families {
+		if !s.metrics.MatchString(f.GetName()) {
+			continue
+		}
+		for _, m := range f.Metric {
+			fmt.Fprintf(&s.text, "%s{scraper=\"%s+%s\"", f.GetName(), s.interval, s.first)
+			for _, l := range m.Label {
+				fmt.Fprintf(&s.text, ",%s=%q", l.GetName(), l.GetValue())
+			}
+			fmt.Fprintf(&s.text, "} %v %d\n", m.Counter.GetValue()+m.Gauge.GetValue(), at.UnixMilli())
+		}
 	}
 }
 

@@ -114,7 +114,7 @@ func TestALongHangEvictsOnlyThePodThatCannotStart(t *testing.T) {
 	began := time.Now()
 	r.Must(r.Machine("a").Stall("", "", fakegpu.Forever))
 	deploy(r, "late", 1, wholeGPU)
-	late := r.Await("late", "kubectl get pods -l app=late --field-selector=spec.nodeName=a -o jsonpath={.items[0].metadata.name}")
+	late := r.Await(`^late-\S+$`, "kubectl get pods -l app=late --field-selector=spec.nodeName=a -o jsonpath={.items[0].metadata.name}")
 	r.Await("cannot get its device.*does not answer", "apportion explain pod "+late)
 	r.Await("StuckPodEvicted", "kubectl get events")
 	r.Await("NotFound", "kubectl get pod "+late)

@@ -110,8 +110,8 @@ type Device struct {
 	OnDemand bool
 	// Refused is true for such a partition while its GPU is in [Policy.PartitionsRefused], and it has the taint.
 	Refused bool
-	// NotAnswering is true while a call to NVML hangs for its GPU.
-	NotAnswering bool
+	// NotReady is the entry of its GPU in [Policy.NotReady].
+	NotReady string
 	// Missing is true for a partition in use that somebody else destroyed, which is also
 	// its Problem. Preparing its claim makes it again.
 	Missing bool

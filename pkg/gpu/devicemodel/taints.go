@@ -40,6 +40,9 @@ const (
 	TaintCordoned = "cordoned"
 )
 
+// Hangs reports whether a call to NVML hangs for the device's GPU.
+func (d Device) Hangs() bool { return d.NotReady == TaintValueNVMLNotAnswering }
+
 // healthEffect is the effect of the taint for an action; empty if there is no taint.
 func (p Policy) healthEffect(action health.Action) resourceapi.DeviceTaintEffect {
 	if effect, chosen := p.HealthEffects[action]; chosen {
@@ -82,9 +85,9 @@ func (d *Device) blame(policy Policy, changing string, status health.Status, cla
 	}
 	// It is no Problem: pods that run are not affected, and Prepare finds out for itself.
 	d.Refused = d.OnDemand && !policy.NoTaints && slices.Contains(policy.PartitionsRefused, d.GPUUUID)
-	d.NotAnswering = policy.NotReady[d.GPUUUID] == TaintValueNVMLNotAnswering
-	if value := policy.NotReady[d.GPUUUID]; value != "" {
-		taint(TaintNotReady, value, resourceapi.DeviceTaintEffectNoSchedule)
+	d.NotReady = policy.NotReady[d.GPUUUID]
+	if d.NotReady != "" {
+		taint(TaintNotReady, d.NotReady, resourceapi.DeviceTaintEffectNoSchedule)
 	} else if d.Refused {
 		taint(TaintNotReady, TaintValuePartitionsRefused, resourceapi.DeviceTaintEffectNoSchedule)
 	}

@@ -20,7 +20,7 @@ type Options struct {
 	Fields []gpumetrics.Field
 	// Hostname is the name of the node, for the label of all series.
 	Hostname string
-	// LowerCaseHostname adds the label hostname, which dcgm-exporter has since 4.9, alongside
+	// LowerCaseHostname adds the label hostname, which dcgm-exporter has since 4.8.3, alongside
 	// Hostname. A field with a name of that version adds it too.
 	LowerCaseHostname bool
 	// Interval is how often Run takes a sample, 1 second if zero.

@@ -16,6 +16,7 @@ var (
 	sameUnit         = unitChange{factor: 1, divisor: 1}
 	toHertz          = unitChange{"in MHz", "in hertz", 1e6, 1}
 	toJoules         = unitChange{"in millijoules", "in joules", 1, 1000}
+	toSeconds        = unitChange{"in nanoseconds", "in seconds", 1, 1e9}
 	toRatio          = unitChange{"in percent", "as a ratio (0 to 1)", 1, percent}
 	toBytes          = unitChange{"in MiB", "in bytes", mebibyte, 1}
 	toBytesPerSecond = unitChange{"in MB (1000000 bytes)", "in bytes", 1e6, 1}
@@ -57,6 +58,22 @@ var renamed = map[string]struct {
 	"DCGM_FI_PROF_PIPE_TENSOR_ACTIVE":         {"DCGM_FI_PROF_TENSOR_UTIL_RATIO", sameUnit},
 	"DCGM_FI_PROF_SM_ACTIVE":                  {"DCGM_FI_PROF_SM_UTIL_RATIO", sameUnit},
 	"DCGM_FI_PROF_SM_OCCUPANCY":               {"DCGM_FI_PROF_SM_OCCUPANCY_RATIO", sameUnit},
+
+	// These optional fields are named as in the published files of users of 4.9.
+	"DCGM_FI_DEV_BOARD_LIMIT_VIOLATION":             {"DCGM_FI_DEV_GPU_LIMIT_THROTTLE_SECONDS_TOTAL", toSeconds},
+	"DCGM_FI_DEV_ENFORCED_POWER_LIMIT":              {"DCGM_FI_DEV_BOARD_POWER_LIMIT_ENFORCED_WATTS", sameUnit},
+	"DCGM_FI_DEV_LOW_UTIL_VIOLATION":                {"DCGM_FI_DEV_GPU_LOW_UTIL_THROTTLE_SECONDS_TOTAL", toSeconds},
+	"DCGM_FI_DEV_MAX_MEM_CLOCK":                     {"DCGM_FI_DEV_MEMORY_MAX_CLOCK_HERTZ", toHertz},
+	"DCGM_FI_DEV_MAX_SM_CLOCK":                      {"DCGM_FI_DEV_SM_MAX_CLOCK_HERTZ", toHertz},
+	"DCGM_FI_DEV_NVLINK_CRC_DATA_ERROR_COUNT_TOTAL": {"DCGM_FI_DEV_NVLINK_CRC_DATA_ERROR_TOTAL", sameUnit},
+	"DCGM_FI_DEV_POWER_VIOLATION":                   {"DCGM_FI_DEV_GPU_POWER_THROTTLE_SECONDS_TOTAL", toSeconds},
+	"DCGM_FI_DEV_PSTATE":                            {"DCGM_FI_DEV_GPU_PSTATE", sameUnit},
+	"DCGM_FI_DEV_RELIABILITY_VIOLATION":             {"DCGM_FI_DEV_GPU_RELIABILITY_THROTTLE_SECONDS_TOTAL", toSeconds},
+	"DCGM_FI_DEV_RETIRED_DBE":                       {"DCGM_FI_DEV_PAGE_RETIRED_DBE_TOTAL", sameUnit},
+	"DCGM_FI_DEV_RETIRED_PENDING":                   {"DCGM_FI_DEV_PAGE_RETIRED_PENDING", sameUnit},
+	"DCGM_FI_DEV_RETIRED_SBE":                       {"DCGM_FI_DEV_PAGE_RETIRED_SBE_TOTAL", sameUnit},
+	"DCGM_FI_DEV_SYNC_BOOST_VIOLATION":              {"DCGM_FI_DEV_GPU_SYNC_BOOST_THROTTLE_SECONDS_TOTAL", toSeconds},
+	"DCGM_FI_DEV_THERMAL_VIOLATION":                 {"DCGM_FI_DEV_GPU_THERMAL_THROTTLE_SECONDS_TOTAL", toSeconds},
 }
 
 // withNewNames adds a copy of each renamed field, with its new name and unit.

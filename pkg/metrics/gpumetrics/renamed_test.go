@@ -29,7 +29,7 @@ func TestNewNamesOfFieldsThatAreUsuallyZero(t *testing.T) {
 	want := map[string]Value{
 		"DCGM_FI_DEV_ENC_UTIL_RATIO": of(0.11), "DCGM_FI_DEV_DEC_UTIL_RATIO": of(0.12), "DCGM_FI_DEV_PCIE_REPLAY_TOTAL": of(17),
 		"DCGM_FI_DEV_ROW_REMAP_CORRECTABLE_TOTAL": of(4), "DCGM_FI_DEV_ROW_REMAP_UNCORRECTABLE_TOTAL": of(5),
-		"DCGM_FI_PROF_FP64_UTIL_RATIO": of(0.05),
+		"DCGM_FI_PROF_FP64_UTIL_RATIO": of(0.05), "DCGM_FI_DEV_GPU_POWER_THROTTLE_SECONDS_TOTAL": of(1001e-9),
 	}
 	lib := withGPM(newMock(map[string]*mock.Device{uuid0: plainDevice(&fieldNumbers{})}), map[nvml.GpmMetricId]float64{nvml.GPM_METRIC_FP64_UTIL: 5})
 	r := newReader(t, lib, slices.Sorted(maps.Keys(want))...)

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -32,7 +31,7 @@ var faults = []fault{
 	{name: "API down", how: "no request to the API server succeeds",
 		strike: func(s *scene) { s.setAway(true) }, end: func(s *scene) { s.setAway(false) },
 		refusal: "the API server is away", wholeNode: operations[:], want: [5]string{refused, works, works, works, waits}},
-	{name: "NVML hangs", how: "its calls for the GPU do not return",
+	{name: "NVML hangs", how: "its calls for the GPU do not return, for less than the 20 seconds after which [the GPU is withheld](../reference/driver.md#an-nvidia-driver-that-hangs-or-refuses)",
 		before: func(s *scene) { s.library = func() nvml.Interface { return hangingLibrary{s.machine.NVML(), s} } },
 		strike: (*scene).beginHang, end: (*scene).endHang, wholeNode: []string{starting}, want: [5]string{waits, works, waits, works, waits}},
 	{name: "one GPU lost", how: "it falls off the bus; later it is reset, and put back into use with `apportion device clear`",
@@ -115,16 +114,9 @@ type hangingLibrary struct {
 	scene *scene
 }
 
-func (l hangingLibrary) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) {
-	if strings.HasPrefix(uuid, "GPU"+faulty[3:]) {
-		l.scene.pass()
-	}
-	return l.Interface.DeviceGetHandleByUUID(uuid)
-}
-
 func (l hangingLibrary) DeviceGetHandleByIndex(i int) (nvml.Device, nvml.Return) {
-	if h := l.scene.hang.Load(); h != nil && i == 0 {
-		<-h.over
+	if i == 0 {
+		l.scene.pass()
 	}
 	return l.Interface.DeviceGetHandleByIndex(i)
 }

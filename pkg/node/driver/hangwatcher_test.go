@@ -13,6 +13,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/record"
+	"k8s.io/component-base/metrics/testutil"
 
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
@@ -85,6 +86,9 @@ func TestAGPUThatHangsIsWithheldAlone(t *testing.T) {
 	r.must(r.machine.Stall(second, "", fakegpu.Forever))
 	r.wantTaints(untainted, hangs, untainted)
 	r.eventually("an Event", func() bool { return r.hasEvent("NVMLNotAnswering", "node-a", second) })
+	if got, err := testutil.GetGaugeMetricValue(r.driver.Metrics.notReady.WithLabelValues(second, "NVMLNotAnswering")); got != 1 {
+		t.Errorf("the metric of the hang is %v, %v", got, err)
+	}
 	r.mustPrepare(r.claimOf("c", r.devices()[2].Name, "15Gi"))
 	for _, device := range deviceHealth("node-a", r.driver.view.Load().Model, time.Now()).Devices {
 		if device.Health == "Unhealthy" {

@@ -23,6 +23,7 @@ type Metrics struct {
 	devices       *metrics.GaugeVec
 	nvidiaDriver  *metrics.GaugeVec
 	health        *metrics.GaugeVec
+	notReady      *metrics.GaugeVec
 	fence         *metrics.GaugeVec
 	watched       *metrics.GaugeVec
 	overruns      *metrics.GaugeVec
@@ -67,6 +68,10 @@ func NewMetrics() *Metrics {
 			Name: "apportion_device_health",
 			Help: "1 for the current health state of each GPU of this node. The label action is the value of the GPU's health taint, or empty if it has none.",
 		}, []string{"uuid", "state", "action"}),
+		notReady: metrics.NewGaugeVec(&metrics.GaugeOpts{
+			Name: "apportion_device_not_ready",
+			Help: "1 for each GPU that takes no new claims because NVML hangs or no claim could be prepared. The label reason is the value of its not-ready taint.",
+		}, []string{"uuid", "reason"}),
 		fence: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Name: "apportion_fence_holders",
 			Help: "Pods that hold GPUs of this node without a claim, by the phase of the fence (Unknown, Fenced, Draining, Migrated).",
@@ -93,7 +98,7 @@ func NewMetrics() *Metrics {
 			Help: "(Deprecated) Time that requests to the API server waited in the client's own rate limiter, which is disabled.",
 		}),
 	}
-	m.Registry.MustRegister(m.operations, m.phases, m.devices, m.nvidiaDriver, m.health, m.fence, m.watched, m.overruns, m.publishErrors, m.repairs, m.throttled)
+	m.Registry.MustRegister(m.operations, m.phases, m.devices, m.nvidiaDriver, m.health, m.notReady, m.fence, m.watched, m.overruns, m.publishErrors, m.repairs, m.throttled)
 	// Counters exist before the first event, so that a rate sees it.
 	for _, reason := range []string{reasonDroppedFields, reasonOther} {
 		m.publishErrors.WithLabelValues(reason)
@@ -138,6 +143,7 @@ func (m *Metrics) setDriver(d inventory.DriverHalves) {
 
 func (m *Metrics) setDevices(model *devicemodel.Model) {
 	m.devices.Reset()
+	m.notReady.Reset()
 	for _, state := range []string{"healthy", "unhealthy", "skipped"} {
 		m.devices.WithLabelValues(devicemodel.TypeGPU, state).Set(0)
 	}
@@ -152,6 +158,9 @@ func (m *Metrics) setDevices(model *devicemodel.Model) {
 			state = "unhealthy"
 		}
 		m.devices.WithLabelValues(kind, state).Inc()
+		if d.NotReady != "" {
+			m.notReady.WithLabelValues(d.GPUUUID, d.NotReady).Set(1)
+		}
 	}
 	m.devices.WithLabelValues(devicemodel.TypeGPU, "skipped").Set(float64(len(model.Skipped)))
 }

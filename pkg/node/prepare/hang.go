@@ -16,13 +16,13 @@ var errNoAnswer = errors.New("a call to NVML hangs")
 // [Preparer.Repair] when that ends.
 func (p *Preparer) hangs(d Device) bool {
 	target, _ := p.Resolve(d.Device)
-	return target.NotAnswering
+	return target.Hangs()
 }
 
 // answering fails if the GPU of a device hangs. A pod with admin access would get no other GPU.
 func answering(devices []Device) error {
 	for _, d := range devices {
-		if d.planned.target.NotAnswering && !d.AdminAccess {
+		if d.planned.target.Hangs() && !d.AdminAccess {
 			return Reschedule(noAnswer(d.GPU))
 		}
 	}

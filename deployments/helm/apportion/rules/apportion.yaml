@@ -5,7 +5,8 @@ groups:
   # themselves, which also have the pods that lived between two scrapes:
   # sum by (namespace) (increase(apportion_namespace_gpu_seconds_total[1d])) / 3600 are the
   # GPU hours of a day. Each owner's time and energy are in one series of either rule, and
-  # those of nobody in one without owner, so that they add up to the GPUs'.
+  # those of nobody in one without owner, so that they add up to the GPUs'. The first two
+  # minutes of a workload are counted late, so one value can be too low or too high; sums are right.
   - name: apportion-chargeback
     rules:
       - record: namespace:apportion_allocated_gpu_seconds:rate5m
@@ -89,8 +90,29 @@ groups:
         annotations:
           summary: GPU {{ $labels.gpu }} of {{ $labels.Hostname }} does not answer.
           description: >-
-            {{ $labels.modelName }} {{ $labels.UUID }} at {{ $labels.pci_bus_id }} is lost, and
-            what uses it fails. Reset it or restart the node.
+            {{ $labels.modelName }} {{ $labels.UUID }} at {{ $labels.pci_bus_id }} is lost or
+            hangs. Reset it or restart the node.
+      # These two need the kubelet plugin's metrics. They wait, because GPUs join their fabric late after a boot.
+      - alert: ApportionGPUUnhealthy
+        expr: max by (node, uuid, state) (apportion_device_health{state!~"Healthy|Suspect|Probation|Unknown"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: GPU {{ $labels.uuid }} is in the health state {{ $labels.state }}.
+          description: >-
+            Unless it is only degraded, the GPU takes no new pods. Run apportion doctor
+            {{ $labels.node }} for the cause and the remedy.
+      - alert: ApportionGPUNotReady
+        expr: max by (node, uuid, reason) (apportion_device_not_ready) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: GPU {{ $labels.uuid }} takes no new pods because of {{ $labels.reason }}.
+          description: >-
+            The NVIDIA driver hangs, or claims cannot be prepared. Run apportion doctor
+            {{ $labels.node }} for the cause and the remedy.
       # Not by owner: another owner is no other error.
       - alert: ApportionGPUXid
         expr: max by (Hostname, gpu, UUID, pci_bus_id, modelName) (DCGM_FI_DEV_XID_ERRORS) > 0

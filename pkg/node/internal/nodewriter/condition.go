@@ -57,7 +57,7 @@ func (c Condition) Run(ctx context.Context) {
 // reboot or a replacement. A hang alone makes it unknown, because false gets the whole node replaced.
 func conditionOf(v *current.Version) corev1.NodeCondition {
 	condition := corev1.NodeCondition{Type: hardwareReady, Status: corev1.ConditionTrue, Reason: "GPUsReady", Message: "No GPU needs a reset, a reboot or a replacement"}
-	if i := slices.IndexFunc(v.Model.Devices, func(d devicemodel.Device) bool { return d.NotAnswering }); i >= 0 {
+	if i := slices.IndexFunc(v.Model.Devices, devicemodel.Device.Hangs); i >= 0 {
 		condition.Status = corev1.ConditionUnknown
 		condition.Reason = devicemodel.TaintValueNVMLNotAnswering
 		condition.Message = "The NVIDIA driver does not answer for GPU " + v.Model.Devices[i].GPUUUID
