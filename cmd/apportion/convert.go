@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,7 +29,7 @@ the GPU Operator's Helm values, configs of mig-parted, Nodes, ResourceQuotas and
 ClusterQueues. Helm values may be inside a HelmRelease of Flux or an Application of Argo CD.
 
 It prints a GPUFleet, DeviceClasses and rewritten quotas, after a comment for each setting
-that has no counterpart or that you have to change yourself. It changes nothing.
+that is not converted or that you have to change yourself. It changes nothing.
 
 "apportion preflight" finds these objects in a cluster and converts them.`,
 		Example: `# A ConfigMap with time-slicing
@@ -41,17 +42,19 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 			if len(files) == 0 && len(converter.MIGProfiles) == 0 {
 				return command.Usagef("nothing to convert: specify a file with -f, or --mig-profiles")
 			}
-			files, err := filesOf(files, recursive)
+			all, err := filesOf(files, recursive)
 			if err != nil {
 				return command.Usage(err)
 			}
-			for _, file := range files {
+			for _, file := range all {
 				read := userfile.ReadFile
 				if file == "-" {
 					read = func(string) ([]byte, error) { return userfile.Read(cmd.InOrStdin()) }
 				}
 				data, err := read(file)
-				if err == nil {
+				if err == nil && recursive && !slices.Contains(files, file) {
+					err = converter.ReadFound(file, data)
+				} else if err == nil {
 					err = converter.Read(data)
 				}
 				if err != nil {
@@ -68,7 +71,7 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&files, "filename", "f", nil, "File or directory of YAML or JSON, - for standard input. May be repeated.")
-	flags.BoolVarP(&recursive, "recursive", "R", false, "Read subdirectories too.")
+	flags.BoolVarP(&recursive, "recursive", "R", false, "Read subdirectories too, and skip the files of other programs.")
 	flags.VarP(output, "output", "o", "yaml for all objects; values for a values file of the chart, with the GPUFleet's spec; objects for what that file cannot hold.")
 	flags.StringVar(&converter.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver.")
 	flags.StringSliceVar(&converter.MIGProfiles, "mig-profiles", nil, "MIG profiles whose nvidia.com/mig-* resources get a DeviceClass, beside those that the files name.")

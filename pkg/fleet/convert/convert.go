@@ -3,6 +3,7 @@
 package convert
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type Converter struct {
 	notes     notes
 	// converted and skipped count documents.
 	converted, skipped int
+	// unrelated counts the files that ReadFound has left out.
+	unrelated int
 }
 
 // Read takes the documents of a file. One of a kind that it does not know is skipped with a note.
@@ -96,13 +99,9 @@ func (c *Converter) document(d settings, listed string) error {
 		name = namespace + "/" + name
 	}
 	where := strings.TrimSpace(kind + " " + name)
+	hasSharing := sharingText.MatchString(fmt.Sprint(d))
 	if releases := releasesOf(kind, d); len(releases) > 0 {
-		for _, r := range releases {
-			if err := c.release(where, r); err != nil {
-				return fmt.Errorf("%s: %w", where, err)
-			}
-		}
-		return nil
+		return c.releases(cmp.Or(where, "values"), releases)
 	}
 	read := c.readerOf(kind, d)
 	if read == nil {
@@ -111,7 +110,9 @@ func (c *Converter) document(d settings, listed string) error {
 			where = "a document with the keys " + strings.Join(d.rest(1), ", ")
 		}
 		reason := "it contains no device plugin settings"
-		if slices.Contains(installerKinds, kind) {
+		if hasSharing {
+			reason = "its sharing settings are not converted, so specify the device plugin's config or Helm values as a file"
+		} else if slices.Contains(installerKinds, kind) {
 			reason = "if it installs NVIDIA's device plugin or GPU Operator, specify its Helm values as a file"
 		}
 		c.notes.add(where, "skipped; %s", reason)

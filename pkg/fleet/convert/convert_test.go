@@ -72,10 +72,10 @@ spec:
   daemonsets: {tolerations: [{operator: Exists}]}
 `)
 	const want = `# config any: failRequestsGreaterThanOne is not needed; a container that requests two replicas gets two different GPUs
-# config any: no counterpart in Apportion: flags.plugin.deviceIDStrategy
+# config any: not converted: flags.plugin.deviceIDStrategy
 # config tesla_T4: migrating a node removes NVIDIA's MPS daemon, which stops the GPU work of pods that use MPS; drain the node first
 # config tesla_T4: the fields rename and devices of nvidia.com/gpu are left out; the device plugin ignores them
-# ClusterPolicy: no counterpart in Apportion: toolkit.enabled
+# ClusterPolicy: not converted: toolkit.enabled
 ---
 apiVersion: fleet.apportion.dev/v1alpha1
 kind: GPUFleet
@@ -335,7 +335,7 @@ func TestEachSettingIsConvertedOrNoted(t *testing.T) {
 	for input, wanted := range map[string][]string{
 		"mig: {strategy: single}": {"#   deviceClasses:\n#     extended:\n#       enabled: true\n", "keep the GPU Operator", "convert the Nodes too"},
 		"version: v1\nflags: {migStrategy: mixed, nvidiaDriverRoot: /opt/nvidia}\nimex: {required: true}": {
-			"needs a DeviceClass", "root: /opt/nvidia", "no counterpart in Apportion: imex.required",
+			"needs a DeviceClass", "root: /opt/nvidia", "not converted: imex.required",
 		},
 		"devicePlugin: {config: {name: slicing}}":                        {"in the ConfigMap slicing"},
 		"kind: ConfigMap\ndata: {a: 'flags: {gdsEnabled: true}', b: ''}": {"GDS: only some configs enable this host device", "no config is the default"},

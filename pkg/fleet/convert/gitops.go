@@ -15,7 +15,7 @@ import (
 // installerKinds install charts, so they may have settings even if their chart is not recognized.
 var installerKinds = []string{"HelmRelease", "Application", "ApplicationSet", "HelmChart", "HelmChartConfig"}
 
-// release is a chart that a HelmRelease of Flux or an Application of Argo CD installs.
+// release is a chart that a HelmRelease of Flux, an Application of Argo CD, a kustomization or another chart installs.
 type release struct {
 	chart string
 	// values are an object, or the text of one.
@@ -34,6 +34,12 @@ func releasesOf(kind string, d settings) (all []release) {
 	}
 
 	switch kind {
+	case "", "Kustomization":
+		for _, chart := range takeList(d, "helmCharts") {
+			name, _ := get[string](chart, "name")
+			add(name, chart["valuesInline"], chart, "valuesFile", "additionalValuesFiles")
+		}
+		all = append(all, wrappedIn(d)...)
 	case "HelmRelease":
 		chart, _ := get[string](d, "spec.chart.spec.chart")
 		reference, _ := get[string](d, "spec.chartRef.name")
@@ -58,6 +64,25 @@ func releasesOf(kind string, d settings) (all []release) {
 	return all
 }
 
+// wrappedIn returns NVIDIA's charts in the values of a chart that has them as dependencies.
+func wrappedIn(values settings) (all []release) {
+	for _, name := range []string{"gpu-operator", "nvidia-device-plugin"} {
+		if inner, ok := values[name].(map[string]any); ok {
+			all = append(all, release{chart: name, values: inner})
+		}
+	}
+	return all
+}
+
+func (c *Converter) releases(where string, all []release) error {
+	for _, r := range all {
+		if err := c.release(where, r); err != nil {
+			return fmt.Errorf("%s: %w", where, err)
+		}
+	}
+	return nil
+}
+
 // release converts the values that are written in the object itself, and names the others.
 func (c *Converter) release(where string, r release) error {
 	values, _ := r.values.(map[string]any)
@@ -69,12 +94,6 @@ func (c *Converter) release(where string, r release) error {
 			return fmt.Errorf("values: %w", err)
 		}
 	}
-	// A chart that wraps NVIDIA's has its values under that chart's name.
-	for _, name := range []string{"gpu-operator", "nvidia-device-plugin"} {
-		if inner, ok := values[name].(map[string]any); ok {
-			values = inner
-		}
-	}
 
 	if len(r.unread) > 0 {
 		c.notes.add(where, "the values from %s are not converted; merge all values of the release into one file, and use that file instead of this object", strings.Join(r.unread, ", "))
@@ -82,6 +101,10 @@ func (c *Converter) release(where string, r release) error {
 			c.skipped++
 			return nil
 		}
+	}
+
+	if wrapped := wrappedIn(values); len(wrapped) > 0 {
+		return c.releases(where, wrapped)
 	}
 
 	c.converted++

@@ -19,6 +19,8 @@ type plugin struct {
 	// operator is true for the GPU Operator's settings, and ofOperator for the DaemonSet that they make.
 	operator, ofOperator bool
 	nodeSelector         map[string]string
+	// disabled is true if the values turn the device plugin itself off.
+	disabled bool
 	// flags win over those of a config.
 	flags flags
 	// configMap has its configs. A node without a label gets defaultConfig, else that of the first
@@ -52,7 +54,6 @@ func (c *Converter) pluginValues(_ string, s settings) error {
 	err := errors.Join(p.flags.takeFrom(s, ""),
 		takeInto(s, "config.name", &p.configMap), takeInto(s, "config.default", &p.defaultConfig), takeInto(s, "config.fallbackStrategies", &p.fallbacks),
 		takeInto(s, "nodeSelector", &p.nodeSelector), takeInto(s, "tolerations", &c.spec.Tolerations), takeInto(s, "gfd.enabled", &c.spec.Labels))
-	take[bool](s, "devicePlugin.enabled")
 	return errors.Join(err, c.addPlugin(p, s, "config.map"))
 }
 
@@ -100,12 +101,13 @@ func (c *Converter) operator(p plugin, s settings) error {
 	}
 	delete(s, "driver")
 	take[bool](s, "devicePlugin.config.create")
-	take[bool](s, "devicePlugin.enabled")
 	return c.addPlugin(p, s, "devicePlugin.config.data")
 }
 
 // addPlugin keeps a plugin with the configs that its settings have at a path, and notes the rest.
 func (c *Converter) addPlugin(p plugin, s settings, configs string) error {
+	enabled, specified := take[bool](s, "devicePlugin.enabled")
+	p.disabled = specified && !enabled
 	if texts, _ := get[map[string]any](s, configs); len(texts) > 0 {
 		p.configMap = cmp.Or(p.configMap, fmt.Sprintf("of values %d", len(c.plugins)+1))
 	}

@@ -34,6 +34,10 @@ func (c *Converter) groups(n *notes) []group {
 	if slices.ContainsFunc(plugins, func(p plugin) bool { return p.operator }) {
 		plugins = slices.DeleteFunc(plugins, func(p plugin) bool { return p.ofOperator })
 	}
+	// The only plugin may have been turned off for the migration, so its settings still count.
+	if slices.ContainsFunc(plugins, func(p plugin) bool { return !p.disabled }) {
+		plugins = slices.DeleteFunc(plugins, func(p plugin) bool { return p.disabled })
+	}
 	if len(plugins) == 0 {
 		plugins = []plugin{{where: "the configs", fallbacks: chartFallbacks}}
 	}
@@ -42,7 +46,8 @@ func (c *Converter) groups(n *notes) []group {
 	})
 	var groups []group
 	for _, p := range plugins {
-		if len(plugins) == 1 {
+		if len(plugins) == 1 && len(p.nodeSelector) > 0 {
+			n.add(p.where, "the nodeSelector %s is not converted; to keep Apportion to those nodes, set the chart value nodeSelector", labels.Set(p.nodeSelector))
 			p.nodeSelector = nil
 		}
 		groups = append(groups, p.groups(c.configsOf(p, plugins, n), n)...)
@@ -63,8 +68,9 @@ func (c *Converter) configsOf(p plugin, all []plugin, n *notes) []config {
 	named := slices.ContainsFunc(configs, isOf(p))
 	var own []config
 	for _, config := range configs {
+		ofDisabled := slices.ContainsFunc(c.plugins, func(other plugin) bool { return other.disabled && isOf(other)(config) })
 		switch {
-		case isOf(p)(config), !named && len(all) == 1:
+		case isOf(p)(config), !named && len(all) == 1 && !ofDisabled:
 			own = append(own, config)
 		case !slices.ContainsFunc(all, func(other plugin) bool { return isOf(other)(config) }):
 			n.add("config "+config.name, "left out; no device plugin in the input uses the ConfigMap that contains this config")

@@ -78,10 +78,13 @@ type OperatorValues struct {
 
 // Result converts what has been read. It fails if every document was skipped.
 func (c *Converter) Result() (Result, error) {
-	if c.skipped > 0 && c.converted == 0 && len(c.MIGProfiles) == 0 {
-		return Result{}, fmt.Errorf("nothing to convert (%s); specify %s", c.notes[0], convertible)
-	}
 	n := slices.Clone(c.notes)
+	if c.unrelated > 0 {
+		n.add("files of other programs", "%d skipped", c.unrelated)
+	}
+	if c.skipped+c.unrelated > 0 && c.converted == 0 && len(c.MIGProfiles) == 0 {
+		return Result{}, fmt.Errorf("nothing to convert (%s); specify %s", n[0], convertible)
+	}
 	groups := c.groups(&n)
 	spec := *c.spec.DeepCopy()
 	spec.Driver.Root = driverRoot(groups, &n)

@@ -104,6 +104,6 @@ func (n *notes) add(where, format string, args ...any) {
 // addRest notes what has not been taken.
 func (n *notes) addRest(where string, s settings, depth int) {
 	if paths := s.rest(depth); len(paths) > 0 {
-		n.add(where, "no counterpart in Apportion: %s", strings.Join(paths, ", "))
+		n.add(where, "not converted: %s", strings.Join(paths, ", "))
 	}
 }
