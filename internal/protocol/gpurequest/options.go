@@ -16,6 +16,8 @@ type options struct {
 	spread bool
 	// reuseLarger lets an init container use a larger share or partition than it asks for.
 	reuseLarger bool
+	// exclusive gives whole GPUs to a container with nvidia.com/gpucores: 100, as HAMi does.
+	exclusive bool
 	// positions has the index that each container had when it was translated. It is nil for a new pod.
 	positions map[string]int
 }
@@ -25,14 +27,15 @@ type options struct {
 const mostLinked = 7
 
 // current are the options for new pods.
-var current = options{linked: mostLinked, reuseLarger: true}
+var current = options{linked: mostLinked, reuseLarger: true, exclusive: true}
 
 // released has the options of every release, because a restored pod names the template that it got then.
 var released = []options{
 	current,
 	{linked: mostLinked, reuseLarger: true, spread: true},
-	{linked: mostLinked}, // 0.6.0
-	{linked: maxDevices}, // 0.5.0
+	{linked: mostLinked, reuseLarger: true}, // 0.7.0
+	{linked: mostLinked},                    // 0.6.0
+	{linked: maxDevices},                    // 0.5.0
 }
 
 // withoutAlternatives yields the same devices without firstAvailable.

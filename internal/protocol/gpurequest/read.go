@@ -40,7 +40,11 @@ type want struct {
 	shareBytes, percent, partitionBytes int64
 	class                               string
 	count                               int64
+	// exclusive asks for whole GPUs that have at least shareBytes.
+	exclusive bool
 }
+
+func (w want) needsMPS() bool { return w.percent > 0 && !w.exclusive }
 
 // reading is what one container asks for.
 type reading struct {
@@ -83,7 +87,7 @@ func (in *Installation) ignoredDefaults(pod *corev1.Pod, c container) []corev1.R
 }
 
 // read finds the requests of one of a pod's containers.
-func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading, *field.Error) {
+func (in *Installation) read(pod *corev1.Pod, c container, o options) (reading, *field.Error) {
 	r := reading{taken: corev1.ResourceList{}}
 	entries := entriesOf(c.Container)
 	for _, name := range in.ignoredDefaults(pod, c) {
@@ -95,7 +99,7 @@ func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading
 		return field.Invalid(c.path.Child("limits").Key(string(name)), amount.String(), problem)
 	}
 
-	var sized want
+	sized := want{exclusive: o.exclusive && in.translatesSize(hamiCompute) && within(entries[hamiCompute], 100, 100)}
 	var last corev1.ResourceName
 	for _, name := range names {
 		if !in.translatesSize(name) {
@@ -104,7 +108,7 @@ func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading
 		if problem := sized.set(name, entries[name]); problem != "" {
 			return r, invalid(name, problem)
 		}
-		if sized.percent > 0 && in.NoMPS {
+		if sized.needsMPS() && in.NoMPS {
 			return r, invalid(name, "this cluster has no MPS to limit compute (chart value mps.enabled): remove the percentage")
 		}
 		r.taken[name] = entries[name]
@@ -123,7 +127,7 @@ func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading
 			r.taken[gpuCount] = count
 		}
 		sized.count = max(1, count.Value())
-		if sized.percent > 0 && sized.count > 1 {
+		if sized.needsMPS() && sized.count > 1 {
 			return r, invalid(gpuCount, fmt.Sprintf("MPS, which limits compute, serves one GPU: remove the percentage, or set %s to 1", gpuCount))
 		}
 		if problem := in.check(sized); problem != "" {
@@ -133,7 +137,7 @@ func (in *Installation) read(pod *corev1.Pod, c container, counts bool) (reading
 	}
 
 	// HAMi needs the count beside its own names.
-	counts = counts && (in.HAMi || !slices.ContainsFunc(names, isHAMi))
+	counts := o.counts && (in.HAMi || !slices.ContainsFunc(names, isHAMi))
 	for _, name := range names {
 		amount := entries[name]
 		_, taken := r.taken[name]
@@ -195,6 +199,8 @@ func (in *Installation) check(w want) (problem string) {
 	switch {
 	case w.partitionBytes > 0 && w.shareBytes+w.percent > 0:
 		return "a container gets a share or a partition: remove one"
+	case w.exclusive:
+		return ""
 	case w.percent > 0 && w.shareBytes == 0:
 		return fmt.Sprintf("compute without memory would hold a whole GPU: add %s", ShareMemory)
 	case w.shareBytes > 0 && in.NoShares:

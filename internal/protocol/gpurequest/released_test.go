@@ -109,3 +109,25 @@ func TestEachReleasedLayoutIsRebuilt(t *testing.T) {
 		}
 	}
 }
+
+func TestARestoredPodWithAllOfHAMisCoresKeepsItsShare(t *testing.T) {
+	in := installed(t, `{"hami": true}`)
+	pod := podOf(t, "", "", "GPUmem: 8000, GPUcores: 100")
+	pod.Spec.InitContainers = podOf(t, "", "", "GPUmem: 1000").Spec.Containers
+	pod.Spec.InitContainers[0].Name = "init"
+
+	l, refusal := in.layOut(pod, options{linked: 7, reuseLarger: true}) // 0.7.0
+	if refusal != nil {
+		t.Fatal(refusal)
+	}
+	template, err := in.template(pod.Namespace, l.claim)
+	if err := errors.Join(err, l.record.annotate(pod)); err != nil {
+		t.Fatal(err)
+	}
+	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: l.name, ResourceClaimTemplateName: &template.Name}}
+
+	rebuilt, err := in.Rebuild(pod, pod.Spec.ResourceClaims[0], false)
+	if err != nil || !cmp.Equal(rebuilt, template) || rebuilt.Spec.Spec.Devices.Requests[0].Exactly.Capacity == nil {
+		t.Errorf("the template is rebuilt as %v, %v", rebuilt, err)
+	}
+}

@@ -34,7 +34,7 @@ func (w want) covers(other want) bool {
 	if w.class != "" || other.class != "" {
 		return w == other
 	}
-	return w.shareBytes >= other.shareBytes && w.partitionBytes >= other.partitionBytes && w.percent >= other.percent && w.count >= other.count
+	return w.shareBytes >= other.shareBytes && w.partitionBytes >= other.partitionBytes && w.percent >= other.percent && w.count >= other.count && (w.exclusive || !other.exclusive)
 }
 
 // SeparateInitRequests describes each init container whose devices add to those of a translated pod's

@@ -24,6 +24,9 @@ const (
 	// shareSelector is the share class's: a GPU that is not shared by memory would be given whole.
 	shareSelector = `device.attributes[%[1]q].?replicas.orValue(0) == 0 && ` +
 		`device.capacity[%[1]q].?shares.orValue(quantity("1")).isGreaterThan(quantity("1"))`
+	// exclusiveSelector leaves out GPUs with replicas, of which a request without amounts would get only one.
+	exclusiveSelector = `device.attributes[%[1]q].type == "gpu" && device.attributes[%[1]q].?replicas.orValue(0) == 0 && ` +
+		`!device.capacity[%[1]q].?memory.orValue(quantity("%[2]s")).isLessThan(quantity("%[2]s"))`
 	// partitionSelector goes by the size in the profile's name. A product's smallest has one memory slice.
 	partitionSelector = `cel.bind(a, device.attributes[%q], cel.bind(gb, int(a.profile.find("[0-9]+gb").find("[0-9]+")), ` +
 		`gb >= %d && (gb < %d || a.?memorySlices.orValue(0) == 1) && a.?replicas.orValue(0) == 0))`
@@ -68,6 +71,12 @@ func selecting(expression string) []resourceapi.DeviceSelector {
 func (in *Installation) exactly(w want) *resourceapi.ExactDeviceRequest {
 	driver := in.Class.Name
 	r := &resourceapi.ExactDeviceRequest{DeviceClassName: w.class, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: w.count}
+
+	if w.exclusive {
+		r.DeviceClassName = in.classOf(gpuCount)
+		r.Selectors = selecting(fmt.Sprintf(exclusiveSelector, driver, resource.NewQuantity(w.shareBytes, resource.BinarySI)))
+		return r
+	}
 
 	if w.partitionBytes > 0 {
 		size := (w.partitionBytes + gibibyte - 1) / gibibyte

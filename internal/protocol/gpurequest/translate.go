@@ -116,8 +116,8 @@ type layout struct {
 	claim  resourceapi.DeviceClaim
 	record record
 	// shares names the containers with one.
-	shares     []string
-	partitions bool
+	shares                []string
+	partitions, exclusive bool
 	// devices is how many the claim has, and held the sum of the entries behind them.
 	devices int64
 	held    map[corev1.ResourceName]int64
@@ -139,14 +139,14 @@ func (in *Installation) layOut(pod *corev1.Pod, o options) (*layout, *field.Erro
 		if _, done := translated[c.Name]; done {
 			continue
 		}
-		r, err := in.read(pod, c, o.counts)
+		r, err := in.read(pod, c, o)
 		if err != nil {
 			return nil, err
 		}
 		if len(r.taken) == 0 {
 			continue
 		}
-		if len(r.wants) > 0 && r.wants[0].shareBytes > 0 {
+		if len(r.wants) > 0 && r.wants[0].shareBytes > 0 && !r.wants[0].exclusive {
 			l.shares = append(l.shares, c.Name)
 		}
 
@@ -165,6 +165,7 @@ func (in *Installation) layOut(pod *corev1.Pod, o options) (*layout, *field.Erro
 			}
 			l.devices += w.count
 			l.partitions = l.partitions || w.partitionBytes > 0
+			l.exclusive = l.exclusive || w.exclusive
 		}
 		for name, amount := range r.taken {
 			l.held[name] += amount.Value()
@@ -176,7 +177,7 @@ func (in *Installation) layOut(pod *corev1.Pod, o options) (*layout, *field.Erro
 	}
 
 	// With several requests, kube-scheduler would try all combinations of their alternatives.
-	if o.spread && l.devices == 1 && len(l.shares) == 0 && !l.partitions && !strings.HasPrefix(l.claim.Requests[0].Exactly.DeviceClassName, "mig") {
+	if o.spread && l.devices == 1 && len(l.shares) == 0 && !l.partitions && !l.exclusive && !strings.HasPrefix(l.claim.Requests[0].Exactly.DeviceClassName, "mig") {
 		Spread(&l.claim.Requests[0])
 	}
 	return l, nil
@@ -230,7 +231,7 @@ func (l *layout) check(pod *corev1.Pod) *field.Error {
 	}
 
 	count, counted := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})[gpuCount]
-	if counted && count.IsZero() && (len(l.shares) > 0 || l.partitions) {
+	if counted && count.IsZero() && (len(l.shares) > 0 || l.partitions || l.exclusive) {
 		return field.Forbidden(spec.Child("containers"), fmt.Sprintf("Kueue multiplies the memory by %s, which is 0: remove it, or specify 1", gpuCount))
 	}
 	return nil
