@@ -80,6 +80,7 @@ const (
 
 // Reasons of the operator's Events about pods.
 const (
+	ReplicasIgnored   Reason = "ReplicasIgnored"
 	OverrunEvicted    Reason = "OverrunEvicted"
 	OverrunNotEvicted Reason = "OverrunNotEvicted"
 	StuckPodEvicted   Reason = "StuckPodEvicted"

@@ -10,6 +10,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -98,10 +99,9 @@ func checkSelectors(chart devicemodel.Policy, profiles []fleet.Profile) error {
 // nvidia.com/gpu, than the chart does.
 func relabels(chart devicemodel.Policy, c fleet.NodeConfig) bool {
 	sharing, partitions := c.Sharing, c.Partitions
-	chartHasReplicas := len(chart.PartitionReplicas) > 0 || slices.ContainsFunc(allSharing(chart), func(p devicemodel.ProductPolicy) bool { return p.Replicas > 1 })
 	return sharing.Replicas != nil || sharing.Strategy != "" || sharing.Rename != nil || len(c.Products) > 0 ||
 		partitions.Strategy != "" || len(partitions.Replicas) > 0 ||
-		sharing.Enabled != nil && chartHasReplicas ||
+		sharing.Enabled != nil && hasReplicas(chart) ||
 		chart.MIGStrategy == devicemodel.MIGStrategySingle && (partitions.Enabled != nil || len(partitions.Profiles) > 0)
 }
 
@@ -151,4 +151,21 @@ func addList[T any](set *appsv1.DaemonSet, name string, list []T) error {
 	}
 	addFlag(set, name, string(text))
 	return nil
+}
+
+// Warnings name the profiles that are valid, but whose replicas have no effect.
+func (t Templates) Warnings(spec fleet.GPUFleetSpec) (lines []string) {
+	chartShares := !slices.Contains(t.Plugin.Spec.Template.Spec.Containers[0].Env, corev1.EnvVar{Name: "NO_SHARES", Value: "true"})
+	for _, profile := range spec.Profiles {
+		// Build reports a config that is not valid.
+		own, err := nodeconfig.Apply(devicemodel.Policy{}, profile.Config)
+		if err == nil && hasReplicas(own) && !ptr.Deref(profile.Config.Sharing.Enabled, chartShares) {
+			lines = append(lines, fmt.Sprintf("The replicas of profile %s have no effect. Set sharing.enabled to true in its config", profile.Name))
+		}
+	}
+	return lines
+}
+
+func hasReplicas(policy devicemodel.Policy) bool {
+	return len(policy.PartitionReplicas) > 0 || slices.ContainsFunc(allSharing(policy), func(p devicemodel.ProductPolicy) bool { return p.Replicas > 1 })
 }

@@ -53,6 +53,8 @@ type reconciler struct {
 	// replaced has the resource versions that the last round wrote over. While the cache has one of
 	// them, writes would be repeated, and more nodes would seem free to start than are.
 	replaced map[types.UID]string
+	// warned are the warnings of the last round.
+	warned []string
 
 	attempts    map[nodePod]attempt
 	claimants   claimants
@@ -142,6 +144,7 @@ func (r *reconciler) advance(ctx context.Context, object *fleet.GPUFleet, spec f
 	templates := r.options.Templates.For(spec)
 	plugins := programOf(templates.Plugin, s.pods.Items)
 	all, members := r.observeNodes(ctx, plugins, programOf(templates.Exporter, s.pods.Items), s, f)
+	r.warnOfProfiles(object, spec)
 	plan := r.planSets(ctx, spec, members, plugins, s, f)
 	for _, n := range members {
 		n.NoPartitions = !templates.CreatesPartitions(spec.Profiles, n.Object.Labels)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -37,6 +38,17 @@ func (r *reconciler) planSets(ctx context.Context, spec fleet.GPUFleetSpec, memb
 	plan, err := cluster.Plan(time.Now())
 	f.ok(err, "plan the update of GPUFleet", fleet.FleetName)
 	return plan
+}
+
+// warnOfProfiles writes an Event for each new warning.
+func (r *reconciler) warnOfProfiles(object *fleet.GPUFleet, spec fleet.GPUFleetSpec) {
+	warnings := r.options.Templates.Warnings(spec)
+	for _, warning := range warnings {
+		if !slices.Contains(r.warned, warning) {
+			r.events.Eventf(object, nil, corev1.EventTypeWarning, string(fleet.ReplicasIgnored), "Configure", "%s", warning)
+		}
+	}
+	r.warned = warnings
 }
 
 // applySets applies the DaemonSets that the fleet or somebody else has changed, and deletes the
