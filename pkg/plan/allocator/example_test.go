@@ -24,7 +24,6 @@ func exampleClaim(count int64) *resourceapi.ResourceClaim {
 			Name: "gpus",
 			Exactly: &resourceapi.ExactDeviceRequest{
 				DeviceClassName: "gpu",
-				AllocationMode:  resourceapi.DeviceAllocationModeExactCount,
 				Count:           count,
 			},
 		}}}},

@@ -1,6 +1,7 @@
 package solver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -197,8 +198,9 @@ func (c *compiler) alternative(r *request, spec *resourceapi.ResourceClaim, a *a
 		}
 	}
 	switch api.AllocationMode {
-	case resourceapi.DeviceAllocationModeExactCount:
-		a.count = int(max(api.Count, 0))
+	case resourceapi.DeviceAllocationModeExactCount, "":
+		// A claim that was never stored lacks the API server's defaults.
+		a.count = int(max(cmp.Or(api.Count, 1), 0))
 	case resourceapi.DeviceAllocationModeAll:
 		a.all = true
 	default:
