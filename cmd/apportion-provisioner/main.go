@@ -55,6 +55,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
 	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
+	flags.StringSliceVar(&o.policy.Devices.Exclude, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
 	o.sharing.Add(flags)
 	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also launch nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, Karpenter launches those nodes.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove a node if all of its pods fit on other nodes. The pods are evicted.")

@@ -45,7 +45,7 @@ func (o *planFlags) assumeChart(files *manifests.Objects, types []*simulate.Inst
 			return fmt.Errorf("--translate %q: valid values are hami and counts", names)
 		}
 	}
-	if settings.Spread && settings.Counts == "" {
+	if settings.Spread && settings.Counts == "" && o.nodeSettings.Changed("sharing-spread") {
 		return errors.New("--sharing-spread applies only to counts that are converted to claims: add --translate counts")
 	}
 

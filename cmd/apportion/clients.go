@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/pflag"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
@@ -32,6 +33,10 @@ type clients struct {
 	context string
 	// foreignDriver says that --driver-name, specified or found, names a driver that is not Apportion.
 	foreignDriver bool
+	// noDriver says that the cluster has neither a class nor a slice of that driver.
+	noDriver bool
+	// classes are the cluster's, if they could be listed.
+	classes []*resourceapi.DeviceClass
 }
 
 // clusterFlags are the flags with which kubectl selects a cluster and a namespace.

@@ -79,8 +79,22 @@ func (f *nameFinder) reading(connect func(kubeconfig, context string) (*clients,
 			err = name.Set(drivername.NVIDIA)
 		}
 		c.foreignDriver = drivername.IsForeign(name.String(), f.classes)
+		c.classes = f.classes
+		c.noDriver = f.isAbsent(c, name.String())
 		return c, err
 	}
+}
+
+const noDriverNotice = "No DRA driver for GPUs was found, and the GPUs and pods of NVIDIA's device plugin are not shown. " +
+	"Run `apportion preflight` to see what an installation needs."
+
+// isAbsent is false where that is not known. The command's own requests then fail too, and say why.
+func (f *nameFinder) isAbsent(c *clients, driver string) bool {
+	if len(drivername.Installed(f.classes)) > 0 || c.foreignDriver {
+		return false
+	}
+	published, err := c.typed.ResourceV1().ResourceSlices().List(f.cmd.Context(), metav1.ListOptions{FieldSelector: resourceapi.ResourceSliceSelectorDriver + "=" + driver, Limit: 1})
+	return err == nil && len(published.Items) == 0 && published.Continue == ""
 }
 
 func (f *nameFinder) specified() bool { return f.cmd.Flags().Changed("driver-name") }

@@ -42,6 +42,9 @@ func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.
 	}
 	o.feed.Client, o.feed.GPUNodes, o.feed.Driver = c.typed, c.gpuNodes, o.driverName
 
+	if c.noDriver {
+		o.feed.Notice = noDriverNotice
+	}
 	o.foreignDriver = c.foreignDriver
 	if o.foreignDriver {
 		o.feed.GPUNodes = gpunode.Client{}
@@ -53,6 +56,9 @@ func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.
 
 	// Instance types depend on the driver's name, which is known only now.
 	if o.feed.Explain {
+		if o.feed.Assumptions, err = o.adoptSettings(c.classes, nil); err != nil {
+			return err
+		}
 		if o.feed.InstanceTypes, err = o.types(&manifests.Objects{}); err != nil {
 			return err
 		}

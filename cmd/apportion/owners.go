@@ -142,5 +142,9 @@ func (o *ownersOptions) source(notes io.Writer) (report.Source, error) {
 	if clients.foreignDriver {
 		err = warn(notes, []string{foreignNotice(o.shown.Driver)})
 	}
+	if clients.noDriver {
+		o.shown.NoDriver = true
+		err = warn(notes, []string{noDriverNotice})
+	}
 	return &report.Cluster{Typed: clients.typed, Metadata: clients.metadata, Options: &o.shown}, err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -100,7 +101,7 @@ func printPreflight(stdout, stderr io.Writer, form string, report preflight.Repo
 		return display.PrintObject(stdout, form, report)
 	case "values":
 		fmt.Fprint(stderr, report.Problems())
-		return display.PrintObject(stdout, "yaml", report.Values)
+		return errors.Join(warn(stderr, report.Notes), display.PrintObject(stdout, "yaml", report.Values))
 	case "objects":
 		fmt.Fprint(stderr, report.Problems())
 		return printDocuments(stdout, report.Objects())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,6 +51,7 @@ type planFlags struct {
 	driverVersion     string
 	cudaVersion       string
 	hostDevices       []string
+	excluded          []string
 	migMode           bool
 	labels            nodelabels.Options
 	sharing           sharing.Flags
@@ -57,6 +59,10 @@ type planFlags struct {
 	output            *outputFlag
 	details           bool
 
+	// nodeSettings has the flags that describe new nodes. It is nil for a command that plans none.
+	nodeSettings *pflag.FlagSet
+	// unsafeCounters says that Kubernetes is too old for on-demand partitions.
+	unsafeCounters bool
 	// foreignDriver says that driverName is not Apportion's, so that it is not known what new nodes would publish.
 	foreignDriver bool
 
@@ -105,20 +111,28 @@ func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 	command.Alias(flags, "instance-type", "instance-types")
 	command.Alias(flags, "types", "instance-types")
 	flags.StringSliceVar(&o.zones, "zones", nil, "Zones in which new nodes are available, for instance types whose zones no file lists.")
+	o.addNodeSettings(flags)
+}
+
+// addNodeSettings adds the flags that an installation can set too.
+func (o *planFlags) addNodeSettings(flags *pflag.FlagSet) {
+	o.nodeSettings = flags
 	flags.StringVar(&o.driverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
 	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
 	flags.StringSliceVar(&o.hostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.migMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
 	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
+	flags.StringSliceVar(&o.excluded, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
 	o.sharing.Add(flags)
 }
 
 // types are the instance types that the flags and templates among the files name.
 func (o *planFlags) types(files *manifests.Objects) ([]*simulate.InstanceType, error) {
-	var devices devicemodel.Policy
+	devices := devicemodel.Policy{Exclude: o.excluded}
 	if err := o.sharing.Apply(&devices); err != nil {
 		return nil, command.Usage(err)
 	}
+	devices.NoPartitions = devices.NoPartitions || o.unsafeCounters
 	types, err := typefile.Load(o.instanceTypes, typefile.Options{Zones: o.zones, Policy: catalog.Policy{
 		DriverName: o.driverName, DriverVersion: o.driverVersion, CUDADriverVersion: o.cudaVersion, HostDevices: o.hostDevices, MIGMode: o.migMode,
 		Devices: devices, Labels: o.labels,
@@ -233,6 +247,12 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 	if o.foreignDriver {
 		assumed = append(assumed, foreignNotice(o.driverName)+" It is not known what a new GPU node would offer.")
 	}
+	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
+	adopted, err := o.adoptSettings(slices.Concat(files.Classes, in.Classes), slices.Concat(files.Slices, in.Slices))
+	if err != nil {
+		return nil, err
+	}
+	assumed = slices.Concat(assumed, adopted, o.fitKubernetes(in.KubernetesVersion))
 	in.InstanceTypes, err = o.types(files)
 	if err != nil {
 		return nil, err
@@ -253,7 +273,6 @@ func (o *planFlags) input(cmd *cobra.Command, cluster bool) (*planInput, error) 
 		warnings = append(warnings, useNodePools(in, files)...)
 	}
 	warnings = slices.Concat(warnings, assumed, assumeZones(in), assumeRacks(in))
-	in.KubernetesVersion = cmp.Or(o.kubernetesVersion, in.KubernetesVersion)
 	if err := in.Validate(); err != nil {
 		return nil, command.Usage(err)
 	}
@@ -286,6 +305,7 @@ Files are read as kubectl reads them. Workloads count as the pods that they crea
 NodePools of Karpenter, new nodes are those that the pools allow.
 
 The flags about partitions and shares are the kubelet plugin's, and describe new nodes.
+With a cluster or its DeviceClasses, they default to the settings of the installation.
 
 With policy predict, devices are those that kube-scheduler will choose. With best-fit, pods
 are placed where they leave the least unused capacity, which never costs more.

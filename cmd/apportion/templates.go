@@ -66,6 +66,7 @@ apportion templates --from-node node-7 > types.yaml`,
 	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0; the attribute is left out if empty.")
 	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
 	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
+	flags.StringSliceVar(&o.policy.Devices.Exclude, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
 	o.sharing.Add(flags)
 	flags.BoolVar(&o.noEnforcement, "no-memory-enforcement", false, "The nodes have cgroups of version 1, so that the memory of shares is not limited.")
 	flags.VarP(o.output, "output", "o", "Output format; slices default to yaml.")

@@ -132,6 +132,8 @@ type Hold struct {
 	UUID    string `json:"uuid,omitempty"`
 	// Memory is the memory of a share, as a quantity; empty if it takes none.
 	Memory string `json:"memory,omitempty"`
+	// Compute is the part of the GPU's compute that a share reserves, such as "60%"; empty for none.
+	Compute string `json:"compute,omitempty"`
 	// Replicas is "1 of 4" for a share of a device that has replicas.
 	Replicas string `json:"replicas,omitempty"`
 	// Holder is empty if the viewer may not know it.

@@ -758,7 +758,7 @@ spec:
             - --kubelet-plugins-directory-path=/var/lib/kubelet/plugins
             - --container-driver-root=/driver-root
             - --find-driver-root
-            - --collect-interval=1s
+            - --collect-interval=5s
             - --web.listen-address=:9400
             - --logging-format=text
             - -v=2
@@ -1142,6 +1142,7 @@ kind: DeviceClass
 metadata:
   name: gpu.apportion.dev
   annotations:
+    apportion.dev/new-nodes: "{\"arguments\":[\"--driver-version=\",\"--cuda-driver-version=\",\"--mig-mode=false\"],\"omitted\":[]}"
     apportion.dev/requests: "{\"counts\":\"none\",\"hami\":false,\"noMPS\":false,\"noPartitions\":false,\"noShares\":false,\"resource\":\"nvidia.com/gpu\"}"
   labels:
     app.kubernetes.io/name: apportion

@@ -41,7 +41,7 @@ func TestWhoUsesWhatTheyHold(t *testing.T) {
 	r.Step("a process on the host takes the share's memory", func(r shell.Rig) {
 		gpu := r.Await(`GPU-[-\w]+`, "kubectl exec share -- nvidia-smi -L")
 		r.Must(r.Machine(node).UpdateLoad(gpu, func(load *fakegpu.Load) error {
-			// The share leaves 61079 MiB of the H100, of which the NVIDIA driver keeps 480.
+			// The share leaves 61079 MiB of the H100, of which the NVIDIA driver keeps 551.
 			load.Processes = append(load.Processes, fakegpu.Process{PID: 1, MemoryBytes: 61000 << 20, Graphics: true})
 			return nil
 		}))

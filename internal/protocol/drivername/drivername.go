@@ -95,6 +95,9 @@ func OnlyNVIDIA(classes []*resourceapi.DeviceClass) bool {
 // SettingsAnnotation is on the chart's class for GPUs, wherever the webhook runs.
 const SettingsAnnotation = "apportion.dev/requests"
 
+// NewNodesAnnotation is on the same class, and has the arguments with which new nodes are planned.
+const NewNodesAnnotation = "apportion.dev/new-nodes"
+
 // Mentions says whether a selector has a string, such as a driver's name.
 func Mentions(selectors []resourceapi.DeviceSelector, text string) bool {
 	return slices.ContainsFunc(selectors, func(s resourceapi.DeviceSelector) bool {

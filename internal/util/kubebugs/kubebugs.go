@@ -32,7 +32,7 @@ const never = math.MaxUint
 var TaintEviction = Bug{
 	Effect: "NoExecute device taints do not evict pods that request an extended resource such as nvidia.com/gpu, so those pods stay on a GPU that is lost or was replaced",
 	Pull:   142492, fixed: map[uint]uint{34: never, 35: never, 36: never, 37: 2},
-	Workaround: "Delete those pods yourself, or set the chart value requests.counts so that new pods use claims. " +
+	Workaround: "Delete those pods yourself, or set the chart value requests.counts so that new pods use claims, which needs Kubernetes 1.36 or the feature gate DRAExtendedResource. " +
 		"With operator.enabled, the operator evicts the pods that cannot start",
 }
 

@@ -47,7 +47,9 @@ type Options struct {
 	// InstanceTypes are for explanations and what-if. Without any, pending pods are only listed, unless
 	// Explain is set.
 	InstanceTypes []*simulate.InstanceType
-	Explain       bool
+	// Assumptions say how those were made. A what-if that needs new nodes shows them.
+	Assumptions []string
+	Explain     bool
 	// Notice, if set, is the first warning of every map.
 	Notice string
 	// Prometheus is the URL to query for metrics. If it is empty, exporters are scraped: directly if

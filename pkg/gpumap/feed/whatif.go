@@ -91,6 +91,9 @@ func (f *Feed) whatIf(ctx context.Context, q Question, sees gpumap.Viewer) (*gpu
 	answer := gpumap.WhatIfOf(f.options.Driver, &o.Input, plan, sees)
 	answer.LeadWith(files.Pods)
 	answer.AddAnswers(&o.Input, answers, sees)
+	if len(plan.NodeClaims)+len(plan.NotPlaced) > 0 {
+		plan.Warnings = append(plan.Warnings, f.options.Assumptions...)
+	}
 	answer.Warn(append(files.Warnings(), plan.Warnings...))
 	if err := gpumap.CheckSize(plan); err != nil {
 		return nil, err

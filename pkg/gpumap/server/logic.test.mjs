@@ -78,6 +78,7 @@ test('words', () => {
   assert.deepEqual([5e3, 119e3, 120e3, 3 * 86400e3].map(now => logic.age(0, now)), ['5 s', '119 s', '2 min', '3 d']);
   assert.deepEqual(logic.keysOf(hold), ['team/Deployment/serve', 'team/Pod/serve-1', 'team/ResourceClaim/c']);
   assert.equal(logic.holdWords({kind: 'share', memory: '2Gi', profile: '1g.10gb'}), 'share of 2Gi in a 1g.10gb');
+  assert.equal(logic.holdWords({kind: 'share', memory: '2Gi', compute: '60%'}), 'share of 2Gi, 60% compute');
   assert.equal(logic.holdWords({kind: 'share', replicas: '1 of 4'}), '1 of 4 replicas');
   assert.equal(logic.holdWords({kind: 'share', replicas: '1 of 4', memory: '10Gi'}), '1 of 4 replicas with 10Gi');
   const planned = [{kind: 'L4'}, ...[{memory: '2Gi'}, {memory: '0'}, {shares: '1'}].map(consumedCapacity => ({kind: 'L4', share: true, consumedCapacity}))];

@@ -116,7 +116,11 @@ func holders(g gpumap.GPU) string {
 		}
 		text := h.Namespace + "/" + cmp.Or(strings.Join(pods, "+"), "claim "+h.Claim)
 		if h.Kind != "gpu" {
-			text += " (" + cmp.Or(h.Replicas, h.Memory, h.Profile, h.Kind) + ")"
+			part := cmp.Or(h.Replicas, h.Memory, h.Profile, h.Kind)
+			if h.Compute != "" {
+				part += ", " + h.Compute + " compute"
+			}
+			text += " (" + part + ")"
 		}
 		all = append(all, text)
 	}

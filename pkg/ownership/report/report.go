@@ -32,6 +32,8 @@ type Options struct {
 	// Terminal gives the size in characters of the terminal that is written to; ok is
 	// false if it is not a terminal.
 	Terminal func(io.Writer) (width, height int, ok bool)
+	// NoDriver says that the driver is not installed, so pods may hold GPUs without claims.
+	NoDriver bool
 }
 
 // Values of [Options].By.
@@ -125,6 +127,8 @@ func (o *Options) forPeople() bool { return o.Output == Table || o.Output == Wid
 // nothing is the hint that there is nothing to show.
 func (o *Options) nothing() string {
 	switch {
+	case o.NoDriver:
+		return "There are no claims to show"
 	case o.Pod != "":
 		return fmt.Sprintf("Pod %s holds no GPU", o.Pod)
 	case o.GPU != "":

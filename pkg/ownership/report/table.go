@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"io"
 	"slices"
 	"strconv"
@@ -197,7 +198,9 @@ func partOf(v View, owner *ownership.Owner, shared bool) string {
 	case !share:
 		words = append(words, "whole")
 	}
-	if share {
+	if percent := cmp.Or(owner.Consumed[devicemodel.CapacityComputePercent], "0"); share && percent != "0" {
+		words = append(words, "share, "+percent+"% compute")
+	} else if share {
 		words = append(words, "share")
 	}
 	if owner.AdminAccess {

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/memoryquota"
@@ -112,6 +113,7 @@ var keptAnnotations = []string{
 	cordon.HoldAnnotation,
 	kubescheduler.Annotation,
 	gpurequest.SettingsAnnotation,
+	drivername.NewNodesAnnotation,
 	memoryquota.UnsizedAnnotation,
 	batchv1.JobIndexFailureCountAnnotation,
 }

@@ -34,6 +34,8 @@ type poolView struct {
 // autoModeGroup is that of the node classes of EKS Auto Mode.
 const autoModeGroup = "eks.amazonaws.com"
 
+var errAutoMode = errors.New("EKS Auto Mode does not support DRA: use Karpenter with an EC2NodeClass")
+
 // readPools adds the instance types of the provisioner's pools, and reports what is wrong with any pool.
 func (r *round) readPools(in *simulate.Input) {
 	selected := selectedValues(r.Waiting(in))
@@ -168,7 +170,7 @@ func (p *poolView) checkUsable(types []*simulate.InstanceType) error {
 		}
 	}
 	if p.nodeClassGroup() == autoModeGroup && slices.ContainsFunc(types, func(it *simulate.InstanceType) bool { return len(it.Offerings) == 0 }) {
-		return errors.New("EKS Auto Mode does not support DRA: use Karpenter with an EC2NodeClass")
+		return errAutoMode
 	}
 	return nil
 }

@@ -45,11 +45,17 @@ func TypesInPool(pool *karpenterv1.NodePool, in *simulate.Input) (types []*simul
 		}
 	}
 
+	if p.nodeClassGroup() == autoModeGroup && len(types) > 0 {
+		warnings = append(warnings, "its nodes cannot run Apportion, because "+errAutoMode.Error())
+	}
 	if pool.Static && len(types) > 0 {
 		warnings = append(warnings, "its replicas are ignored, so the plan may have more nodes than the pool")
 	}
 	return types, append(warnings, undecided...)
 }
+
+// launchOrder is the order in which Karpenter tries the capacity types that a pool allows.
+var launchOrder = []string{"reserved", "spot", "on-demand"}
 
 // narrowOfferings limits a type to the pool's zones and capacity types, and reports whether any are left.
 func (p *poolView) narrowOfferings(it *simulate.InstanceType) bool {
@@ -68,6 +74,9 @@ func (p *poolView) narrowOfferings(it *simulate.InstanceType) bool {
 	}
 	if len(it.Labels[simulate.CapacityTypeLabel]) == 0 {
 		it.Labels[simulate.CapacityTypeLabel] = capacityTypesOf(p.requirements)
+		if _, named := p.requirements.listed(simulate.CapacityTypeLabel); named {
+			slices.SortFunc(it.Labels[simulate.CapacityTypeLabel], func(a, b string) int { return slices.Index(launchOrder, a) - slices.Index(launchOrder, b) })
+		}
 	}
 	return (!listed || len(zones) > 0) && len(it.Labels[simulate.CapacityTypeLabel]) > 0
 }

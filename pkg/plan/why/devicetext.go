@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
@@ -84,7 +85,9 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
 	case d.States[diagnosis.SelectorFails] > 0:
-		return what + ", on which its selector fails: " + cmp.Or(drivername.SelectorRemedy(c.Class, strings.Join(c.Selectors, " ")), "use has() to test for attributes that a device may lack")
+		selectors := strings.Join(c.Selectors, " ")
+		return what + ", on which its selector fails: " +
+			cmp.Or(drivername.SelectorRemedy(c.Class, selectors), deviceset.AttributeRemedy(selectors), "use has() to test for attributes that a device may lack")
 	case only(diagnosis.OnlyWhole) && partitions:
 		return what + ", which offer no partitions"
 	case only(diagnosis.OnlyPartitions) && !partitions:

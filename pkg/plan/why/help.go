@@ -54,6 +54,7 @@ func (a *Answer) help() []Sentence {
 		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
 		{Kind: HelpChange, Text: a.changeText()},
 		{Kind: HelpChange, Text: a.replicasText()},
+		{Kind: HelpChange, Text: a.partitionClassText()},
 		{Kind: HelpSmaller, Text: a.smallerText()},
 		{Kind: HelpNewNode, Text: a.newNodeText()},
 	}, func(s Sentence) bool { return s.Text == "" })
@@ -328,6 +329,18 @@ func (a *Answer) replicasText() string {
 	return "Request a replica with nvidia.com/gpu instead, or turn off replicas on some nodes: see docs/guides/replicas.md."
 }
 
+func (a *Answer) partitionClassText() string {
+	for _, g := range a.Nodes.Groups {
+		if g.Shortage == nil || !g.Shortage.Total.IsZero() {
+			continue
+		}
+		if remedy := deviceset.PartitionClassRemedy(g.Shortage.Resource); remedy != "" {
+			return "Request the partition with apportion.dev/partition-memory, or " + remedy + "."
+		}
+	}
+	return ""
+}
+
 func (a *Answer) newNodeText() string {
 	fit := a.InstanceTypes.Fit
 	if len(fit) == 0 {
@@ -336,7 +349,7 @@ func (a *Answer) newNodeText() string {
 
 	end := "."
 	if slices.ContainsFunc(a.Nodes.Groups, a.blockedByReplicas) {
-		// Instance types do not have the cluster's settings. If all GPU nodes have replicas, so would a new one.
+		// Instance types may lack the cluster's settings. If all GPU nodes have replicas, so would a new one.
 		mayLackReplicas := func(g Group) bool { return g.Devices != nil && g.Cause != diagnosis.NoDevices && !g.Devices.Replicas }
 		if !slices.ContainsFunc(a.Nodes.Groups, mayLackReplicas) {
 			return ""

@@ -67,7 +67,7 @@ func TestOnlyThePodsThatFitAQuotaOnMemoryArePlaced(t *testing.T) {
 	}
 
 	plan, err := simulate.Make(t.Context(), withMemoryQuota(c.Input(), "50Gi", "true"), simulate.Options{})
-	if err != nil || len(plan.Unschedulable) != 3 {
+	if err != nil || len(plan.NotPlaced) != 3 {
 		t.Errorf("two GPUs of 24Gi fit, but the plan is %+v, %v", plan, err)
 	}
 }

@@ -93,15 +93,7 @@ spec:
             - {name: types, mountPath: /etc/apportion, readOnly: true}
           args:
             - --driver-name={{ $all.driverName }}
-            - --driver-version={{ $all.newNodes.driverVersion }}
-            - --cuda-driver-version={{ $all.newNodes.cudaDriverVersion }}
-            {{- with $all.newNodes.hostDevices }}
-            - --host-devices={{ join "," . }}
-            {{- end }}
-            - --mig-mode={{ $all.newNodes.migMode }}
-            {{- if and $all.nodeLabels.enabled $all.nodeLabels.sharedSuffix }}
-            - --node-labels-shared-suffix=true
-            {{- end }}
+            {{- include "apportion.newNodeArgs" (first .) | nindent 12 }}
             {{- if $all.newNodes.instanceTypes }}
             - --instance-types=/etc/apportion/types.yaml
             {{- end }}

@@ -48,6 +48,46 @@ them from its environment. */}}
 {{- end }}
 {{- end }}
 
+{{/* The settings of new nodes beside those of sharingArgs. The UUIDs and PCI
+addresses of GPUs that do not exist yet are not known. */}}
+{{- define "apportion.newNodeArgs" -}}
+- --driver-version={{ (.Values.newNodes).driverVersion }}
+- --cuda-driver-version={{ (.Values.newNodes).cudaDriverVersion }}
+{{- with (.Values.newNodes).hostDevices }}
+- --host-devices={{ join "," . }}
+{{- end }}
+- --mig-mode={{ (.Values.newNodes).migMode | default false }}
+{{- range .Values.excludeDevices }}
+{{- if not (regexMatch "(?i)^gpu-|:" .) }}
+- {{ print "--exclude-products=" . | quote }}
+{{- end }}
+{{- end }}
+{{- if and .Values.nodeLabels.enabled .Values.nodeLabels.sharedSuffix }}
+- --node-labels-shared-suffix=true
+{{- end }}
+{{- end }}
+
+{{/* How the CLI is to plan new nodes, and what those arguments leave out. */}}
+{{- define "apportion.newNodeSettings" -}}
+{{- $omitted := list }}
+{{- if .Values.operator.enabled }}
+{{- range (.Values.operator.fleet).profiles }}
+{{- $omitted = append $omitted (print "the profile " .name) }}
+{{- else }}
+{{- $omitted = append $omitted "any profiles of the GPUFleet" }}
+{{- end }}
+{{- end }}
+{{- range .Values.excludeDevices }}
+{{- if contains ":" . }}
+{{- $omitted = append $omitted (print "the exclusion of " .) }}
+{{- end }}
+{{- end }}
+{{- if (.Values.newNodes).instanceTypes }}
+{{- $omitted = append $omitted "the chart value newNodes.instanceTypes" }}
+{{- end }}
+{{- toJson (dict "arguments" (print (include "apportion.newNodeArgs" .) (include "apportion.sharingArgs" .) | fromYamlArray) "omitted" $omitted) }}
+{{- end }}
+
 {{/* A class for an extended resource: a list of the root context, the first part of its name, and
 the suffix of the resource's name. Devices of a plugin from before the attribute serve by their type. */}}
 {{- define "apportion.extendedClass" -}}

@@ -18,15 +18,14 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: {{ .Values.driverName }}
-  {{- if or .Values.schedulerNames .Values.webhook.enabled }}
   annotations:
+    apportion.dev/new-nodes: {{ include "apportion.newNodeSettings" . | quote }}
     {{- with .Values.schedulerNames }}
     apportion.dev/scheduler-names: {{ join "," . | quote }}
     {{- end }}
     {{- if .Values.webhook.enabled }}
     apportion.dev/requests: {{ include "apportion.requestSettings" . | quote }}
     {{- end }}
-  {{- end }}
   labels:
     {{- include "apportion.labels" . | nindent 4 }}
 spec:

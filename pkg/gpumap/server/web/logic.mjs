@@ -137,9 +137,9 @@ export function age(since, now) {
 
 export const holderName = hold => hold.pods?.[0]?.name ?? hold.claim ?? 'in use';
 
-export function holdWords({kind, profile, memory, replicas}) {
+export function holdWords({kind, profile, memory, compute, replicas}) {
   const amount = replicas ? `${replicas} replicas` + (memory ? ` with ${memory}` : '') : memory ? `share of ${memory}` : 'share';
-  const share = amount + (profile ? ` in a ${profile}` : '');
+  const share = amount + (profile ? ` in a ${profile}` : '') + (compute ? `, ${compute} compute` : '');
   return {gpu: 'whole GPU', partition: `partition ${profile}`, share, admin: 'admin access'}[kind];
 }
 

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
@@ -248,8 +249,8 @@ func unlisted(name corev1.ResourceName) string {
 		return fmt.Sprintf("it is not known to have %s: if its nodes do, list that under allocatable in a file of instance types", name)
 	}
 	wayOut := "add one with this extendedResourceName"
-	if profile, isPartition := strings.CutPrefix(short, "mig-"); isPartition {
-		wayOut = "add the class that `apportion convert --mig-profiles " + strings.TrimSuffix(profile, ".shared") + "` writes"
+	if remedy := deviceset.PartitionClassRemedy(name); remedy != "" {
+		wayOut = remedy
 	} else if short == "gpu.shared" {
 		wayOut = "it needs --sharing-replicas and --sharing-rename, and in a cluster the extended classes"
 	}

@@ -1,11 +1,13 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
@@ -99,5 +101,5 @@ func (p *PodInfo) selectorRemedy(failed string) string {
 			}
 		}
 	}
-	return "use has() to test for attributes that a device may lack, or write .?name.orValue(...)"
+	return cmp.Or(deviceset.AttributeRemedy(failed), "use has() to test for attributes that a device may lack, or write .?name.orValue(...)")
 }
