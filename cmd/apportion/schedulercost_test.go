@@ -95,3 +95,34 @@ func TestDoctorReadsSlicesOnlyOfALargeCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestPreflightAdvisesAgainstSharingOnlyWhereNothingUsesIt(t *testing.T) {
+	const (
+		claimsPath = "/apis/resource.k8s.io/v1/resourceclaims"
+		share      = `{"items": [{"spec": {"devices": {"requests": [{"exactly": {"capacity": {"requests": {"memory": "1Gi"}}}}]}}}]}`
+		hami       = `{"items": [{"spec": {"containers": [{"resources": {"limits": {"nvidia.com/gpu": 1, "nvidia.com/gpumem": 900}}}]}}]}`
+		none       = `{"items": []}`
+	)
+	replicas := devicemodel.Policy{Profiles: []string{"*"}, Sharing: devicemodel.SharingPolicy{Replicas: 2}}
+
+	for name, test := range map[string]struct {
+		version, claims, pods string
+		policy                devicemodel.Policy
+		advised               bool
+	}{
+		"unused":   {version: "v1.37.2", claims: none, pods: none, advised: true},
+		"1.38":     {version: "v1.38.0", claims: none, pods: none},
+		"a share":  {version: "v1.37.2", claims: share, pods: none},
+		"HAMi":     {version: "v1.37.2", claims: none, pods: hami},
+		"replicas": {version: "v1.37.2", claims: none, pods: none, policy: replicas},
+	} {
+		answers := busyCluster(t, test.version, 63, test.policy)
+		answers[claimsPath] = test.claims
+		answers["/api/v1/pods"] = test.pods
+
+		_, got := asPlugin(t, "preflight", "--context=gpus", "--kubeconfig="+kubeconfigFor(t, answers))
+		if !strings.Contains(got, "This cluster has 504 GPUs") || strings.Contains(got, "sharing.enabled=false") != test.advised {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -46,7 +47,7 @@ func main() {
 	var o options
 	flag.IntVar(&o.nodes, "nodes", 200, "how many nodes of 8 H100 there are")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
-	flag.StringVar(&o.only, "run", "", "measure only rows whose names have this in them")
+	flag.StringVar(&o.only, "run", "", "measure only rows whose names contain one of these comma-separated texts")
 	flag.StringVar(&o.kubernetes, "kubernetes", cluster.KubernetesVersion, "the release of Kubernetes, which is compiled the first time")
 	flag.BoolVar(&o.packing, "packing", false, "count the GPUs that stay free with and without packing")
 	flag.IntVar(&o.trace, "trace", 450, "how many jobs arrive or end, with --packing")
@@ -67,6 +68,7 @@ func ways() []busynodes.Way {
 		{Name: "default"},
 		{Name: "no partitions", Policy: devicemodel.Policy{NoPartitions: true}},
 		{Name: "whole GPUs only", Policy: devicemodel.Policy{NoPartitions: true, NoShares: true}},
+		{Name: "no sharing", Policy: devicemodel.Policy{NoShares: true, WholeGPUsFirst: true}},
 		{Name: "two profiles", Policy: devicemodel.Policy{Profiles: []string{"1g.10gb", "3g.40gb"}, WholeGPUsFirst: true}},
 		{Name: "spread", Policy: devicemodel.Policy{Spread: true}},
 		{Name: "spread, no partitions", Policy: devicemodel.Policy{Spread: true, NoPartitions: true}},
@@ -94,7 +96,7 @@ func run(ctx context.Context, o options) error {
 	fmt.Printf("kube-scheduler %s, %d half-full nodes of 8 H100; %s/%s, %d CPUs\n\n", o.kubernetes, o.nodes, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	fmt.Printf("%-22s %5s %5s %7s %11s %11s\n", "values", "GPUs", "pods", "pods/s", "CPU ms/pod", "memory MiB")
 	for _, way := range ways() {
-		if !strings.Contains(way.Name, o.only) {
+		if !slices.ContainsFunc(strings.Split(o.only, ","), func(text string) bool { return strings.Contains(way.Name, text) }) {
 			continue
 		}
 		if err := measure(ctx, o, way); err != nil {

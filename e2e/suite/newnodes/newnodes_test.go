@@ -81,6 +81,7 @@ func TestAPlannedNodeHasTheDevicesOfARealOne(t *testing.T) {
 	} {
 		r.Step(values, func(r shell.Rig) {
 			r.Install("{" + values + "}")
+			r.Must(r.Machine("a").SetExtras("iommu")) // Passthrough needs this hardware.
 			want := planned(r)
 			if slices.Equal(want, before) {
 				r.Error("the values change no planned device")

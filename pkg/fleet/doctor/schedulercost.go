@@ -44,7 +44,7 @@ func SchedulerCost(ctx context.Context, client kubernetes.Interface, driver stri
 		}
 		options.Continue = page.Continue
 	}
-	advice, costly := schedulercost.Advise(version.GitVersion, tally.Nodes(), schedulercost.FewerPartitions)
+	advice, costly := schedulercost.Advise(version.GitVersion, tally.Nodes(), schedulercost.FewerPartitions, schedulercost.SharingUnknown)
 	if !costly {
 		return "", nil
 	}

@@ -22,6 +22,7 @@ func (r *reader) readAllocatedProfiles(ctx context.Context) {
 
 	profiles := sets.New[string]()
 	r.ok(ResourceClaims, each(ctx, r.typed.ResourceV1().ResourceClaims("").List, metav1.ListOptions{}, func(claim *resourceapi.ResourceClaim) error {
+		r.claimsShares = r.claimsShares || slices.ContainsFunc(claim.Spec.Devices.Requests, asksForShare)
 		for _, result := range ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results {
 			// Names that cannot be parsed are another driver's.
 			if name, err := devicemodel.Parse(result.Device); err == nil && name.Profile != "" {

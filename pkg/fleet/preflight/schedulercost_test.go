@@ -61,6 +61,9 @@ func TestTheSchedulersCostBeforeTheInstallation(t *testing.T) {
 			if got := fmt.Sprint(r.Values["partitions"]); got != "map[wholeGPUsFirst:true]" {
 				t.Errorf("the values narrow the partitions: %s", got)
 			}
+			if sharing := fmt.Sprint(r.Values["sharing"]); strings.Contains(sharing, "enabled") {
+				t.Errorf("the values turn sharing off: %s", sharing)
+			}
 			found := slices.DeleteFunc(r.Findings, func(f Finding) bool { return f.Check != SchedulerCost })
 			if tc.want == "" {
 				if !slices.Contains(r.Passed, SchedulerCost) {

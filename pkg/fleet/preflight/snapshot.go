@@ -65,6 +65,8 @@ type Snapshot struct {
 	Pools []Pool
 	// published is what the slices under the name of this driver cost kube-scheduler.
 	published schedulercost.Tally
+	// claimsShares is true if a claim requests a part of a device.
+	claimsShares bool
 	// Autoscaler is true if cluster-autoscaler has written its status.
 	Autoscaler bool
 

@@ -24,6 +24,8 @@ type Node struct {
 	Partitions int
 	// Shareable is true if claims hold its devices as shares.
 	Shareable bool
+	// Replicas is true if one of its devices has replicas.
+	Replicas bool
 	// PartitionsFirst is true if a partition is published before a whole GPU.
 	PartitionsFirst bool
 }
@@ -43,6 +45,24 @@ var sharesAreCheap = version.MajorMinor(1, 38)
 // FewerPartitions is the advice where the profiles in use are not known.
 const FewerPartitions = "If no pod uses partitions, set partitions.enabled=false; if pods use few profiles, list them in partitions.profiles."
 
+// Sharing says whether a cluster uses shares or replicas.
+type Sharing int
+
+// What can be known about it.
+const (
+	SharingUnknown Sharing = iota
+	SharingUnused
+	SharingUsed
+)
+
+const withoutSharing = "set sharing.enabled=false and partitions.wholeGPUsFirst=true, which keeps all partition sizes."
+
+var sharingAdvice = map[Sharing]string{
+	SharingUnknown: "If no pod uses shares or replicas, " + withoutSharing,
+	SharingUnused:  "No pod uses shares or replicas now. Unless other workloads need them, " + withoutSharing,
+	SharingUsed:    "Shares or replicas are in use, so limit sharing to the nodes that need it.",
+}
+
 const (
 	reorder = "Set partitions.wholeGPUsFirst=true, unless a DeviceClass of yours selects both GPUs and partitions. "
 	guide   = " See docs/guides/large-clusters.md."
@@ -51,7 +71,7 @@ const (
 // Advise returns the advice for a cluster whose API server has a version such as "v1.37.2"; one that
 // cannot be parsed counts as the newest. It returns false for a cluster that is small or set well.
 // fewer is the advice on which partitions to offer.
-func Advise(kubernetes string, nodes []Node, fewer string) (Advice, bool) {
+func Advise(kubernetes string, nodes []Node, fewer string, sharing Sharing) (Advice, bool) {
 	var gpus, shareable int
 	for _, n := range nodes {
 		gpus += n.GPUs
@@ -78,7 +98,7 @@ func Advise(kubernetes string, nodes []Node, fewer string) (Advice, bool) {
 	if scansShares {
 		a.Cost = "Before Kubernetes 1.38, kube-scheduler compares each published partition with all shares in the cluster, and a GPU that is held whole counts as a share. " +
 			"Its allocator can then take tens of times as much CPU as without partitions."
-		a.Remedy = fewer + " If no pod uses shares or replicas, set sharing.enabled=false. Otherwise upgrade to Kubernetes 1.38 and set partitions.wholeGPUsFirst=true."
+		a.Remedy = fewer + " " + sharingAdvice[sharing] + " Otherwise upgrade to Kubernetes 1.38 and set partitions.wholeGPUsFirst=true."
 	}
 	a.Cost, a.Remedy = fmt.Sprintf("This cluster has %d GPUs. %s", gpus, a.Cost), a.Remedy+guide
 	return a, true

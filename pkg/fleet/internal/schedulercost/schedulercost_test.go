@@ -54,7 +54,7 @@ func TestAdvise(t *testing.T) {
 		{name: "1.38 without partitions", version: "v1.38.0", nodes: times(1000, noPartitions)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got, costly := Advise(tc.version, tc.nodes, FewerPartitions)
+			got, costly := Advise(tc.version, tc.nodes, FewerPartitions, SharingUnknown)
 			if costly != (tc.remedy != "") {
 				t.Fatalf("got %t: %s %s", costly, got.Cost, got.Remedy)
 			}
@@ -71,7 +71,7 @@ func TestTheRemediesNameValuesOfTheChart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, version := range []string{"v1.37.2", "v1.38.0"} {
-		advice, _ := Advise(version, times(1000, Node{GPUs: 8, Partitions: 25, Shareable: true, PartitionsFirst: true}), FewerPartitions)
+		advice, _ := Advise(version, times(1000, Node{GPUs: 8, Partitions: 25, Shareable: true, PartitionsFirst: true}), FewerPartitions, SharingUnknown)
 		values := regexp.MustCompile(`\b(partitions|sharing)\.\w+`).FindAllString(advice.Remedy, -1)
 		if len(values) < 3 {
 			t.Errorf("%s: only %v are in %q", version, values, advice.Remedy)

@@ -8,6 +8,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -20,6 +21,7 @@ type pool struct {
 	gpus       map[string]bool
 	partitions int
 	shareable  bool
+	replicas   bool
 	// firstPartition and lastGPU are nil without a device of that kind.
 	firstPartition, lastGPU *position
 }
@@ -60,6 +62,7 @@ func (p *pool) add(device *resourceapi.Device, at position) {
 	}
 	p.gpus[name.Whole().String()] = true
 	p.shareable = p.shareable || ptr.Deref(device.AllowMultipleAllocations, false)
+	p.replicas = p.replicas || deviceset.ReplicasOf(device) > 1
 	_, exists := device.Attributes[devicemodel.AttributeUUID]
 	switch {
 	case !name.IsPartition():
@@ -80,7 +83,7 @@ func (t *Tally) Nodes() []Node {
 	for _, name := range slices.Sorted(maps.Keys(t.pools)) {
 		p := t.pools[name]
 		nodes = append(nodes, Node{
-			Name: name, GPUs: len(p.gpus), Partitions: p.partitions, Shareable: p.shareable,
+			Name: name, GPUs: len(p.gpus), Partitions: p.partitions, Shareable: p.shareable, Replicas: p.replicas,
 			PartitionsFirst: p.firstPartition != nil && p.lastGPU != nil && p.firstPartition.before(*p.lastGPU),
 		})
 	}
