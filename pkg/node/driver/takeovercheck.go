@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/klog/v2"
 
@@ -59,7 +60,7 @@ const (
 	apiServerAgain    = 3 * time.Second
 )
 
-// checkAPIServer also waits after a refusal, because an API server that is starting forbids requests.
+// checkAPIServer waits for an API server that is unreachable or starting, and fails at once if it refuses.
 func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 	for deadline := time.Now().Add(apiServerPatience); ; {
 		attempt, cancel := context.WithTimeout(ctx, apiServerTimeout)
@@ -68,7 +69,7 @@ func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if isRefusal(err) || time.Now().After(deadline) {
 			return fmt.Errorf("this plugin cannot publish devices to the API server (check its proxy variables, NetworkPolicies and permissions): %w", err)
 		}
 
@@ -79,6 +80,12 @@ func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 		case <-time.After(apiServerAgain):
 		}
 	}
+}
+
+// isRefusal is true for an answer that waiting does not change. An API server that is starting may
+// not know a token or a role yet, so neither Unauthorized nor Forbidden is a refusal.
+func isRefusal(err error) bool {
+	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsNotFound(err)
 }
 
 // checkNVIDIADriver fails if the active driver can use the NVIDIA driver and this one cannot. Only
