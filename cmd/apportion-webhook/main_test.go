@@ -38,7 +38,7 @@ func TestSettingsComeFromFlagsThenFromTheEnvironment(t *testing.T) {
 	})
 	c := o.config
 	got := fmt.Sprint(c)
-	if want := "{gpu.example.com  from-flag s secret configuration :8443  24h0m0s false false}"; got != want {
+	if want := "{gpu.example.com  from-flag s secret configuration :8443  24h0m0s false false false}"; got != want {
 		t.Errorf("settings are %s, want %s", got, want)
 	}
 	if err := o.Complete(t.Context()); err != nil {

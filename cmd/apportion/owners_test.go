@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/pkg/ownership/report"
+	"apportion.dev/apportion/pkg/plan/plantest"
 )
 
 // noon is when the tests happen.
@@ -329,7 +330,7 @@ TOTAL   0      0      0      -       0        0
 }
 `, ""},
 	} {
-		stdout, stderr := printed(t, around(fakeCluster(t)), test.args...)
+		stdout, stderr := printed(t, around(fakeCluster(t, plantest.New(t).Objects()...)), test.args...)
 		if stdout != strings.TrimPrefix(test.stdout, "\n") || stderr != test.stderr {
 			t.Errorf("%v: %q, %q", test.args, stdout, stderr)
 		}

@@ -190,11 +190,10 @@ func (b *board) hold(o ownership.Owner) Hold {
 		if h.Memory == "0" {
 			h.Memory = ""
 		}
-		if percent := cmp.Or(o.Consumed[devicemodel.CapacityComputePercent], "0"); percent != "0" {
-			h.Compute = percent + "%"
-		}
 		if all := b.published.Replicas(b.pool, o.Device.Name); all > 0 {
 			h.Replicas = fmt.Sprintf("%s of %d", o.Consumed[devicemodel.CapacityShares], all)
+		} else if percent := cmp.Or(o.Consumed[devicemodel.CapacityComputePercent], "0"); percent != "0" {
+			h.Compute = percent + "%"
 		}
 	}
 	for _, c := range o.Consumers {

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 )
 
@@ -61,7 +60,7 @@ func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
 		}
 
 		var most cost
-		for _, way := range deviceset.Alternatives(&request) {
+		for _, way := range gpurequest.Choices(request) {
 			count := min(max(way.Count, 1), resourceapi.AllocationResultsMaxSize)
 			if way.AllocationMode == resourceapi.DeviceAllocationModeAll {
 				count = resourceapi.AllocationResultsMaxSize
@@ -97,7 +96,7 @@ func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity
 func selectorsOf(claim *resourceapi.ResourceClaim, allocated string) []resourceapi.DeviceSelector {
 	name, alternative, _ := strings.Cut(allocated, "/")
 	for _, request := range claim.Spec.Devices.Requests {
-		for _, way := range deviceset.Alternatives(&request) {
+		for _, way := range gpurequest.Choices(request) {
 			if request.Name == name && way.Name == alternative {
 				return way.Selectors
 			}

@@ -43,8 +43,9 @@ var wiring = []string{"apiserver", "command", "service", "servicetest", "sharing
 // beside them import none.
 var plannerParts = map[string][]string{
 	"model":    {},
-	"eviction": {"model"},
-	"snapshot": {"model", "eviction"},
+	"quota":    {"model"},
+	"eviction": {"model", "quota"},
+	"snapshot": {"model", "quota", "eviction"},
 	"trial":    {"model", "snapshot"},
 	"newnodes": {"model", "snapshot"},
 	"pack":     {"model", "eviction", "snapshot", "newnodes"},

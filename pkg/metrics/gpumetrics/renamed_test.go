@@ -31,7 +31,7 @@ func TestNewNamesOfFieldsThatAreUsuallyZero(t *testing.T) {
 		"DCGM_FI_DEV_ROW_REMAP_CORRECTABLE_TOTAL": of(4), "DCGM_FI_DEV_ROW_REMAP_UNCORRECTABLE_TOTAL": of(5),
 		"DCGM_FI_PROF_FP64_UTIL_RATIO": of(0.05), "DCGM_FI_DEV_GPU_POWER_THROTTLE_SECONDS_TOTAL": of(1001e-9),
 	}
-	lib := withGPM(newMock(map[string]*mock.Device{uuid0: plainDevice(&fieldNumbers{})}), map[nvml.GpmMetricId]float64{nvml.GPM_METRIC_FP64_UTIL: 5})
+	lib := withGPM(newMock(map[string]*mock.Device{uuid0: plainDevice(&fieldNumbers{numbers: plainFields()})}), map[nvml.GpmMetricId]float64{nvml.GPM_METRIC_FP64_UTIL: 5})
 	r := newReader(t, lib, slices.Sorted(maps.Keys(want))...)
 
 	readOne(t, r, oneGPU(), time.Unix(0, 0))

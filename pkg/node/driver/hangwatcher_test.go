@@ -46,7 +46,9 @@ func TestANodeWhoseNVMLHangsOffersNothingUntilItAnswers(t *testing.T) {
 		},
 		"while the specs of claims are refreshed": func(r *rig) {
 			r.must(r.machine.Stall("", "", fakegpu.Forever))
-			r.must(r.active().preparer.RefreshSpecs(r.t.Context())) // It stops waiting after two seconds.
+			if err := r.active().preparer.RefreshSpecs(r.t.Context()); err != nil {
+				r.t.Log(err) // It fails if it is still waiting when the read is given up.
+			}
 		},
 		"on each GPU": func(r *rig) {
 			for _, gpu := range []string{"0", "1", "2"} {
@@ -62,7 +64,7 @@ func TestANodeWhoseNVMLHangsOffersNothingUntilItAnswers(t *testing.T) {
 
 			strike(r)
 			r.wantTaints(hangs, hangs, hangs)
-			r.wantLine("Driver 3 NVMLNotAnswering")
+			r.wantLine("Driver 0 NVMLNotAnswering")
 			r.eventually("an Event", func() bool { return r.hasEvent("NVMLNotAnswering", "node-a", "any GPU of this node") })
 			if !r.passes("liveness") || !r.passes("readiness") {
 				t.Error("the plugin fails a probe")
@@ -122,7 +124,7 @@ func TestAHangHidesNoFaultAndOutlastsARestart(t *testing.T) {
 	r.must(r.machine.Stall("0", "", fakegpu.Forever))
 	r.wantTaints(hangs, untainted, untainted)
 	r.skipped.Add(int64(time.Hour))
-	r.must(r.machine.RaiseXID("1", 79))
+	r.must(r.machine.LoseGPU("1"))
 	r.wantTaints(hangs, lost, untainted)
 
 	r.stop()

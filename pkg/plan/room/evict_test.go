@@ -219,7 +219,7 @@ func TestReasonsForNoEviction(t *testing.T) {
 			nodes: []plantest.Node{{Name: "a", GPUs: 1}, {Name: "b", GPUs: 1, Product: plantest.L4}},
 			edit:  selecting(`device.attributes["gpu.apportion.dev"].migCapable || device.attributes["gpu.apportion.dev"].missing`),
 			want: "Unschedulable the selector `device.attributes[\"gpu.apportion.dev\"].migCapable || device.attributes[\"gpu.apportion.dev\"].missing` fails on a device of node b, " +
-				"and kube-scheduler then tries no other node: use has() to test for attributes that a device may lack, or write .?name.orValue(...)",
+				"and kube-scheduler then tries no other node: no device has the attribute \"missing\"; see docs/reference/attributes.md",
 		},
 		{name: "a nominated pod of equal priority", pods: pods{{Name: "n", Node: waits, Wants: oneGPU, Priority: 100, Edit: nominated}}, urgent: needsGPU, want: "Promised a"},
 		{name: "a nominated pod of lower priority", pods: pods{{Name: "n", Node: waits, Wants: oneGPU, Priority: 99, Edit: nominated}}, urgent: needsGPU, want: "FitsAlready a"},

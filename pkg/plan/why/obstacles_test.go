@@ -158,7 +158,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 		{"a selector that fails on new nodes", func(c *cluster) {
 			c.types("g6.xlarge")
 			c.asks(whole(1, `gpu.colour == "red"`))
-		}, []string{"Instance type g6.xlarge has L4 GPUs, on which its selector fails: use has() to test for attributes that a device may lack."}},
+		}, []string{"Instance type g6.xlarge has L4 GPUs, on which its selector fails: no device has the attribute \"colour\"; see docs/reference/attributes.md."}},
 		{"instance types", func(c *cluster) {
 			c.types("g6.xlarge", "g6.12xlarge", "g6.48xlarge")
 			c.asks(whole(16))
@@ -188,7 +188,7 @@ func TestSummaries(t *testing.T) {
 		"fits on none of the 2 nodes.":             func(c *cluster) { c.asks(whole(2)) },
 		"fits nowhere: DeviceClass gpu does not exist: `kubectl get deviceclasses` lists those that do.": func(c *cluster) { c.asks(devices("gpu", 1)) },
 		"fits nowhere: the selector `device.attributes[\"gpu.apportion.dev\"].colour == 1` fails on a device of node node-a, and kube-scheduler then " +
-			"tries no other node: use has() to test for attributes that a device may lack, or write .?name.orValue(...).": func(c *cluster) { c.asks(whole(1, "gpu.colour == 1")) },
+			"tries no other node: no device has the attribute \"colour\"; see docs/reference/attributes.md.": func(c *cluster) { c.asks(whole(1, "gpu.colour == 1")) },
 	} {
 		c := newCluster(t)
 		c.node("node-a", l4, "20Gi")
