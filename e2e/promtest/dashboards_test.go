@@ -53,7 +53,7 @@ func ownersAt(after time.Duration) (owners []ownership.Owner) {
 
 func devicesAt(after time.Duration) (devices []gpumetrics.Device) {
 	for i, busy := range []float64{100, 0, 0, 0} {
-		gpu := gpumetrics.GPUIdentity{Index: i, UUID: fmt.Sprint("GPU-", i)}
+		gpu := gpumetrics.GPUIdentity{Index: i, ModelName: "NVIDIA L40", UUID: fmt.Sprint("GPU-", i)}
 		device := gpumetrics.Device{Kind: gpumetrics.GPU, UUID: gpu.UUID, GPU: gpu, Lost: i == 2 && after >= breaksAt}
 		if !device.Lost {
 			device.Values = []gpumetrics.Value{{Present: true, Number: watts}, {Present: true, Number: busy}}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -54,12 +55,21 @@ var renamedMetrics = []renamedMetric{
 	{"PROF_PIPE_FP16_ACTIVE", "PROF_FP16_UTIL_RATIO", 1},
 	{"PROF_PIPE_FP32_ACTIVE", "PROF_FP32_UTIL_RATIO", 1},
 	{"PROF_PIPE_FP64_ACTIVE", "PROF_FP64_UTIL_RATIO", 1},
+	// These are from the files that users of 4.9 have published.
+	{"DEV_ENFORCED_POWER_LIMIT", "DEV_BOARD_POWER_LIMIT_ENFORCED_WATTS", 1},
+	{"DEV_MAX_MEM_CLOCK", "DEV_MEMORY_MAX_CLOCK_HERTZ", 1e6},
+	{"DEV_MAX_SM_CLOCK", "DEV_SM_MAX_CLOCK_HERTZ", 1e6},
+	{"DEV_PSTATE", "DEV_GPU_PSTATE", 1},
 }
 
 // alwaysZero are the fields in which the fake GPU has no other value.
 var alwaysZero = []string{
 	"DEV_ENC_UTIL", "DEV_DEC_UTIL", "DEV_PCIE_REPLAY_COUNTER", "DEV_UNCORRECTABLE_REMAPPED_ROWS", "DEV_CORRECTABLE_REMAPPED_ROWS", "PROF_PIPE_FP64_ACTIVE",
+	"DEV_PSTATE",
 }
+
+// comparedElsewhere matches counters that the fake H100 lacks or never raises. A test in gpumetrics gives them values.
+var comparedElsewhere = regexp.MustCompile("_THROTTLE_SECONDS_|_PAGE_RETIRED_|_NVLINK_CRC_")
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -152,7 +162,7 @@ func TestOldAndNewNamesGiveEqualResults(t *testing.T) {
 
 	for _, f := range gpumetrics.Fields() {
 		isCompared := func(m renamedMetric) bool { return "DCGM_FI_"+m.newName == f.Name }
-		if f.OldName != "" && f.Type != gpumetrics.Label && !slices.ContainsFunc(renamedMetrics, isCompared) {
+		if f.OldName != "" && f.Type != gpumetrics.Label && !slices.ContainsFunc(renamedMetrics, isCompared) && !comparedElsewhere.MatchString(f.Name) {
 			t.Errorf("%s is not compared with its old name", f.Name)
 		}
 	}

@@ -226,6 +226,9 @@ func whatIf(r rig) {
 			r.asideSays(strings.ReplaceAll(answer.(map[string]any)["text"].(map[string]any)["summary"].(string), "`", ""))
 		}
 		delete(want, "why")
+		// The command writes this note to stderr.
+		warnings, _ := want["warnings"].([]any)
+		want["warnings"] = append(warnings, "New nodes are planned with the installation's settings, unless a flag overrides them")
 		if diff := cmp.Diff(want, eval[map[string]any](r, "import('./state.mjs').then(({state}) => state.whatIf.answer.plan)")); diff != "" {
 			r.Errorf("(-simulate +page):\n%s", diff)
 		}
