@@ -66,10 +66,10 @@ func (r rig) heal() {
 	}
 }
 
-func (r rig) takes(seconds time.Duration, want nvml.Return, call func() nvml.Return) {
+func (r rig) takes(seconds int, want nvml.Return, call func() nvml.Return) {
 	r.Helper()
 	began := time.Now()
-	if got := call(); got != want || time.Since(began) != seconds*time.Second {
+	if got := call(); got != want || time.Since(began) != time.Duration(seconds)*time.Second {
 		r.Errorf("the call returned %d after %s, want %d after %d seconds", got, time.Since(began), want, seconds)
 	}
 }

@@ -45,7 +45,7 @@ func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.
 
 	end := s.abandon(name)
 	go func() {
-		<-returned
+		<-returned //nolint:errcheck // The caller has already been told that there is no answer.
 		s.tracker.repeatUntilPrompt(call)
 		free()
 		end()
