@@ -65,6 +65,7 @@ func TestAGPUIsLeftAloneUnlessItIsKnownToBeSafe(t *testing.T) {
 		"just enough memory":   {card: card{used: 7 << 30}},
 		"too little memory":    {card: card{used: 7<<30 + 1}, objection: "1 GiB"},
 		"unknown memory":       {card: card{memoryRead: unknown}, objection: "1 GiB"},
+		"unified memory":       {card: card{memoryRead: unsupported}},
 		"a desktop":            {card: card{compute: browser, graphics: browser}},
 		"a game":               {card: card{compute: game, graphics: game}, objection: "--busy"},
 		"a small CUDA program": {card: card{compute: browser, graphics: game}, objection: "--busy"},
