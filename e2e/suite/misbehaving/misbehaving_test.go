@@ -50,7 +50,7 @@ func TestNVMLHangsOrIsSlow(t *testing.T) {
 	t.Cleanup(func() { r.Must(machine.EndStalls("")) })
 	deploy(r, "running", 1, wholeGPU)
 	awaitRunning(r, "running", 1, "a")
-	const running = "kubectl get pods -l app=running -o jsonpath={..uid}{..containerID}{..state}"
+	const running = "kubectl get pods -l app=running -o jsonpath={.items[*].metadata.uid}{..containerID}{..state}"
 	before := r.Do(running)
 	restartsBefore := r.Do(restarts)
 

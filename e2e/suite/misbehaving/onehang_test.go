@@ -108,7 +108,7 @@ func TestALongHangEvictsOnlyThePodThatCannotStart(t *testing.T) {
 	t.Cleanup(func() { r.Must(r.Machine("a").EndStalls("")) })
 	deploy(r, "running", 1, wholeGPU)
 	awaitRunning(r, "running", 1, "a")
-	const running = "kubectl get pods -l app=running -o jsonpath={..uid}{..containerID}{..state}{..deletionTimestamp}"
+	const running = "kubectl get pods -l app=running -o jsonpath={.items[*].metadata.uid}{..containerID}{..state}{..deletionTimestamp}"
 	before := r.Do(running)
 
 	began := time.Now()
