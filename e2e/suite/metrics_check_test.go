@@ -57,6 +57,9 @@ func (m *measured) scraped(nodeName, metric string, until time.Time) []promtest.
 	return series
 }
 
+// readingInterval is the chart's default for exporter.collectInterval.
+const readingInterval = 5 * time.Second
+
 // check compares all that was scraped with what is known.
 func (m *measured) check() {
 	m.t.Helper()
@@ -67,6 +70,7 @@ func (m *measured) check() {
 		const fbUsed, memoryUsed = "DCGM_FI_DEV_FB_USED", "apportion_share_memory_used_bytes"
 		m.report(nodeName+", devices", target.Devices(m.scraped(nodeName, "DCGM_.*", until), fbUsed))
 		m.report(nodeName+", owner info", target.Infos(m.scraped(nodeName, "apportion_device_owner_info", until)))
+		target.Lag += readingInterval - scrapeInterval // Unlike owners, memory changes only with a reading.
 		m.report(nodeName+", memory", target.Memory(m.scraped(nodeName, memoryUsed, until), m.scraped(nodeName, fbUsed, until)))
 	}
 }
@@ -119,8 +123,8 @@ func (m *measured) checkCharges() {
 		drawn := drawnBy(m.scraped(nodeName, "DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION", until))
 		_, machine := node(m.t, nodeName)
 		for _, g := range summary(m.t, machine).GPUs {
-			// The first and the last sample were taken up to a scrape before.
-			if got := seconds[g.UUID]; math.Abs(got-length) > 1.5*scrapeInterval.Seconds() {
+			// The first and the last sample were taken up to a reading before.
+			if got := seconds[g.UUID]; math.Abs(got-length) > (readingInterval + scrapeInterval/2).Seconds() {
 				m.t.Errorf("%s: %.1f s of GPU %s were charged, want %.1f", nodeName, got, g.UUID, length)
 			}
 			if got, want := joules[g.UUID], drawn[g.UUID]; want == 0 || math.Abs(got-want) > 1 {
