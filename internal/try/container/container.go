@@ -27,6 +27,9 @@ import (
 // programPath is where the container has the program.
 const programPath = "/program"
 
+// runtimes are tried in this order.
+var runtimes = []string{"runc", "crun"}
+
 // Runtime starts containers of one program.
 type Runtime struct {
 	// Path is that of runc or crun.
@@ -47,7 +50,7 @@ func Find(ctx context.Context, dir, program string, writable ...string) (*Runtim
 	}
 
 	var failures []error
-	for _, name := range []string{"runc", "crun"} {
+	for _, name := range runtimes {
 		path, err := exec.LookPath(name)
 		if err != nil {
 			path, err = exec.LookPath("/usr/sbin/" + name) // On Debian, that is not in a user's PATH.
