@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strconv"
@@ -69,7 +70,8 @@ func (a *API) watch(w http.ResponseWriter, r *http.Request, resource string, cho
 func (a *API) bookmark(resource string) []byte {
 	mark, err := scheme.New(kinds[resource])
 	if err != nil {
-		panic(err) // A kind of the client library.
+		slog.Error("The stand-in API server cannot end the first events of a watch", "resource", resource, "error", err)
+		return nil
 	}
 	mark.GetObjectKind().SetGroupVersionKind(kinds[resource])
 	mark.(object).SetResourceVersion(strconv.Itoa(a.version))
@@ -90,7 +92,8 @@ func event(kind watch.EventType, o runtime.Object) []byte {
 		data = append(binary.BigEndian.AppendUint32(nil, uint32(len(data))), data...)
 	}
 	if err != nil {
-		panic(err) // An object that was just decoded.
+		slog.Error("The stand-in API server cannot encode an event", "error", err)
+		return nil
 	}
 	return data
 }
