@@ -37,7 +37,7 @@ func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
 	const ready = "Ready 2 "
 	lines := map[string]string{
 		"plugin killed": ready, "record damaged": ready, "kubelet restarted": ready,
-		"API down": "Slices 3 NotPublished", "NVML hangs": "Driver 2 NVMLNotAnswering", "one GPU lost": "Hardware 1 GPUUnhealthy",
+		"API down": "Slices 3 NotPublished", "NVML hangs": "Driver 1 NVMLNotAnswering", "one GPU lost": "Hardware 1 GPUUnhealthy",
 		"one GPU cannot be opened": "Hardware 1 GPUUnhealthy", "disk full": "Probe 2 DiskNotWritable", "clock back": "Hardware 1 GPUOnProbation", "driver swapped": "Driver 2 DriverReleased",
 		"MPS hung": "Probe 2 MPSNotAnswering", "a device node is gone": "Probe 2 CDISpecFailed",
 	}
