@@ -127,7 +127,7 @@ func (c *Cluster) stop(ctx context.Context) error {
 		return err
 	}
 	if c.state.Network >= 0 {
-		if err := removeLink(c.network().hostLink()); err != nil {
+		if err := c.network().removeHostLink(c.dir); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,6 +41,7 @@ func TestLifecycle(t *testing.T) {
 	if err != nil || again.controlPlane.holder.pid() != c.controlPlane.holder.pid() {
 		t.Fatalf("the second Up did not return the cluster of the first: %v", err)
 	}
+	testRemainsOfAnotherCluster(ctx, t, c)
 	if err := c.Apply(ctx, []byte(podYAML("stays", "one")+podYAML("stays-too", "two"))); err != nil {
 		t.Fatal(err)
 	}
@@ -148,6 +150,22 @@ spec:
     image: %s
     command: [sh, -c, "echo started; exec sleep 1000000"]
 `, name, node, BusyboxImage)
+}
+
+// testRemainsOfAnotherCluster removes a cluster that had the addresses of c before the host rebooted.
+func testRemainsOfAnotherCluster(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	earlier := newCluster(t.TempDir(), c.state, t.Output())
+	if err := earlier.writeState(); err != nil {
+		t.Fatal(err)
+	}
+	if err := earlier.Down(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := net.InterfaceByName(c.network().hostLink()); err != nil {
+		t.Fatalf("the cluster that is up has lost its link to the host: %v", err)
+	}
 }
 
 // testFolders checks that a node's folders are its own and shared with the host.

@@ -110,6 +110,9 @@ func (n network) connectControlPlane(m machine) error {
 	if err != nil {
 		return fmt.Errorf("set up the network of %s: %w", m.name, err)
 	}
+	if err := n.markHostLink(m.holder.dir); err != nil {
+		return fmt.Errorf("mark the host's link to the cluster: %w", err)
+	}
 	if err := configure(n.hostLink(), n.host(), n.controlPlane()); err != nil {
 		return fmt.Errorf("set up the host's link to the cluster: %w", err)
 	}
@@ -119,6 +122,21 @@ func (n network) connectControlPlane(m machine) error {
 		}
 	}
 	return nil
+}
+
+// markHostLink notes on the host's link that it belongs to the cluster in a folder.
+func (n network) markHostLink(dir string) error {
+	link, err := netlink.LinkByName(n.hostLink())
+	if err != nil {
+		return err
+	}
+	return netlink.LinkSetAlias(link, groupName(dir))
+}
+
+// removeHostLink removes the link only if it belongs to the cluster in a folder. The kernel drops a
+// link soon after its machine has ended, so another cluster may have taken the name since.
+func (n network) removeHostLink(dir string) error {
+	return removeLinkWithAlias(n.hostLink(), groupName(dir))
 }
 
 // connectNode links the machine of node number index with the control plane's.
@@ -216,13 +234,20 @@ func addRoute(name, destination, gateway string) error {
 }
 
 // removeLink removes an interface; it is no error if there is none.
-func removeLink(name string) error {
+func removeLink(name string) error { return removeLinkWithAlias(name, "") }
+
+// removeLinkWithAlias leaves an interface alone that has another alias.
+func removeLinkWithAlias(name, alias string) error {
 	link, err := netlink.LinkByName(name)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("find the interface %s: %w", name, err)
 	}
+	if link.Attrs().Alias != alias {
+		return nil
+	}
+
 	if err := netlink.LinkDel(link); err != nil && !errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("remove the interface %s: %w", name, err)
 	}
