@@ -118,6 +118,14 @@ func TestItRunsAManifestForAnotherCluster(t *testing.T) {
 	wantLines(t, output, `^Set aside.*pool=gpus`, `^Set aside.*affinity`, `requests.hami=true`, `^(node-b .* share +3000Mi .*Running.*\n){3}`)
 }
 
+func TestAPodThatNoInstanceTypeCanRunIsExplained(t *testing.T) {
+	output, err := makeTry(t, strings.Replace(threeOnL4, "gpu: 1", "gpu: 30", 1)).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	wantLines(t, output, `^Pod team/own-\S+ fits on none`, `^Also waiting: own-\S+, own-\S+$`)
+}
+
 func TestAFaultyFileGivesOneError(t *testing.T) {
 	for manifest, want := range map[string]string{
 		strings.Replace(threeOnL4, "replicas: 3", "replicas: many", 1):      `own.yaml.*replicas`,

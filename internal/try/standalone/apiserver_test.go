@@ -48,7 +48,9 @@ func TestAClientFollowsThePodsOfItsNode(t *testing.T) {
 	on := func(node string) *corev1.Pod {
 		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "on-" + node}, Spec: corev1.PodSpec{NodeName: node}}
 	}
-	if err := Write(api, on("b"), on("a")); err != nil {
+	foreign := on("a")
+	foreign.Namespace = "other"
+	if err := Write(api, on("b"), on("a"), foreign); err != nil {
 		t.Fatal(err)
 	}
 
