@@ -85,6 +85,22 @@ func TestAMissingGPUIsReportedOnlyIfNothingHasSeenOne(t *testing.T) {
 	}
 }
 
+// failingCount is a library that starts, but cannot list its GPUs.
+type failingCount struct{ nvml.Interface }
+
+func (failingCount) DeviceGetCount() (int, nvml.Return) {
+	return 0, nvml.ERROR_LIB_RM_VERSION_MISMATCH
+}
+
+func TestADriverThatCannotListItsGPUsIsAnError(t *testing.T) {
+	h, _ := openFake(t)
+	h.lib = failingCount{h.lib}
+
+	if node, err := h.Read(t.Context()); err == nil {
+		t.Errorf("got %+v and no error", node)
+	}
+}
+
 func TestRestoreSaysWhyTheMIGModeStaysOn(t *testing.T) {
 	h, machine := openFake(t)
 	_, err := machine.CreateMIG("0", "3g.40gb", 4)
