@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -147,7 +148,11 @@ func onTerminal(t *testing.T, cmd *exec.Cmd) *os.File {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	must(t, err)
-	t.Cleanup(func() { must(t, terminal.Close()) })
+	t.Cleanup(func() {
+		if err := terminal.Close(); !errors.Is(err, os.ErrClosed) {
+			must(t, err)
+		}
+	})
 	must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPTN)
 	must(t, err)
@@ -181,6 +186,27 @@ func TestCtrlCLeavesNothingBehind(t *testing.T) {
 		if err := cmd.Wait(); !pressed {
 			t.Errorf("it ended with %v before %q", err, at)
 		}
+	}
+}
+
+// No shell is between the terminal and make here, as with "ssh -t HOST make try".
+func TestAClosedTerminalLeavesNothingBehind(t *testing.T) {
+	cmd := makeTry(t, "")
+	terminal := onTerminal(t, cmd)
+	for lines := bufio.NewScanner(terminal); !strings.Contains(lines.Text(), "The map is at "); {
+		if !lines.Scan() {
+			t.Fatalf("it ended with %v before it served the map", cmd.Wait())
+		}
+	}
+	must(t, terminal.Close())
+
+	ended := make(chan error)
+	go func() { ended <- cmd.Wait() }()
+	select {
+	case <-ended: // make ends with SIGHUP.
+	case <-time.After(time.Minute):
+		must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+		t.Errorf("it ran on until it was interrupted: %v", <-ended)
 	}
 }
 

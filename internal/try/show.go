@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
-	"golang.org/x/term"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
@@ -200,23 +198,3 @@ func (r *rig) showWaiting(ctx context.Context) error {
 	}
 	return nil
 }
-
-// showMap serves the map until ctx ends, if somebody is watching.
-func (r *rig) showMap(ctx context.Context) error {
-	if !term.IsTerminal(int(os.Stdout.Fd())) {
-		return nil
-	}
-
-	heading("More commands to run in another terminal")
-	fmt.Printf("export KUBECONFIG=%s PATH=%s:\"$PATH\"\n", quoted(r.nodes[0].Kubeconfig()), quoted(r.programs))
-	fmt.Print("apportion top\napportion owners -o wide\napportion explain POD\n")
-
-	heading("apportion map, until Ctrl-C")
-	if err := r.apportion(ctx, "map", "--no-browser").Run(); ctx.Err() == nil {
-		return err
-	}
-	return nil
-}
-
-// quoted is a text as one word for a shell.
-func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
