@@ -203,7 +203,8 @@ func TestAClosedTerminalLeavesNothingBehind(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- cmd.Wait() }()
 	select {
-	case <-ended: // make ends with SIGHUP.
+	case err := <-ended:
+		t.Log("make ended with", err)
 	case <-time.After(time.Minute):
 		must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
 		t.Errorf("it ran on until it was interrupted: %v", <-ended)
