@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheGuideToLargeClustersKeepsSharingInOnePool(t *testing.T) {
-	r := shell.Start(t, "pool", cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:1"}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:2"})
+	r := shell.Start(t, "pool", cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:2"}, cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:2"})
 	examples, err := page.Read("../../../docs/guides/large-clusters.md")
 	r.Must(err)
 	r.Do("kubectl label node a pool=shared")
