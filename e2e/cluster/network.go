@@ -233,10 +233,10 @@ func addRoute(name, destination, gateway string) error {
 	return nil
 }
 
-// removeLink removes an interface; it is no error if there is none.
+// removeLink removes an interface that has no alias; it is no error if there is none.
 func removeLink(name string) error { return removeLinkWithAlias(name, "") }
 
-// removeLinkWithAlias leaves an interface alone that has another alias.
+// removeLinkWithAlias removes an interface only if it has that alias.
 func removeLinkWithAlias(name, alias string) error {
 	link, err := netlink.LinkByName(name)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
