@@ -19,8 +19,11 @@ func (r *rig) showMap(ctx context.Context) error {
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	// Without a hangup, this goroutine ends with the process.
 	go func() {
-		awaitHangup(os.Stdout) // Without a hangup, this ends with the process.
+		if err := awaitHangup(os.Stdout); err != nil {
+			fmt.Fprintln(os.Stderr, "The map ends, because the terminal cannot be watched:", err)
+		}
 		stop()
 	}()
 
@@ -35,13 +38,13 @@ func (r *rig) showMap(ctx context.Context) error {
 	return nil
 }
 
-// awaitHangup returns when a terminal is closed, or can no longer be watched. SIGHUP is not enough:
+// awaitHangup returns when a terminal is closed. SIGHUP is not enough:
 // under "ssh -t HOST make try-real", only make gets that signal, and it does not pass it on.
-func awaitHangup(terminal *os.File) {
+func awaitHangup(terminal *os.File) error {
 	for {
 		// A hangup is reported although no event is asked for.
 		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(terminal.Fd())}}, -1); !errors.Is(err, unix.EINTR) {
-			return
+			return err
 		}
 	}
 }
