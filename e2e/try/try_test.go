@@ -191,11 +191,17 @@ func TestCtrlCLeavesNothingBehind(t *testing.T) {
 
 // No shell is between the terminal and make here, as with "ssh -t HOST make try".
 func TestAClosedTerminalLeavesNothingBehind(t *testing.T) {
+	closeTerminalAt(t, "What the nodes offer")
+	closeTerminalAt(t, "The map is at ")
+}
+
+func closeTerminalAt(t *testing.T, text string) {
+	t.Helper()
 	cmd := makeTry(t, "")
 	terminal := onTerminal(t, cmd)
-	for lines := bufio.NewScanner(terminal); !strings.Contains(lines.Text(), "The map is at "); {
+	for lines := bufio.NewScanner(terminal); !strings.Contains(lines.Text(), text); {
 		if !lines.Scan() {
-			t.Fatalf("it ended with %v before it served the map", cmd.Wait())
+			t.Fatalf("it ended with %v before %q", cmd.Wait(), text)
 		}
 	}
 	must(t, terminal.Close())
