@@ -46,6 +46,13 @@ func TestAReleasedRecordThatMissedTheLibraryLoadsWhole(t *testing.T) {
 	samples.Whole(t, sample, record)
 }
 
+func TestAReleasedRecordWithABurstLimitLoadsWhole(t *testing.T) {
+	sample := samples.Read(t, "9fb8d10/burst-claim.json")
+	record, err := decodeRecord("1", Prepared, sample)
+	must(t, err)
+	samples.Whole(t, sample, record)
+}
+
 func TestAReleasedRecordWithSlotsAndSizesLoadsWhole(t *testing.T) {
 	sample := samples.Read(t, "606a82f/claim.json")
 	record, err := decodeRecord("4f97b23d-aa78-4274-b002-3a76e01238f8", Prepared, sample)
