@@ -104,6 +104,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.KernelRoot, "kernel-root", c.KernelRoot, "Directory that contains the sys and dev directories to use for --passthrough.")
 	flags.StringSliceVar(&c.SysfsWriter, "sysfs-writer", nil, "Command that writes to sysfs for --passthrough, followed by its arguments, separated by commas. If empty, the kubelet plugin's own program is used.")
 	flags.BoolVar(&c.Packing, "packing", false, "Label the Node with the free capacity of its partly used GPUs.")
+	flags.BoolVar(&c.FillOrder, "fill-order", false, "Label the Node with its number in the order in which pods fill nodes, unless it has one.")
 	flags.BoolVar(&c.PublishUnavailablePartitions, "publish-unavailable-partitions", false, "Keep publishing partitions that cannot be created at the moment because claims occupy their place on the GPU.")
 	flags.IntSliceVar(&o.ignoreXIDs, "ignore-xids", nil, "Numbers of Xid errors that should not make a GPU unhealthy. Errors that an application causes do not need to be listed.")
 	flags.StringToStringVar(&o.effects, "health-effects", nil, "Override the effects of the health taint. Each entry maps a taint value to an effect, as in lost=NoExecute,degraded=NoSchedule.")

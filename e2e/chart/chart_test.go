@@ -130,6 +130,7 @@ func TestGolden(t *testing.T) {
 		{"no-mps", "mps: {enabled: false}"},
 		{"cert-manager", "webhook: {certManager: {enabled: true}}"},
 		{"packing", "{packing: {enabled: true}}"},
+		{"fill-order", "{fillOrder: {enabled: true, pods: gpu}}"},
 		{"experimental", "{passthrough: {enabled: true}, computeDomains: {enabled: true}, webhook: {enabled: false}, exporter: {enabled: false}}"},
 		{"no-webhook", "webhook: {enabled: false}"},
 		{"no-ownership", "{ownership: {enabled: false}, exporter: {enabled: false}}"},

@@ -106,6 +106,8 @@ type Options struct {
 	Program string
 	// Devices may change what the driver publishes on a node. It must not change the template in place.
 	Devices func(*corev1.Node, allocator.Template) allocator.Template
+	// FillOrder installs the chart with fillOrder.enabled.
+	FillOrder bool
 }
 
 // New starts the control plane and Karpenter, and installs the chart.
@@ -134,7 +136,7 @@ func NewWith(t *testing.T, options Options) Rig {
 	r.Kubectl("", "create", "-f", source+"/pkg/apis/crds", "-f", source+"/kwok/apis/crds")
 	r.Kubectl("", "wait", "--for=condition=Established", "crd", "--all")
 	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: "apportion", Namespace: "default"}, object{
-		"provisioner": object{"enabled": true}, "webhook": object{"enabled": false},
+		"provisioner": object{"enabled": true}, "webhook": object{"enabled": false}, "fillOrder": object{"enabled": options.FillOrder},
 	})
 	r.Must(err)
 	r.Kubectl(string(manifests), "create", "-f", "-", "-f", root+"/e2e/kwok/testdata/pools.yaml")

@@ -141,6 +141,16 @@ computeDomains:
   # nvidiaDriverRoot is a path, the socket is below that directory.
   hostSocket: /etc/nvidia-imex/imex_ctrl.sock
 
+# The fill order keeps whole nodes free for large pods by filling nodes in a fixed order; see
+# docs/guides/packing.md.
+fillOrder:
+  # Give each GPU node a number, and make new pods prefer low numbers. This can outweigh the default
+  # spreading of pods over nodes and zones.
+  enabled: false
+  # Which pods get the preference: all, gpu (only if the GPU nodes are tainted), or none (if
+  # kube-scheduler's profile has the preference).
+  pods: all
+
 # Packing keeps whole GPUs free by placing shares and partitions on GPUs that are already partly
 # used; see docs/guides/packing.md.
 packing:

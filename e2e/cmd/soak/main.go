@@ -25,11 +25,13 @@ func main() {
 	duration := flag.Duration("duration", 30*time.Minute, "how long rounds are begun, without the start of the cluster")
 	seed := flag.Uint64("seed", uint64(time.Now().Unix()), "seed of the random changes")
 	packing := flag.Bool("packing", false, "install the driver with packing.enabled")
+	fillOrder := flag.Bool("fill-order", false, "install the driver with fillOrder.enabled")
 	spread := flag.Bool("spread", false, "install the driver with requests.spread")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	values := map[string]any{
 		"fake": map[string]any{"driverVersion": cluster.LimitingDriver}, "packing": map[string]any{"enabled": *packing},
+		"fillOrder": map[string]any{"enabled": *fillOrder},
 	}
 	if *spread {
 		values["requests"] = map[string]any{"counts": "all", "spread": true}

@@ -45,7 +45,7 @@ func startPlane(t testing.TB, values string, apiServerFlags ...string) plane {
 	dir, err := os.MkdirTemp("/tmp", "requests") // The path of t.TempDir is too long for a cluster.
 	p.must(err)
 	t.Cleanup(func() { p.must(os.RemoveAll(dir)) })
-	p.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Log: os.Stderr}, apiServerFlags...)
+	p.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Kubernetes: os.Getenv("E2E_KUBERNETES"), Log: os.Stderr}, apiServerFlags...)
 	p.must(err)
 	t.Cleanup(func() { p.must(p.central.Stop()) })
 

@@ -24,7 +24,7 @@ func (c *cluster) descheduler() []Finding {
 	}
 
 	return found(Warning, namespaces,
-		"The descheduler runs here, and its policy was not read. By default, it keeps evicting replicas that packing has placed together, and evicts pods from a node that preemption has tainted.",
-		"If you enable packing, add PodsWithResourceClaims to podProtections.extraEnabled of DefaultEvictor. "+
+		"The descheduler runs here, and its policy was not read. By default, it keeps evicting replicas that packing or the fill order has placed together, and evicts pods from a node that preemption has tainted.",
+		"If you enable packing or the fill order, add PodsWithResourceClaims to podProtections.extraEnabled of DefaultEvictor. "+
 			"If you enable preemption, add "+reservation.TaintKey+" to excludedTaints of RemovePodsViolatingNodeTaints.")
 }

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/protocol/fillorder"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -26,6 +27,12 @@ func (c *cluster) placement() []Finding {
 	})
 	findings = append(findings, found(Warning, split, "These pods take several GPUs of a node. The device plugin chooses those that NVLink connects, on one NUMA node; kube-scheduler takes the first that are free.",
 		"After you migrate the nodes, let the webhook convert the pods' nvidia.com/gpu requests to claims (docs/guides/counts.md), or use a claim with a constraint on nvlinkDomain.")...)
+
+	// The chart allows only one of the two, and the fill order keeps GPUs free as well.
+	if advice := c.fillOrder(); len(advice) > 0 {
+		return append(findings, advice...)
+	}
+
 	// Packing chooses among nodes, and pays where pods take parts of GPUs, as those of MIG's resources do.
 	partitioned := refs("Node", c.moving, func(node *corev1.Node) bool {
 		return slices.ContainsFunc(advertised(node), func(resource corev1.ResourceName) bool {
@@ -37,4 +44,21 @@ func (c *cluster) placement() []Finding {
 	}
 	return append(findings, found(Note, partitioned, "kube-scheduler spreads pods with claims for shares or partitions over nodes, so few GPUs stay free.",
 		"When pods begin to use such claims, set packing.enabled=true and partitions.wholeGPUsFirst=true. See docs/guides/packing.md.")...)
+}
+
+// fillOrder finds the pods with several GPUs on nodes that no autoscaler replaces.
+func (c *cluster) fillOrder() []Finding {
+	stays := func(node *corev1.Node) bool {
+		return isMoving(node) && node.Labels["karpenter.sh/nodepool"] == "" && node.Labels[fillorder.Label] == ""
+	}
+	if c.Autoscaler || len(refs("Node", c.moving, stays)) < 2 {
+		return nil
+	}
+
+	large := refs("Pod", c.affectedPods(), func(pod *corev1.Pod) bool {
+		count := largestRequests(pod)[gpuResource]
+		return count.Value() > 1 && stays(c.nodes[pod.Spec.NodeName])
+	})
+	return found(Note, large, "These pods need several GPUs on one node. kube-scheduler spreads small pods over all nodes, so such pods can wait while many GPUs are free.",
+		"After the migration, set fillOrder.enabled=true to keep whole nodes free. It cannot be combined with packing or requests.spread. See docs/guides/packing.md.")
 }

@@ -37,3 +37,29 @@ func TestNotesOnPlacement(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFillOrderIsAdvisedForLargePodsOnNodesThatStay(t *testing.T) {
+	gpus := func(count string) corev1.ResourceList {
+		return corev1.ResourceList{gpuResource: resource.MustParse(count)}
+	}
+	for name, change := range map[string]func(*Snapshot){
+		"advised":            func(*Snapshot) {},
+		"a small pod":        func(s *Snapshot) { s.Pods[0].Spec.Containers[0].Resources.Limits = gpus("1") },
+		"one node":           func(s *Snapshot) { s.Nodes = s.Nodes[:1] },
+		"cluster-autoscaler": func(s *Snapshot) { s.Autoscaler = true },
+		"Karpenter":          func(s *Snapshot) { s.Nodes[0].Labels = map[string]string{"karpenter.sh/nodepool": "gpus"} },
+	} {
+		s, o := state{}.snapshot(t)
+		s.Nodes = nil
+		for _, node := range []string{"a", "b", "c"} {
+			s.Nodes = append(s.Nodes, corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}, Status: corev1.NodeStatus{Allocatable: gpus("8")}})
+		}
+		s.Pods = []corev1.Pod{{Spec: corev1.PodSpec{NodeName: "a", Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: gpus("8")}}}}}}
+		change(&s)
+
+		advised := slices.ContainsFunc(Check(s, o).Findings, func(f Finding) bool { return f.Severity == Note && strings.Contains(f.Remedy, "fillOrder.enabled") })
+		if advised != (name == "advised") {
+			t.Errorf("%s: advised is %t", name, advised)
+		}
+	}
+}

@@ -94,6 +94,8 @@ type Config struct {
 	LabelOptions nodelabels.Options
 	// Packing labels the Node with the remainders of its GPUs.
 	Packing bool
+	// FillOrder labels the Node with its number in the order in which pods fill nodes.
+	FillOrder bool
 	// NodeCondition keeps the Node's condition AcceleratedHardwareReady.
 	NodeCondition bool
 	// Ownership serves who holds what on OwnershipSocket, and as JSON over HTTP at
@@ -214,6 +216,9 @@ func (c Config) Validate() error {
 	}
 	if c.Packing && !c.NodeLabels {
 		errs = append(errs, errors.New("--packing needs --node-labels"))
+	}
+	if c.FillOrder && !c.NodeLabels {
+		errs = append(errs, errors.New("--fill-order needs --node-labels"))
 	}
 	if c.Policy.Passthrough && !filepath.IsAbs(c.KernelRoot) {
 		errs = append(errs, fmt.Errorf("--kernel-root %q: specify an absolute path", c.KernelRoot))

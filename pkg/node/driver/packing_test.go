@@ -44,3 +44,17 @@ func TestPackingFollowsClaimsWithoutANewGeneration(t *testing.T) {
 		t.Errorf("claims took the generation from %d to %d", generation, now)
 	}
 }
+
+func TestTheFillOrderLabelsTheNode(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "h100-sxm5-80gb")
+	r.stop()
+	r.config.FillOrder = true
+	r.config.NodeLabels = true
+	r.start()
+
+	r.eventually("the Node has a number", func() bool {
+		node, err := r.client.CoreV1().Nodes().Get(t.Context(), r.config.NodeName, metav1.GetOptions{})
+		return err == nil && node.Labels["apportion.dev/fill-order"] != ""
+	})
+}

@@ -70,7 +70,7 @@ func (a *active) nodeWriters(in inputs) []worker {
 		workers = append(workers, writer.run)
 	}
 	if in.config.NodeLabels {
-		labels := nodewriter.Labels{Nodes: nodes, Options: in.config.LabelOptions, View: in.view, Node: a.node.Load, Changed: a.node.changed, Warn: a.events.node}
+		labels := nodewriter.Labels{Nodes: nodes, Options: in.config.LabelOptions, FillOrder: in.config.FillOrder, View: in.view, Node: a.node.Load, Changed: a.node.changed, Warn: a.events.node}
 		if in.config.Packing {
 			labels.Use = a.use.latest
 		}

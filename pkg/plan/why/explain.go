@@ -93,6 +93,7 @@ func search(ctx context.Context, in *simulate.Input, options Options, answers []
 	for i, a := range answers {
 		a.Hold, a.Preempting = holdOf(in, pods[i]), preempting
 		a.withoutApportion = drivername.OnlyNVIDIA(in.Classes)
+		a.lacksFillOrder = !slices.ContainsFunc(in.Nodes, hasFillOrder)
 		found, err := room.Answer{}, failure
 		if err == nil {
 			found, err = s.Find(ctx, pods[i])

@@ -62,7 +62,7 @@ func (a *Answer) help() []Sentence {
 		all = append(all, Sentence{Kind: HelpNone, Text: "PodDisruptionBudgets were not counted, as you may not list them. One may protect these pods."})
 	}
 	if cmp.Or(found.Move, found.Evict) != nil || a.Predecessor != "" {
-		return all
+		return append(all, a.prevention()...)
 	}
 	if a.waitsForDevices() {
 		all = slices.Insert(all, 0, Sentence{Kind: HelpWait, Text: "Wait until other pods end: `apportion owners` shows who holds the GPUs."})
@@ -79,7 +79,7 @@ func (a *Answer) help() []Sentence {
 	if a.SearchError != "" {
 		all = append(all, Sentence{Kind: HelpNone, Text: "The search for pods to move or evict failed: " + abbreviated(a.SearchError, mostDetailLength) + "."})
 	}
-	return all
+	return append(all, a.prevention()...)
 }
 
 // waitsForDevices says whether the search has shown that a pod in the way has GPUs that would do.

@@ -56,6 +56,8 @@ type Answer struct {
 
 	// withoutApportion says that the cluster has NVIDIA's DRA driver instead, so that our features are no help.
 	withoutApportion bool
+	// lacksFillOrder says that no node has a number in the fill order.
+	lacksFillOrder bool
 }
 
 // Hold is where preemption holds room for a pod, and until when at the latest.

@@ -59,9 +59,7 @@ the key "name" of a container's "entries" is to be translated. */}}
       # A translated pod comes back after other admission has changed it, and from a backup.
       expression: >-
         object.metadata.?annotations[?"apportion.dev/requested"].hasValue() ||
-        [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(list, list != null && list.exists(c,
-        [c.?resources.?limits.orValue({}), c.?resources.?requests.orValue({})].exists(entries, entries.exists(name,
-        {{ last . }}))))
+        {{- include "apportion.anyResource" (last .) | nindent 8 }}
   # Its controller tries again. Untranslated, the pod could wait for ever.
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded

@@ -34,7 +34,7 @@ spec:
     # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
     - name: gpuLabel
       expression: >-
-        r"^(apportion\.dev/gpu-products|packing\.apportion\.dev/(share|partition)-[0-9]+|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|mps\.capable|vgpu\.present|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|multiprocessors|slices\.(gi|ci)|engines\.(copy|decoder|encoder|jpeg|ofa)|compute\.(major|minor))))$"
+        r"^(apportion\.dev/(gpu-products|fill-order)|packing\.apportion\.dev/(share|partition)-[0-9]+|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|mps\.capable|vgpu\.present|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|multiprocessors|slices\.(gi|ci)|engines\.(copy|decoder|encoder|jpeg|ofa)|compute\.(major|minor))))$"
     {{- if .Values.operator.enabled }}
     # In the migration mode Replace, the plugin puts back the label that keeps the device plugin from its claims.
     {{- $off := dict "nvidia.com/gpu.deploy.device-plugin" "false" }}

@@ -110,6 +110,9 @@ spec:
             {{- else if .Values.nodeLabels.sharedSuffix }}
             - --node-labels-shared-suffix=true
             {{- end }}
+            {{- if (.Values.fillOrder).enabled }}
+            - --fill-order=true
+            {{- end }}
             {{- if (.Values.packing).enabled }}
             - --packing=true
             {{- end }}

@@ -24,13 +24,8 @@ metadata:
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}
     {{- end }}
 webhooks:
-  {{- $sized := `name.startsWith("apportion.dev/")` }}
-  {{- if (.Values.requests).hami }}
-  {{- $sized = print $sized ` || name in ["nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"]` }}
-  {{- end }}
   {{- if ne $counts "none" }}
-  {{- $names := printf `name in ["%s", "%[1]s.shared"] || name.startsWith("nvidia.com/mig-") || name.startsWith("deviceclass.resource.kubernetes.io/") && name.endsWith(%q)`
-    (.Values.extendedResourceName | default "nvidia.com/gpu") (include "apportion.migClass" . | trimPrefix "mig") }}
+  {{- $names := include "apportion.isCount" . }}
   # It comes first and translates the whole pod, which so gets one claim.
   {{- include "apportion.translation" (list . "translate-counts" (printf `(%s) && string(entries[name]) != "0" && !has(object.spec.nodeName)` $names)) | nindent 2 }}
     {{- if eq $counts "labeled" }}
@@ -38,7 +33,7 @@ webhooks:
       matchLabels: {apportion.dev/translate-counts: "true"}
     {{- end }}
   {{- end }}
-  {{- include "apportion.translation" (list . "translate" $sized) | nindent 2 }}
+  {{- include "apportion.translation" (list . "translate" (include "apportion.isSize" .)) | nindent 2 }}
   # A second apply of a bare Pod sends the translated entries again.
   - name: reapply.{{ .Values.driverName }}
     rules:

@@ -64,6 +64,8 @@ type Labels struct {
 	View    *current.View
 	// Use returns what prepared claims hold. It is nil without packing.
 	Use func() devicemodel.Use
+	// FillOrder gives the Node a number in the fill order.
+	FillOrder bool
 	// Node returns the Node with the managed fields of [IsLabelManager], or nil until it has been read.
 	Node func() *corev1.Node
 	// Changed has a value when the result of Node or Use has changed.
@@ -75,11 +77,16 @@ type Labels struct {
 // Run writes the labels until ctx ends.
 func (l Labels) Run(ctx context.Context) {
 	var reported []string
+	var checkedNumber *string
 	for {
 		var again <-chan time.Time
 		seen := l.View.Load()
 		if node := l.Node(); node != nil {
 			conflicts, err := l.apply(ctx, node, seen.View)
+			if l.FillOrder {
+				err = errors.Join(err, l.applyFillOrder(ctx, node, seen.View))
+				checkedNumber = l.checkFillOrder(node, checkedNumber)
+			}
 			if err != nil && ctx.Err() == nil {
 				klog.FromContext(ctx).Error(err, "The labels of the Node could not be written and will be tried again")
 				again = time.After(nodeWriteAgain)

@@ -1,0 +1,44 @@
+package nodewriter
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/internal/protocol/fillorder"
+	"apportion.dev/apportion/pkg/node/follow"
+)
+
+// fillOrderManager is not among [labelManagers], so no plugin of any release changes or removes its label.
+const fillOrderManager = "apportion-fill-order"
+
+// applyFillOrder gives the Node its number, unless it has one.
+func (l Labels) applyFillOrder(ctx context.Context, node *corev1.Node, v follow.View) error {
+	gpus := len(v.Node.GPUs)
+	for _, skipped := range v.Model.Skipped {
+		if skipped.ByPolicy {
+			gpus--
+		}
+	}
+
+	_, numbered := node.Labels[fillorder.Label]
+	if numbered || gpus < 1 || v.Node.Problem != "" || v.Node.Changing != "" {
+		return nil
+	}
+	return l.applyAs(ctx, fillOrderManager, node, map[string]string{fillorder.Label: fillorder.Of(node.Name, gpus)})
+}
+
+// checkFillOrder warns about a number that is not valid, unless it is the one that was checked last.
+// It returns the Node's number, or nil if the Node has none.
+func (l Labels) checkFillOrder(node *corev1.Node, last *string) *string {
+	value, numbered := node.Labels[fillorder.Label]
+	if !numbered {
+		return nil
+	}
+
+	if !fillorder.Valid(value) && (last == nil || *last != value) {
+		l.Warn("InvalidFillOrder", "The label %s is %q, so pods fill this node first. Set a number from 0 to %d without leading zeros, or remove the label to let Apportion choose one.",
+			fillorder.Label, value, fillorder.Last)
+	}
+	return &value
+}
