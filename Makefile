@@ -286,6 +286,11 @@ bench-defrag: ## Count the GPUs that defrag frees on 20 traces of pods that come
 bench-packing: ## Count the GPUs that packing keeps free under the real kube-scheduler.
 	cd e2e && go run ./cmd/schedulerbench --packing
 
+.PHONY: bench-trace
+bench-trace: ## Replay Alibaba's production trace: make bench-trace TRACE=DIR [WORKLOAD=default] [NODES=150] [SEED=1] [ONLY='fill order']
+	trace=$$(realpath -m "$(or $(patsubst ~/%,$(HOME)/%,$(TRACE)),$(error name the trace's directory with TRACE=DIR; docs/development/benchmarks.md says where to get it))") && \
+		cd e2e && go run ./cmd/schedulerbench --trace "$$trace" --workload "$(or $(WORKLOAD),default)" --nodes "$(or $(NODES),0)" --seed "$(or $(SEED),1)" --run "$(ONLY)"
+
 .PHONY: bench-requests
 bench-requests: ## Compare the time until a pod is bound, with a request in its limits and with a claim.
 	cd e2e && go test -vet=off -run '^$$' -bench . -benchtime 100x ./suite/requests

@@ -8,9 +8,14 @@
 //	go run ./cmd/schedulerbench --packing
 //
 // instead replays a trace of pods with shares, and counts the GPUs that stay free.
+//
+//	go run ./cmd/schedulerbench --trace DIR
+//
+// replays Alibaba's production trace, and reports how much of the GPUs is allocated.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -39,19 +44,32 @@ type options struct {
 	kubernetes string
 	// packing replays a trace with that many events.
 	packing bool
-	trace   int
+	events  int
 	seed    uint64
+	// trace is the directory of the production trace, and results is where its replays are saved.
+	trace, workload, results string
+	// plot is the picture to draw from saved results.
+	plot string
+}
+
+// selects reports whether a row is to be measured.
+func (o options) selects(row string) bool {
+	return slices.ContainsFunc(strings.Split(o.only, ","), func(text string) bool { return strings.Contains(row, text) })
 }
 
 func main() {
 	var o options
-	flag.IntVar(&o.nodes, "nodes", 200, "how many nodes of 8 H100 there are")
+	flag.IntVar(&o.nodes, "nodes", 0, "how many nodes of 8 H100 there are (default 200), or how many nodes of --trace are sampled (default all)")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the folder for etcd's data and for logs is made")
 	flag.StringVar(&o.only, "run", "", "measure only rows whose names contain one of these comma-separated texts")
 	flag.StringVar(&o.kubernetes, "kubernetes", cluster.KubernetesVersion, "the release of Kubernetes, which is compiled the first time")
 	flag.BoolVar(&o.packing, "packing", false, "count the GPUs that stay free with and without packing")
-	flag.IntVar(&o.trace, "trace", 450, "how many jobs arrive or end, with --packing")
+	flag.IntVar(&o.events, "events", 450, "how many jobs arrive or end, with --packing")
 	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the trace")
+	flag.StringVar(&o.trace, "trace", "", "replay the production trace whose CSV files are in this directory")
+	flag.StringVar(&o.workload, "workload", "default", "the NAME of the trace's openb_pod_list_NAME.csv")
+	flag.StringVar(&o.results, "results", "../bin/trace", "the directory in which --trace saves its results")
+	flag.StringVar(&o.plot, "plot", "", "draw this SVG or PNG file from the saved results that the arguments name")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -86,9 +104,16 @@ const (
 )
 
 func run(ctx context.Context, o options) error {
-	if o.packing {
+	switch {
+	case o.plot != "":
+		return drawResults(o.plot, flag.Args())
+	case o.trace != "":
+		return runTrace(ctx, o, os.Stdout)
+	case o.packing:
 		return runPacking(ctx, o)
 	}
+
+	o.nodes = cmp.Or(o.nodes, 200)
 	if o.nodes < fewPods*states {
 		return fmt.Errorf("--nodes must be at least %d, so that %d of them are free", fewPods*states, fewPods)
 	}
@@ -96,18 +121,19 @@ func run(ctx context.Context, o options) error {
 	fmt.Printf("kube-scheduler %s, %d half-full nodes of 8 H100; %s/%s, %d CPUs\n\n", o.kubernetes, o.nodes, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	fmt.Printf("%-22s %5s %5s %7s %11s %11s\n", "values", "GPUs", "pods", "pods/s", "CPU ms/pod", "memory MiB")
 	for _, way := range ways() {
-		if !slices.ContainsFunc(strings.Split(o.only, ","), func(text string) bool { return strings.Contains(way.Name, text) }) {
+		if !o.selects(way.Name) {
 			continue
 		}
-		if err := measure(ctx, o, way); err != nil {
+		err := withCentral(ctx, o, func(ctx context.Context, central *cluster.Central) error { return measure(ctx, o, central, way) })
+		if err != nil {
 			return fmt.Errorf("%s: %w", way.Name, err)
 		}
 	}
 	return nil
 }
 
-// measure starts a cluster for one way to publish, prints its rows, and stops it.
-func measure(ctx context.Context, o options, way busynodes.Way) (err error) {
+// withCentral runs a control plane until use returns.
+func withCentral(ctx context.Context, o options, use func(context.Context, *cluster.Central) error) (err error) {
 	dir, err := os.MkdirTemp(o.dir, "sb-") // short, as a cluster's folder must be
 	if err != nil {
 		return err
@@ -118,6 +144,13 @@ func measure(ctx context.Context, o options, way busynodes.Way) (err error) {
 	}
 	defer func() { err = errors.Join(err, central.Stop()) }()
 
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return use(ctx, central)
+}
+
+// measure prints the rows of one way to publish.
+func measure(ctx context.Context, o options, central *cluster.Central, way busynodes.Way) error {
 	n, err := newNodes(ctx, central.Config, way, o.nodes)
 	if err != nil {
 		return err

@@ -84,7 +84,7 @@ func newNodes(ctx context.Context, config *rest.Config, way busynodes.Way, count
 	group.SetLimit(writers)
 	for i := range count {
 		group.Go(func() (err error) {
-			all[i], err = n.addNode(groupContext, nodeName(i), contents[i%states])
+			all[i], err = n.addNode(groupContext, newNode(nodeName(i)), contents[i%states])
 			if err == nil && i%states > 0 {
 				err = n.addHeld(groupContext, "held-"+nodeName(i), nodeName(i), n.gpus[:i%states])
 			}
@@ -120,15 +120,19 @@ func (n *nodes) addClass(ctx context.Context) error {
 	return err
 }
 
-func (n *nodes) addNode(ctx context.Context, name string, contents []busynodes.Slice) ([]*resourceapi.ResourceSlice, error) {
+func newNode(name string) *corev1.Node {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}}
 	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110"), corev1.ResourceCPU: resource.MustParse("192")}
 	node.Status.Capacity = node.Status.Allocatable
 	node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+	return node
+}
+
+func (n *nodes) addNode(ctx context.Context, node *corev1.Node, contents []busynodes.Slice) ([]*resourceapi.ResourceSlice, error) {
 	if _, err := n.api.CoreV1().Nodes().Create(ctx, node, metav1.CreateOptions{}); err != nil {
 		return nil, err
 	}
-	slices := n.way.Objects(name, contents)
+	slices := n.way.Objects(node.Name, contents)
 	for i, slice := range slices {
 		created, err := n.api.ResourceV1().ResourceSlices().Create(ctx, slice, metav1.CreateOptions{})
 		if err != nil {
