@@ -11,16 +11,16 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	resourceinformers "k8s.io/client-go/informers/resource/v1"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/protocol/memoryquota"
 )
@@ -29,59 +29,82 @@ const (
 	// recountDelay gathers the changes of a namespace into one count.
 	recountDelay   = time.Second
 	recountWorkers = 4
-	// retryAnnotation of a pod ends the back-off of Kubernetes' claim controller whenever it changes.
-	retryAnnotation = "apportion.dev/retry"
 )
 
-// quotaTask is to count the quotas of a namespace, or to wake its pods.
-type quotaTask struct {
-	namespace string
-	wake      bool
-}
-
 // quotaWatcher keeps the use of quotas up to date, and wakes pods when there is room. Its caches only
-// say when to count.
+// say when to count and whom to wake, so a stale one admits nothing.
 type quotaWatcher struct {
 	*quotas
-	tasks workqueue.TypedRateLimitingInterface[quotaTask]
-	// labeled has the namespaces in which quotas are enforced.
-	labeled cache.SharedIndexInformer
+	// changed has the names of namespaces.
+	changed workqueue.TypedRateLimitingInterface[string]
+	// labeled has the namespaces in which quotas are enforced, and pods has those without a node.
+	labeled, pods, templates cache.SharedIndexInformer
 }
 
 // watch runs until ctx ends.
 func (q *quotas) watch(ctx context.Context) error {
+	byNamespace := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
 	w := quotaWatcher{
-		quotas:  q,
-		tasks:   workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[quotaTask](time.Second, 10*time.Second)),
-		labeled: coreinformers.NewFilteredNamespaceInformer(q.client, 0, nil, func(o *metav1.ListOptions) { o.LabelSelector = memoryquota.Label + "=true" }),
+		quotas:    q,
+		changed:   workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[string](time.Second, 10*time.Second)),
+		labeled:   coreinformers.NewFilteredNamespaceInformer(q.client, 0, nil, func(o *metav1.ListOptions) { o.LabelSelector = memoryquota.Label + "=true" }),
+		pods:      coreinformers.NewFilteredPodInformer(q.client, metav1.NamespaceAll, 0, byNamespace, func(o *metav1.ListOptions) { o.FieldSelector = "spec.nodeName=" }),
+		templates: resourceinformers.NewResourceClaimTemplateInformer(q.client, metav1.NamespaceAll, 0, nil),
 	}
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer w.tasks.ShutDown()
-
 	claims := resourceinformers.NewResourceClaimInformer(q.client, metav1.NamespaceAll, 0, nil)
 	limits := coreinformers.NewResourceQuotaInformer(q.client, metav1.NamespaceAll, 0, nil)
-	// Each namespace is added at the start, which makes up for a replica that was killed before it woke pods.
-	_, namespacesErr := w.labeled.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: w.rulesChanged, DeleteFunc: w.rulesChanged})
-	_, limitsErr := limits.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: w.useChanged, UpdateFunc: w.quotaChanged, DeleteFunc: w.rulesChanged})
-	_, claimsErr := claims.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: w.useChanged, UpdateFunc: func(_, claim any) { w.useChanged(claim) }, DeleteFunc: w.useChanged})
-	if err := errors.Join(namespacesErr, limitsErr, claimsErr, claims.SetTransform(onlyName)); err != nil {
-		return fmt.Errorf("watch quotas: %w", err)
-	}
 
-	for _, informer := range []cache.SharedIndexInformer{w.labeled, limits, claims} {
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer running.Wait()
+	defer cancel()
+	defer w.changed.ShutDown()
+
+	// Each namespace is added at the start, which makes up for a replica that was killed before it woke pods.
+	for informer, handle := range map[cache.SharedIndexInformer]func(any){
+		w.labeled: w.roomChanged, limits: w.roomChanged, claims: w.roomChanged, w.pods: w.podChanged, w.templates: w.countSoon,
+	} {
+		_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: handle, DeleteFunc: handle, UpdateFunc: func(_, object any) { handle(object) }})
+		if err := errors.Join(err, informer.SetTransform(pruned)); err != nil {
+			return fmt.Errorf("watch quotas: %w", err)
+		}
 		running.Go(func() { informer.RunWithContext(ctx) })
 	}
-	for range recountWorkers {
-		running.Go(func() { w.work(ctx) })
+
+	// Without its template, any pod would seem to fit.
+	if cache.WaitForCacheSync(ctx.Done(), w.pods.HasSynced, w.templates.HasSynced) {
+		for range recountWorkers {
+			running.Go(func() { w.work(ctx) })
+		}
 	}
 	<-ctx.Done()
 	return nil
 }
 
-func onlyName(object any) (any, error) {
-	if claim, is := object.(*resourceapi.ResourceClaim); is {
-		return &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace, Name: claim.Name, ResourceVersion: claim.ResourceVersion}}, nil
+// pruned keeps only what [memoryquota.Wake] reads.
+func pruned(object any) (any, error) {
+	identity := func(m metav1.ObjectMeta) metav1.ObjectMeta {
+		return metav1.ObjectMeta{
+			Namespace: m.Namespace, Name: m.Name, UID: m.UID, ResourceVersion: m.ResourceVersion,
+			CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp,
+		}
+	}
+
+	switch o := object.(type) {
+	case *resourceapi.ResourceClaim:
+		return &resourceapi.ResourceClaim{ObjectMeta: identity(o.ObjectMeta)}, nil
+	case *resourceapi.ResourceClaimTemplate:
+		template := &resourceapi.ResourceClaimTemplate{ObjectMeta: identity(o.ObjectMeta)}
+		template.Spec.Spec.Devices.Requests = o.Spec.Spec.Devices.Requests
+		return template, nil
+	case *corev1.Pod:
+		pod := &corev1.Pod{
+			ObjectMeta: identity(o.ObjectMeta),
+			Spec:       corev1.PodSpec{Priority: o.Spec.Priority, ResourceClaims: o.Spec.ResourceClaims},
+			Status:     corev1.PodStatus{Phase: o.Status.Phase, ResourceClaimStatuses: o.Status.ResourceClaimStatuses},
+		}
+		pod.Annotations = map[string]string{memoryquota.RetryAnnotation: fmt.Sprintf("%.40s", o.Annotations[memoryquota.RetryAnnotation])}
+		return pod, nil
 	}
 	return object, nil
 }
@@ -98,51 +121,44 @@ func (w quotaWatcher) namespaceOf(object any) string {
 	return name.Namespace
 }
 
-func (w quotaWatcher) useChanged(object any) {
+func (w quotaWatcher) countSoon(object any) {
 	if namespace := w.namespaceOf(object); namespace != "" {
-		w.tasks.AddAfter(quotaTask{namespace: namespace}, recountDelay)
+		w.changed.AddAfter(namespace, recountDelay)
 	}
 }
 
-func (w quotaWatcher) rulesChanged(object any) {
-	if namespace := w.namespaceOf(object); namespace != "" {
-		w.tasks.Add(quotaTask{namespace: namespace})
-		w.tasks.AddAfter(quotaTask{namespace: namespace, wake: true}, recountDelay)
-	}
+func (w quotaWatcher) roomChanged(object any) {
+	w.forgetCount(w.namespaceOf(object))
+	w.countSoon(object)
 }
 
-func (w quotaWatcher) quotaChanged(old, object any) {
-	before, was := old.(*corev1.ResourceQuota)
-	after, is := object.(*corev1.ResourceQuota)
-	if was && is && equality.Semantic.DeepEqual(before.Spec, after.Spec) && before.Annotations[memoryquota.UnsizedAnnotation] == after.Annotations[memoryquota.UnsizedAnnotation] {
-		w.useChanged(object)
-	} else {
-		w.rulesChanged(object)
+func (w quotaWatcher) podChanged(object any) {
+	if pod, is := object.(*corev1.Pod); is && memoryquota.AwaitsClaim(pod) {
+		w.countSoon(pod)
 	}
 }
 
 func (w quotaWatcher) work(ctx context.Context) {
 	for {
-		task, ended := w.tasks.Get()
+		namespace, ended := w.changed.Get()
 		if ended {
 			return
 		}
 
-		do := w.recount
-		if task.wake {
-			do = w.wake
-		}
-		if err := do(ctx, task.namespace); err != nil && ctx.Err() == nil {
-			klog.FromContext(ctx).Error(err, "The quota on GPU memory is not up to date, and will be tried again", "namespace", task.namespace)
-			w.tasks.AddRateLimited(task)
+		if err := w.recount(ctx, namespace); err != nil && ctx.Err() == nil {
+			klog.FromContext(ctx).Error(err, "The quota on GPU memory is not up to date, and will be tried again", "namespace", namespace)
+			w.changed.AddRateLimited(namespace)
 		} else {
-			w.tasks.Forget(task)
+			w.changed.Forget(namespace)
 		}
-		w.tasks.Done(task)
+		w.changed.Done(namespace)
 	}
 }
 
 func (w quotaWatcher) recount(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*settleTimeout)
+	defer cancel()
+
 	// A stale cache must not drop the ledger of a quota that is enforced.
 	namespace, err := w.client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -152,44 +168,48 @@ func (w quotaWatcher) recount(ctx context.Context, name string) error {
 		return err
 	}
 
-	hasRoom := false
-	enforced := func(quota *corev1.ResourceQuota) bool {
-		return namespace.Labels[memoryquota.Label] == "true" && memoryquota.Limits(quota)
+	// The pods are read before the claims. A pod that gets its claim in between then still has its
+	// turn, and its room is not given to a second pod.
+	pods, err := corelisters.NewPodLister(w.pods.GetIndexer()).Pods(name).List(labels.Everything())
+	if err != nil {
+		return err
 	}
-	err = w.settle(ctx, name, enforced, func(accounts []*memoryquota.Account) bool {
-		for _, account := range accounts {
-			hasRoom = account.EndWait() || hasRoom
-			if account.Unsettled() {
-				w.tasks.AddAfter(quotaTask{namespace: name}, 2*recountDelay)
-			}
-		}
-		return true
-	})
-	if hasRoom {
-		w.tasks.Add(quotaTask{namespace: name, wake: true})
+	labeled := namespace.Labels[memoryquota.Label] == "true"
+	enforced := func(quota *corev1.ResourceQuota) bool { return labeled && memoryquota.Limits(quota) }
+	accounts, err := w.settle(ctx, name, enforced, func([]*memoryquota.Account) bool { return true })
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(accounts, (*memoryquota.Account).Unsettled) {
+		w.changed.AddAfter(name, 2*recountDelay)
+	}
+
+	// A namespace that has lost its label is followed only while its pods take turns.
+	again, err := w.wake(ctx, name, accounts, pods)
+	if again > 0 && (labeled || again <= memoryquota.Turn) {
+		w.changed.AddAfter(name, max(again, recountDelay))
 	}
 	return err
 }
 
-// wake has Kubernetes try again to create the claims of waiting pods, the most important first.
-// Changing their templates would do that too, but would also create claims for pods that have finished.
-func (w quotaWatcher) wake(ctx context.Context, namespace string) error {
-	pods := w.client.CoreV1().Pods(namespace)
-	list, err := pods.List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName="})
-	if err != nil {
-		return err
+// wake has Kubernetes try again to create the claims of the pods that fit. Changing their templates
+// would do that too, but would also create claims for pods that have finished.
+func (w quotaWatcher) wake(ctx context.Context, namespace string, accounts []*memoryquota.Account, pods []*corev1.Pod) (again time.Duration, failure error) {
+	templates := func(name string) *resourceapi.ResourceClaimTemplate {
+		object, _, err := w.templates.GetStore().GetByKey(namespace + "/" + name)
+		failure = cmp.Or(failure, err)
+		template, _ := object.(*resourceapi.ResourceClaimTemplate)
+		return template
 	}
-	waiting := slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return !memoryquota.AwaitsClaim(&pod) })
-	slices.SortStableFunc(waiting, func(a, b corev1.Pod) int {
-		return cmp.Or(cmp.Compare(ptr.Deref(b.Spec.Priority, 0), ptr.Deref(a.Spec.Priority, 0)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time))
-	})
 
-	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:"%d"}}}`, retryAnnotation, time.Now().UnixMilli())
-	var failure error
-	for _, pod := range waiting {
-		if _, err := pods.Patch(ctx, pod.Name, types.MergePatchType, patch, metav1.PatchOptions{}); !apierrors.IsNotFound(err) {
+	again = memoryquota.Wake(accounts, pods, templates, time.Now(), func(pod *corev1.Pod, value string) bool {
+		// A conflict means that another replica has woken the pod, or that another change of it has.
+		patch := fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q,"annotations":{%q:%q}}}`, pod.ResourceVersion, memoryquota.RetryAnnotation, value)
+		_, err := w.client.CoreV1().Pods(namespace).Patch(ctx, pod.Name, types.MergePatchType, patch, metav1.PatchOptions{})
+		if !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
 			failure = cmp.Or(failure, err)
 		}
-	}
-	return failure
+		return err == nil || apierrors.IsConflict(err)
+	})
+	return again, failure
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"sync"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -42,6 +43,8 @@ type reviewer struct {
 	slots   chan struct{}
 	// decide is what the path is for.
 	decide decision
+	// backlog, if it is set, holds the reviews that have been read, in place of the slots.
+	backlog *backlog
 }
 
 type decision func(context.Context, *admissionv1.AdmissionRequest) (*admissionv1.AdmissionResponse, error)
@@ -55,9 +58,10 @@ func newReviewer(driver string, metrics *Metrics) *reviewer {
 }
 
 func (v *reviewer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	freeSlot := sync.OnceFunc(func() { <-v.slots })
 	select {
 	case v.slots <- struct{}{}:
-		defer func() { <-v.slots }()
+		defer freeSlot()
 	case <-r.Context().Done():
 		return // the API server no longer waits
 	}
@@ -65,7 +69,12 @@ func (v *reviewer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	logger := klog.FromContext(r.Context())
 	review, status, err := readReview(w, r)
 	if err == nil {
-		review.Response, err = v.decide(r.Context(), review.Request)
+		if v.backlog == nil {
+			review.Response, err = v.decide(r.Context(), review.Request)
+		} else {
+			freeSlot()
+			review.Response, err = v.backlog.decide(r.Context(), review.Request, review.Size(), v.decide)
+		}
 		status = http.StatusBadRequest
 	}
 	if err != nil {

@@ -167,7 +167,7 @@ func (s *Server) Run(ctx context.Context) error {
 		serve(countsPath, t.answer)
 		if s.config.MemoryQuota {
 			q := newQuotas(s.client, t)
-			serve(quotaPath, q.answer)
+			reviews.Handle(quotaPath, q.reviewer(s.config.DriverName, s.metrics))
 			wg.Go(func() { ended <- q.watch(ctx) })
 		}
 	}

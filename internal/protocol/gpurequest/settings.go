@@ -82,6 +82,20 @@ func Find(driver string, classes []*resourceapi.DeviceClass) (*Installation, err
 	return in, nil
 }
 
+// Assumed is the installation of a driver for somebody who may not read DeviceClasses. It has no
+// settings, and only the classes for GPUs, shares and partitions.
+func Assumed(driver string) *Installation {
+	in := &Installation{classes: map[string]*resourceapi.DeviceClass{}, extended: extendedresourcecache.NewExtendedResourceCache(klog.Logger{})}
+	_, domain, _ := strings.Cut(driver, ".")
+	for _, name := range []string{driver, "share." + driver, "mig." + domain} {
+		in.classes[name] = &resourceapi.DeviceClass{Spec: resourceapi.DeviceClassSpec{Selectors: selecting(fmt.Sprintf("device.driver == %q", driver))}}
+		in.classes[name].Name = name
+	}
+
+	in.Class = in.classes[driver]
+	return in
+}
+
 // selectsDriver says whether a class names the driver in a selector, as each class for it must.
 func selectsDriver(class *resourceapi.DeviceClass, driver string) bool {
 	return class != nil && drivername.Mentions(class.Spec.Selectors, driver)

@@ -5,17 +5,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/util/podstatus"
 )
 
 // An admission counts for this long if its claim is never seen in the admitted state.
@@ -30,7 +27,7 @@ const (
 type ledger struct {
 	// Admitted are the writes that may not have been stored yet. Retries of one write have the same key.
 	Admitted map[string]admission `json:"admitted,omitempty"`
-	// Awaited is the smallest amount that was refused since pods were last woken.
+	// Awaited is kept for the replicas of release 0.8.0, which wake pods by it during an upgrade.
 	Awaited int64 `json:"awaited,omitempty"`
 }
 
@@ -51,29 +48,51 @@ type Account struct {
 	problem error
 	// stored has the cost of each claim, and allocated of those that have devices.
 	stored, allocated map[types.UID]int64
-	ledger            ledger
-	now               time.Time
+	// created has the [podKey] of each pod's claim.
+	created map[string]bool
+	holders []holder
+	ledger  ledger
+	now     time.Time
 }
 
 // Open counts the claims of a quota's namespace. They must have been read after the quota: then each
 // write that was admitted is among the claims, or in the quota's ledger.
 func Open(in *gpurequest.Installation, quota *corev1.ResourceQuota, claims []*resourceapi.ResourceClaim, now time.Time) *Account {
-	a := &Account{quota: quota, hard: bytesOf(quota.Spec.Hard[Key], 1<<60), stored: map[types.UID]int64{}, allocated: map[types.UID]int64{}, now: now}
-	a.prices, a.problem = pricesOf(in, quota)
+	p, problem := pricesOf(in, quota)
+	a := open(p, quota, claims, now)
+	a.problem = cmp.Or(a.problem, problem)
+	return a
+}
+
+// OpenWithoutSettings is [Open] for somebody who may not read DeviceClasses. Devices of unknown size
+// cost nothing, so what it refuses is certain to be refused, but not the reverse.
+func OpenWithoutSettings(driver string, quota *corev1.ResourceQuota, claims []*resourceapi.ResourceClaim) *Account {
+	a := open(prices{installation: gpurequest.Assumed(driver)}, Uncounted(quota), claims, time.Time{})
+	a.stored["devices of unknown size"] = max(0, bytesOf(quota.Status.Used[Key], mostHard)-a.used())
+	return a
+}
+
+func open(p prices, quota *corev1.ResourceQuota, claims []*resourceapi.ResourceClaim, now time.Time) *Account {
+	a := &Account{
+		quota: quota, hard: bytesOf(quota.Spec.Hard[Key], mostHard), prices: p, now: now,
+		stored: map[types.UID]int64{}, allocated: map[types.UID]int64{}, created: map[string]bool{},
+	}
 
 	versions := map[types.UID]string{}
 	for _, claim := range claims {
 		versions[claim.UID] = claim.ResourceVersion
+		a.created[podKey(claim)] = true
 		a.stored[claim.UID] = a.prices.of(claim).bytes
 		if claim.Status.Allocation != nil {
 			a.allocated[claim.UID] = a.stored[claim.UID]
 		}
 	}
+	a.holders = holdersOf(claims, a.stored)
 
 	var before ledger
 	if err := json.Unmarshal([]byte(cmp.Or(quota.Annotations[LedgerAnnotation], "{}")), &before); err != nil {
 		a.problem = fmt.Errorf("its annotation %s is damaged, and is being replaced; try again: %w", LedgerAnnotation, err)
-		before = ledger{Awaited: 1}
+		before = ledger{}
 	}
 	a.ledger = ledger{Admitted: map[string]admission{}, Awaited: before.Awaited}
 	for key, admitted := range before.Admitted {
@@ -88,12 +107,32 @@ func Open(in *gpurequest.Installation, quota *corev1.ResourceQuota, claims []*re
 // Name is that of the quota.
 func (a *Account) Name() string { return a.quota.Name }
 
-// keyOf is the same for each retry of Kubernetes, which gives a pod's claim a new name every time. A
-// user who imitates it gains no memory, because allocations go by the UID.
+// entryOf is empty unless Kubernetes has generated a claim for a pod.
+func entryOf(claim *resourceapi.ResourceClaim) string {
+	return cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation])
+}
+
+// podKey is the same for each retry of Kubernetes, which gives a pod's claim a new name every time. It
+// is empty for a handwritten claim.
+func podKey(claim *resourceapi.ResourceClaim) string {
+	if pod := metav1.GetControllerOfNoCopy(claim); pod != nil && entryOf(claim) != "" {
+		return entryKey(pod.UID, entryOf(claim))
+	}
+	return ""
+}
+
+func entryKey(pod types.UID, entry string) string { return fmt.Sprintf("pod %.36s/%.63s", pod, entry) }
+
+// IsNewPodClaim reports whether a claim is a pod's own, and is not allocated.
+func IsNewPodClaim(claim *resourceapi.ResourceClaim) bool {
+	return podKey(claim) != "" && claim.Status.Allocation == nil
+}
+
+// keyOf names a write in the ledger. A user who imitates a pod's claim gains no memory, because
+// allocations go by the UID.
 func keyOf(claim *resourceapi.ResourceClaim) string {
-	entry := cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation])
-	if pod := metav1.GetControllerOfNoCopy(claim); pod != nil && entry != "" && claim.Status.Allocation == nil {
-		return fmt.Sprintf("pod %.36s/%.63s", pod.UID, entry)
+	if IsNewPodClaim(claim) {
+		return podKey(claim)
 	}
 	return fmt.Sprintf("claim %s/%s", claim.UID, claim.ResourceVersion)
 }
@@ -124,7 +163,7 @@ func (a *Account) used() int64 { return a.usedBeside("", "", false) }
 // its allocation.
 func (a *Account) Check(claim *resourceapi.ResourceClaim) error {
 	_, stored := a.stored[claim.UID]
-	return a.refusal(a.prices.of(claim), a.usedBeside(claim.UID, keyOf(claim), stored))
+	return a.refusal(a.prices.of(claim), a.usedBeside(claim.UID, keyOf(claim), stored), stored)
 }
 
 // CheckCopies fails if the quota has no room for new claims with the requests of these.
@@ -133,10 +172,24 @@ func (a *Account) CheckCopies(claims []*resourceapi.ResourceClaim) error {
 	for _, claim := range claims {
 		sum = sum.plus(1, a.prices.ofRequests(claim))
 	}
-	return a.refusal(sum, a.used())
+	return a.refusal(sum, a.used(), false)
 }
 
-func (a *Account) refusal(requested cost, used int64) error {
+// CheckPlanned fails if the quota would refuse some allocations after others. None of them is stored.
+func (a *Account) CheckPlanned(claims, before []*resourceapi.ResourceClaim) error {
+	used := a.usedBeside("", "", true)
+	for _, claim := range before {
+		used += a.prices.of(claim).bytes
+	}
+
+	var sum cost
+	for _, claim := range claims {
+		sum = sum.plus(1, a.prices.of(claim))
+	}
+	return a.refusal(sum, used, true)
+}
+
+func (a *Account) refusal(requested cost, used int64, onlyAllocated bool) error {
 	switch {
 	case requested.bytes == 0:
 		return nil
@@ -146,8 +199,9 @@ func (a *Account) refusal(requested cost, used int64) error {
 		return nil
 	}
 
-	err := fmt.Errorf("exceeded quota: %s, requested: %s=%s, used: %s, limited: %s", a.quota.Name, Key, quantity(requested.bytes), quantity(used), quantity(a.hard))
-	if requested.estimated {
+	err := fmt.Errorf("exceeded quota: %s, requested: %s=%s, used: %s, limited: %s%s",
+		a.quota.Name, Key, quantity(requested.bytes), quantity(used), quantity(a.hard), largestOf(a.holders, onlyAllocated))
+	if requested.estimated && a.prices.unsized > 0 {
 		return fmt.Errorf("%w; a device of unknown size counts as %s, which the quota's annotation %s can change", err, quantity(a.prices.unsized), UnsizedAnnotation)
 	}
 	return err
@@ -172,15 +226,9 @@ func (a *Account) Charge(claim *resourceapi.ResourceClaim) {
 // Admit charges a claim to all quotas of its namespace, or to none.
 func Admit(accounts []*Account, claim *resourceapi.ResourceClaim, dryRun bool) error {
 	for _, a := range accounts {
-		err := a.Check(claim)
-		if err == nil {
-			continue
+		if err := a.Check(claim); err != nil {
+			return err
 		}
-		// kube-scheduler repeats an allocation within seconds, so only a creation needs to be woken.
-		if bytes := a.prices.of(claim).bytes; !dryRun && claim.Status.Allocation == nil {
-			a.ledger.Awaited = min(cmp.Or(a.ledger.Awaited, bytes), bytes)
-		}
-		return err
 	}
 
 	for _, a := range accounts {
@@ -189,16 +237,6 @@ func Admit(accounts []*Account, claim *resourceapi.ResourceClaim, dryRun bool) e
 		}
 	}
 	return nil
-}
-
-// EndWait reports whether a claim that was refused would fit now. The caller must then wake all pods
-// that wait, and those that are refused again begin a new wait.
-func (a *Account) EndWait() bool {
-	fits := a.ledger.Awaited != 0 && a.refusal(cost{bytes: a.ledger.Awaited}, a.used()) == nil
-	if fits {
-		a.ledger.Awaited = 0
-	}
-	return fits
 }
 
 // Unsettled reports whether the use can change through time alone.
@@ -225,12 +263,4 @@ func Uncounted(quota *corev1.ResourceQuota) *corev1.ResourceQuota {
 	delete(quota.Status.Used, Key)
 	delete(quota.Annotations, LedgerAnnotation)
 	return quota
-}
-
-// AwaitsClaim reports whether Kubernetes has yet to create one of a pod's claims.
-func AwaitsClaim(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && !podstatus.Ended(pod) && slices.ContainsFunc(pod.Spec.ResourceClaims, func(claim corev1.PodResourceClaim) bool {
-		_, _, err := resourceclaim.Name(pod, &claim)
-		return err != nil
-	})
 }

@@ -36,6 +36,8 @@ func installation(t *testing.T) *gpurequest.Installation {
 		decode[resourceapi.DeviceClass](t, `{metadata: {name: GPUS, annotations: {apportion.dev/requests: '{"largestGPU": "80Gi"}'}}, `+ours+`}`),
 		decode[resourceapi.DeviceClass](t, `{metadata: {name: mig.apportion.dev}, `+ours+`}`),
 		decode[resourceapi.DeviceClass](t, `{metadata: {name: nic}}`),
+		decode[resourceapi.DeviceClass](t, `{metadata: {name: seventh}, spec: {selectors: [{cel: {expression: 'device.driver == "GPUS" && `+seventh+`'}}]}}`),
+		decode[resourceapi.DeviceClass](t, `{metadata: {name: either}, spec: {selectors: [{cel: {expression: 'device.driver == "GPUS" || `+seventh+`'}}]}}`),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -204,22 +206,6 @@ func TestRetriesAndDryRunsTakeNothing(t *testing.T) {
 		}
 	})
 	n.wantUse("10Gi")
-}
-
-func TestPodsAreWokenOnceWhenTheSmallestFits(t *testing.T) {
-	n := &namespace{T: t, quota: quotaOf(t, "1Gi", "")}
-	for _, size := range []string{"30Gi", "10Gi", "20Gi"} {
-		n.admit(fromLimit(t, "a", "gpu-memory: "+size), "exceeded")
-	}
-
-	var woken []bool
-	for _, hard := range []string{"9Gi", "10Gi", "99Gi"} {
-		n.quota.Spec.Hard[Key] = resource.MustParse(hard)
-		n.with(func(a *Account) { woken = append(woken, a.EndWait()) })
-	}
-	if !slices.Equal(woken, []bool{false, true, false}) || len(n.quota.Annotations) > 0 {
-		t.Errorf("pods are woken %v, and the annotations are %v", woken, n.quota.Annotations)
-	}
 }
 
 func TestAMistakeNeverTurnsTheQuotaOff(t *testing.T) {

@@ -16,6 +16,8 @@ const (
 	mebibyte = 1 << 20
 	// mostBytes is more than any claim can get. It keeps sums from overflowing.
 	mostBytes = 1 << 44
+	// mostHard does the same for a quota.
+	mostHard = 1 << 60
 	// mostSlices is the number of memory slices of the GPUs that have the most.
 	mostSlices = 8
 )
@@ -40,6 +42,11 @@ func (c cost) plus(count int64, each cost) cost {
 
 // of is the memory in a claim's allocation, or else the most that it can get.
 func (p prices) of(claim *resourceapi.ResourceClaim) (sum cost) {
+	if claim.Status.Allocation == nil && entryOf(claim) != "" && len(claim.OwnerReferences) == 0 {
+		// A restore has stripped its owner, so no pod will use it. A user who imitates that is
+		// charged at the allocation.
+		return cost{}
+	}
 	if claim.Status.Allocation == nil {
 		return p.ofRequests(claim)
 	}
@@ -47,7 +54,7 @@ func (p prices) of(claim *resourceapi.ResourceClaim) (sum cost) {
 	for _, result := range claim.Status.Allocation.Devices.Results {
 		if result.Driver == p.installation.Class.Name && !ptr.Deref(result.AdminAccess, false) {
 			// A device that is not shared is given whole, however little memory the claim asks for.
-			sum = sum.plus(1, p.ofDevice(result.ConsumedCapacity, selectorsOf(claim, result.Request)))
+			sum = sum.plus(1, p.ofDevice(result.ConsumedCapacity, requestOf(claim, result.Request)))
 		}
 	}
 	return sum
@@ -65,7 +72,7 @@ func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
 			if way.AllocationMode == resourceapi.DeviceAllocationModeAll {
 				count = resourceapi.AllocationResultsMaxSize
 			}
-			each := p.ofDevice(ptr.Deref(way.Capacity, resourceapi.CapacityRequirements{}).Requests, way.Selectors)
+			each := p.ofDevice(ptr.Deref(way.Capacity, resourceapi.CapacityRequirements{}).Requests, way)
 			if all := (cost{}).plus(count, each); all.bytes > most.bytes && p.installation.Serves(way.DeviceClassName) {
 				most = all
 			}
@@ -75,7 +82,7 @@ func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
 	return sum
 }
 
-func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity, selectors []resourceapi.DeviceSelector) cost {
+func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity, request resourceapi.DeviceSubRequest) cost {
 	for _, name := range []string{"memory", p.installation.Class.Name + "/memory"} {
 		if amount, stated := amounts[resourceapi.QualifiedName(name)]; stated {
 			// kube-scheduler rounds a request up in the same way.
@@ -83,7 +90,10 @@ func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity
 		}
 	}
 
-	for _, selector := range selectors {
+	if size := p.installation.ProfileSize(request); size > 0 {
+		return cost{bytes: size}
+	}
+	for _, selector := range request.Selectors {
 		if largest := p.installation.LargestPartition(selector); largest > 0 {
 			// The selector also allows a GPU's smallest partition, however large that is.
 			return cost{bytes: min(max(largest, p.largestGPU/mostSlices), p.largestGPU)}
@@ -92,17 +102,17 @@ func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity
 	return cost{bytes: p.unsized, estimated: true}
 }
 
-// selectorsOf returns those of a request or an alternative, by its name in an allocation.
-func selectorsOf(claim *resourceapi.ResourceClaim, allocated string) []resourceapi.DeviceSelector {
+// requestOf returns a request or an alternative, by its name in an allocation.
+func requestOf(claim *resourceapi.ResourceClaim, allocated string) resourceapi.DeviceSubRequest {
 	name, alternative, _ := strings.Cut(allocated, "/")
 	for _, request := range claim.Spec.Devices.Requests {
 		for _, way := range gpurequest.Choices(request) {
 			if request.Name == name && way.Name == alternative {
-				return way.Selectors
+				return way
 			}
 		}
 	}
-	return nil
+	return resourceapi.DeviceSubRequest{}
 }
 
 func bytesOf(amount resource.Quantity, most int64) int64 {

@@ -80,3 +80,20 @@ func Warnings(in *gpurequest.Installation, quota *corev1.ResourceQuota, namespac
 	}
 	return lines
 }
+
+// NotChecked has a warning for each quota in whose namespace there are pods from files.
+func NotChecked(quotas []*corev1.ResourceQuota, pods []*corev1.Pod) (lines []string) {
+	fromFiles := map[string]bool{}
+	for _, pod := range pods {
+		if pod.CreationTimestamp.IsZero() {
+			fromFiles[pod.Namespace] = true
+		}
+	}
+
+	for _, quota := range quotas {
+		if Limits(quota) && fromFiles[quota.Namespace] {
+			lines = append(lines, fmt.Sprintf("ResourceQuota %s limits GPU memory to %s, but pods from files are not checked against it", klog.KObj(quota), new(quota.Spec.Hard[Key])))
+		}
+	}
+	return lines
+}
