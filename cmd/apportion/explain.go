@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -58,7 +59,9 @@ which stands for its newest pending pod.
 Files are added to the cluster's objects. With --cluster=false, or where no cluster is
 configured, only the files count.
 
-The exit status is 0 if the pod fits somewhere and 3 if it fits nowhere.`,
+If you may read only the pod's namespace, it says what that shows, and what it could not check.
+
+The exit status is 0 if the pod is known to fit somewhere, and otherwise 3.`,
 		Example: `# Why is this pod pending?
 apportion explain train-0 -n team-a
 # Why are the pods of this Deployment pending?
@@ -102,6 +105,9 @@ func (o *explainOptions) objects(cmd *cobra.Command) (*planInput, error) {
 
 func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	in, err := o.objects(cmd)
+	if apierrors.IsForbidden(err) && len(o.files) == 0 && o.kustomization == "" {
+		return o.runInNamespace(cmd, name)
+	}
 	if err != nil {
 		return err
 	}

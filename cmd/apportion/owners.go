@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/ownership/report"
@@ -111,7 +114,7 @@ func (o *ownersOptions) complete(cmd *cobra.Command) error {
 }
 
 func (o *ownersOptions) run(cmd *cobra.Command) error {
-	source, err := o.source(cmd.ErrOrStderr())
+	source, err := o.source(cmd.Context(), cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -124,7 +127,7 @@ func (o *ownersOptions) run(cmd *cobra.Command) error {
 	return o.shown.Show(cmd.Context(), source, cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
 
-func (o *ownersOptions) source(notes io.Writer) (report.Source, error) {
+func (o *ownersOptions) source(ctx context.Context, notes io.Writer) (report.Source, error) {
 	if o.socket != "" {
 		client, err := o.dial(o.socket)
 		return &report.Node{Client: client, Socket: o.socket, Namespace: o.shown.Namespace}, err
@@ -146,5 +149,18 @@ func (o *ownersOptions) source(notes io.Writer) (report.Source, error) {
 		o.shown.NoDriver = true
 		err = warn(notes, []string{noDriverNotice})
 	}
+	if o.shown.Namespace == "" && !o.allNamespaces && ownersForbidden(ctx, clients, "") && !ownersForbidden(ctx, clients, clients.namespace) {
+		o.shown.Namespace = clients.namespace
+		err = errors.Join(err, warn(notes, []string{onlyNamespace(clients.namespace)}))
+	}
 	return &report.Cluster{Typed: clients.typed, Metadata: clients.metadata, Options: &o.shown}, err
+}
+
+// ownersForbidden is false after any other error, with which the command's own requests fail too.
+func ownersForbidden(ctx context.Context, c *clients, namespace string) bool {
+	_, err := c.typed.ResourceV1().ResourceClaims(namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	if err == nil {
+		_, err = c.typed.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	}
+	return apierrors.IsForbidden(err)
 }

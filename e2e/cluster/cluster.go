@@ -56,6 +56,8 @@ type Options struct {
 	// Admission is the API server's AdmissionConfiguration, as YAML; none by default. Kind
 	// has none.
 	Admission string
+	// DefaultRequestRate leaves kube-controller-manager at its 20 requests a second, as kind always does.
+	DefaultRequestRate bool
 	// Log receives progress messages, one a line; they are discarded by default.
 	Log io.Writer
 }
@@ -94,6 +96,8 @@ type state struct {
 	Admission    string          `json:"admission,omitempty"`
 	BinDir       string          `json:"binDir"`
 	SourceDir    string          `json:"sourceDir"`
+	// DefaultRequestRate is as in [Options].
+	DefaultRequestRate bool `json:"defaultRequestRate,omitempty"`
 	// Network is -1 for a cluster in a Docker daemon that was there.
 	Network int `json:"network"`
 }

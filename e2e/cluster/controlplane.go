@@ -79,6 +79,10 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--bind-address=127.0.0.1", "--leader-elect=false")...)
 	}
 	var optional []string
+	var rate []string
+	if !c.state.DefaultRequestRate {
+		rate = []string{"--kube-api-qps=200", "--kube-api-burst=400"} // The default makes its start take seconds longer.
+	}
 	if c.state.FeatureGates["DRADeviceTaints"] {
 		// Kubernetes 1.34 and 1.35 wait for DeviceTaintRules then, and schedule no pod without.
 		optional = []string{"--runtime-config=resource.k8s.io/v1alpha3=true"}
@@ -114,13 +118,11 @@ func (c *Cluster) controlPlanePrograms() []program {
 			"--service-account-issuer=https://kubernetes.default.svc."+clusterDomain,
 			"--service-account-key-file="+file("service-account.key"),
 			"--service-account-signing-key-file="+file("service-account.key"))...),
-		client(controllerManager,
+		client(controllerManager, append(rate,
 			"--use-service-account-credentials",
-			"--kube-api-qps=200", // the default makes its start take seconds longer
-			"--kube-api-burst=400",
 			"--flex-volume-plugin-dir="+file("volume-plugins"),
 			"--service-account-private-key-file="+file("service-account.key"),
-			"--root-ca-file="+file("ca.crt")),
+			"--root-ca-file="+file("ca.crt"))...),
 		client(scheduler),
 	}
 }

@@ -57,7 +57,8 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	c := newCluster(o.Dir, state{
 		Kind: o.Kind, Kubernetes: o.Kubernetes, Nodes: o.Nodes, FeatureGates: o.FeatureGates, BinDir: o.BinDir, SourceDir: o.SourceDir, Network: layout.number,
-		Admission: o.Admission,
+		DefaultRequestRate: o.DefaultRequestRate,
+		Admission:          o.Admission,
 	}, o.Log)
 	if c.state.inDocker() && c.nodes[0].containerPID() != "" {
 		return nil, fmt.Errorf("kind has a cluster of the name %[1]s already, which was not made here: remove it with kind delete cluster --name %[1]s", kindName)

@@ -21,6 +21,7 @@ import (
 	"apportion.dev/apportion/internal/plan/kustomize"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -70,6 +71,7 @@ func Load(ctx context.Context, paths []string) (*Cluster, error) {
 		return nil, err
 	}
 	warnings := append(files.Warnings(), c.dropVolumeClaims()...)
+	warnings = append(warnings, memoryquota.NotChecked(c.Quotas, c.Pods)...)
 	if usesHAMi {
 		warnings = append(warnings, "The files use HAMi's resources, so this runs as if installed with requests.hami=true")
 	}

@@ -39,6 +39,11 @@ func Start(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 func StartEvenIfShort(t *testing.T, name string, nodes ...cluster.NodeSpec) Rig {
 	options := cluster.OptionsForTests(name, t.Output())
 	options.Nodes = nodes
+	return StartWith(t, options)
+}
+
+// StartWith is [StartEvenIfShort] with any options.
+func StartWith(t *testing.T, options cluster.Options) Rig {
 	c, err := cluster.Up(t.Context(), options)
 	r := Rig{T: t, Cluster: c, Patience: cluster.Patience}
 	r.Must(err)

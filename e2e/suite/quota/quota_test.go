@@ -16,6 +16,16 @@ const (
 	webhook = " -n " + cluster.DriverNamespace + " -l app.kubernetes.io/component=webhook"
 )
 
+func start(t *testing.T, gpus string) shell.Rig {
+	if testing.Short() {
+		t.Skip("starts a cluster; make e2e-long runs it")
+	}
+	options := cluster.OptionsForTests("quota", t.Output())
+	options.Nodes = []cluster.NodeSpec{{Name: "a", FakeGPUs: gpus}}
+	options.DefaultRequestRate = true
+	return shell.StartWith(t, options)
+}
+
 func setQuota(r shell.Rig, namespace, hard string) {
 	r.Apply(`{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {apportion.dev/memory-quota: "true"}}}`, namespace)
 	r.Apply(`{apiVersion: v1, kind: ResourceQuota, metadata: {name: gpus, namespace: %s}, spec: {hard: {limits.%s%s}}}`, namespace, share, hard)
@@ -43,7 +53,7 @@ func awaitRunning(r shell.Rig, namespace string, count int) string {
 }
 
 func TestAQuotaOnGPUMemory(t *testing.T) {
-	r := shell.Start(t, "quota", cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:8"})
+	r := start(t, "h100-sxm5-80gb:8")
 	r.Install("{memoryQuota: {enabled: true, largestGPU: 80Gi}, requests: {counts: all, hami: true, spread: true}, packing: {enabled: true}, webhook: {replicas: 2}}")
 
 	// Kubernetes' back-off grows for these pods while the other steps run.
@@ -62,7 +72,11 @@ func TestAQuotaOnGPUMemory(t *testing.T) {
 	r.Step("the webhook can change nothing else", permissions)
 	r.Step("random claims and killed replicas", random)
 
-	r.Step("a pod starts when another ends", func(r shell.Rig) {
+	r.Step("a pod starts when another ends, even after kubectl replace", func(r shell.Rig) {
+		quota := r.Do("kubectl create quota gpus -n many --hard=limits.apportion.dev/gpu-memory=100Gi --dry-run=client -o yaml")
+		_, err := r.Cluster.RunKubectl(r.Context(), []byte(quota), "replace", "--filename=-")
+		r.Must(err)
+
 		r.Do("kubectl delete pod -n many " + awaitRunning(r, "many", 10))
 		ended := time.Now()
 		awaitRunning(r, "many", 10)

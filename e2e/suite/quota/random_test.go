@@ -49,6 +49,10 @@ func random(r shell.Rig) {
 			}
 		})
 	}
+	// These are refused while the claims come and go, and exactly two of them fit afterwards.
+	r.Await(`gpu-memory +([7-9]\d|1\d\d)Gi `, "kubectl describe quota gpus -n random")
+	createPods(r, "random", "oversized", 3, "limits: {"+share+"101Gi}", "")
+	createPods(r, "random", "waiting", 3, "limits: {"+share+"35Gi}", "")
 	for range 3 {
 		goal := allocations.Load() + 25
 		r.Must(cluster.Eventually(ctx, "more allocations", func(context.Context) (bool, error) { return allocations.Load() >= goal, nil }))
@@ -57,7 +61,9 @@ func random(r shell.Rig) {
 	stop()
 	workers.Wait()
 
-	r.Do("kubectl delete resourceclaims --all -n random")
+	r.Do("kubectl delete resourceclaims -l handwritten -n random")
+	awaitRunning(r, "random", 2)
+	r.Do("kubectl delete pods --all -n random")
 	awaitUse(r, "random", "0")
 	changes.Stop()
 	most := <-peak
@@ -84,7 +90,7 @@ func replaceClaim(r shell.Rig, name string, numbers *rand.Rand) error {
 		return err
 	}
 
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"handwritten": "true"}}}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "gpu.apportion.dev", Capacity: &resourceapi.CapacityRequirements{Requests: memory(1 + numbers.Int64N(4))},
 	}}}

@@ -230,7 +230,7 @@ func quotas(p plane) {
 	p.must(err)
 	p.want("created", "", "create namespace team-a")
 	p.want("created", "", "create namespace team-b")
-	p.want("(?s)created.*created\n$", steps[1].Text, "apply -f -")
+	p.want("(?s)created.*created\n$", steps[slices.IndexFunc(steps, func(s page.Step) bool { return s.File == "quotas.yaml" })].Text, "apply -f -")
 
 	const claim = `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: c}, spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: %s, count: %d}}]}}}`
 	p.await("created", fmt.Sprintf(claim, "gpu.apportion.dev", 4), "create --dry-run=server -n team-a -f -")

@@ -107,6 +107,7 @@ var keptAnnotations = []string{
 	"cluster-autoscaler.kubernetes.io/safe-to-evict",
 	corev1.MirrorPodAnnotationKey,
 	resourceapi.ExtendedResourceClaimAnnotation,
+	resourceapi.PodResourceClaimAnnotation,
 	reservation.Annotation,
 	devicemodel.AnnotationPartitions,
 	cordon.Annotation,

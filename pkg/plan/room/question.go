@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/room/internal/cheapest"
 	"apportion.dev/apportion/pkg/plan/room/internal/ledger"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -108,6 +109,10 @@ func (q *question) findFreeRoom(ctx context.Context) error {
 	if len(fits) == 0 {
 		return nil
 	}
+	if refusal := q.trial.OverMemory(q.pod, fits[0].Claims); refusal != "" {
+		q.settled = &Reason{Kind: Doubtful, Problem: refusal}
+		return nil
+	}
 	q.trial.Undo(simulate.Mark{}) // Nothing more is searched.
 	for _, later := range fits {
 		// What is free of another pod's room is not for this one, unless there is enough for both.
@@ -139,12 +144,14 @@ func (q *question) answer(ctx context.Context, w way) (*Room, *Reason, error) {
 		return q.ending, nil, nil
 	}
 	a := q.newAttempt(ctx, w)
-	room := a.cheapestRoom()
+	room, refusal := a.roomWithinQuota()
 	switch {
 	case a.work.Err() != nil:
 		return nil, nil, a.work.Err()
 	case room != nil:
 		return room, nil, nil
+	case refusal != "":
+		return nil, &Reason{Kind: Doubtful, Problem: refusal}, nil
 	case a.work.Limited():
 		return nil, &Reason{Kind: LimitReached}, nil
 	}
@@ -178,11 +185,32 @@ func (q *question) allows(node *corev1.Node) bool {
 	return q.options.Nodes == nil || q.options.Nodes(node)
 }
 
+// roomWithinQuota is the cheapest room whose devices the pod's quota allows. After a refusal, it skips
+// all nodes with that GPU product. That can miss a room, but evicts nobody without need.
+func (a *attempt) roomWithinQuota() (_ *Room, refusal string) {
+	nodes := slices.Clone(a.admitting)
+	for {
+		room := a.cheapestRoom(nodes)
+		if room == nil {
+			return nil, refusal
+		}
+		refusal = a.trial.OverMemory(a.pod, room.Claims)
+		if refusal == "" {
+			return room, ""
+		}
+
+		refused := nodes[slices.IndexFunc(nodes, func(node *corev1.Node) bool { return node.Name == room.Node })]
+		nodes = slices.DeleteFunc(nodes, func(node *corev1.Node) bool {
+			return node.Labels[nodelabels.Product] == refused.Labels[nodelabels.Product]
+		})
+	}
+}
+
 // cheapestRoom returns nil if there is none.
-func (a *attempt) cheapestRoom() *Room {
+func (a *attempt) cheapestRoom(nodes []*corev1.Node) *Room {
 	var judges []*judge
 	var problems []*cheapest.Problem
-	for _, node := range a.admitting {
+	for _, node := range nodes {
 		if a.work.Over() {
 			return nil
 		}

@@ -1,7 +1,9 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
+	"maps"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -23,7 +25,32 @@ import (
 // makes others and takes the best, which serves no priority worse than first fit and, for the same
 // pods, costs no more. An error means that the input is wrong as a whole, or that the context has ended.
 func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
-	c, err := pack.New(ctx, in, options)
+	// Pods whose planned devices exceed a quota are left out, and the others are planned again.
+	// Each round leaves out at least one more pod, so the rounds end.
+	heldBack := map[types.NamespacedName]string{}
+	for {
+		s, err := snapshot.Read(ctx, in, options)
+		if err != nil {
+			return nil, err
+		}
+		for _, pod := range s.Pending {
+			pod.Problem = cmp.Or(pod.Problem, heldBack[pod.Name])
+		}
+
+		plan, err := bestPlan(ctx, in, s)
+		if err != nil {
+			return nil, err
+		}
+		known := len(heldBack)
+		maps.Copy(heldBack, s.OverMemoryIn(plan))
+		if len(heldBack) == known {
+			return plan, nil
+		}
+	}
+}
+
+func bestPlan(ctx context.Context, in *Input, s *snapshot.Snapshot) (*Plan, error) {
+	c, err := pack.Of(ctx, in, s)
 	if err != nil {
 		return nil, err
 	}

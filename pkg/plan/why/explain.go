@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/room"
@@ -39,11 +40,14 @@ func Explain(ctx context.Context, in *simulate.Input, options Options, pod *core
 		return nil, nil, err
 	}
 	a := Of(all[0], nil)
-	if a.Hold = holdOf(in, pod); !a.lacksRoom() {
-		return all[0], a, nil
+	a.Hold = holdOf(in, pod)
+	if a.lacksRoom() || (a.Problem != "" && slices.ContainsFunc(in.Quotas, memoryquota.Limits)) {
+		if a.Predecessor, err = predecessor(ctx, in, options.Plan, pod); err != nil {
+			return nil, nil, err
+		}
 	}
-	if a.Predecessor, err = predecessor(ctx, in, options.Plan, pod); err != nil {
-		return nil, nil, err
+	if !a.lacksRoom() {
+		return all[0], a, nil
 	}
 	return all[0], a, search(ctx, in, options, []*Answer{a}, []*corev1.Pod{pod})
 }

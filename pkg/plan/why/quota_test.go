@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
 )
@@ -69,5 +70,57 @@ func TestOnlyThePodsThatFitAQuotaOnMemoryArePlaced(t *testing.T) {
 	plan, err := simulate.Make(t.Context(), withMemoryQuota(c.Input(), "50Gi", "true"), simulate.Options{})
 	if err != nil || len(plan.NotPlaced) != 3 {
 		t.Errorf("two GPUs of 24Gi fit, but the plan is %+v, %v", plan, err)
+	}
+}
+
+// The quota estimates 24Gi for a whole GPU, which is right for an L4 only.
+func TestNobodyIsEvictedForDevicesThatTheQuotaRefuses(t *testing.T) {
+	for _, test := range []struct{ h100, l4, evictsOn string }{{"whole", "", ""}, {"free", "", ""}, {"whole", "4Gi+4Gi", "b"}} {
+		c := newCluster(t)
+		c.node("a", h100, test.h100)
+		c.node("b", l4, test.l4)
+		c.asks(whole(1))
+		c.urgent.Spec.Priority = new(int32(100))
+		withMemoryQuota(&c.Input, "40Gi", "true")
+		c.Namespaces[0].Name = "ml"
+		c.Quotas[0].Namespace = "ml"
+
+		answer := c.explain(why.Options{})
+		evictsOn := ""
+		if answer.Room != nil && answer.Room.Evict != nil {
+			evictsOn = answer.Room.Evict.Node
+		}
+		if text := fmt.Sprint(answer.Text()); evictsOn != test.evictsOn || (evictsOn == "" && !strings.Contains(text, "=81559Mi, used: 0, limited: 40Gi")) {
+			t.Errorf("%+v: %s", test, text)
+		}
+	}
+}
+
+func TestTheDevicesOfEarlierPodsCountAgainstTheQuota(t *testing.T) {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", GPUs: 2})
+	for i := range 2 {
+		c.AddPod(plantest.Pod{Namespace: "lab", Name: fmt.Sprint("filler", i), Node: "a", Wants: plantest.GPUs(1)})
+		c.AddPod(plantest.Pod{Name: fmt.Sprint("urgent", i), ExtendedGPUs: 1, Priority: 100})
+	}
+	in := withMemoryQuota(c.Input(), "100Gi", "true")
+
+	search, err := room.New(t.Context(), in, room.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, reason, err := search.Evict(t.Context(), in.Pods[1])
+	if first == nil || search.Take(t.Context(), in.Pods[1], first) != nil {
+		t.Fatal(reason, err)
+	}
+	if second, reason, err := search.Evict(t.Context(), in.Pods[3]); err != nil || second != nil || reason.Kind != room.Doubtful {
+		t.Errorf("a second H100 under 100Gi: %+v, %+v, %v", second, reason, err)
+	}
+
+	withTypes := &cluster{Input: *in, t: t}
+	withTypes.types("p5.4xlarge")
+	plan, err := simulate.Make(t.Context(), &withTypes.Input, simulate.Options{})
+	if err != nil || len(plan.NodeClaims) != 1 || !strings.Contains(plan.NotPlaced[0].Reason, "used: 81559Mi, limited: 100Gi") {
+		t.Errorf("want one new node, but the plan is %+v, %v", plan, err)
 	}
 }

@@ -7,7 +7,9 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -23,30 +25,42 @@ func revisionOf(pod *corev1.Pod) (deployment, hash string) {
 	return strings.TrimSuffix(owner.Name, "-"+hash), hash
 }
 
-// predecessor names an old pod of a rolling update that waits for itself: the pod would fit without
-// the old ones, and none of them is terminating. It is empty for any other pod.
-func predecessor(ctx context.Context, in *simulate.Input, options simulate.Options, pod *corev1.Pod) (string, error) {
-	deployment, hash := revisionOf(pod)
-	if deployment == "" {
-		return "", nil
-	}
-
-	without := *in
+// withoutOldPods returns the input as it would be once the old pods of a pod's Deployment have ended, and
+// one of those pods for each node. That is none if one of them is terminating already.
+func withoutOldPods(in *simulate.Input, pod *corev1.Pod) (without simulate.Input, oldOn map[string]string) {
+	without = *in
 	without.Pods = slices.Clone(in.Pods)
 	without.InstanceTypes = nil
-	oldOn := map[string]string{}
+	oldOn = map[string]string{}
+	old := map[types.UID]bool{}
+
+	deployment, hash := revisionOf(pod)
 	for i, other := range in.Pods {
 		of, revision := revisionOf(other)
 		if other.Namespace != pod.Namespace || of != deployment || revision == hash || other.Spec.NodeName == "" || podstatus.Ended(other) {
 			continue
 		}
 		if other.DeletionTimestamp != nil {
-			return "", nil
+			return without, nil
 		}
 		without.Pods[i] = other.DeepCopy()
 		without.Pods[i].DeletionTimestamp = &metav1.Time{}
 		oldOn[other.Spec.NodeName] = max(oldOn[other.Spec.NodeName], other.Name)
+		old[other.UID] = true
 	}
+
+	// A quota counts a claim until it is deleted.
+	without.Claims = slices.DeleteFunc(slices.Clone(in.Claims), func(claim *resourceapi.ResourceClaim) bool {
+		owner := metav1.GetControllerOfNoCopy(claim)
+		return owner != nil && old[owner.UID]
+	})
+	return without, oldOn
+}
+
+// predecessor names an old pod of a rolling update that waits for itself: the pod would fit without
+// the old ones, and none of them is terminating. It is empty for any other pod.
+func predecessor(ctx context.Context, in *simulate.Input, options simulate.Options, pod *corev1.Pod) (string, error) {
+	without, oldOn := withoutOldPods(in, pod)
 	if len(oldOn) == 0 {
 		return "", nil
 	}
@@ -68,5 +82,9 @@ func (a *Answer) rolloutText() string {
 	if a.Predecessor == "" {
 		return ""
 	}
-	return "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + a.Predecessor + " holds the GPU until this pod is ready."
+	return rolloutAdvice(a.Predecessor, "GPU")
+}
+
+func rolloutAdvice(predecessor, held string) string {
+	return "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + predecessor + " holds the " + held + " until this pod is ready."
 }

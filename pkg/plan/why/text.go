@@ -38,7 +38,13 @@ type Sentence struct {
 
 // Text puts the answer in words.
 func (a *Answer) Text() Text {
+	if a.partial != nil {
+		return *a.partial
+	}
 	t := Text{Summary: "Pod " + a.Namespace + "/" + a.Name + " " + a.verdict() + "."}
+	if a.Problem != "" && a.Predecessor != "" {
+		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.Predecessor, "quota")}}
+	}
 	if a.Problem != "" || a.Unexamined {
 		return t
 	}

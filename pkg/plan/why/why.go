@@ -22,7 +22,7 @@ type Answer struct {
 	// Alike are other pods of the namespace to which the answer applies.
 	Alike []string `json:"alike,omitempty"`
 	// Problem says why the pod can go nowhere, whatever the place. Unexamined says that it has no
-	// diagnosis, as a plan has only so many. With either, nothing below is set.
+	// diagnosis, as a plan has only so many. With either, nothing below is set but Predecessor.
 	Problem    string `json:"problem,omitempty"`
 	Unexamined bool   `json:"unexamined,omitempty"`
 
@@ -53,11 +53,15 @@ type Answer struct {
 	Predecessor string `json:"predecessor,omitempty"`
 	// Manifest says that the pod is from a file, and is yet to be created.
 	Manifest bool `json:"manifest,omitempty"`
+	// NotChecked is set in an answer of [InNamespace], which knows no places.
+	NotChecked []string `json:"notChecked,omitempty"`
 
 	// withoutApportion says that the cluster has NVIDIA's DRA driver instead, so that our features are no help.
 	withoutApportion bool
 	// lacksFillOrder says that no node has a number in the fill order.
 	lacksFillOrder bool
+	// partial is the text of an answer of [InNamespace].
+	partial *Text
 }
 
 // Hold is where preemption holds room for a pod, and until when at the latest.

@@ -12,7 +12,15 @@ import (
 // Answer writes why a pod waits, in lines of at most width characters.
 func Answer(out io.Writer, a *why.Answer, width int) error {
 	t := a.Text()
-	_, err := io.WriteString(out, display.Wrap(t.Summary, "", "", width)+body(t, "", "\n", width))
+	text := display.Wrap(t.Summary, "", "", width) + body(t, "", "\n", width)
+	if len(a.NotChecked) > 0 {
+		text += "\nNot checked:\n"
+	}
+	for _, line := range a.NotChecked {
+		text += display.Wrap(line, "- ", "  ", width)
+	}
+
+	_, err := io.WriteString(out, text)
 	return err
 }
 

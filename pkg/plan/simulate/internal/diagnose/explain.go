@@ -87,8 +87,23 @@ func (p *explainer) explain(ctx context.Context, pod *pack.PendingPod) (_ *model
 	}
 	if e.Reason = cmp.Or(pod.Class.TimedOut, nowhere(slices.Concat(nodes, instanceTypes))); e.Reason == "" {
 		e.Nodes, e.InstanceTypes, e.Diagnosis = nodes, instanceTypes, found
+		e.Doubt = cmp.Or(e.Doubt, p.overMemory(pod, nodes))
 	}
 	return e, nil
+}
+
+// overMemory is empty unless a quota on GPU memory would refuse the pod on each node on which it fits.
+func (p *explainer) overMemory(pod *pack.PendingPod, nodes []model.Candidate) (refusal string) {
+	for _, node := range nodes {
+		if !node.Fits {
+			continue
+		}
+		refusal = p.Cluster.OverMemory(snapshot.Planned{Pod: pod.PodInfo, Claims: node.Claims})[pod.Name]
+		if refusal == "" {
+			break
+		}
+	}
+	return refusal
 }
 
 // nowhere is the reason where there is nothing to try.

@@ -38,6 +38,11 @@ func New(ctx context.Context, in *model.Input, settings model.Options) (*Cluster
 	if err != nil {
 		return nil, err
 	}
+	return Of(ctx, in, s)
+}
+
+// Of is [New] for an input that has been read.
+func Of(ctx context.Context, in *model.Input, s *snapshot.Snapshot) (*Cluster, error) {
 	alloc, err := s.NewAllocator(s.Settings.Policy, s.Input.Claims)
 	if err != nil {
 		return nil, err

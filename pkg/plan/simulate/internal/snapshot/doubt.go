@@ -2,9 +2,6 @@ package snapshot
 
 import (
 	"cmp"
-	"slices"
-
-	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
@@ -44,25 +41,4 @@ func (s *Snapshot) overQuota(pod *PodInfo, before []*PodInfo) string {
 		}
 	}
 	return quota.Refusal(s.Input.Quotas, pod.Name.Namespace, usage)
-}
-
-// holdBackOverMemory gives a problem to each pending pod that a quota on GPU memory would refuse after
-// the pods before it, so that no node is launched and no pod evicted for it. Pods from files are not counted.
-func (s *Snapshot) holdBackOverMemory() {
-	memory := quota.MemoryOf(s.Input)
-	s.overMemory = map[types.NamespacedName]string{}
-	for _, p := range s.Pending {
-		if memory[p.Name.Namespace] == nil || p.Problem != "" || p.Pod.CreationTimestamp.IsZero() {
-			continue
-		}
-
-		claims := slices.Clone(p.Claims)
-		if p.ExtendedClaim != nil {
-			claims = append(claims, p.ExtendedClaim)
-		}
-		if err := memory.Admit(p.Name.Namespace, claims); err != nil {
-			p.Problem = Brief("it waits for GPU memory: " + err.Error())
-			s.overMemory[p.Name] = p.Problem
-		}
-	}
 }

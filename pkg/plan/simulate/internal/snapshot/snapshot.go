@@ -14,10 +14,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 )
@@ -56,6 +58,7 @@ type Snapshot struct {
 	departing map[types.UID]bool
 	// overMemory has the refusal for each pending pod that a quota on GPU memory holds back.
 	overMemory map[types.NamespacedName]string
+	memory     quota.Memory
 	stopwatch  stopwatch
 	// Work counts how often a pod was compared with a node.
 	Work     int
@@ -126,7 +129,7 @@ func policyOf(o model.Options) (allocator.Policy, error) {
 
 // warningsOf says what in the input is not taken into account, in one line each.
 func warningsOf(in *model.Input) []string {
-	var warnings []string
+	warnings := memoryquota.NotChecked(in.Quotas, in.Pods)
 	nodes := map[string]bool{}
 	for _, n := range in.Nodes {
 		nodes[n.Name] = true

@@ -121,6 +121,16 @@ func (t *Trial) Doubt(pod *corev1.Pod) string {
 	return t.snapshot.Doubt(t.state(pod), before...)
 }
 
+// OverMemory says why a quota on GPU memory would refuse these devices to a pending pod, after the
+// promised pods; empty if none would.
+func (t *Trial) OverMemory(pod *corev1.Pod, claims []model.Claim) string {
+	var all []snapshot.Planned
+	for _, r := range t.promised {
+		all = append(all, snapshot.Planned{Pod: t.state(r.rules.Pod), Claims: r.planned})
+	}
+	return t.snapshot.OverMemory(append(all, snapshot.Planned{Pod: t.state(pod), Claims: claims})...)[podclaims.NameOf(pod)]
+}
+
 func (t *Trial) present(claims []*resourceapi.ResourceClaim) []*resourceapi.ResourceClaim {
 	claims = slices.Clone(claims)
 	for i, claim := range claims {
@@ -262,7 +272,7 @@ func (t *Trial) Place(fit *Fit) error {
 		return fmt.Errorf("place pod %s: it is on a node already", fit.pod.Name)
 	}
 	n := t.nodes[fit.Node]
-	t.add(&resident{rules: fit.pod.Topology, node: n, load: &noderesources.Load{Requests: fit.requests, Volumes: fit.pod.Load.Volumes, Ports: fit.pod.Load.Ports}})
+	t.add(&resident{rules: fit.pod.Topology, planned: fit.Claims, node: n, load: &noderesources.Load{Requests: fit.requests, Volumes: fit.pod.Load.Volumes, Ports: fit.pod.Load.Ports}})
 	for _, claim := range fit.claims {
 		var allocation *resourceapi.AllocationResult
 		if i := slices.IndexFunc(fit.got, func(got allocator.ClaimAllocation) bool { return got.Claim == podclaims.NameOf(claim) }); i >= 0 {

@@ -79,6 +79,8 @@ type resident struct {
 	node  *trialNode
 	// load is nil until it is needed.
 	load *noderesources.Load
+	// planned is what it got, if the trial has placed it.
+	planned []model.Claim
 }
 
 type change struct {

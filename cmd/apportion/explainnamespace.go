@@ -1,0 +1,106 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"apportion.dev/apportion/pkg/ownership/kube"
+	"apportion.dev/apportion/pkg/ownership/report"
+	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
+)
+
+func onlyNamespace(name string) string {
+	return "You may not read the whole cluster, so this answer is from namespace " + name + " alone."
+}
+
+// runInNamespace answers a user who may not read the whole cluster.
+func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string) error {
+	c, err := o.connect(o.kubeconfig, o.context)
+	if err != nil {
+		return err
+	}
+	n, err := o.readNamespace(cmd.Context(), c)
+	if err != nil {
+		return err
+	}
+
+	if o.workload.kind != "" {
+		// The note about its other pods advises a command that this user may not run.
+		if name, _, err = o.workload.pod(&n.Input, o.namespace); err != nil {
+			return err
+		}
+	}
+	pod, err := o.unstartedPod(&n.Input, name)
+	if err != nil {
+		return err
+	}
+	err = listIfAllowed(cmd.Context(), &n.Events, "events", func(ctx context.Context, options metav1.ListOptions) (*corev1.EventList, error) {
+		options.FieldSelector = fmt.Sprintf("type=%s,involvedObject.uid=%s", corev1.EventTypeWarning, pod.UID)
+		return c.typed.CoreV1().Events(o.namespace).List(ctx, options)
+	})
+	if err != nil {
+		return err
+	}
+
+	answer, err := why.InNamespace(n, pod)
+	o.progress.end()
+	if err != nil {
+		return err
+	}
+	note := onlyNamespace(o.namespace)
+	explanation := &simulate.Explanation{Namespace: pod.Namespace, Name: pod.Name, Reason: note, Nodes: []simulate.Candidate{}, InstanceTypes: []simulate.Candidate{}}
+	return cmp.Or[error](warn(cmd.ErrOrStderr(), []string{note}), o.print(cmd.OutOrStdout(), explanation, answer), errNotPlaced)
+}
+
+// unstartedPod is [planFlags.pod], but also finds a pod that has a node and has not started.
+func (o *explainOptions) unstartedPod(in *simulate.Input, name string) (*corev1.Pod, error) {
+	i := slices.IndexFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Name == name })
+	if i >= 0 && in.Pods[i].Spec.NodeName != "" && in.Pods[i].Status.Phase == corev1.PodPending {
+		return in.Pods[i], nil
+	}
+	return o.pod(in, name)
+}
+
+func (o *explainOptions) readNamespace(ctx context.Context, c *clients) (_ *why.Namespace, err error) {
+	n := &why.Namespace{Driver: o.driverName}
+	core := c.typed.CoreV1()
+	n.Pods, err = report.ListAll(ctx, report.Page(core.Pods(o.namespace).List), unpruned[*corev1.Pod])
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("you may not list pods in namespace %s: specify the pod's namespace with -n, or ask for the role view (%w)", o.namespace, err)
+	}
+	if err != nil {
+		return nil, report.Explain(err, kube.VerbList, "pods", " in namespace "+o.namespace, "")
+	}
+
+	// Claims are read after pods, so that none that a pod names seems to be missing.
+	dra := c.typed.ResourceV1()
+	return n, cmp.Or(
+		listIfAllowed(ctx, &n.Claims, "resourceclaims", dra.ResourceClaims(o.namespace).List),
+		listIfAllowed(ctx, &n.ClaimTemplates, "resourceclaimtemplates", dra.ResourceClaimTemplates(o.namespace).List),
+		listIfAllowed(ctx, &n.Quotas, "resourcequotas", core.ResourceQuotas(o.namespace).List),
+		listIfAllowed(ctx, &n.Slices, "resourceslices", dra.ResourceSlices().List),
+		listIfAllowed(ctx, &n.Classes, "deviceclasses", dra.DeviceClasses().List),
+	)
+}
+
+func unpruned[T runtime.Object](object T) T { return object }
+
+// listIfAllowed leaves the list nil if it is forbidden.
+func listIfAllowed[T, L runtime.Object](ctx context.Context, into *[]T, resource string, list func(context.Context, metav1.ListOptions) (L, error)) error {
+	all, err := report.ListAll(ctx, report.Page(list), unpruned[T])
+	if apierrors.IsForbidden(err) {
+		return nil
+	}
+
+	*into = all
+	return report.Explain(err, kube.VerbList, resource, "", "")
+}

@@ -1,0 +1,198 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/internal/protocol/memoryquota"
+	"apportion.dev/apportion/pkg/plan/simulate"
+)
+
+// Namespace is what a user can read who may not read the whole cluster. Of the input, it has the
+// namespace's pods, claims, templates and quotas, and the slices and classes. A list is nil if it was
+// forbidden, and not if it is only empty.
+type Namespace struct {
+	simulate.Input
+	// Events are the warnings about the pod.
+	Events []*corev1.Event
+	Driver string
+}
+
+// reasonNoClaim is that of the Events of Kubernetes' claim controller.
+const reasonNoClaim = "FailedResourceClaimCreation"
+
+// partialAnswer collects what a namespace shows about one pod.
+type partialAnswer struct {
+	*Namespace
+	Text
+	pod *corev1.Pod
+	// installation is nil if it is not known.
+	installation *gpurequest.Installation
+}
+
+// InNamespace says why a pod has not started, as far as its namespace shows. It never says that the pod fits.
+func InNamespace(n *Namespace, pod *corev1.Pod) (*Answer, error) {
+	installation, err := gpurequest.Find(n.Driver, n.Classes)
+	if err != nil {
+		return nil, err
+	}
+	p := &partialAnswer{Namespace: n, pod: pod, installation: installation}
+	p.Summary = "Pod " + pod.Namespace + "/" + pod.Name + " waits for a node."
+	if pod.Spec.NodeName != "" {
+		p.Summary = "Pod " + pod.Namespace + "/" + pod.Name + " is on node " + pod.Spec.NodeName + ", but has not started."
+	}
+
+	p.describeRequests(p.requests())
+	overQuota := p.checkQuotas()
+	p.checkScheduler()
+	p.quoteEvents(func(reason string) bool {
+		// The condition has the scheduler's latest words, and a count is newer than a refusal's Event.
+		return reason != "FailedScheduling" && (reason != reasonNoClaim || (memoryquota.AwaitsClaim(pod) && !overQuota))
+	})
+	return &Answer{Namespace: pod.Namespace, Name: pod.Name, Unexamined: true, NotChecked: n.notChecked(), partial: &p.Text}, nil
+}
+
+func (n *Namespace) notChecked() []string {
+	lines := []string{"Which GPUs are free, and the nodes' taints, labels and CPUs, because you may not list all nodes, pods and claims. Ask an administrator, or open the cluster's map if it has one."}
+	for _, check := range []struct {
+		forbidden bool
+		text      string
+	}{
+		{n.Slices == nil || n.Classes == nil, "Whether any GPU is large enough, because you may not list ResourceSlices and DeviceClasses: see docs/guides/quotas.md."},
+		{n.Claims == nil || n.ClaimTemplates == nil, "The pod's claims, because you may not list ResourceClaims and their templates."},
+		{n.Quotas == nil, "The quotas, because you may not list ResourceQuotas."},
+		{n.Events == nil, "The pod's Events, because you may not list them."},
+	} {
+		if check.forbidden {
+			lines = append(lines, check.text)
+		}
+	}
+	return lines
+}
+
+func (p *partialAnswer) obstacle(text string) {
+	p.Obstacles = append(p.Obstacles, Sentence{Text: abbreviated(text, mostLineLength)})
+}
+
+func named[T interface{ GetName() string }](all []T, name string) (found T) {
+	if i := slices.IndexFunc(all, func(object T) bool { return object.GetName() == name }); i >= 0 {
+		return all[i]
+	}
+	return found
+}
+
+func (p *partialAnswer) template(name string) *resourceapi.ResourceClaimTemplate {
+	return named(p.ClaimTemplates, name)
+}
+
+// requests returns those of the pod's claims, and notes the claims and templates that are missing.
+func (p *partialAnswer) requests() (all []resourceapi.DeviceRequest) {
+	for _, entry := range p.pod.Spec.ResourceClaims {
+		name, _, notCreated := resourceclaim.Name(p.pod, &entry)
+		if name != nil {
+			if claim := named(p.Claims, *name); claim != nil {
+				all = append(all, claim.Spec.Devices.Requests...)
+			} else if p.Claims != nil {
+				p.obstacle("Its ResourceClaim " + *name + " does not exist.")
+			}
+		}
+
+		if notCreated != nil && entry.ResourceClaimTemplateName != nil {
+			if template := p.template(*entry.ResourceClaimTemplateName); template != nil {
+				all = append(all, template.Spec.Spec.Devices.Requests...)
+			} else if p.ClaimTemplates != nil {
+				p.obstacle("Its ResourceClaimTemplate " + *entry.ResourceClaimTemplateName + " does not exist.")
+			}
+		}
+	}
+	return all
+}
+
+// checkQuotas reports whether a quota on GPU memory is known to refuse the pod.
+func (p *partialAnswer) checkQuotas() (refused bool) {
+	if !memoryquota.AwaitsClaim(p.pod) {
+		return false
+	}
+
+	without, oldOn := withoutOldPods(&p.Input, p.pod)
+	fitsWithoutOldPods := len(oldOn) > 0
+	var uses []string
+	for _, quota := range p.Quotas {
+		for _, key := range slices.Sorted(maps.Keys(quota.Status.Used)) {
+			if key == memoryquota.Key || strings.HasSuffix(string(key), corev1.ResourceClaimsPerClass) {
+				uses = append(uses, fmt.Sprintf(" ResourceQuota %s has %s of %s %s in use.", quota.Name, new(quota.Status.Used[key]), new(quota.Spec.Hard[key]), key))
+			}
+		}
+
+		// Only an enforced quota shows a use.
+		if _, enforced := quota.Status.Used[memoryquota.Key]; !enforced || p.Claims == nil {
+			continue
+		}
+		if err := p.refusal(quota, p.Claims); err != nil {
+			p.obstacle("It waits for GPU memory: " + err.Error() + ".")
+			refused = true
+			fitsWithoutOldPods = fitsWithoutOldPods && p.refusal(memoryquota.Uncounted(quota), without.Claims) == nil
+		}
+	}
+
+	if !refused {
+		p.obstacle("Kubernetes has not created its ResourceClaim yet." + strings.Join(uses, ""))
+	} else if fitsWithoutOldPods {
+		p.Help = append(p.Help, Sentence{Kind: HelpChange, Text: rolloutAdvice(slices.Max(slices.Collect(maps.Values(oldOn))), "quota")})
+	}
+	return refused
+}
+
+func (p *partialAnswer) refusal(quota *corev1.ResourceQuota, claims []*resourceapi.ResourceClaim) error {
+	switch {
+	case p.Classes == nil:
+		return memoryquota.OpenWithoutSettings(p.Driver, quota, claims).CheckPod(p.pod, p.template)
+	case p.installation == nil || p.installation.LargestGPU == "":
+		return nil
+	}
+	return memoryquota.Open(p.installation, memoryquota.Uncounted(quota), claims, time.Time{}).CheckPod(p.pod, p.template)
+}
+
+func (p *partialAnswer) checkScheduler() {
+	for _, gate := range p.pod.Spec.SchedulingGates {
+		p.obstacle("It waits for its scheduling gate " + gate.Name + ".")
+	}
+	if !kubescheduler.Of(p.Classes...).Schedules(p.pod) {
+		p.obstacle(fmt.Sprintf("It names the scheduler %q, which must run and support DRA.", p.pod.Spec.SchedulerName))
+	}
+	for _, c := range p.pod.Status.Conditions {
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason != corev1.PodReasonSchedulingGated {
+			p.obstacle("The scheduler last said: " + c.Message)
+		}
+	}
+}
+
+// quoteEvents quotes the latest Event of each wanted reason.
+func (p *partialAnswer) quoteEvents(wanted func(reason string) bool) {
+	seen := func(e *corev1.Event) int64 {
+		if e.Series != nil {
+			return e.Series.LastObservedTime.Unix()
+		}
+		return max(e.LastTimestamp.Unix(), e.EventTime.Unix())
+	}
+
+	latest := map[string]string{}
+	for _, e := range slices.SortedStableFunc(slices.Values(p.Events), func(a, b *corev1.Event) int { return cmp.Compare(seen(a), seen(b)) }) {
+		if wanted(e.Reason) {
+			latest[e.Reason] = e.Message
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(latest)) {
+		p.obstacle("Its Event " + reason + " says: " + latest[reason])
+	}
+}
