@@ -3,12 +3,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +23,7 @@ func newCheckPodCommand() *cobra.Command {
 	var p cuda.Program
 	var sizes []string
 	var directory string
+	var holdFor time.Duration
 	cmd := &cobra.Command{
 		Use:    "check-pod",
 		Short:  "Measure with CUDA what this container can do with its GPU",
@@ -44,11 +47,19 @@ The exit status is 1 if a call of CUDA failed, unless that was one of the alloca
 				}
 				p.Allocations = append(p.Allocations, bytes)
 			}
-			return p.Run(cmd.Context(), func(r measure.Report) error { return json.NewEncoder(cmd.OutOrStdout()).Encode(r) })
+			ctx := cmd.Context()
+			if holdFor > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, holdFor)
+				defer cancel()
+				p.Hold = true
+			}
+			return p.Run(ctx, func(r measure.Report) error { return json.NewEncoder(cmd.OutOrStdout()).Encode(r) })
 		},
 	}
 	cmd.Flags().StringArrayVar(&sizes, "allocate", nil, "Allocate this many `bytes` of GPU memory, in addition to earlier allocations. Can be repeated.")
 	cmd.Flags().BoolVar(&p.Hold, "hold", false, "Keep the memory, and the GPU a little busy, until the process is terminated.")
+	cmd.Flags().DurationVar(&holdFor, "hold-for", 0, "Like --hold, but end after this time at the latest.")
 	cmd.Flags().StringVar(&directory, "device-nodes", "", "Instead of using CUDA, open each device node in this `directory`.")
 	return cmd
 }

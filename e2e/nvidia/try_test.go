@@ -25,7 +25,7 @@ func TestTryRealReportsTheMissingGPU(t *testing.T) {
 
 		report, err := os.ReadFile(filepath.Join(cmd.Dir, string(regexp.MustCompile(`apportion-report-\d+.txt`).Find(output))))
 		words := strings.Join(strings.Fields(string(report)), " ")
-		for _, want := range []string{d.Version + " is installed, but this machine has no NVIDIA GPU", "0 passed, 1 failed, 11 not run"} {
+		for _, want := range []string{d.Version + " is installed, but this machine has no NVIDIA GPU", "0 passed, 1 failed, 14 not run"} {
 			if !strings.Contains(words, want) {
 				t.Errorf("the report lacks %q (%v):\n%s", want, err, report)
 			}

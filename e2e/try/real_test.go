@@ -42,6 +42,15 @@ cp apportion apportion-try apportion-kubelet-plugin apportion-exporter nvidia-cd
 		{"a wrong result", []string{geForce}, wrongResult},
 		{"the plugin's probe fails", []string{geForce}, noCUDA},
 		{"refusals", []string{h100}, refusals},
+		{"a blind exporter", []string{geForce}, blindExporter},
+		{"a machine that cannot show everything", []string{geForce}, cannotShow},
+		{"nvidia-smi and NVML disagree", []string{geForce}, disagreement},
+		{"one of two programs ends", []string{geForce}, programEnds},
+		{"Ctrl-C during two programs", []string{geForce}, interruptedPrograms},
+		{"a batch job in a notebook's layout after a boot", []string{h100, h100, h100}, borrowed},
+		{"hidden work", []string{h100}, hiddenWork},
+		{"no usable temporary directory", []string{geForce}, noTemporaryDirectory},
+		{"private names", []string{h100}, privateNames},
 		{"a partition", []string{"a100-sxm4-40gb", h100, h100}, partition},
 		{"Ctrl-C during a partition", []string{h100}, interruptedPartition},
 		{"the plugin dies during a partition", []string{h100}, pluginDies},
@@ -57,16 +66,16 @@ func desktop(t *testing.T, m *machine) {
 	// NVML has a browser in both of its lists.
 	must(t, m.SetLoad("0", running(fakegpu.Process{PID: 11, MemoryBytes: 290 << 20, Graphics: true},
 		fakegpu.Process{PID: 12, MemoryBytes: 60 << 20, Graphics: true}, fakegpu.Process{PID: 12, MemoryBytes: 60 << 20})))
-	cmd := m.command(t)
+	cmd := m.command(t, "--gpu=0")
 	// Each of these would fail a row if it reached the plugin, the exporter or CUDA.
 	cmd.Env = append(cmd.Env, "NO_SHARES=true", "COLLECTORS=/missing", "CUDA_VISIBLE_DEVICES=GPU-other")
 	// The logs name the temporary directory, which may contain the user's name.
 	user := filepath.Base(m.temporary)
 	cmd.Env = append(cmd.Env, "USER="+user)
 
-	wantLines(t, m.run(t, cmd, 0), `nvidia-uvm`, `^pass share: CUDA in the container`, `^pass share: exporter .*pod="share"`, `^12 passed, 0 failed, 0 not run`)
+	wantLines(t, m.run(t, cmd, 0), `nvidia-uvm`, `^pass share: CUDA in the container`, `^pass share: exporter names the pod, and reads \w+_TEMP \d`, `^15 passed, 0 failed, 0 not run`)
 	report := m.report(t)
-	wantLines(t, report, `^12 passed`, `GeForce RTX 4090`, `"bytes":33554432`)
+	wantLines(t, report, `^15 passed`, `GeForce RTX 4090`, `"bytes":33554432`)
 	hostname, err := os.Hostname()
 	must(t, err)
 	// A serial number has 13 digits.
@@ -77,15 +86,15 @@ func desktop(t *testing.T, m *machine) {
 
 func unifiedMemory(t *testing.T, m *machine) {
 	must(t, m.Fail("0", "memory", "not-supported"))
-	wantLines(t, m.run(t, m.command(t), 0), `sharing.unifiedMemory`, `^12 passed, 0 failed, 0 not run`)
+	wantLines(t, m.run(t, m.command(t), 0), `sharing.unifiedMemory`, `^15 passed, 0 failed, 0 not run`)
 }
 
 func busy(t *testing.T, m *machine) {
 	must(t, m.SetLoad("0", running(fakegpu.Process{PID: 11, MemoryBytes: 500 << 20})))
-	wantLines(t, m.run(t, m.command(t), 1), `^FAIL GPU .*add --busy`, `^1 passed, 1 failed, 10 not run`)
+	wantLines(t, m.run(t, m.command(t), 1), `^FAIL GPU .*add --busy`, `^1 passed, 1 failed, 13 not run`)
 	wantLines(t, m.report(t), `^FAIL`)
 
-	wantLines(t, m.run(t, m.command(t, "--busy"), 0), `^12 passed`)
+	wantLines(t, m.run(t, m.command(t, "--busy"), 0), `^15 passed`)
 }
 
 func leftAlone(t *testing.T, m *machine) {
@@ -104,7 +113,7 @@ func leftAlone(t *testing.T, m *machine) {
 		t.Fatal("the compute mode cannot be set")
 	}
 
-	wantLines(t, m.run(t, m.command(t, "--busy"), 0), `^pass GPU GPU 6,`, `^12 passed`,
+	wantLines(t, m.run(t, m.command(t, "--busy"), 0), `^pass GPU GPU 6,`, `^not run nvidia-smi`, `^14 passed, 0 failed`,
 		`GPU 0 is left alone: its MIG`, `GPU 1 is left alone: its MIG`, `GPU 2 is left alone: its MIG`,
 		`GPU 3 is left alone: less than 1 GiB`, `GPU 4 is left alone: its compute mode`, `GPU 5 is left alone: the GPU is lost`)
 	if mode, ret := exclusive.GetComputeMode(); mode != nvml.COMPUTEMODE_EXCLUSIVE_PROCESS {
@@ -117,18 +126,19 @@ func leftAlone(t *testing.T, m *machine) {
 
 func noContainer(t *testing.T, m *machine) {
 	m.wrapRuntimes(t, "echo user namespaces are disabled >&2; exit 1")
-	wantLines(t, m.run(t, m.command(t, "--gpu=1"), 0), `^pass GPU GPU 1,`, `^not run container .*user namespaces are disabled`,
-		`^not run whole GPU: CDI spec the spec was not tested`, `^pass share: CUDA without a container`, `^10 passed, 0 failed, 3 not run`)
+	wantLines(t, m.run(t, m.command(t, "--gpu=1"), 0), `^pass GPU GPU 1,`, `^not run container .*Install crun, or use sudo`,
+		`^not run whole GPU: CDI spec the spec was not tested`, `^pass share: CUDA without a container`, `^13 passed, 0 failed, 3 not run`)
+	wantLines(t, m.report(t), `user namespaces are disabled`, `^== CDI spec of the share\n.*/dev/nvidia1`)
 }
 
 func brokenSpec(t *testing.T, m *machine) {
 	m.wrapRuntimes(t, `[ "$2" != run ] || sed -i 's|"/dev/nvidia-uvm"|"/dev/other"|' "$4/config.json"; exec $RUNC "$@"`)
-	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: CDI spec cuInit`, `^pass whole GPU: CUDA without a container`, `^10 passed, 2 failed`)
+	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: CDI spec cuInit`, `^pass whole GPU: CUDA without a container`, `^13 passed, 2 failed`)
 }
 
 func wrongResult(t *testing.T, m *machine) {
 	m.wrapRuntimes(t, `$RUNC "$@" | sed 's/"wrong":0/"wrong":1/'`)
-	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: CUDA .*wrong`, `^FAIL share: CUDA`, `^10 passed, 2 failed`)
+	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: CUDA .*wrong`, `^FAIL share: CUDA`, `^11 passed, 2 failed`)
 }
 
 func noCUDA(t *testing.T, m *machine) {
@@ -138,21 +148,21 @@ func noCUDA(t *testing.T, m *machine) {
 }
 
 func refusals(t *testing.T, m *machine) {
-	sentence := func(part string) string { return `\Aapportion-try: .*` + part + `.*\n\z` }
+	refusal := func(part string) string { return `^FAIL NVIDIA driver .*` + part + `(?s:.*)^The report is in` }
 	kubelet := `ln -s /bin/sleep ` + m.tools + `/kubelet; kubelet 60 & until grep -q kubelet /proc/$!/comm; do :; done`
-	wantLines(t, m.run(t, m.partitionCommand(t, kubelet), 1), sentence("where a kubelet runs"))
-	wantLines(t, m.run(t, m.command(t, "--partition"), 1), sentence("needs root"))
-	wantLines(t, m.run(t, m.command(t, "pods.yaml"), 2), sentence("accepts no manifests"))
-	wantLines(t, m.run(t, m.command(t, "--driver-root", m.home), 1), sentence("no NVIDIA driver"))
+	wantLines(t, m.run(t, m.partitionCommand(t, kubelet), 1), refusal("where a kubelet runs"))
+	wantLines(t, m.run(t, m.command(t, "--partition"), 1), refusal("needs root"))
+	wantLines(t, m.run(t, m.command(t, "pods.yaml"), 2), `\Aapportion-try: .*accepts no manifests.*\n\z`)
+	wantLines(t, m.run(t, m.command(t, "--driver-root", m.home), 1), refusal("no NVIDIA driver"))
 
 	shell(t, `touch "$1/dev/dxg"; "$2/apportion" inventory --driver-root "$1" 2>&1 | grep WSL2`, m.DriverRoot(), m.programs)
-	wantLines(t, m.run(t, m.command(t), 1), sentence("WSL2"))
+	wantLines(t, m.run(t, m.command(t), 1), refusal("WSL2"))
 }
 
 func partition(t *testing.T, m *machine) {
 	must(t, m.SetLoad("1", running(fakegpu.Process{PID: 11, Graphics: true})))
 	wantLines(t, m.run(t, m.partitionCommand(t, ""), 0), `GPU 0 is left alone: .*without a reset`, `GPU 1 is left alone: .*needs an idle GPU`,
-		`^pass partition: CUDA in the container`, `^17 passed, 0 failed, 0 not run`)
+		`^pass partition: CUDA in the container`, `^20 passed, 0 failed, 0 not run`)
 }
 
 func interruptedPartition(t *testing.T, m *machine) {

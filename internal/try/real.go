@@ -5,21 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/try/container"
 	"apportion.dev/apportion/internal/try/host"
 	"apportion.dev/apportion/internal/try/standalone"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -32,6 +31,7 @@ var ErrFailed = errors.New("a step failed")
 const (
 	stepDriver = "NVIDIA driver"
 	stepGPU    = "GPU"
+	stepSMI    = "nvidia-smi"
 	stepPlugin = "kubelet plugin"
 )
 
@@ -40,6 +40,7 @@ const unifiedMemory = "4Gi"
 
 // trial is one run of [Real].
 type trial struct {
+	// rig and host are nil until their steps have begun.
 	*rig
 	host   *host.Host
 	report *report
@@ -54,33 +55,13 @@ type trial struct {
 
 // Real tests one of this machine's GPUs with the programs of a directory, and writes a report.
 func Real(ctx context.Context, programs, version string, o host.Options) (err error) {
-	h, err := host.Open(o)
-	if err != nil {
-		return err
+	t := &trial{report: &report{counts: map[outcome]int{}, private: privateNames()}}
+	t.introduce(ctx, version, o.Root)
+	t.run(ctx, programs, o)
+	if t.rig != nil {
+		defer func() { err = errors.Join(err, t.stop()) }()
 	}
-	var temporary unix.Statfs_t
-	if unix.Statfs(os.TempDir(), &temporary) == nil && temporary.Flags&unix.ST_NOEXEC != 0 {
-		return fmt.Errorf("%s is mounted noexec, so NVIDIA's hook cannot run from there: set TMPDIR to another directory", os.TempDir())
-	}
-
-	c := &Cluster{driver: drivername.Default}
-	c.Nodes = []*corev1.Node{newNode("this-machine")}
-	c.Classes = manifests.DriverClasses(c.driver)
-	r, err := newRig(c, programs)
-	defer func() { err = errors.Join(err, r.stop()) }()
-	if err != nil {
-		return err
-	}
-
-	t := &trial{rig: r, host: h, report: &report{counts: map[outcome]int{}, private: privateNames()}}
-	t.introduce(ctx, version)
-	t.run(ctx)
-	for _, n := range r.nodes {
-		t.report.attachJSON("GPUNode", n.Status())
-		t.report.attachJSON("ResourceSlices", n.Slices())
-		t.report.attach("Log of the kubelet plugin", strings.TrimPrefix(n.LogTail(), ";"), nil)
-		t.report.attach("Log of the exporter", strings.TrimPrefix(child.Tail(n.exporterLog, 40), ";"), nil)
-	}
+	t.attachEvidence()
 
 	switch err := t.report.finish(ctx); {
 	case err != nil:
@@ -90,13 +71,13 @@ func Real(ctx context.Context, programs, version string, o host.Options) (err er
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	return r.showMap(ctx)
+	return t.showMap(ctx)
 }
 
-func (t *trial) introduce(ctx context.Context, version string) {
+func (t *trial) introduce(ctx context.Context, version, root string) {
 	t.report.say("Apportion %s runs its kubelet plugin and exporter on one GPU. The API server and the kubelet are stand-ins. "+
 		"Like any CUDA program, this may load the kernel module nvidia-uvm and create NVIDIA's device nodes, and does not remove them.", version)
-	if machine, err := fakegpu.Open(filepath.Dir(t.host.Root)); err == nil {
+	if machine, err := fakegpu.Open(filepath.Join(root, "..")); err == nil {
 		t.fakeMachine = machine.Dir()
 		t.report.say("The GPUs of this driver root are fake.")
 	}
@@ -106,19 +87,23 @@ func (t *trial) introduce(ctx context.Context, version string) {
 	t.report.attach("System", string(system), err)
 }
 
-func (t *trial) run(ctx context.Context) {
+func (t *trial) run(ctx context.Context, programs string, o host.Options) {
 	requests := []request{wholeGPU, share}
-	if t.host.Partition {
+	if o.Partition {
 		// It comes first, right after the GPU was seen to be idle.
 		requests = []request{partition, wholeGPU, share}
 	}
-	t.report.remaining = []string{stepDriver, stepGPU, stepPlugin}
+	t.report.remaining = []string{stepDriver, stepGPU, stepSMI, stepPlugin}
 	for _, r := range requests {
 		t.report.remaining = append(t.report.remaining, r.steps()...)
 	}
+	t.report.remaining = append(t.report.remaining, stepTogether, stepProcesses)
 
-	started := t.report.step(ctx, stepDriver, t.readDriver) && t.report.step(ctx, stepGPU, t.chooseGPU) && t.report.step(ctx, stepPlugin, t.startPlugin)
-	if !started {
+	if !t.report.step(ctx, stepDriver, func(ctx context.Context) (string, error) { return t.readDriver(ctx, o) }) || !t.report.step(ctx, stepGPU, t.chooseGPU) {
+		return
+	}
+	t.report.step(ctx, stepSMI, t.compareWithSMI)
+	if !t.report.step(ctx, stepPlugin, func(ctx context.Context) (string, error) { return t.startPlugin(ctx, programs) }) {
 		return
 	}
 	t.findRuntime(ctx)
@@ -131,7 +116,11 @@ func (t *trial) run(ctx context.Context) {
 	}
 }
 
-func (t *trial) readDriver(ctx context.Context) (_ string, err error) {
+func (t *trial) readDriver(ctx context.Context, o host.Options) (_ string, err error) {
+	if t.host, err = host.Open(o); err != nil {
+		return "", err
+	}
+
 	t.facts, err = t.host.Read(ctx)
 	for _, gpu := range t.facts.GPUs {
 		t.report.private = append(t.report.private, gpu.Condition.Serial)
@@ -158,8 +147,25 @@ func (t *trial) chooseGPU(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("no GPU can be tested%s", &skipped)
 }
 
-func (t *trial) startPlugin(ctx context.Context) (string, error) {
+// createUVMNodes does what libcuda does. Without root, only this setuid program can create the nodes.
+// If they are still missing afterwards, the plugin says so.
+func (t *trial) createUVMNodes(ctx context.Context) {
+	if _, err := t.driverProgram(ctx, "nvidia-modprobe", "-u", "-c", "0"); err != nil {
+		t.report.attach("nvidia-modprobe", "", err)
+	}
+}
+
+func (t *trial) startPlugin(ctx context.Context, programs string) (_ string, err error) {
+	c := &Cluster{driver: drivername.Default}
+	c.Nodes = []*corev1.Node{newNode("this-machine")}
+	c.Classes = manifests.DriverClasses(c.driver)
+	if t.rig, err = newRig(c, programs); err != nil {
+		return "", err
+	}
+	t.createUVMNodes(ctx)
+
 	flags := []string{
+		nvmlcalls.LogResults,
 		"--cdi-hook-path=" + filepath.Join(t.programs, "nvidia-cdi-hook"),
 		"--sharing-unified-memory=" + unifiedMemory, fmt.Sprint("--no-partitions=", !t.host.Partition),
 	}
@@ -168,14 +174,14 @@ func (t *trial) startPlugin(ctx context.Context) (string, error) {
 			flags = append(flags, "--exclude-devices="+id)
 		}
 	}
-	if err := t.startNode(ctx, standalone.Options{Node: t.Nodes[0], DriverRoot: t.host.Root, Flags: flags}); err != nil {
+	if err := t.startNode(ctx, standalone.Options{Node: t.Nodes[0], DriverRoot: t.host.Root, Flags: flags}, nvmlcalls.LogResults); err != nil {
 		return "", err
 	}
 
 	// Only the probe counts, because the GPUNode also reports the problems of the other GPUs.
 	n := t.nodes[0]
 	var probe *metav1.Condition
-	err := await(ctx, "the plugin", func(context.Context) error {
+	err = await(ctx, "the plugin", func(context.Context) error {
 		status := n.Status()
 		probe = meta.FindStatusCondition(status.Conditions, fleet.StageProbe)
 		if probe == nil || probe.Reason == string(fleet.NotProbed) || len(n.Devices()) == 0 {
@@ -198,6 +204,11 @@ func (t *trial) startPlugin(ctx context.Context) (string, error) {
 func (t *trial) cli() string { return filepath.Join(t.programs, "apportion") }
 
 func (t *trial) findRuntime(ctx context.Context) {
+	if err := (driverfiles.Search{Auto: true}).CheckLdconfig(); err != nil {
+		t.report.row("container", notRun, "CUDA runs directly, because "+err.Error())
+		return
+	}
+
 	var hardware []string
 	if t.fakeMachine != "" {
 		hardware = []string{t.fakeMachine}
@@ -205,7 +216,8 @@ func (t *trial) findRuntime(ctx context.Context) {
 
 	runtime, err := container.Find(ctx, t.dir, t.cli(), hardware...)
 	if err != nil {
-		t.report.row("container", notRun, "none can start here, so CUDA runs directly: "+err.Error())
+		t.report.attach("Container runtime", "", err)
+		t.report.row("container", notRun, "none can start here, so CUDA runs directly. Install crun, or use sudo; the report has the cause")
 		return
 	}
 	t.runtime = runtime

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
+	cdi "tags.cncf.io/container-device-interface/specs-go"
 
 	"apportion.dev/apportion/internal/gpu/measure"
 	"apportion.dev/apportion/internal/try/container"
@@ -62,6 +63,8 @@ type claimTrial struct {
 	place inventory.Partition
 	// uuid is that of the GPU or the partition.
 	uuid string
+	// edits are those of the claim's CDI spec.
+	edits []cdi.ContainerEdits
 	// seen is what CUDA measured in the container, nil unless the spec has passed.
 	seen *measure.Report
 }
@@ -75,8 +78,11 @@ func (c *claimTrial) run(ctx context.Context) bool {
 		} else {
 			c.report.step(ctx, c.title+stepSpec, c.testSpec)
 		}
-		c.report.step(ctx, c.title+stepCUDA, c.testCUDA)
-		c.report.step(ctx, c.title+stepOwner, c.testOwner)
+		computes := c.report.step(ctx, c.title+stepCUDA, c.testCUDA)
+		c.report.step(ctx, c.title+stepOwner, c.testExporter)
+		if computes && c.request == share {
+			c.runBesideAnother(ctx)
+		}
 	}
 
 	if c.claim == nil || c.request == share {
@@ -143,6 +149,10 @@ func (c *claimTrial) prepare(ctx context.Context) (string, error) {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	err = c.nodes[0].Prepare(call, claim)
+	if err == nil {
+		c.edits, err = c.nodes[0].edits(claim)
+		c.report.attachJSON("CDI spec of the "+c.title, c.edits)
+	}
 	if err == nil && c.request == partition {
 		c.uuid, err = c.host.PartitionUUID(call, c.place)
 	}
@@ -175,14 +185,8 @@ func (c *claimTrial) decode(output []byte, runErr error) (*measure.Report, error
 	return &seen, nil
 }
 
-func (c *claimTrial) testSpec(ctx context.Context) (string, error) {
-	edits, err := c.nodes[0].edits(c.claim)
-	if err != nil {
-		return "", err
-	}
-	c.report.attachJSON("CDI spec of the "+c.title, edits)
-
-	c.seen, err = c.decode(c.runtime.Run(ctx, edits, cudaArguments...))
+func (c *claimTrial) testSpec(ctx context.Context) (_ string, err error) {
+	c.seen, err = c.decode(c.runtime.Run(ctx, c.edits, cudaArguments...))
 	return "CUDA starts under " + filepath.Base(c.runtime.Path) + ", and sees only the claim's device", err
 }
 
@@ -195,39 +199,41 @@ func (c *claimTrial) testCUDA(ctx context.Context) (_ string, err error) {
 		seen, err = c.decode(container.Output(ctx, c.directEnvironment(), c.cli(), cudaArguments...))
 	}
 
-	switch {
-	case err != nil:
+	if err == nil {
+		err = checkResults(seen)
+	}
+	if err != nil {
 		return "", fmt.Errorf("%s: %w", where, err)
-	case !seen.Kernel.Correct() || len(seen.Allocations) != 1:
-		return "", fmt.Errorf("%s, the kernel's results are wrong or missing", where)
-	case seen.Allocations[0].Error != nil:
-		return "", fmt.Errorf("%s, %s cannot be allocated: %w", where, display.MiB(allocation), seen.Allocations[0].Error)
 	}
 	return fmt.Sprintf("%s, computes correctly and allocates %s", where, display.MiB(allocation)), nil
 }
 
-func (c *claimTrial) directEnvironment() []string {
-	env := []string{"CUDA_VISIBLE_DEVICES=" + c.uuid, "CUDA_CACHE_DISABLE=1"}
-	// A directory that has a C library is either searched already, or belongs to another system.
-	libraries := filepath.Dir(c.host.Driver.Library)
-	if _, err := os.Stat(filepath.Join(libraries, "libc.so.6")); err != nil {
-		env = append(env, "LD_LIBRARY_PATH="+libraries)
+func checkResults(seen *measure.Report) error {
+	switch {
+	case !seen.Kernel.Correct() || len(seen.Allocations) != 1:
+		return errors.New("the kernel's results are wrong or missing")
+	case seen.Allocations[0].Error != nil:
+		return fmt.Errorf("%s cannot be allocated: %w", display.MiB(seen.Allocations[0].Bytes), seen.Allocations[0].Error)
 	}
+	return nil
+}
+
+// libraryPath lets a program outside a container find the NVIDIA driver.
+func (t *trial) libraryPath() []string {
+	// A directory that has a C library is either searched already, or belongs to another system.
+	libraries := filepath.Dir(t.host.Driver.Library)
+	if _, err := os.Stat(filepath.Join(libraries, "libc.so.6")); err != nil {
+		return []string{"LD_LIBRARY_PATH=" + libraries}
+	}
+	return nil
+}
+
+func (c *claimTrial) directEnvironment() []string {
+	env := append(c.libraryPath(), "CUDA_VISIBLE_DEVICES="+c.uuid, "CUDA_CACHE_DISABLE=1")
 	if c.fakeMachine != "" {
 		env = append(env, "APPORTION_FAKE_DEV="+filepath.Join(c.host.Root, "dev"))
 	}
 	return env
-}
-
-func (c *claimTrial) testOwner(ctx context.Context) (string, error) {
-	sample, err := c.awaitOwner(ctx, c.Pods[0])
-	if err != nil {
-		return "", err
-	}
-	if named := string(sample.Metric["UUID"]); named != c.gpu.UUID {
-		return "", fmt.Errorf("the exporter has the pod on %q, and its claim is on %s", named, c.gpu.UUID)
-	}
-	return fmt.Sprintf("%s{gpu=%q,pod=%q,...} %s", ownerMetric, sample.Metric["gpu"], sample.Metric["pod"], sample.Value), nil
 }
 
 // release unprepares the claim. If the plugin does not restore the MIG mode, this process does.

@@ -23,6 +23,14 @@ const (
 	notRun outcome = "not run"
 )
 
+// reportWidth is that of a default terminal.
+const reportWidth = 80
+
+// cannotShow is the error of a step that this machine can neither pass nor fail.
+type cannotShow string
+
+func (c cannotShow) Error() string { return string(c) }
+
 // report prints a row for each step, and keeps the rows and the details for a file.
 type report struct {
 	// remaining are the planned steps that have no row yet.
@@ -40,14 +48,19 @@ func (r *report) print(text string) {
 
 // say prints a paragraph.
 func (r *report) say(format string, values ...any) {
-	r.print(display.Wrap(display.Line(fmt.Sprintf(format, values...)), "", "", width))
+	r.print(display.Wrap(display.Line(fmt.Sprintf(format, values...)), "", "", reportWidth))
 }
 
 func (r *report) row(step string, o outcome, text string) {
 	r.remaining = slices.DeleteFunc(r.remaining, func(s string) bool { return s == step })
 	r.counts[o]++
 	start := fmt.Sprintf("%-9s%-22s", o, step)
-	r.print(display.Wrap(display.Line(text), start, strings.Repeat(" ", len(start)), width))
+	wrap := func(text string) string {
+		return display.Wrap(display.Line(text), start, strings.Repeat(" ", len(start)), reportWidth)
+	}
+	fmt.Print(wrap(text))
+	// A list of processes could not be recognized across lines.
+	r.summary.WriteString(wrap(anonymize(text, nil)))
 }
 
 // step runs one step, which returns what it saw, and reports whether it passed. A step that is
@@ -60,6 +73,8 @@ func (r *report) step(ctx context.Context, name string, run func(context.Context
 	seen, err := run(ctx)
 	if err == nil {
 		r.row(name, passed, seen)
+	} else if reason, is := errors.AsType[cannotShow](err); is {
+		r.row(name, notRun, string(reason))
 	} else if ctx.Err() == nil {
 		r.row(name, failed, err.Error())
 	}
@@ -104,7 +119,7 @@ func (r *report) finish(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("write the report: %w", err)
 	}
-	fmt.Printf("The report is in %s.\nPlease read it and attach it to an issue, even if all went well. Nothing was sent anywhere.\n", file.Name())
+	fmt.Printf("The report is in %s.\nNothing was sent anywhere. Please read the report, even if all went well, and\nattach it to a new issue of the kind \"GPU report\" in the project's repository.\n", file.Name())
 	return nil
 }
 
@@ -122,15 +137,19 @@ func privateNames() []string {
 var (
 	wholeUUID     = regexp.MustCompile(`(?i)([0-9a-f]{8})(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}`)
 	homeDirectory = regexp.MustCompile(`/home/[^/\s"]+`)
+	// otherProcesses matches the rest of a message from a list of [inventory.Users] on.
+	otherProcesses = regexp.MustCompile(`(processes) \d(?:\\.|[^"\n])*`)
+	// ownWords are in any report, so they reveal no name. Some GPUs have the serial number 0.
+	ownWords = strings.Fields("0 root nvidia NVIDIA gpu GPU cuda CUDA apportion dev node pod share test default")
 )
 
 // anonymize keeps only the start of each UUID, which is also in a device's name.
 func anonymize(text string, names []string) string {
 	text = wholeUUID.ReplaceAllString(text, "$1-...")
 	text = homeDirectory.ReplaceAllString(text, "/home/HIDDEN")
+	text = otherProcesses.ReplaceAllString(text, "$1 HIDDEN")
 	for _, name := range names {
-		// Some GPUs have the serial number 0.
-		if name == "" || name == "0" || name == "root" {
+		if name == "" || slices.Contains(ownWords, name) {
 			continue
 		}
 

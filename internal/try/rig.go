@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,19 +39,15 @@ type node struct {
 	*standalone.Plugin
 	exporter    *child.Process
 	exporterLog string
-	// metrics is the exporter's address.
-	metrics string
+	// port is the exporter's, on the loopback interface.
+	port int
 }
 
 // newRig starts the API server. Call stop also after an error.
 func newRig(c *Cluster, programs string) (r *rig, err error) {
 	r = &rig{Cluster: c, programs: programs, api: standalone.StartAPI()}
-	if r.dir, err = os.MkdirTemp("", "try-"); err != nil {
+	if r.dir, err = temporaryDirectory(); err != nil {
 		return r, err
-	}
-	// The path of a socket has at most 107 bytes, and the longest below dir adds 70.
-	if len(r.dir) > 37 {
-		return r, fmt.Errorf("the path of %s is too long for the sockets in it: set TMPDIR to a shorter one, such as /tmp", os.TempDir())
 	}
 	err = errors.Join(
 		standalone.Write(r.api, c.Classes...), standalone.Write(r.api, c.ClaimTemplates...), standalone.Write(r.api, c.priorities...),
@@ -59,8 +56,24 @@ func newRig(c *Cluster, programs string) (r *rig, err error) {
 	return r, err
 }
 
+// temporaryDirectory creates one that is short enough for sockets, and from which NVIDIA's hook can run.
+func temporaryDirectory() (string, error) {
+	// The path of a socket has at most 107 bytes, and the longest below the parent adds 85.
+	const longest = 22
+	for _, parent := range []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm", os.Getenv("XDG_RUNTIME_DIR")} {
+		var mount unix.Statfs_t
+		if len(parent) > longest || !filepath.IsAbs(parent) || unix.Statfs(parent, &mount) != nil || mount.Flags&unix.ST_NOEXEC != 0 {
+			continue
+		}
+		if dir, err := os.MkdirTemp(parent, "try-"); err == nil {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("no temporary directory can be used: set TMPDIR to a writable one that is not mounted noexec, and whose path has at most %d characters", longest)
+}
+
 // startNode starts a plugin and an exporter. The options name the node and its GPUs.
-func (r *rig) startNode(ctx context.Context, o standalone.Options) error {
+func (r *rig) startNode(ctx context.Context, o standalone.Options, exporterFlags ...string) error {
 	o.Program = filepath.Join(r.programs, "apportion-kubelet-plugin")
 	o.Driver = r.driver
 	o.API = r.api
@@ -76,21 +89,22 @@ func (r *rig) startNode(ctx context.Context, o standalone.Options) error {
 	if err != nil {
 		return err
 	}
-	n.metrics = free.Addr().String()
+	n.port = free.Addr().(*net.TCPAddr).Port
 	if err := free.Close(); err != nil {
 		return err
 	}
 
 	exporter := exec.Command(filepath.Join(r.programs, "apportion-exporter"),
-		"--node-name="+n.Node(), "--driver-name="+r.driver, "--web.listen-address="+n.metrics, "--collect-interval=1s",
+		"--node-name="+n.Node(), "--driver-name="+r.driver, "--web.listen-address="+free.Addr().String(), "--collect-interval=1s",
 		"--container-driver-root="+n.DriverRoot(), "--find-driver-root", "--kubelet-plugins-directory-path="+n.PluginsDir())
+	exporter.Args = append(exporter.Args, exporterFlags...)
 	exporter.Env = child.Environment()
 	n.exporterLog = filepath.Join(r.dir, n.Node()+"-exporter.log")
 	n.exporter, err = child.Start(exporter, n.exporterLog)
 	if err != nil {
 		return err
 	}
-	return standalone.Write(r.api, exporterPod(n.Node(), free.Addr().(*net.TCPAddr).Port))
+	return standalone.Write(r.api, exporterPod(n.Node(), n.port))
 }
 
 // exporterPod is what the map and "apportion top" look for to read a node's metrics.
@@ -126,8 +140,12 @@ func (r *rig) awaitLabels(ctx context.Context) error {
 // await tries until there is no error.
 func await(ctx context.Context, what string, attempt func(context.Context) error) (last error) {
 	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
-		last = attempt(ctx)
-		return last == nil, nil
+		err := attempt(ctx)
+		// An attempt that the deadline cut short says less than the one before.
+		if last == nil || (ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded)) {
+			last = err
+		}
+		return err == nil, nil
 	})
 	if err != nil {
 		return fmt.Errorf("wait for %s: %w", what, cmp.Or(last, err))

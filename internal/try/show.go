@@ -3,14 +3,11 @@ package try
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -19,6 +16,7 @@ import (
 	"apportion.dev/apportion/internal/try/standalone"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/internal/util/scrape"
 )
 
 // width is that of the lines of "apportion explain".
@@ -147,9 +145,9 @@ const ownerMetric = "apportion_device_owner_info"
 // awaitOwner returns the sample in which the exporter names a pod as the owner of a device.
 func (r *rig) awaitOwner(ctx context.Context, pod *corev1.Pod) (found *model.Sample, err error) {
 	err = await(ctx, "the exporter of "+pod.Spec.NodeName, func(ctx context.Context) error {
-		samples, err := scrape(ctx, r.nodeOf(pod).metrics, ownerMetric)
+		samples, err := scrape.Local(ctx, r.nodeOf(pod).port)
 		for _, sample := range samples {
-			if l := sample.Metric; string(l["namespace"]) == pod.Namespace && string(l["pod"]) == pod.Name {
+			if l := sample.Metric; l[model.MetricNameLabel] == ownerMetric && string(l["namespace"]) == pod.Namespace && string(l["pod"]) == pod.Name {
 				found = sample
 				return nil
 			}
@@ -157,24 +155,6 @@ func (r *rig) awaitOwner(ctx context.Context, pod *corev1.Pod) (found *model.Sam
 		return cmp.Or(err, fmt.Errorf("no sample of %s names pod %s", ownerMetric, pod.Name))
 	})
 	return found, err
-}
-
-func scrape(ctx context.Context, address, metric string) (_ model.Vector, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, response.Body.Close()) }()
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(response.Body)
-	if err != nil || families[metric] == nil {
-		return nil, err
-	}
-	return expfmt.ExtractSamples(&expfmt.DecodeOptions{}, families[metric])
 }
 
 // showWaiting explains the first pod that has no node, and names the others.

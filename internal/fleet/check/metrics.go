@@ -132,3 +132,27 @@ func (c *checker) awaitOwner(ctx context.Context, p *trial) (owner series, _ Row
 	}
 	return owner, passed("the exporter names the pod as the owner of %s, and in %d more series", p.device.Name, naming-1)
 }
+
+// awaitReading completes a row that has passed. The owner's name comes from the kubelet plugin, so only
+// a reading shows that the exporter reaches NVML.
+func (c *checker) awaitReading(ctx context.Context, n *node, uuid string, row Row) Row {
+	ownFields := argument(container(n.exporter.Spec.Containers, exporterContainer), "--collectors") != ""
+	hasReading := false
+	err := c.awaitMetrics(ctx, n, func(all []series) bool {
+		blind := false
+		for _, s := range all {
+			name := s[model.MetricNameLabel]
+			blind = blind || name == "apportion_nvml_problem"
+			hasReading = hasReading || (s["UUID"] == uuid && strings.HasPrefix(name, "DCGM_") && !strings.Contains(name, "XID"))
+		}
+		return hasReading || (ownFields && !blind)
+	})
+
+	switch {
+	case err != nil:
+		return failed("read the exporter's log: "+logs(n.exporter, exporterContainer), "the exporter names the owner, but has read nothing of its GPU from NVML: %v", err)
+	case !hasReading:
+		row.Measured += "; its configured fields give no reading of this GPU, so none was checked"
+	}
+	return row
+}

@@ -165,8 +165,11 @@ func (c *checker) metrics(ctx context.Context, t target) (Row, error) {
 		if p.report.Error != nil {
 			return skipped("", "the pod ended before the exporter could see it, because CUDA does not work")
 		}
-		_, row := c.awaitOwner(ctx, p)
-		return row
+		owner, row := c.awaitOwner(ctx, p)
+		if row.Status != Pass {
+			return row
+		}
+		return c.awaitReading(ctx, p.node, owner["UUID"], row)
 	})
 }
 

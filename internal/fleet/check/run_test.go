@@ -110,11 +110,13 @@ func (r *rig) report() *measure.Report {
 	return report
 }
 
+const reading = "DCGM_FI_DEV_GPU_TEMP{UUID=\"u\"} 30\n"
+
 func (r *rig) owners() string {
 	if r.pod == nil {
 		return ""
 	}
-	return fmt.Sprintf("apportion_device_owner_info{UUID=\"u\",GPU_I_ID=\"9\",device=%q,namespace=\"system\",pod=%q} 1\n", r.device, r.pod.Name)
+	return reading + fmt.Sprintf("apportion_device_owner_info{UUID=\"u\",GPU_I_ID=\"9\",device=%q,namespace=\"system\",pod=%q} 1\n", r.device, r.pod.Name)
 }
 
 func (r *rig) run(ctx context.Context) (Result, error) {
@@ -138,6 +140,11 @@ func TestRun(t *testing.T) {
 	const webConfig = "--web.config.file=/web-config.yml"
 	warning := func(reason, message string) []corev1.Event {
 		return []corev1.Event{{Type: corev1.EventTypeWarning, Reason: reason, Message: message}, {Type: corev1.EventTypeNormal, Reason: "Pulled"}}
+	}
+	instead := func(sample string) func(*rig) {
+		return func(r *rig) {
+			r.scrape = func(string) (string, error) { return strings.Replace(r.owners(), reading, sample+"\n", 1), nil }
+		}
 	}
 	refuse := func(err error) func(*rig) {
 		return func(r *rig) { r.scrape = func(string) (string, error) { return "", err } }
@@ -203,6 +210,9 @@ func TestRun(t *testing.T) {
 				}
 			},
 		},
+		{name: "only another GPU is read", change: instead(`DCGM_FI_DEV_GPU_TEMP{UUID="v"} 30`), want: "pass pass pass pass fail", says: "has read nothing", waits: 1},
+		{name: "fields without a reading", exporterArg: "--collectors=f", change: instead(""), want: "pass pass pass pass pass", says: "none was checked"},
+		{name: "own fields and no NVML", exporterArg: "--collectors=f", change: instead("apportion_nvml_problem 1"), want: "pass pass pass pass fail", waits: 1},
 		{name: "a password", exporterArg: webConfig, change: refuse(apierrors.NewUnauthorized("")), want: "pass pass pass pass skipped", says: "wants a password"},
 		{name: "no route", change: refuse(apierrors.NewServiceUnavailable("i/o timeout")), want: "pass pass pass pass skipped", says: "cannot connect"},
 		{name: "no proxy", change: refuse(apierrors.NewForbidden(corev1.Resource("pods"), "", io.EOF)), want: "pass pass pass pass skipped", says: "pods/proxy"},

@@ -38,6 +38,7 @@ var libraryDirs = slices.Concat(systemLibraryDirs, []string{
 	"usr/lib/nvidia/tesla",    // Bottlerocket
 	"usr/local/glibc/usr/lib", // Talos up to 1.12
 	"run/opengl-driver/lib",   // NixOS
+	"usr/lib64-nvidia",        // Google Colab
 })
 
 // programDirs are where distributions and driver containers put the driver's programs.

@@ -23,6 +23,15 @@ func (s Search) Ldconfig() string {
 	return ""
 }
 
+// CheckLdconfig fails if the node lacks the program that NVIDIA's hook runs for each container. That is
+// known only if this process sees the node's whole system.
+func (s Search) CheckLdconfig() error {
+	if !s.Auto || !s.has("etc/os-release") || s.has("sbin/ldconfig") || s.has("sbin/ldconfig.real") || s.Ldconfig() != "" {
+		return nil
+	}
+	return errors.New("the machine has no /sbin/ldconfig, which NVIDIA's hook runs; install it, or link it there")
+}
+
 func (s Search) has(name string) bool {
 	_, _, err := resolve(s.dir(), name)
 	return err == nil

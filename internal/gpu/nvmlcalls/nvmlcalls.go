@@ -44,6 +44,7 @@ type Tracker struct {
 	attached sync.Map
 	// indexes has the index at which each GPU was last seen, by UUID.
 	indexes map[string]int
+	results map[Result]bool
 }
 
 // Track tracks the calls to a library that has not been loaded yet.
@@ -70,6 +71,7 @@ func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface {
 	t.outstanding = map[uint64]Call{}
 	t.abandoned = map[uint64]Call{}
 	t.indexes = map[string]int{}
+	t.results = map[Result]bool{}
 	return library{lib, scope{tracker: t}}
 }
 
@@ -110,8 +112,11 @@ func (s scope) begin(name string) (number uint64) {
 	return t.last
 }
 
-func (s scope) end(number uint64) {
+func (s scope) end(number uint64, ret *nvml.Return) {
 	s.tracker.mu.Lock()
-	defer s.tracker.mu.Unlock()
+	name := s.tracker.outstanding[number].Name
 	delete(s.tracker.outstanding, number)
+	s.tracker.mu.Unlock()
+
+	s.tracker.record(Result{name, *ret})
 }

@@ -39,7 +39,9 @@ func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.
 
 	returned := make(chan nvml.Return, 1)
 	go func() { returned <- call() }()
-	if ret, answered := s.await(returned); answered {
+	ret, answered := s.await(returned)
+	s.tracker.record(Result{name, ret})
+	if answered {
 		return ret
 	}
 

@@ -15,7 +15,7 @@ func (l library) InitWithFlags(flags uint32) nvml.Return {
 
 func (l library) Shutdown() nvml.Return { return l.tracker.close() }
 
-func (t *Tracker) open(initialize func() nvml.Return) nvml.Return {
+func (t *Tracker) open(initialize func() nvml.Return) (ret nvml.Return) {
 	t.opening.Lock()
 	defer t.opening.Unlock()
 	if t.addUsers(1) > 1 {
@@ -23,16 +23,16 @@ func (t *Tracker) open(initialize func() nvml.Return) nvml.Return {
 	}
 
 	s := scope{tracker: t}
-	defer s.end(s.begin("Init"))
+	defer s.end(s.begin("Init"), &ret)
 	t.attached.Clear()
-	ret := initialize()
+	ret = initialize()
 	if ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {
 		t.addUsers(-1)
 	}
 	return ret
 }
 
-func (t *Tracker) close() nvml.Return {
+func (t *Tracker) close() (ret nvml.Return) {
 	t.opening.Lock()
 	defer t.opening.Unlock()
 	if t.addUsers(-1) > 0 {
@@ -40,7 +40,7 @@ func (t *Tracker) close() nvml.Return {
 	}
 
 	s := scope{tracker: t}
-	defer s.end(s.begin("Shutdown"))
+	defer s.end(s.begin("Shutdown"), &ret)
 	return t.lib.Shutdown()
 }
 

@@ -11,39 +11,39 @@ import (
 )
 
 func (h device) ClearAccountingPids() (ret nvml.Return) {
-	defer h.end(h.begin("ClearAccountingPids"))
+	defer h.end(h.begin("ClearAccountingPids"), &ret)
 	return h.Device.ClearAccountingPids()
 }
 
 func (h device) ClearCpuAffinity() (ret nvml.Return) {
-	defer h.end(h.begin("ClearCpuAffinity"))
+	defer h.end(h.begin("ClearCpuAffinity"), &ret)
 	return h.Device.ClearCpuAffinity()
 }
 
 func (h device) ClearEccErrorCounts(a0 nvml.EccCounterType) (ret nvml.Return) {
-	defer h.end(h.begin("ClearEccErrorCounts"))
+	defer h.end(h.begin("ClearEccErrorCounts"), &ret)
 	return h.Device.ClearEccErrorCounts(a0)
 }
 
 func (h device) ClearFieldValues(a0 []nvml.FieldValue) (ret nvml.Return) {
-	defer h.end(h.begin("ClearFieldValues"))
+	defer h.end(h.begin("ClearFieldValues"), &ret)
 	return h.Device.ClearFieldValues(a0)
 }
 
 func (h device) CreateGpuInstance(a0 *nvml.GpuInstanceProfileInfo) (r0 nvml.GpuInstance, ret nvml.Return) {
-	defer h.end(h.begin("CreateGpuInstance"))
+	defer h.end(h.begin("CreateGpuInstance"), &ret)
 	r0, ret = h.Device.CreateGpuInstance(a0)
 	return h.wrapGpuInstance(r0), ret
 }
 
 func (h device) CreateGpuInstanceWithPlacement(a0 *nvml.GpuInstanceProfileInfo, a1 *nvml.GpuInstancePlacement) (r0 nvml.GpuInstance, ret nvml.Return) {
-	defer h.end(h.begin("CreateGpuInstanceWithPlacement"))
+	defer h.end(h.begin("CreateGpuInstanceWithPlacement"), &ret)
 	r0, ret = h.Device.CreateGpuInstanceWithPlacement(a0, a1)
 	return h.wrapGpuInstance(r0), ret
 }
 
 func (h device) FreezeNvLinkUtilizationCounter(a0 int, a1 int, a2 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("FreezeNvLinkUtilizationCounter"))
+	defer h.end(h.begin("FreezeNvLinkUtilizationCounter"), &ret)
 	return h.Device.FreezeNvLinkUtilizationCounter(a0, a1, a2)
 }
 
@@ -310,7 +310,7 @@ func (h device) GetComputeRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Re
 }
 
 func (h device) GetConfComputeGpuAttestationReport(a0 *nvml.ConfComputeGpuAttestationReport) (ret nvml.Return) {
-	defer h.end(h.begin("GetConfComputeGpuAttestationReport"))
+	defer h.end(h.begin("GetConfComputeGpuAttestationReport"), &ret)
 	return h.Device.GetConfComputeGpuAttestationReport(a0)
 }
 
@@ -1527,7 +1527,7 @@ func (h device) GetSramEccErrorStatus() (r0 nvml.EccSramErrorStatus, ret nvml.Re
 }
 
 func (h device) GetSramUniqueUncorrectedEccErrorCounts(a0 *nvml.EccSramUniqueUncorrectedErrorCounts) (ret nvml.Return) {
-	defer h.end(h.begin("GetSramUniqueUncorrectedEccErrorCounts"))
+	defer h.end(h.begin("GetSramUniqueUncorrectedEccErrorCounts"), &ret)
 	return h.Device.GetSramUniqueUncorrectedEccErrorCounts(a0)
 }
 
@@ -1727,7 +1727,7 @@ func (h device) GpmQueryIfStreamingEnabled() (r0 uint32, ret nvml.Return) {
 }
 
 func (h device) GpmSetStreamingEnabled(a0 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("GpmSetStreamingEnabled"))
+	defer h.end(h.begin("GpmSetStreamingEnabled"), &ret)
 	return h.Device.GpmSetStreamingEnabled(a0)
 }
 
@@ -1741,284 +1741,284 @@ func (h device) IsMigDeviceHandle() (r0 bool, ret nvml.Return) {
 }
 
 func (h device) OnSameBoard(a0 nvml.Device) (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("OnSameBoard"))
+	defer h.end(h.begin("OnSameBoard"), &ret)
 	return h.Device.OnSameBoard(a0)
 }
 
 func (h device) PerfMetricsGetSamples_v1() (r0 nvml.PerfMetricsSamples_v1, ret nvml.Return) {
-	defer h.end(h.begin("PerfMetricsGetSamples_v1"))
+	defer h.end(h.begin("PerfMetricsGetSamples_v1"), &ret)
 	return h.Device.PerfMetricsGetSamples_v1()
 }
 
 func (h device) PowerSmoothingActivatePresetProfile(a0 *nvml.PowerSmoothingProfile) (ret nvml.Return) {
-	defer h.end(h.begin("PowerSmoothingActivatePresetProfile"))
+	defer h.end(h.begin("PowerSmoothingActivatePresetProfile"), &ret)
 	return h.Device.PowerSmoothingActivatePresetProfile(a0)
 }
 
 func (h device) PowerSmoothingSetState(a0 *nvml.PowerSmoothingState) (ret nvml.Return) {
-	defer h.end(h.begin("PowerSmoothingSetState"))
+	defer h.end(h.begin("PowerSmoothingSetState"), &ret)
 	return h.Device.PowerSmoothingSetState(a0)
 }
 
 func (h device) PowerSmoothingUpdatePresetProfileParam(a0 *nvml.PowerSmoothingProfile) (ret nvml.Return) {
-	defer h.end(h.begin("PowerSmoothingUpdatePresetProfileParam"))
+	defer h.end(h.begin("PowerSmoothingUpdatePresetProfileParam"), &ret)
 	return h.Device.PowerSmoothingUpdatePresetProfileParam(a0)
 }
 
 func (h device) ReadPRMCounters_v1(a0 []nvml.PRMCounterId, a1 int) (r0 []nvml.PRMCounter_v1, ret nvml.Return) {
-	defer h.end(h.begin("ReadPRMCounters_v1"))
+	defer h.end(h.begin("ReadPRMCounters_v1"), &ret)
 	return h.Device.ReadPRMCounters_v1(a0, a1)
 }
 
 func (h device) ReadWritePRM_v1(a0 *nvml.PRMTLV_v1) (ret nvml.Return) {
-	defer h.end(h.begin("ReadWritePRM_v1"))
+	defer h.end(h.begin("ReadWritePRM_v1"), &ret)
 	return h.Device.ReadWritePRM_v1(a0)
 }
 
 func (h device) RegisterEvents(a0 uint64, a1 nvml.EventSet) (ret nvml.Return) {
-	defer h.end(h.begin("RegisterEvents"))
+	defer h.end(h.begin("RegisterEvents"), &ret)
 	return h.Device.RegisterEvents(a0, a1)
 }
 
 func (h device) ResetApplicationsClocks() (ret nvml.Return) {
-	defer h.end(h.begin("ResetApplicationsClocks"))
+	defer h.end(h.begin("ResetApplicationsClocks"), &ret)
 	return h.Device.ResetApplicationsClocks()
 }
 
 func (h device) ResetGpuLockedClocks() (ret nvml.Return) {
-	defer h.end(h.begin("ResetGpuLockedClocks"))
+	defer h.end(h.begin("ResetGpuLockedClocks"), &ret)
 	return h.Device.ResetGpuLockedClocks()
 }
 
 func (h device) ResetMemoryLockedClocks() (ret nvml.Return) {
-	defer h.end(h.begin("ResetMemoryLockedClocks"))
+	defer h.end(h.begin("ResetMemoryLockedClocks"), &ret)
 	return h.Device.ResetMemoryLockedClocks()
 }
 
 func (h device) ResetNvLinkErrorCounters(a0 int) (ret nvml.Return) {
-	defer h.end(h.begin("ResetNvLinkErrorCounters"))
+	defer h.end(h.begin("ResetNvLinkErrorCounters"), &ret)
 	return h.Device.ResetNvLinkErrorCounters(a0)
 }
 
 func (h device) ResetNvLinkUtilizationCounter(a0 int, a1 int) (ret nvml.Return) {
-	defer h.end(h.begin("ResetNvLinkUtilizationCounter"))
+	defer h.end(h.begin("ResetNvLinkUtilizationCounter"), &ret)
 	return h.Device.ResetNvLinkUtilizationCounter(a0, a1)
 }
 
 func (h device) SetAPIRestriction(a0 nvml.RestrictedAPI, a1 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetAPIRestriction"))
+	defer h.end(h.begin("SetAPIRestriction"), &ret)
 	return h.Device.SetAPIRestriction(a0, a1)
 }
 
 func (h device) SetAccountingMode(a0 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetAccountingMode"))
+	defer h.end(h.begin("SetAccountingMode"), &ret)
 	return h.Device.SetAccountingMode(a0)
 }
 
 func (h device) SetAdaptiveTgpMode_v1(a0 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetAdaptiveTgpMode_v1"))
+	defer h.end(h.begin("SetAdaptiveTgpMode_v1"), &ret)
 	return h.Device.SetAdaptiveTgpMode_v1(a0)
 }
 
 func (h device) SetApplicationsClocks(a0 uint32, a1 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetApplicationsClocks"))
+	defer h.end(h.begin("SetApplicationsClocks"), &ret)
 	return h.Device.SetApplicationsClocks(a0, a1)
 }
 
 func (h device) SetAutoBoostedClocksEnabled(a0 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetAutoBoostedClocksEnabled"))
+	defer h.end(h.begin("SetAutoBoostedClocksEnabled"), &ret)
 	return h.Device.SetAutoBoostedClocksEnabled(a0)
 }
 
 func (h device) SetClockOffsets(a0 nvml.ClockOffset) (ret nvml.Return) {
-	defer h.end(h.begin("SetClockOffsets"))
+	defer h.end(h.begin("SetClockOffsets"), &ret)
 	return h.Device.SetClockOffsets(a0)
 }
 
 func (h device) SetComputeMode(a0 nvml.ComputeMode) (ret nvml.Return) {
-	defer h.end(h.begin("SetComputeMode"))
+	defer h.end(h.begin("SetComputeMode"), &ret)
 	return h.Device.SetComputeMode(a0)
 }
 
 func (h device) SetConfComputeUnprotectedMemSize(a0 uint64) (ret nvml.Return) {
-	defer h.end(h.begin("SetConfComputeUnprotectedMemSize"))
+	defer h.end(h.begin("SetConfComputeUnprotectedMemSize"), &ret)
 	return h.Device.SetConfComputeUnprotectedMemSize(a0)
 }
 
 func (h device) SetCpuAffinity() (ret nvml.Return) {
-	defer h.end(h.begin("SetCpuAffinity"))
+	defer h.end(h.begin("SetCpuAffinity"), &ret)
 	return h.Device.SetCpuAffinity()
 }
 
 func (h device) SetDefaultAutoBoostedClocksEnabled(a0 nvml.EnableState, a1 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetDefaultAutoBoostedClocksEnabled"))
+	defer h.end(h.begin("SetDefaultAutoBoostedClocksEnabled"), &ret)
 	return h.Device.SetDefaultAutoBoostedClocksEnabled(a0, a1)
 }
 
 func (h device) SetDefaultFanSpeed_v2(a0 int) (ret nvml.Return) {
-	defer h.end(h.begin("SetDefaultFanSpeed_v2"))
+	defer h.end(h.begin("SetDefaultFanSpeed_v2"), &ret)
 	return h.Device.SetDefaultFanSpeed_v2(a0)
 }
 
 func (h device) SetDramEncryptionMode(a0 *nvml.DramEncryptionInfo) (ret nvml.Return) {
-	defer h.end(h.begin("SetDramEncryptionMode"))
+	defer h.end(h.begin("SetDramEncryptionMode"), &ret)
 	return h.Device.SetDramEncryptionMode(a0)
 }
 
 func (h device) SetDriverModel(a0 nvml.DriverModel, a1 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetDriverModel"))
+	defer h.end(h.begin("SetDriverModel"), &ret)
 	return h.Device.SetDriverModel(a0, a1)
 }
 
 func (h device) SetEccMode(a0 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetEccMode"))
+	defer h.end(h.begin("SetEccMode"), &ret)
 	return h.Device.SetEccMode(a0)
 }
 
 func (h device) SetFanControlPolicy(a0 int, a1 nvml.FanControlPolicy) (ret nvml.Return) {
-	defer h.end(h.begin("SetFanControlPolicy"))
+	defer h.end(h.begin("SetFanControlPolicy"), &ret)
 	return h.Device.SetFanControlPolicy(a0, a1)
 }
 
 func (h device) SetFanSpeed_v2(a0 int, a1 int) (ret nvml.Return) {
-	defer h.end(h.begin("SetFanSpeed_v2"))
+	defer h.end(h.begin("SetFanSpeed_v2"), &ret)
 	return h.Device.SetFanSpeed_v2(a0, a1)
 }
 
 func (h device) SetGpcClkVfOffset(a0 int) (ret nvml.Return) {
-	defer h.end(h.begin("SetGpcClkVfOffset"))
+	defer h.end(h.begin("SetGpcClkVfOffset"), &ret)
 	return h.Device.SetGpcClkVfOffset(a0)
 }
 
 func (h device) SetGpuLockedClocks(a0 uint32, a1 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetGpuLockedClocks"))
+	defer h.end(h.begin("SetGpuLockedClocks"), &ret)
 	return h.Device.SetGpuLockedClocks(a0, a1)
 }
 
 func (h device) SetGpuOperationMode(a0 nvml.GpuOperationMode) (ret nvml.Return) {
-	defer h.end(h.begin("SetGpuOperationMode"))
+	defer h.end(h.begin("SetGpuOperationMode"), &ret)
 	return h.Device.SetGpuOperationMode(a0)
 }
 
 func (h device) SetHostname_v1(a0 string) (ret nvml.Return) {
-	defer h.end(h.begin("SetHostname_v1"))
+	defer h.end(h.begin("SetHostname_v1"), &ret)
 	return h.Device.SetHostname_v1(a0)
 }
 
 func (h device) SetMemClkVfOffset(a0 int) (ret nvml.Return) {
-	defer h.end(h.begin("SetMemClkVfOffset"))
+	defer h.end(h.begin("SetMemClkVfOffset"), &ret)
 	return h.Device.SetMemClkVfOffset(a0)
 }
 
 func (h device) SetMemoryLimits_v1(a0 string, a1 uint64, a2 uint64) (ret nvml.Return) {
-	defer h.end(h.begin("SetMemoryLimits_v1"))
+	defer h.end(h.begin("SetMemoryLimits_v1"), &ret)
 	return h.Device.SetMemoryLimits_v1(a0, a1, a2)
 }
 
 func (h device) SetMemoryLockedClocks(a0 uint32, a1 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetMemoryLockedClocks"))
+	defer h.end(h.begin("SetMemoryLockedClocks"), &ret)
 	return h.Device.SetMemoryLockedClocks(a0, a1)
 }
 
 func (h device) SetMigMode(a0 int) (r0 nvml.Return, ret nvml.Return) {
-	defer h.end(h.begin("SetMigMode"))
+	defer h.end(h.begin("SetMigMode"), &ret)
 	return h.Device.SetMigMode(a0)
 }
 
 func (h device) SetNvLinkDeviceLowPowerThreshold(a0 *nvml.NvLinkPowerThres) (ret nvml.Return) {
-	defer h.end(h.begin("SetNvLinkDeviceLowPowerThreshold"))
+	defer h.end(h.begin("SetNvLinkDeviceLowPowerThreshold"), &ret)
 	return h.Device.SetNvLinkDeviceLowPowerThreshold(a0)
 }
 
 func (h device) SetNvLinkUtilizationControl(a0 int, a1 int, a2 *nvml.NvLinkUtilizationControl, a3 bool) (ret nvml.Return) {
-	defer h.end(h.begin("SetNvLinkUtilizationControl"))
+	defer h.end(h.begin("SetNvLinkUtilizationControl"), &ret)
 	return h.Device.SetNvLinkUtilizationControl(a0, a1, a2, a3)
 }
 
 func (h device) SetNvlinkBwMode(a0 *nvml.NvlinkSetBwMode) (ret nvml.Return) {
-	defer h.end(h.begin("SetNvlinkBwMode"))
+	defer h.end(h.begin("SetNvlinkBwMode"), &ret)
 	return h.Device.SetNvlinkBwMode(a0)
 }
 
 func (h device) SetNvlinkBwModeAsync_v1(a0 *nvml.NvlinkSetBwModeAsync_v1) (ret nvml.Return) {
-	defer h.end(h.begin("SetNvlinkBwModeAsync_v1"))
+	defer h.end(h.begin("SetNvlinkBwModeAsync_v1"), &ret)
 	return h.Device.SetNvlinkBwModeAsync_v1(a0)
 }
 
 func (h device) SetPersistenceMode(a0 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("SetPersistenceMode"))
+	defer h.end(h.begin("SetPersistenceMode"), &ret)
 	return h.Device.SetPersistenceMode(a0)
 }
 
 func (h device) SetPowerManagementLimit(a0 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SetPowerManagementLimit"))
+	defer h.end(h.begin("SetPowerManagementLimit"), &ret)
 	return h.Device.SetPowerManagementLimit(a0)
 }
 
 func (h device) SetPowerManagementLimit_v2(a0 *nvml.PowerValue_v2) (ret nvml.Return) {
-	defer h.end(h.begin("SetPowerManagementLimit_v2"))
+	defer h.end(h.begin("SetPowerManagementLimit_v2"), &ret)
 	return h.Device.SetPowerManagementLimit_v2(a0)
 }
 
 func (h device) SetRusdSettings_v1(a0 nvml.RusdSettings_v1) (ret nvml.Return) {
-	defer h.end(h.begin("SetRusdSettings_v1"))
+	defer h.end(h.begin("SetRusdSettings_v1"), &ret)
 	return h.Device.SetRusdSettings_v1(a0)
 }
 
 func (h device) SetTemperatureThreshold(a0 nvml.TemperatureThresholds, a1 int) (ret nvml.Return) {
-	defer h.end(h.begin("SetTemperatureThreshold"))
+	defer h.end(h.begin("SetTemperatureThreshold"), &ret)
 	return h.Device.SetTemperatureThreshold(a0, a1)
 }
 
 func (h device) SetVirtualizationMode(a0 nvml.GpuVirtualizationMode) (ret nvml.Return) {
-	defer h.end(h.begin("SetVirtualizationMode"))
+	defer h.end(h.begin("SetVirtualizationMode"), &ret)
 	return h.Device.SetVirtualizationMode(a0)
 }
 
 func (h device) ValidateInforom() (ret nvml.Return) {
-	defer h.end(h.begin("ValidateInforom"))
+	defer h.end(h.begin("ValidateInforom"), &ret)
 	return h.Device.ValidateInforom()
 }
 
 func (h device) WorkloadPowerProfileClearRequestedProfiles(a0 *nvml.WorkloadPowerProfileRequestedProfiles) (ret nvml.Return) {
-	defer h.end(h.begin("WorkloadPowerProfileClearRequestedProfiles"))
+	defer h.end(h.begin("WorkloadPowerProfileClearRequestedProfiles"), &ret)
 	return h.Device.WorkloadPowerProfileClearRequestedProfiles(a0)
 }
 
 func (h device) WorkloadPowerProfileGetCurrentProfiles() (r0 nvml.WorkloadPowerProfileCurrentProfiles, ret nvml.Return) {
-	defer h.end(h.begin("WorkloadPowerProfileGetCurrentProfiles"))
+	defer h.end(h.begin("WorkloadPowerProfileGetCurrentProfiles"), &ret)
 	return h.Device.WorkloadPowerProfileGetCurrentProfiles()
 }
 
 func (h device) WorkloadPowerProfileGetProfilesInfo() (r0 nvml.WorkloadPowerProfileProfilesInfo, ret nvml.Return) {
-	defer h.end(h.begin("WorkloadPowerProfileGetProfilesInfo"))
+	defer h.end(h.begin("WorkloadPowerProfileGetProfilesInfo"), &ret)
 	return h.Device.WorkloadPowerProfileGetProfilesInfo()
 }
 
 func (h device) WorkloadPowerProfileSetRequestedProfiles(a0 *nvml.WorkloadPowerProfileRequestedProfiles) (ret nvml.Return) {
-	defer h.end(h.begin("WorkloadPowerProfileSetRequestedProfiles"))
+	defer h.end(h.begin("WorkloadPowerProfileSetRequestedProfiles"), &ret)
 	return h.Device.WorkloadPowerProfileSetRequestedProfiles(a0)
 }
 
 func (h device) WorkloadPowerProfileUpdateProfiles_v1(a0 nvml.PowerProfileOperation, a1 []nvml.PowerProfileType) (ret nvml.Return) {
-	defer h.end(h.begin("WorkloadPowerProfileUpdateProfiles_v1"))
+	defer h.end(h.begin("WorkloadPowerProfileUpdateProfiles_v1"), &ret)
 	return h.Device.WorkloadPowerProfileUpdateProfiles_v1(a0, a1)
 }
 
 func (h gpuInstance) CreateComputeInstance(a0 *nvml.ComputeInstanceProfileInfo) (r0 nvml.ComputeInstance, ret nvml.Return) {
-	defer h.end(h.begin("CreateComputeInstance"))
+	defer h.end(h.begin("CreateComputeInstance"), &ret)
 	r0, ret = h.GpuInstance.CreateComputeInstance(a0)
 	return h.wrapComputeInstance(r0), ret
 }
 
 func (h gpuInstance) CreateComputeInstanceWithPlacement(a0 *nvml.ComputeInstanceProfileInfo, a1 *nvml.ComputeInstancePlacement) (r0 nvml.ComputeInstance, ret nvml.Return) {
-	defer h.end(h.begin("CreateComputeInstanceWithPlacement"))
+	defer h.end(h.begin("CreateComputeInstanceWithPlacement"), &ret)
 	r0, ret = h.GpuInstance.CreateComputeInstanceWithPlacement(a0, a1)
 	return h.wrapComputeInstance(r0), ret
 }
 
 func (h gpuInstance) Destroy() (ret nvml.Return) {
-	defer h.end(h.begin("Destroy"))
+	defer h.end(h.begin("Destroy"), &ret)
 	return h.GpuInstance.Destroy()
 }
 
@@ -2091,7 +2091,7 @@ func (h gpuInstance) GetInfo() (r0 nvml.GpuInstanceInfo, ret nvml.Return) {
 }
 
 func (h computeInstance) Destroy() (ret nvml.Return) {
-	defer h.end(h.begin("Destroy"))
+	defer h.end(h.begin("Destroy"), &ret)
 	return h.ComputeInstance.Destroy()
 }
 
@@ -2105,7 +2105,7 @@ func (h computeInstance) GetInfo() (r0 nvml.ComputeInstanceInfo, ret nvml.Return
 }
 
 func (h library) DeviceDiscoverGpus() (r0 nvml.PciInfo, ret nvml.Return) {
-	defer h.end(h.begin("DeviceDiscoverGpus"))
+	defer h.end(h.begin("DeviceDiscoverGpus"), &ret)
 	return h.Interface.DeviceDiscoverGpus()
 }
 
@@ -2129,33 +2129,33 @@ func (h library) DeviceGetHandleBySerial(a0 string) (r0 nvml.Device, ret nvml.Re
 }
 
 func (h library) DeviceGetHandleByUUIDV(a0 *nvml.UUID) (r0 nvml.Device, ret nvml.Return) {
-	defer h.end(h.begin("DeviceGetHandleByUUIDV"))
+	defer h.end(h.begin("DeviceGetHandleByUUIDV"), &ret)
 	r0, ret = h.Interface.DeviceGetHandleByUUIDV(a0)
 	return h.wrapDevice(r0), ret
 }
 
 func (h library) DeviceModifyDrainState(a0 *nvml.PciInfo, a1 nvml.EnableState) (ret nvml.Return) {
-	defer h.end(h.begin("DeviceModifyDrainState"))
+	defer h.end(h.begin("DeviceModifyDrainState"), &ret)
 	return h.Interface.DeviceModifyDrainState(a0, a1)
 }
 
 func (h library) DeviceQueryDrainState(a0 *nvml.PciInfo) (r0 nvml.EnableState, ret nvml.Return) {
-	defer h.end(h.begin("DeviceQueryDrainState"))
+	defer h.end(h.begin("DeviceQueryDrainState"), &ret)
 	return h.Interface.DeviceQueryDrainState(a0)
 }
 
 func (h library) DeviceRemoveGpu(a0 *nvml.PciInfo) (ret nvml.Return) {
-	defer h.end(h.begin("DeviceRemoveGpu"))
+	defer h.end(h.begin("DeviceRemoveGpu"), &ret)
 	return h.Interface.DeviceRemoveGpu(a0)
 }
 
 func (h library) DeviceRemoveGpu_v2(a0 *nvml.PciInfo, a1 nvml.DetachGpuState, a2 nvml.PcieLinkState) (ret nvml.Return) {
-	defer h.end(h.begin("DeviceRemoveGpu_v2"))
+	defer h.end(h.begin("DeviceRemoveGpu_v2"), &ret)
 	return h.Interface.DeviceRemoveGpu_v2(a0, a1, a2)
 }
 
 func (h library) EventSetCreate() (r0 nvml.EventSet, ret nvml.Return) {
-	defer h.end(h.begin("EventSetCreate"))
+	defer h.end(h.begin("EventSetCreate"), &ret)
 	return h.Interface.EventSetCreate()
 }
 
@@ -2178,32 +2178,32 @@ func (h library) GetExcludedDeviceInfoByIndex(a0 int) (r0 nvml.ExcludedDeviceInf
 }
 
 func (h library) GpmMetricsGet(a0 *nvml.GpmMetricsGetType) (ret nvml.Return) {
-	defer h.end(h.begin("GpmMetricsGet"))
+	defer h.end(h.begin("GpmMetricsGet"), &ret)
 	return h.Interface.GpmMetricsGet(a0)
 }
 
 func (h library) GpmSampleAlloc() (r0 nvml.GpmSample, ret nvml.Return) {
-	defer h.end(h.begin("GpmSampleAlloc"))
+	defer h.end(h.begin("GpmSampleAlloc"), &ret)
 	return h.Interface.GpmSampleAlloc()
 }
 
 func (h library) SystemEventSetCreate(a0 *nvml.SystemEventSetCreateRequest) (ret nvml.Return) {
-	defer h.end(h.begin("SystemEventSetCreate"))
+	defer h.end(h.begin("SystemEventSetCreate"), &ret)
 	return h.Interface.SystemEventSetCreate(a0)
 }
 
 func (h library) SystemEventSetFree(a0 *nvml.SystemEventSetFreeRequest) (ret nvml.Return) {
-	defer h.end(h.begin("SystemEventSetFree"))
+	defer h.end(h.begin("SystemEventSetFree"), &ret)
 	return h.Interface.SystemEventSetFree(a0)
 }
 
 func (h library) SystemEventSetWait(a0 *nvml.SystemEventSetWaitRequest) (ret nvml.Return) {
-	defer h.end(h.begin("SystemEventSetWait"))
+	defer h.end(h.begin("SystemEventSetWait"), &ret)
 	return h.Interface.SystemEventSetWait(a0)
 }
 
 func (h library) SystemGetCPER_v1(a0 *nvml.GetCPER_v1) (ret nvml.Return) {
-	defer h.end(h.begin("SystemGetCPER_v1"))
+	defer h.end(h.begin("SystemGetCPER_v1"), &ret)
 	return h.Interface.SystemGetCPER_v1(a0)
 }
 
@@ -2332,31 +2332,31 @@ func (h library) SystemGetTopologyGpuSet(a0 int) (r0 []nvml.Device, ret nvml.Ret
 }
 
 func (h library) SystemRegisterEvents(a0 *nvml.SystemRegisterEventRequest) (ret nvml.Return) {
-	defer h.end(h.begin("SystemRegisterEvents"))
+	defer h.end(h.begin("SystemRegisterEvents"), &ret)
 	return h.Interface.SystemRegisterEvents(a0)
 }
 
 func (h library) SystemSetConfComputeGpusReadyState(a0 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SystemSetConfComputeGpusReadyState"))
+	defer h.end(h.begin("SystemSetConfComputeGpusReadyState"), &ret)
 	return h.Interface.SystemSetConfComputeGpusReadyState(a0)
 }
 
 func (h library) SystemSetConfComputeKeyRotationThresholdInfo(a0 nvml.ConfComputeSetKeyRotationThresholdInfo) (ret nvml.Return) {
-	defer h.end(h.begin("SystemSetConfComputeKeyRotationThresholdInfo"))
+	defer h.end(h.begin("SystemSetConfComputeKeyRotationThresholdInfo"), &ret)
 	return h.Interface.SystemSetConfComputeKeyRotationThresholdInfo(a0)
 }
 
 func (h library) SystemSetNvlinkBwMode(a0 uint32) (ret nvml.Return) {
-	defer h.end(h.begin("SystemSetNvlinkBwMode"))
+	defer h.end(h.begin("SystemSetNvlinkBwMode"), &ret)
 	return h.Interface.SystemSetNvlinkBwMode(a0)
 }
 
 func (h library) UnitGetCount() (r0 int, ret nvml.Return) {
-	defer h.end(h.begin("UnitGetCount"))
+	defer h.end(h.begin("UnitGetCount"), &ret)
 	return h.Interface.UnitGetCount()
 }
 
 func (h library) UnitGetHandleByIndex(a0 int) (r0 nvml.Unit, ret nvml.Return) {
-	defer h.end(h.begin("UnitGetHandleByIndex"))
+	defer h.end(h.begin("UnitGetHandleByIndex"), &ret)
 	return h.Interface.UnitGetHandleByIndex(a0)
 }

@@ -3,17 +3,20 @@
 package container
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	oci "github.com/opencontainers/runtime-spec/specs-go"
@@ -141,43 +144,63 @@ func (r *Runtime) config(edits []cdi.ContainerEdits, args []string) ([]byte, err
 
 // Run runs the program in a container with the edits, and returns its output also if it fails.
 func (r *Runtime) Run(ctx context.Context, edits []cdi.ContainerEdits, args ...string) ([]byte, error) {
+	var output bytes.Buffer
+	err := r.Stream(ctx, &output, edits, args...)
+	return output.Bytes(), err
+}
+
+// Stream is [Runtime.Run] with the output written as it comes.
+func (r *Runtime) Stream(ctx context.Context, output io.Writer, edits []cdi.ContainerEdits, args ...string) error {
 	config, err := r.config(edits, args)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	bundle, err := os.MkdirTemp(r.dir, "apportion-try-")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	// NVIDIA's hook would create this directory read-only, and only root could then remove it.
 	profiles := filepath.Join(bundle, "root/etc/nvidia/nvidia-application-profiles-rc.d")
 	if err := errors.Join(os.MkdirAll(profiles, 0o755), os.WriteFile(filepath.Join(bundle, "config.json"), config, 0o600)); err != nil {
-		return nil, err
+		return err
 	}
 
 	state := filepath.Join(bundle, "state")
 	name := filepath.Base(bundle)
-	output, err := Output(ctx, nil, r.Path, "--root="+state, "run", "--bundle", bundle, name)
+	err = Stream(ctx, output, nil, r.Path, "--root="+state, "run", "--bundle", bundle, name)
 
 	// A runtime that was killed leaves its container running.
 	if _, statErr := os.Stat(filepath.Join(state, name)); statErr == nil {
 		_, deleteErr := Output(context.WithoutCancel(ctx), nil, r.Path, "--root="+state, "delete", "--force", name)
 		err = errors.Join(err, deleteErr)
 	}
-	return output, err
+	return err
 }
 
 // Output runs a program outside any container, for at most a minute, with [child.Environment] and the
 // given variables. The error has what the program wrote to stderr.
 func Output(ctx context.Context, env []string, program string, args ...string) ([]byte, error) {
+	var output bytes.Buffer
+	err := Stream(ctx, &output, env, program, args...)
+	return output.Bytes(), err
+}
+
+// Stream is [Output] with the output written as it comes.
+func Stream(ctx context.Context, output io.Writer, env []string, program string, args ...string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("it did not end within a minute"))
 	defer cancel()
 	cmd := driverroot.Group(ctx, program, args...)
 	cmd.Env = append(child.Environment(), env...)
+	// The program is killed only if it does not end by itself: a client of MPS that is killed during
+	// a kernel can disturb the other clients.
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 
-	output, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s: %w: %s", filepath.Base(program), cmp.Or(context.Cause(ctx), err), strings.TrimSpace(string(exit.Stderr)))
+	var stderr strings.Builder
+	cmd.Stdout = output
+	cmd.Stderr = &stderr
+	err := cmd.Run()
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s: %w: %s", filepath.Base(program), cmp.Or(context.Cause(ctx), err), strings.TrimSpace(stderr.String()))
 	}
-	return output, err
+	return err
 }

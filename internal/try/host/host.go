@@ -17,6 +17,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
 	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/mig"
 )
@@ -35,7 +36,9 @@ type Options struct {
 type Host struct {
 	Options
 	Driver driverfiles.Installation
-	lib    nvml.Interface
+	// Calls knows what NVML has returned to this process.
+	Calls *nvmlcalls.Tracker
+	lib   nvml.Interface
 }
 
 // Open returns one sentence if the machine must not be tested. It loads nothing yet.
@@ -64,7 +67,7 @@ func Open(o Options) (*Host, error) {
 
 	lib := inventory.OpenLibrary("", root)
 	lib.FindRoot = true
-	return &Host{Options: o, Driver: driver, lib: lib}, nil
+	return &Host{Options: o, Driver: driver, Calls: nvmlcalls.Track(lib), lib: lib}, nil
 }
 
 // hasKubelet also knows the programs of k3s and MicroK8s, which have a kubelet built in.

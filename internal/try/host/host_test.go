@@ -1,6 +1,10 @@
 package host
 
 import (
+	"fmt"
+	"log"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -22,10 +26,13 @@ type card struct {
 
 func (c card) host(options Options) *Host {
 	device := &mock.Device{
-		GetUUIDFunc:                     func() (string, nvml.Return) { return "GPU-1", nvml.SUCCESS },
-		GetMigModeFunc:                  func() (int, int, nvml.Return) { return c.mig, c.pendingMIG, c.migRead },
-		GetComputeModeFunc:              func() (nvml.ComputeMode, nvml.Return) { return c.mode, c.modeRead },
-		GetMemoryInfoFunc:               func() (nvml.Memory, nvml.Return) { return nvml.Memory{Free: 8<<30 - c.used}, c.memoryRead },
+		GetUUIDFunc:        func() (string, nvml.Return) { return "GPU-1", nvml.SUCCESS },
+		GetMigModeFunc:     func() (int, int, nvml.Return) { return c.mig, c.pendingMIG, c.migRead },
+		GetComputeModeFunc: func() (nvml.ComputeMode, nvml.Return) { return c.mode, c.modeRead },
+		GetMemoryInfoFunc:  func() (nvml.Memory, nvml.Return) { return nvml.Memory{Free: 8<<30 - c.used}, c.memoryRead },
+		GetMemoryInfo_v2Func: func() (nvml.Memory_v2, nvml.Return) {
+			return nvml.Memory_v2{Used: c.used, Reserved: 2 << 30}, c.memoryRead
+		},
 		GetComputeRunningProcessesFunc:  func() ([]nvml.ProcessInfo, nvml.Return) { return c.compute, c.computeRead },
 		GetGraphicsRunningProcessesFunc: func() ([]nvml.ProcessInfo, nvml.Return) { return c.graphics, c.graphicsRead },
 	}
@@ -62,7 +69,10 @@ func TestAGPUIsLeftAloneUnlessItIsKnownToBeSafe(t *testing.T) {
 		"MIG is unknown":       {card: card{migRead: unknown}, objection: "its MIG mode"},
 		"exclusive":            {card: card{mode: nvml.COMPUTEMODE_EXCLUSIVE_PROCESS}, objection: "compute mode"},
 		"an unknown mode":      {card: card{modeRead: unknown}, objection: "compute mode"},
-		"just enough memory":   {card: card{used: 7 << 30}},
+		"just enough memory":   {card: card{used: 7 << 30}, Options: Options{Busy: true}},
+		"hidden work":          {card: card{used: 1<<30 + 1}, objection: "--busy"},
+		"beside a desktop":     {card: card{used: 2<<30 + 1, compute: browser, graphics: browser}, objection: "--busy"},
+		"a large desktop":      {card: card{used: 3 << 30, graphics: game}},
 		"too little memory":    {card: card{used: 7<<30 + 1}, objection: "1 GiB"},
 		"unknown memory":       {card: card{memoryRead: unknown}, objection: "1 GiB"},
 		"unified memory":       {card: card{memoryRead: unsupported}},
@@ -92,4 +102,38 @@ func TestEveryKindOfKubeletIsFound(t *testing.T) {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
+}
+
+func TestCUDAVisibleDevicesChoosesTheGPUs(t *testing.T) {
+	for _, test := range []struct{ value, order, lastModel, want string }{
+		{"2", "", "L4", "2"}, {"2, 0", "", "L4", "02"}, {"1,-1,2", "", "L4", "1"}, {"GPU-b1", "", "T4", "1"},
+		{"0", "", "T4", "ambiguous"}, {"0", "PCI_BUS_ID", "T4", "0"}, {"0,1,2", "", "T4", "012"},
+		{"", "", "L4", "no whole GPU"}, {"3", "", "L4", "no whole GPU"}, {"GPU-b", "", "L4", "no whole GPU"}, {"MIG-a", "", "L4", "no whole GPU"},
+	} {
+		t.Setenv("CUDA_VISIBLE_DEVICES", test.value)
+		t.Setenv("CUDA_DEVICE_ORDER", test.order)
+		node := inventory.Node{GPUs: []inventory.GPU{
+			{UUID: "GPU-a", ProductName: "L4"}, {Index: 1, UUID: "GPU-b1f", ProductName: "L4"}, {Index: 2, UUID: "GPU-b2", ProductName: test.lastModel},
+		}}
+
+		got := ""
+		for _, gpu := range node.GPUs {
+			if visible, err := new(Host).isVisible(node, gpu); visible {
+				got += fmt.Sprint(gpu.Index)
+			} else if err != nil {
+				got = regexp.MustCompile("ambiguous|no whole GPU").FindString(err.Error())
+			}
+		}
+		if got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
+// The tests must not depend on the shell of a developer who has GPUs.
+func TestMain(m *testing.M) {
+	if err := os.Unsetenv("CUDA_VISIBLE_DEVICES"); err != nil {
+		log.Fatal(err)
+	}
+	m.Run()
 }

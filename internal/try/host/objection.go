@@ -20,7 +20,12 @@ const (
 
 // Objection says why a GPU of the node must be left alone. It is empty if the GPU may be tested.
 func (h *Host) Objection(ctx context.Context, node inventory.Node, gpu inventory.GPU) (string, error) {
+	visible, err := h.isVisible(node, gpu)
 	switch {
+	case err != nil:
+		return "", err
+	case !visible:
+		return "CUDA_VISIBLE_DEVICES does not name it", nil
 	case len(h.Indexes) > 0 && !slices.Contains(h.Indexes, gpu.Index):
 		return "--gpu does not name it", nil
 	case gpu.Problem != "":
@@ -75,10 +80,31 @@ func (h *Host) use(device nvml.Device) (computing, idle bool) {
 		return true, false
 	}
 
+	if h.hasHiddenWork(device, memoryByProcess(slices.Concat(compute, graphics))) {
+		return true, false
+	}
+
 	computing = slices.ContainsFunc(compute, func(c nvml.ProcessInfo) bool {
 		return c.UsedGpuMemory > mostForDesktop || !slices.ContainsFunc(graphics, func(g nvml.ProcessInfo) bool { return g.Pid == c.Pid })
 	})
 	return computing, len(compute)+len(graphics) == 0
+}
+
+// hasHiddenWork finds processes outside this PID namespace, of which NVML shows only the memory.
+func (h *Host) hasHiddenWork(device nvml.Device, visible Processes) bool {
+	// Only this version of the call leaves out the memory that the NVIDIA driver reserves.
+	if !inventory.NewSymbols(h.lib).Has("nvmlDeviceGetMemoryInfo_v2") {
+		return false
+	}
+	memory, ret := device.GetMemoryInfo_v2()
+	if ret != nvml.SUCCESS {
+		return ret != nvml.ERROR_NOT_SUPPORTED
+	}
+
+	for _, bytes := range visible {
+		memory.Used -= min(memory.Used, bytes)
+	}
+	return memory.Used > mostForDesktop
 }
 
 // freeBytes is 0 if it is unknown. With unified memory, it is the machine's available RAM.

@@ -364,6 +364,9 @@ func (p *Plugin) Spec(claim *resourceapi.ResourceClaim) ([]byte, error) {
 	return os.ReadFile(filepath.Join(p.cdi, p.driver()+"-claim_"+string(claim.UID)+".json"))
 }
 
+// LogPath is the file with all that the plugin logged.
+func (p *Plugin) LogPath() string { return p.path("log") }
+
 // LogTail is the end of what the plugin logged.
 func (p *Plugin) LogTail() string { return child.Tail(p.path("log"), 40) }
 

@@ -96,6 +96,11 @@ func (s Scraper) All(ctx context.Context, exporters []*Exporter, wanted func(met
 	return slices.Concat(samples...), err
 }
 
+// Local returns all samples of the exporter at a port of the loopback interface.
+func Local(ctx context.Context, port int) (model.Vector, error) {
+	return Scraper{}.read(ctx, &Exporter{address: "127.0.0.1", port: strconv.Itoa(port)}, func(string) bool { return true })
+}
+
 func (s Scraper) read(ctx context.Context, e *Exporter, wanted func(string) bool) (samples model.Vector, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -117,7 +122,7 @@ func (s Scraper) read(ctx context.Context, e *Exporter, wanted func(string) bool
 }
 
 func (s Scraper) open(ctx context.Context, e *Exporter) (io.ReadCloser, error) {
-	if s.Namespace == "" {
+	if s.Namespace == "" && s.Client != nil {
 		return s.Client.CoreV1().Pods(e.namespace).ProxyGet("http", e.name, e.port, "metrics", nil).Stream(ctx)
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(e.address, e.port)+"/metrics", nil)

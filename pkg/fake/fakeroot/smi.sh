@@ -135,6 +135,22 @@ compute_policy() {
 	echo "Successfully set timeslice policy for GPU $uuid to $name_of_slice"
 }
 
+# query prints the fields "$2" of the GPU "$1", as --format=csv,noheader,nounits does.
+query() {
+	find_gpu "$1" || exit 6
+	line='' IFS=,
+	for field in $2; do
+		case "$field" in
+		name) value=$name ;;
+		memory.total) value=$(devices | grep -F "|$uuid|" | cut -d '|' -f 6) ;;
+		driver_version) value=$driver ;;
+		*) value='[N/A]' ;;
+		esac
+		line="$line, $value"
+	done
+	echo "${line#, }"
+}
+
 case "${1-}" in
 -L | --list-gpus)
 	each list
@@ -143,6 +159,9 @@ case "${1-}" in
 	# Only "-i GPU -pm MODE". The mode of a fake GPU is always on.
 	[ "${3-}" = -pm ] && find_gpu "${2-}" || exit 6
 	echo "Set the persistence mode of GPU $uuid to ${4-}."
+	;;
+--id=*)
+	query "${1#*=}" "${2#--query-gpu=}"
 	;;
 compute-policy)
 	shift

@@ -42,6 +42,7 @@ func (a *active) nodeWorkers(in inputs, probeSpecs *cdi.Writer) []worker {
 		func(ctx context.Context) { newAPIProbe(in.config, in.Client).learnGates(ctx, a.toLoop) },
 		nodeWatcher{config: in.config, client: in.Client, node: a.node, records: a.records, wakeFence: a.fence.wake, end: in.end}.run,
 		cordonWatcher{node: a.node, events: a.events, toLoop: a.toLoop, now: in.now}.run,
+		ldconfigCheck{search: in.config.driverSearch(), events: a.events}.run,
 		driverFilesWatcher{writers: []*cdi.Writer{a.specs, probeSpecs}, view: in.view, refreshSpecs: a.preparer.RefreshSpecs, probeAgain: a.prober.wake}.run,
 	}
 

@@ -41,7 +41,7 @@ func generateTracked() ([]byte, error) {
 			call := fmt.Sprintf("h.%s.%s(%s)", typ.Name(), s.name, strings.Join(s.arguments, ", "))
 			body, abandonable := readBody(m, call)
 			if !abandonable {
-				body = fmt.Sprintf("defer h.end(h.begin(%q)); %s", s.name, returnWrapped(call, m.Type.Out(0)))
+				body = fmt.Sprintf("defer h.end(h.begin(%q), &ret); %s", s.name, returnWrapped(call, m.Type.Out(0)))
 			}
 			s.declare(&out, "h "+receiver, body)
 		}

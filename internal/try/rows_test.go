@@ -1,0 +1,75 @@
+package try
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"apportion.dev/apportion/internal/try/host"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+func wantOutcome(t *testing.T, name string, want outcome, step func() (string, error)) {
+	t.Helper()
+	r := &report{counts: map[outcome]int{}}
+	r.step(t.Context(), "", func(context.Context) (string, error) { return step() })
+	if r.counts[want] != 1 {
+		t.Errorf("%s: want %s, got %s", name, want, &r.summary)
+	}
+}
+
+func TestTheInventoryIsComparedWithNvidiaSMI(t *testing.T) {
+	gpu := inventory.GPU{ProductName: "Tesla T4", MemoryBytes: new(uint64(15360 << 20))}
+	for line, want := range map[string]outcome{
+		"Tesla T4, 15360, 550.54.15": passed,
+		"Tesla T4, 15359, 550.54.15": passed,
+		"Tesla T4, [N/A], 550.54.15": passed,
+		"Tesla T4, 15362, 550.54.15": failed,
+		"Tesla P4, 15360, 550.54.15": failed,
+		"Tesla T4, 15360, 550.54":    failed,
+		"Tesla T4, 15 GB, 550.54.15": notRun,
+		"N/A, [N/A], [N/A]":          notRun,
+	} {
+		wantOutcome(t, line, want, func() (string, error) { return compareInventory(gpu, "550.54.15", strings.Split(line, ", ")) })
+	}
+}
+
+func TestNVMLMustListBothPrograms(t *testing.T) {
+	const enough = 128 << 20
+	for name, test := range map[string]struct {
+		during      host.Processes
+		inContainer bool
+		want        outcome
+	}{
+		"both":                  {host.Processes{1: enough, 5: enough, 6: enough, 9: 1}, true, passed},
+		"one beside others":     {host.Processes{1: enough, 5: enough, 9: enough}, false, failed},
+		"too little memory":     {host.Processes{5: enough, 6: enough - 1}, true, failed},
+		"hidden":                {nil, true, notRun},
+		"no figures":            {host.Processes{5: 0, 6: 0}, false, notRun},
+		"a third came and went": {host.Processes{5: enough, 6: enough, 7: 1}, false, notRun},
+	} {
+		wantOutcome(t, name, test.want, func() (string, error) {
+			return judgeProcesses(host.Processes{1: 1}, test.during, host.Processes{9: 1}, test.inContainer)
+		})
+	}
+}
+
+func TestAWaitEndsWithItsLastRealCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cause := errors.New("no sample")
+		first := true
+		err := await(t.Context(), "it", func(ctx context.Context) error {
+			if first {
+				first = false
+				return cause
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if !errors.Is(err, cause) {
+			t.Error(err)
+		}
+	})
+}
