@@ -242,7 +242,7 @@ func TestInstallOrder(t *testing.T) {
 	}
 	want := []string{
 		"PriorityClass", "PriorityClass", "ResourceQuota", "PodDisruptionBudget", "ServiceAccount", "ServiceAccount", "ServiceAccount", "Secret",
-		"ClusterRole", "ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
+		"ClusterRole", "ClusterRole", "ClusterRole", "ClusterRole", "ClusterRoleBinding", "ClusterRoleBinding", "ClusterRoleBinding", "Role", "RoleBinding",
 		"Service", "Service", "DaemonSet", "DaemonSet", "Deployment", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration",
 		"DeviceClass", "DeviceClass", "DeviceClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy",
 		"ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding",

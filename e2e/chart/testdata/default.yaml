@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: check
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 value: -100
 preemptionPolicy: Never
 description: The pods of "apportion check", which never preempt others.
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 value: 1000000000
 preemptionPolicy: Never
 description: Apportion's webhook, which workloads cannot preempt, and which never preempts them.
@@ -48,7 +48,7 @@ metadata:
     app.kubernetes.io/component: quota
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   hard:
     pods: 1G
@@ -71,7 +71,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 automountServiceAccountToken: false
 
 ---
@@ -110,7 +110,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 # The DaemonSet asks for the token itself.
 automountServiceAccountToken: false
 
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 # The Deployment asks for the token itself.
 automountServiceAccountToken: false
 
@@ -146,8 +146,26 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 type: Opaque
+
+---
+# Source: apportion/templates/device-reader.yaml
+# An administrator can bind this for the members of teams. It has no Nodes, whose annotations and
+# status would reveal other teams' pods.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: apportion-device-reader
+  labels:
+    app.kubernetes.io/name: apportion
+    app.kubernetes.io/instance: apportion
+    app.kubernetes.io/component: device-reader
+    app.kubernetes.io/version: "dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: apportion-0.9.0-dev
+rules:
+  - {apiGroups: [resource.k8s.io], resources: [resourceslices, deviceclasses], verbs: [get, list, watch]}
 
 ---
 # Source: apportion/templates/rbac.yaml
@@ -161,7 +179,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 rules:
   # Reading a claim before it is prepared, and who has reserved it.
   - apiGroups: [resource.k8s.io]
@@ -220,7 +238,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 rules:
   # The settings, and which class serves a resource.
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [list, watch]}
@@ -244,7 +262,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 rules:
   # Its certificates, in its own configuration. An admission policy keeps it to caBundle.
   - apiGroups: [admissionregistration.k8s.io]
@@ -264,7 +282,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -286,7 +304,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: apportion-webhook-pods}
 subjects:
   - {kind: ServiceAccount, name: apportion-webhook, namespace: apportion-system}
@@ -303,7 +321,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -326,7 +344,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 rules:
   # Its certificates.
   - apiGroups: [""]
@@ -347,7 +365,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -370,7 +388,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   # Each pod has the metrics of its own node, so that one address for all says nothing.
   clusterIP: None
@@ -396,7 +414,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   selector:
     app.kubernetes.io/name: apportion
@@ -420,7 +438,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   selector:
     matchLabels:
@@ -688,7 +706,7 @@ metadata:
     app.kubernetes.io/component: exporter
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   selector:
     matchLabels:
@@ -851,7 +869,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   replicas: 2
   selector:
@@ -964,7 +982,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
   annotations:
     # AKS would otherwise take over the namespaceSelectors, and Helm 4 would report a conflict.
     admissions.enforcer/disabled: "true"
@@ -1014,7 +1032,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 webhooks:
   # Claims and templates cannot be changed once they are made.
   - name: resourceclaims.gpu.apportion.dev
@@ -1129,7 +1147,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   selectors:
     - cel:
@@ -1150,7 +1168,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   extendedResourceName: nvidia.com/gpu
   selectors:
@@ -1169,7 +1187,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   selectors:
     - cel:
@@ -1189,7 +1207,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1242,7 +1260,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1270,7 +1288,7 @@ spec:
     # Not nvidia.com/gpu.deploy.* or nvidia.com/mig.config, which steer NVIDIA's operator.
     - name: gpuLabel
       expression: >-
-        r"^(apportion\.dev/gpu-products|packing\.apportion\.dev/(share|partition)-[0-9]+|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|mps\.capable|vgpu\.present|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|multiprocessors|slices\.(gi|ci)|engines\.(copy|decoder|encoder|jpeg|ofa)|compute\.(major|minor))))$"
+        r"^(apportion\.dev/(gpu-products|fill-order)|packing\.apportion\.dev/(share|partition)-[0-9]+|nvidia\.com/(cuda\.(driver|runtime).+|mig-[0-9].+|mig\.(capable|strategy)|mps\.capable|vgpu\.present|gpu\.(present|product|count|memory|family|machine|mode|clique|replicas|sharing-strategy|multiprocessors|slices\.(gi|ci)|engines\.(copy|decoder|encoder|jpeg|ofa)|compute\.(major|minor))))$"
   validations:
     - expression: object.metadata.name == variables.node
       reason: Forbidden
@@ -1310,7 +1328,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1361,7 +1379,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1404,7 +1422,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1430,7 +1448,7 @@ metadata:
     app.kubernetes.io/component: claim-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   policyName: apportion-own-devices
   validationActions: [Deny]
@@ -1447,7 +1465,7 @@ metadata:
     app.kubernetes.io/component: node-policy
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   policyName: apportion-own-node
   validationActions: [Deny]
@@ -1464,7 +1482,7 @@ metadata:
     app.kubernetes.io/component: kubelet-plugin
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   policyName: apportion-kubelet-plugin
   validationActions: [Deny]
@@ -1481,7 +1499,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   policyName: apportion-webhook
   validationActions: [Deny]
@@ -1498,7 +1516,7 @@ metadata:
     app.kubernetes.io/component: templates
     app.kubernetes.io/version: "dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: apportion-0.8.0-dev
+    helm.sh/chart: apportion-0.9.0-dev
 spec:
   policyName: apportion-templates
   validationActions: [Deny]
