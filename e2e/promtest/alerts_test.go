@@ -18,9 +18,20 @@ func expressionsOfAlerts(t *testing.T) map[string]string {
 
 func expressionsIn(t *testing.T, name string) map[string]string {
 	t.Helper()
+	expressions := map[string]string{}
+	for _, rule := range rulesIn(t, name) {
+		expressions[rule.Alert] = rule.Expr
+	}
+	return expressions
+}
+
+type chartRule struct{ Alert, Record, Expr string }
+
+func rulesIn(t *testing.T, name string) (rules []chartRule) {
+	t.Helper()
 	var file struct {
 		Groups []struct {
-			Rules []struct{ Alert, Expr string }
+			Rules []chartRule
 		}
 	}
 	data, err := os.ReadFile("../../deployments/helm/apportion/rules/" + name)
@@ -30,13 +41,10 @@ func expressionsIn(t *testing.T, name string) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expressions := map[string]string{}
 	for _, group := range file.Groups {
-		for _, rule := range group.Rules {
-			expressions[rule.Alert] = rule.Expr
-		}
+		rules = append(rules, group.Rules...)
 	}
-	return expressions
+	return rules
 }
 
 // A GPU fell off the bus: all its series went with it, and the alert cleared.

@@ -163,4 +163,14 @@ func TestTheDashboardsTellTheTruth(t *testing.T) {
 	for panel := range queries {
 		want("count", panel, shownFor, 0, 100) // Prometheus accepts every query.
 	}
+
+	// The first pod held two GPUs for 200 seconds. A rate over five minutes has seen all of that after nine.
+	for name, total := range map[string]float64{"apportion_allocated_gpu_seconds": 400, "apportion_energy_joules": 400 * watts} {
+		for _, rule := range rulesIn(t, "apportion.yaml") {
+			if strings.Contains(rule.Record, ":"+name+":") {
+				queries[name] = append(queries[name], "15 * sum_over_time(("+rule.Expr+`)[20m:15s]) and on (namespace) label_replace(vector(1), "namespace", "job-0", "", "")`)
+			}
+		}
+		want("sum", name, shownFor, 0.95*total, 1.05*total)
+	}
 }
