@@ -86,6 +86,7 @@ func (o *fakeOptions) failCommand() *cobra.Command {
 	code := fakegpu.DefaultFailure
 	var function string
 	var delay time.Duration
+	var sharedLock bool
 	var cmd *cobra.Command
 	cmd = o.addGPUFlag(o.onMachine(&cobra.Command{
 		Use:   "fail PROPERTY",
@@ -104,6 +105,10 @@ apportion fake fail calls --function nvmlDeviceGetHandleByUUID --delay 1.5s`,
 		switch {
 		case args[0] == stalledCalls && cmd.Flags().Changed("code"):
 			return "", command.Usagef("--code needs a property: calls that hang or are delayed return no error")
+		case sharedLock && (args[0] != stalledCalls || o.gpu != "" || function != "" || delay != 0):
+			return "", command.Usagef("--shared-lock needs %q, and cannot be combined with --gpu, --function or --delay", stalledCalls)
+		case sharedLock:
+			return "the calls of all GPUs and event sets hang", m.HoldSharedLock()
 		case args[0] == stalledCalls && delay == 0:
 			return o.callsOf(function) + " hang", m.Stall(o.gpu, function, fakegpu.Forever)
 		case args[0] == stalledCalls:
@@ -118,6 +123,7 @@ apportion fake fail calls --function nvmlDeviceGetHandleByUUID --delay 1.5s`,
 	cmd.Flags().StringVar(&code, "code", code, "What the calls return.")
 	cmd.Flags().StringVar(&function, "function", "", `With "calls": the NVML function, such as nvmlInit; all if empty.`)
 	cmd.Flags().DurationVar(&delay, "delay", 0, `With "calls": how long each call takes; 0 makes it hang.`)
+	cmd.Flags().BoolVar(&sharedLock, "shared-lock", false, `With "calls": hang with a lock that all GPUs and event sets need.`)
 	return cmd
 }
 

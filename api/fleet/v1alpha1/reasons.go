@@ -33,6 +33,7 @@ const (
 	NoCUDALibrary      Reason = "NoCUDALibrary"
 	ComputeProhibited  Reason = "ComputeProhibited"
 	PartitionsRefused  Reason = "PartitionsRefused"
+	CleanupFailed      Reason = "CleanupFailed"
 	RebindFailed       Reason = "RebindFailed"
 	NoPassthrough      Reason = "NoPassthrough"
 	IMEXNotReady       Reason = "IMEXNotReady"

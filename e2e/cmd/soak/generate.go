@@ -25,10 +25,12 @@ const (
 	apiServerRestarted faultKind = "API server restarted"
 	gpuHangs           faultKind = "calls of one GPU hang"
 	nvmlHangs          faultKind = "all of NVML hangs"
+	sharedLockHeld     faultKind = "a hang holds the lock of all GPUs"
+	cleanupsFail       faultKind = "cleanups fail after a hang"
 	partitionsRefused  faultKind = "partitions refused"
 )
 
-var faultKinds = []faultKind{gpuLost, xidRaised, partitionMade, pluginKilled, kubeletRestarted, apiServerRestarted, gpuHangs, nvmlHangs, partitionsRefused}
+var faultKinds = []faultKind{gpuLost, xidRaised, partitionMade, pluginKilled, kubeletRestarted, apiServerRestarted, gpuHangs, nvmlHangs, partitionsRefused, sharedLockHeld, cleanupsFail}
 
 // resetXID is an error after which the GPU must be reset. After the others of xids the
 // application is restarted, or nothing is done (NVIDIA's Xid catalog).

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,9 +16,9 @@ import (
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
-// hang hangs the calls of one GPU of a node, or all calls if the UUID is empty. It ends the hang once
+// hang begins a hang of one GPU of a node, or of all if the UUID is empty. It ends the hang once
 // exactly those GPUs are withheld, and waits until none is.
-func (s *soak) hang(ctx context.Context, g gpu, uuid string) error {
+func (s *soak) hang(ctx context.Context, g gpu, uuid string, begin func() error) error {
 	summary, err := g.machine.Summary()
 	if err != nil {
 		return err
@@ -29,7 +30,7 @@ func (s *soak) hang(ctx context.Context, g gpu, uuid string) error {
 		}
 	}
 
-	err = g.machine.Stall(uuid, "", fakegpu.Forever)
+	err = begin()
 	if err == nil {
 		err = s.awaitWithheld(ctx, hung)
 	}
@@ -37,6 +38,22 @@ func (s *soak) hang(ctx context.Context, g gpu, uuid string) error {
 		return err
 	}
 	return s.awaitWithheld(ctx, sets.New[string]())
+}
+
+// failCleanups has no partition of a node destroyed during a hang, and for some time after it.
+func (s *soak) failCleanups(ctx context.Context, g gpu, lasts time.Duration) (err error) {
+	neighbors := slices.DeleteFunc(slices.Clone(s.gpus), func(other gpu) bool { return other.node.Name != g.node.Name })
+	for _, other := range neighbors {
+		err = errors.Join(err, g.machine.Fail(other.uuid, "mig-destroy", "in-use"))
+	}
+
+	err = errors.Join(err, s.hang(ctx, g, "", g.machine.HoldSharedLock))
+	wait(ctx, lasts)
+
+	for _, other := range neighbors {
+		err = errors.Join(err, g.machine.Heal(other.uuid, "mig-destroy"))
+	}
+	return err
 }
 
 // awaitWithheld waits until exactly these GPUs of the cluster have the taint of a hang.

@@ -151,9 +151,13 @@ func (s *soak) disturb(run context.Context, f fault) (err error) {
 		wait(run, f.lasts)
 		err = errors.Join(err, s.cluster.StartAPIServer(ctx))
 	case gpuHangs:
-		err = s.hang(run, g, g.uuid)
+		err = s.hang(run, g, g.uuid, func() error { return g.machine.Stall(g.uuid, "", fakegpu.Forever) })
 	case nvmlHangs:
-		err = s.hang(run, g, "")
+		err = s.hang(run, g, "", func() error { return g.machine.Stall("", "", fakegpu.Forever) })
+	case sharedLockHeld:
+		err = s.hang(run, g, "", g.machine.HoldSharedLock)
+	case cleanupsFail:
+		err = s.failCleanups(run, g, f.lasts)
 	case partitionsRefused:
 		err = g.machine.Fail(g.uuid, "mig-create", "not-supported")
 		// That is long enough for a pause in about half of the rounds in which a pod waits.

@@ -62,7 +62,7 @@ func Track(lib *inventory.Library) *Tracker {
 }
 
 // Wrap returns a library whose calls are tracked, as are those of its handles. Its reads may return
-// [inventory.NoAnswer]. Waiting for events is not tracked, because that is meant to block.
+// [inventory.NoAnswer]. So may the calls on its event sets.
 func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -39,7 +39,7 @@ func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.
 
 	returned := make(chan nvml.Return, 1)
 	go func() { returned <- call() }()
-	ret, answered := s.await(returned)
+	ret, answered := s.await(returned, ChangeLooks)
 	s.tracker.record(Result{name, ret})
 	if answered {
 		return ret
@@ -69,9 +69,9 @@ func (s scope) hangs() bool {
 }
 
 // await waits for a read. It waits longer beside a change, which may hold the lock of all GPUs.
-func (s scope) await(returned <-chan nvml.Return) (ret nvml.Return, answered bool) {
+func (s scope) await(returned <-chan nvml.Return, mostLooks int) (ret nvml.Return, answered bool) {
 	unexplained := 0
-	for looks := 0; looks < ChangeLooks && unexplained < readLooks; looks++ {
+	for looks := 0; looks < mostLooks && unexplained < readLooks; looks++ {
 		select {
 		case ret := <-returned:
 			return ret, true

@@ -1775,11 +1775,6 @@ func (h device) ReadWritePRM_v1(a0 *nvml.PRMTLV_v1) (ret nvml.Return) {
 	return h.Device.ReadWritePRM_v1(a0)
 }
 
-func (h device) RegisterEvents(a0 uint64, a1 nvml.EventSet) (ret nvml.Return) {
-	defer h.end(h.begin("RegisterEvents"), &ret)
-	return h.Device.RegisterEvents(a0, a1)
-}
-
 func (h device) ResetApplicationsClocks() (ret nvml.Return) {
 	defer h.end(h.begin("ResetApplicationsClocks"), &ret)
 	return h.Device.ResetApplicationsClocks()
@@ -2152,11 +2147,6 @@ func (h library) DeviceRemoveGpu(a0 *nvml.PciInfo) (ret nvml.Return) {
 func (h library) DeviceRemoveGpu_v2(a0 *nvml.PciInfo, a1 nvml.DetachGpuState, a2 nvml.PcieLinkState) (ret nvml.Return) {
 	defer h.end(h.begin("DeviceRemoveGpu_v2"), &ret)
 	return h.Interface.DeviceRemoveGpu_v2(a0, a1, a2)
-}
-
-func (h library) EventSetCreate() (r0 nvml.EventSet, ret nvml.Return) {
-	defer h.end(h.begin("EventSetCreate"), &ret)
-	return h.Interface.EventSetCreate()
 }
 
 func (h library) GetExcludedDeviceCount() (r0 int, ret nvml.Return) {

@@ -43,7 +43,7 @@ func (s stalls) with(call string, delay time.Duration) stalls {
 // calls that take no handle, such as nvmlInit and the lookups of handles.
 //
 // Calls that the fake answers without looking at the machine are never stalled: those that it does
-// not support, and those that only compute or free something.
+// not support, and those that only compute something or free memory.
 func (m *Machine) Stall(gpu, call string, delay time.Duration) error {
 	if delay <= 0 {
 		return inputErrorf("the delay is %s; it must be positive", delay)
@@ -52,6 +52,15 @@ func (m *Machine) Stall(gpu, call string, delay time.Duration) error {
 		return inputErrorf("%q is not an NVML function, such as nvmlInit or nvmlDeviceGetMemoryInfo", call)
 	}
 	return m.changeStalls(gpu, func(s stalls) stalls { return s.with(callName(call), delay) })
+}
+
+// sharedLock is the name among the machine's stalls that stands for the calls of [Machine.HoldSharedLock].
+const sharedLock = "shared lock"
+
+// HoldSharedLock hangs the NVIDIA driver with a lock that all GPUs share, until [Machine.EndStalls].
+// The calls of every GPU and those on event sets wait for it. Other calls are still answered.
+func (m *Machine) HoldSharedLock() error {
+	return m.changeStalls("", func(s stalls) stalls { return s.with(sharedLock, Forever) })
 }
 
 // EndStalls ends the stalls that were set for a GPU, or all stalls if the GPU is empty. The calls
@@ -126,6 +135,9 @@ func (l *library) enter(uuid, symbol string) (*state, error) {
 		delay := st.Stalls.of(call)
 		if v, ok := st.byUUID(uuid); ok {
 			delay = max(delay, v.Stalls.of(call))
+		}
+		if uuid != "" || strings.HasPrefix(call, "nvmlEventSet") {
+			delay = max(delay, st.Stalls[sharedLock])
 		}
 		left := delay - time.Since(began)
 		if left <= 0 {

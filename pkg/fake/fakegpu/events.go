@@ -122,6 +122,9 @@ func (s *eventSet) Wait(timeoutMilliseconds uint32) (nvml.EventData, nvml.Return
 
 // Free ends the set and every Wait on it.
 func (s *eventSet) Free() nvml.Return {
+	// The set is also freed if the machine is gone, so that nothing watches its folder.
+	_, _ = s.lib.enter("", "nvmlEventSetFree")
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {

@@ -217,8 +217,8 @@ func (n *Node) reports() bool { return n.Status.Stage != fleet.StageUnknown }
 func (n *Node) works() bool {
 	return !slices.ContainsFunc([]string{fleet.StageDriver, fleet.StagePlugin, fleet.StageSlices, fleet.StageProbe}, func(stage string) bool {
 		c := meta.FindStatusCondition(n.Status.Conditions, stage)
-		// Whole GPUs and shares still work where partitions are refused.
-		return c == nil || (c.Status != metav1.ConditionTrue && c.Reason != string(fleet.PartitionsRefused))
+		// Whole GPUs and shares still work where partitions are refused, and other GPUs where a cleanup fails.
+		return c == nil || (c.Status != metav1.ConditionTrue && c.Reason != string(fleet.PartitionsRefused) && c.Reason != string(fleet.CleanupFailed))
 	})
 }
 

@@ -31,6 +31,7 @@ type active struct {
 	hangs    *hangWatcher
 	mps      *mpsWatcher
 	orphans  orphanCollector
+	cleanups *cleanupRetrier
 	channels *channel.Plugin
 	reporter *nodeReporter
 	control  controlServer
@@ -69,12 +70,14 @@ func newActive(ctx context.Context, in inputs) (*active, error) {
 	a.hangs = newHangWatcher(in, c)
 	a.mps = &mpsWatcher{client: in.config.mpsClient, renewStatus: statuses.Add}
 	a.orphans = newOrphanCollector(in, c)
+	a.cleanups = &cleanupRetrier{view: in.view, finish: c.preparer.Finish}
 	a.channels = newChannels(in, c, channelSpecs)
 	a.reporter = &nodeReporter{
 		config: in.config, view: in.view, now: in.now, node: c.node, owners: c.owners, fence: c.fence.watcher, records: c.records,
 		refusals: &a.claims.refusals, channels: a.channels, hangs: a.hangs,
 		sourceIsCurrent: in.Source.Current, probed: a.prober.result.Load, unpublished: in.publisher.unpublished.Load,
 		preparing: a.claims.preparing.Load, toEvict: c.overruns.toEvict, gone: a.recovery.result, refusedPartitions: c.partitions.problem,
+		failedCleanup: a.cleanups.problem,
 	}
 	a.control = controlServer{view: in.view, status: a.reporter.status, toLoop: c.toLoop}
 	a.workers = slices.Concat(a.claimWorkers(in), a.nodeWorkers(in, probeSpecs), a.nodeWriters(in))
@@ -152,7 +155,7 @@ func (a *active) run(ctx context.Context, serving func() (stopped func())) error
 	defer stopServers()
 
 	var running sync.WaitGroup
-	defer running.Wait()
+	defer waitAtMost(workersStopTime, &running)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	for _, work := range a.workers {
@@ -168,7 +171,30 @@ func (a *active) run(ctx context.Context, serving func() (stopped func())) error
 func (a *active) close() {
 	a.preparer.Close()
 	a.stopBackground()
-	a.background.Wait()
-	a.loop.readings.Wait()
+	waitAtMost(readingsStopTime, &a.background, &a.loop.readings)
 	a.events.Shutdown()
+}
+
+// Opening and closing NVML cannot be abandoned, and must not keep the node's lock from the next
+// plugin. Together, these limits are within the pod's grace period of a minute. What is left behind
+// has lost its context, and a call that changes a GPU keeps that GPU's own lock.
+const (
+	workersStopTime  = 35 * time.Second
+	readingsStopTime = 10 * time.Second
+)
+
+func waitAtMost(limit time.Duration, groups ...*sync.WaitGroup) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for _, group := range groups {
+			group.Wait()
+		}
+	}()
+
+	select {
+	case <-ended:
+	case <-time.After(limit):
+		klog.Background().Info("The plugin ends without waiting for its background work any longer", "waited", limit)
+	}
 }

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 
@@ -26,6 +28,7 @@ import (
 type hangWatcher struct {
 	outstanding func() map[uint64]nvmlcalls.Call
 	abandoned   func() []nvmlcalls.Call
+	library     nvml.Interface
 	view        *current.View
 	events      *eventRecorder
 	toLoop      chan<- follow.Event
@@ -49,7 +52,7 @@ func newHangWatcher(in inputs, c core) *hangWatcher {
 	}
 
 	w := &hangWatcher{
-		outstanding: in.Calls.Outstanding, abandoned: in.Calls.Abandoned,
+		outstanding: in.Calls.Outstanding, abandoned: in.Calls.Abandoned, library: in.Library,
 		view: in.view, events: c.events, toLoop: c.toLoop, interval: cmp.Or(in.Calls.Look, nvmlcalls.LookInterval),
 	}
 	w.latest.Store(&hangReport{})
@@ -61,15 +64,63 @@ func (w *hangWatcher) problem() string { return w.latest.Load().message }
 
 // run looks at the outstanding calls until ctx ends.
 func (w *hangWatcher) run(ctx context.Context) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	asked := make(chan struct{}, 1)
+
+	var changes []nvmlcalls.Call
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-asked:
 		case <-time.After(w.interval):
+			changes = w.look()
 		}
 
-		w.report(ctx, hangOf(append(w.look(), w.abandoned()...), w.view.Load().Node.GPUs))
+		view := w.view.Load().View
+		now := hangOf(slices.Concat(changes, w.abandoned()), view.Node.GPUs)
+		// A hang often holds a lock that all GPUs need, and a reading would find them one at a time.
+		if len(now.GPUs) > len(w.latest.Load().GPUs) {
+			for _, index := range gpusToAsk(view) {
+				asking.Go(func() {
+					if w.ask(index) == inventory.NoAnswer {
+						signal(asked)
+					}
+				})
+			}
+		}
+		w.report(ctx, now)
 	}
+}
+
+// gpusToAsk returns the indexes of the GPUs that are offered, and that NVML may be opened for.
+func gpusToAsk(view follow.View) (indexes []int) {
+	if !hasDriver(view.Node) {
+		return nil
+	}
+	for _, gpu := range view.Node.GPUs {
+		if !gpu.Lent && gpu.Problem == "" && len(view.Model.DevicesOf(gpu.UUID)) > 0 {
+			indexes = append(indexes, gpu.Index)
+		}
+	}
+	return indexes
+}
+
+// hasDriver is false while the NVIDIA driver is missing, released or being changed.
+func hasDriver(node inventory.Node) bool { return node.Changing == "" && node.Problem == "" }
+
+// ask reads from a GPU, so that the tracker learns whether it hangs.
+func (w *hangWatcher) ask(index int) nvml.Return {
+	if ret := w.library.Init(); ret != nvml.SUCCESS {
+		return ret
+	}
+
+	device, ret := w.library.DeviceGetHandleByIndex(index)
+	if ret == nvml.SUCCESS {
+		_, ret = device.GetMemoryInfo()
+	}
+	return cmp.Or(ret, w.library.Shutdown())
 }
 
 // look returns the changes that hang, the oldest first.

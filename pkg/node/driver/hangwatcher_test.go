@@ -18,6 +18,7 @@ import (
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
@@ -192,7 +193,7 @@ func watchCalls(t *testing.T, gpus []inventory.GPU, length time.Duration, outsta
 	events := record.NewFakeRecorder(100)
 	toLoop := make(chan follow.Event, 100)
 	w := &hangWatcher{
-		outstanding: outstanding, abandoned: func() []nvmlcalls.Call { return nil }, view: current.New(follow.View{Node: inventory.Node{GPUs: gpus}}),
+		outstanding: outstanding, abandoned: func() []nvmlcalls.Call { return nil }, view: current.New(follow.View{Node: inventory.Node{GPUs: gpus}, Model: &devicemodel.Model{}}),
 		events: &eventRecorder{recorder: events}, toLoop: toLoop, interval: nvmlcalls.LookInterval,
 	}
 	w.latest.Store(&hangReport{})

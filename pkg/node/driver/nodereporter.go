@@ -34,6 +34,7 @@ type nodeReporter struct {
 	sourceIsCurrent   func() bool
 	probed            func() *probed
 	refusedPartitions func() gpunode.Problem
+	failedCleanup     func() gpunode.Problem
 	unpublished       func() *string
 	preparing         func() int32
 	toEvict           func() []fleet.Overrun
@@ -59,7 +60,7 @@ func (r *nodeReporter) facts() gpunode.Facts {
 	view := r.view.Load().View
 	pods, _ := r.owners.Pods() // Pods that may be out of date are still the best that is known.
 	facts := gpunode.Facts{
-		View: view, OnBus: probed.onBus, Probe: cmp.Or(probed.problem, r.refusedPartitions()),
+		View: view, OnBus: probed.onBus, Probe: cmp.Or(probed.problem, r.failedCleanup(), r.refusedPartitions()),
 		Version: r.config.Version, DriverRoot: r.config.onHost(view.Node.DriverRoot), Object: r.node.Load(), Claimants: r.claimants, Pods: pods,
 		Passthrough: r.config.Policy.Passthrough, MemoryLibrary: r.config.libraryProblem(),
 	}

@@ -62,7 +62,8 @@ func (w *partitionWatcher) made(gpu string) {
 // device only once the GPU's partitions are tainted: before that, a new pod would get the same one.
 func (w *partitionWatcher) note(err error) error {
 	refusal, refused := errors.AsType[*mig.RefusedError](err)
-	if !refused {
+	// A call that hangs keeps NVML open, which may be all that the NVIDIA driver objects to.
+	if !refused || slices.ContainsFunc(w.view.Load().Model.Devices, func(d devicemodel.Device) bool { return d.Hangs() }) {
 		return err
 	}
 
@@ -88,7 +89,7 @@ func (w *partitionWatcher) run(ctx context.Context) {
 	for {
 		view := w.view.Load()
 		// A driver that is released or unloaded may come back with other settings.
-		if view.Node.DriverVersion.Raw != driver || view.Node.Changing != "" || view.Node.Problem != "" {
+		if view.Node.DriverVersion.Raw != driver || !hasDriver(view.Node) {
 			w.forget()
 		}
 		driver = view.Node.DriverVersion.Raw

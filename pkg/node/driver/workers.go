@@ -28,6 +28,7 @@ func (a *active) claimWorkers(in inputs) []worker {
 		a.overruns.watchdog.Run,
 		a.recovery.run,
 		a.orphans.run,
+		a.cleanups.run,
 		a.channels.Run,
 		newNotifier(in, a.core, a.mps, claimsSettled).run,
 	}

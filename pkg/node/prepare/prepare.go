@@ -459,7 +459,7 @@ func (p *Preparer) knownUnusable(d Device) bool {
 // undoLater ends a claim that may have left something on a GPU that only the NVIDIA driver can
 // undo. Its pods must not wait for the driver or the GPU, because whoever is changing or repairing
 // them may be waiting for the pods. The record keeps the devices from other claims until both answer
-// again, and [Preparer.Repair] undoes the rest.
+// again, and [Preparer.Repair] or [Preparer.Finish] undoes the rest.
 func (p *Preparer) undoLater(ctx context.Context, record *Record, reason error) error {
 	if err := p.store.unfinished(record); err != nil {
 		return errors.Join(reason, err)

@@ -61,6 +61,32 @@ func (p *Preparer) Repair(ctx context.Context) error {
 	return p.atOnce(ctx, p.repairs(records))
 }
 
+// Finish undoes the claims that were left unfinished, and returns the first error. A claim that has
+// been prepared by the time its locks are free is not undone.
+func (p *Preparer) Finish(ctx context.Context) error {
+	records, err := p.store.list()
+	if err != nil {
+		return err
+	}
+
+	var first error
+	for _, r := range records {
+		if r.State != Preparing {
+			continue
+		}
+		err := p.inTime(ctx, gpus(r.Devices), func(ctx context.Context) error { return p.repairClaim(ctx, r.Claim.UID) })
+		switch {
+		case err == nil:
+		case first == nil && !slices.ContainsFunc(r.Devices, p.knownUnusable):
+			first = fmt.Errorf("claim %s: %w", r.Claim, err)
+		default:
+			// The node already reports a GPU that is gone or cannot be used.
+			klog.FromContext(ctx).V(2).Info("A claim is still not undone", "claim", r.Claim, "reason", err)
+		}
+	}
+	return first
+}
+
 // repairs has a job for each claim. Claims that are being prepared are among them: they may be
 // prepared for the old driver.
 func (p *Preparer) repairs(records []*Record) []func(context.Context) error {

@@ -1,0 +1,124 @@
+//go:build linux && cgo
+
+package nvmlcalls
+
+import (
+	"sync"
+	"time"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/pkg/gpu/inventory"
+)
+
+// eventSets is the [Call.GPU] of the calls on event sets. Any GPU can hold them up, so their hang
+// blames none.
+const eventSets = "event sets"
+
+// eventSet is for one goroutine at a time.
+type eventSet struct {
+	nvml.EventSet
+	scope
+	// inUse counts the calls that NVML is still making with the set.
+	inUse sync.WaitGroup
+	// waiting gets the result of the Wait that is under way. It is nil without one.
+	waiting chan waitResult
+}
+
+type waitResult struct {
+	event nvml.EventData
+	ret   nvml.Return
+}
+
+func (l library) EventSetCreate() (nvml.EventSet, nvml.Return) {
+	set := &eventSet{scope: l.about(eventSets)}
+	// Otherwise every attempt to listen would leave another thread in NVML.
+	if set.hangs() {
+		return nil, inventory.NoAnswer
+	}
+
+	create := func() (ret nvml.Return) {
+		set.EventSet, ret = l.Interface.EventSetCreate()
+		return ret
+	}
+
+	if ret := set.once("EventSetCreate", create, func() nvml.Return { return set.EventSet.Free() }); ret != nvml.SUCCESS {
+		return nil, ret
+	}
+	return set, nvml.SUCCESS
+}
+
+func (h device) RegisterEvents(types uint64, to nvml.EventSet) nvml.Return {
+	set, tracked := to.(*eventSet)
+	if !tracked {
+		return nvml.ERROR_INVALID_ARGUMENT
+	}
+
+	set.inUse.Add(1)
+	return h.once("RegisterEvents", func() nvml.Return {
+		defer set.inUse.Done()
+		return h.Device.RegisterEvents(types, set.EventSet)
+	}, nil)
+}
+
+// Wait times out even if NVML does not. The next Wait then goes on with the same call, so the event
+// that ends a hang is not lost.
+func (s *eventSet) Wait(milliseconds uint32) (nvml.EventData, nvml.Return) {
+	if s.waiting == nil {
+		waiting := make(chan waitResult, 1)
+		s.waiting = waiting
+		s.inUse.Go(func() {
+			event, ret := s.EventSet.Wait(milliseconds)
+			waiting <- waitResult{event, ret}
+		})
+	}
+
+	select {
+	case result := <-s.waiting:
+		s.waiting = nil
+		s.tracker.record(Result{"EventSetWait", result.ret})
+		return result.event, result.ret
+	case <-time.After(time.Duration(milliseconds)*time.Millisecond + time.Second):
+		return nvml.EventData{}, nvml.ERROR_TIMEOUT
+	}
+}
+
+// Free frees the set once no call uses it, which may be after it has returned [inventory.NoAnswer].
+func (s *eventSet) Free() nvml.Return {
+	return s.once("EventSetFree", func() nvml.Return {
+		s.inUse.Wait()
+		return s.EventSet.Free()
+	}, nil)
+}
+
+// once abandons a call like a read, but never repeats it. If the call succeeds after that, undo is
+// called, unless it is nil.
+func (s scope) once(name string, call, undo func() nvml.Return) nvml.Return {
+	// A program that has just waited for a read must still end within its grace period.
+	looks := ChangeLooks
+	if s.gpu == eventSets && len(s.tracker.Abandoned()) > 0 {
+		looks = 1
+	}
+
+	returned := make(chan nvml.Return, 1)
+	go func() { returned <- call() }()
+	ret, answered := s.await(returned, looks)
+	s.tracker.record(Result{name, ret})
+	if answered {
+		return ret
+	}
+
+	end := s.abandon(name)
+	go func() {
+		defer end()
+		late := <-returned
+		if late == nvml.SUCCESS && undo != nil {
+			late = undo()
+		}
+		if late != nvml.SUCCESS {
+			klog.Background().Error(late, "A call to NVML has failed after a hang", "call", name)
+		}
+	}()
+	return inventory.NoAnswer
+}

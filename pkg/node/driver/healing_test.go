@@ -1,0 +1,153 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fake/fakeroot"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/internal/current"
+)
+
+// within is eventually for what takes several of the plugin's default intervals.
+func (r *rig) within(limit time.Duration, what string, done func() bool) {
+	r.t.Helper()
+	deadline := time.Now().Add(limit)
+	for now := range time.Tick(100 * time.Millisecond) {
+		if done() {
+			return
+		}
+		if now.After(deadline) {
+			r.t.Fatalf("after %s, still waiting for %s", limit, what)
+		}
+	}
+}
+
+// newHangingMIGRig has two GPUs, each with one partition and itself as devices.
+func newHangingMIGRig(t *testing.T) *rig {
+	t.Helper()
+	r := newProbedRig(t, fakeroot.UVMLoaded, "h100-sxm5-80gb", "h100-sxm5-80gb")
+	r.config.Policy.Profiles = []string{"7g.80gb"}
+	r.config.PublishUnavailablePartitions = true
+	r.hangLookInterval = 300 * time.Millisecond
+	r.start()
+	t.Cleanup(func() { r.must(r.machine.EndStalls("")) })
+	r.published(4)
+	return r
+}
+
+func TestACleanupThatFailsAfterAHangIsReportedAndRepeated(t *testing.T) {
+	t.Parallel()
+	r := newHangingMIGRig(t)
+	devices := r.devices()
+	old := r.claimOf("old", devices[0].Name, "10Gi")
+	r.mustPrepare(old)
+	r.must(r.machine.Stall("0", "", fakegpu.Forever))
+	r.wantTaints(hangs, hangs, untainted, untainted)
+	if got := r.unprepare(old)["old"].Error; got != "" {
+		t.Fatal(got)
+	}
+
+	r.must(r.machine.Fail("0", "mig-destroy", "in-use"))
+	r.must(r.machine.EndStalls(""))
+	r.within(2*time.Minute, "the report", func() bool { return strings.Contains(r.active().cleanups.problem().Message, "team/old") })
+	r.wantLine("Probe 2 CleanupFailed")
+
+	r.must(r.machine.Heal("0", "mig-destroy"))
+	r.within(time.Minute, "the cleanup", func() bool { return r.active().cleanups.problem().Message == "" })
+	r.mustPrepare(r.claimOf("new", devices[1].Name, "10Gi"))
+	r.must(r.active().preparer.Finish(t.Context()))
+	if record, err := r.active().preparer.Record("new"); record == nil {
+		t.Errorf("a prepared claim was undone: %v", err)
+	}
+}
+
+func TestNoCleanupIsTriedWithoutADriver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int32
+		r := &cleanupRetrier{view: current.New(follow.View{}), finish: func(context.Context) error {
+			attempts.Add(1)
+			return errors.New("in use")
+		}}
+		go r.run(t.Context())
+
+		for _, node := range []inventory.Node{{Changing: "released"}, {Problem: "not loaded"}} {
+			r.view.Replace(follow.View{Node: node})
+			time.Sleep(time.Hour + time.Second)
+		}
+		r.view.Replace(follow.View{})
+		time.Sleep(40 * time.Second)
+		if attempts.Load() != 2 || r.problem().Reason != "" {
+			t.Errorf("after %d attempts, the problem is %v; want two attempts and none yet", attempts.Load(), r.problem())
+		}
+	})
+}
+
+func TestRefusalsDuringAHangDoNotCount(t *testing.T) {
+	t.Parallel()
+	r := newHangingMIGRig(t)
+	claim := r.claimOf("c", r.devices()[2].Name, "10Gi")
+	r.must(r.machine.Stall("0", "", fakegpu.Forever))
+	r.wantTaints(hangs, hangs, untainted, untainted)
+	r.must(r.machine.Fail("1", "mig-create", "not-supported"))
+	r.keepsAsking(claim, 4)
+
+	r.must(r.machine.EndStalls(""))
+	r.wantTaints(untainted, untainted, untainted, untainted)
+	r.wantLine("Ready 2 ")
+}
+
+func TestASharedLockWithholdsAllGPUsAtOnceAndLetsThePluginEnd(t *testing.T) {
+	t.Parallel()
+	r := newProbedRig(t, fakeroot.UVMLoaded, slices.Repeat([]string{"t4"}, 8)...)
+	r.hangLookInterval = 300 * time.Millisecond
+	r.start()
+	t.Cleanup(func() { r.must(r.machine.EndStalls("")) })
+	r.wantTaints(slices.Repeat([]string{untainted}, 8)...)
+
+	r.must(r.machine.HoldSharedLock())
+	r.wantTaints(slices.Repeat([]string{hangs}, 8)...)
+	asked := 0
+	for _, call := range r.driver.Calls.Abandoned() {
+		if call.Name == "GetMemoryInfo" {
+			asked++
+		}
+	}
+	if asked < 5 {
+		t.Errorf("the GPUs were found one at a time: %v", r.driver.Calls.Abandoned())
+	}
+
+	r.must(r.machine.CountCalls())
+	r.stop()
+	r.must(r.machine.EndStalls(""))
+	r.eventually("that each event set is freed", func() bool {
+		calls, err := r.machine.Calls(os.Getpid())
+		return err == nil && calls["nvmlEventSetFree"] == 8
+	})
+	r.start()
+	r.wantTaints(slices.Repeat([]string{untainted}, 8)...)
+}
+
+func TestOnlyOfferedGPUsAreAskedAtAHang(t *testing.T) {
+	t.Parallel()
+	view := newHangingRig(t).driver.view.Load().View
+	view.Node.GPUs = append(slices.Clone(view.Node.GPUs), inventory.GPU{Index: 3, UUID: "GPU-excluded"})
+	view.Node.GPUs[1].Lent = true
+	if got := gpusToAsk(view); !slices.Equal(got, []int{0, 2}) {
+		t.Errorf("it asks %v", got)
+	}
+
+	view.Node.Changing = "released"
+	if got := gpusToAsk(view); got != nil {
+		t.Errorf("during a release, it asks %v", got)
+	}
+}
