@@ -58,7 +58,7 @@ On a large cluster, it also reports how MIG partitions slow kube-scheduler, and 
 
 The exit status is 3 if a node with GPUs is not ready, a pod is stuck, an update of the plugin
 has halted, the webhook is down or has missed a pod, a DeviceClass is missing, or a node runs
-two drivers of one name.`,
+two drivers of one name, or NVIDIA's DRA driver beside pods that have Apportion's GPUs.`,
 		Example: `# All nodes
 apportion doctor
 # For a script
@@ -165,14 +165,14 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		o.neighbours = doctor.CheckNeighbours(gpuNodes, nodes.Items, validators.Items)
 		o.neighbours.AddReservations(nodes.Items, o.now())
 		o.halted = o.neighbours.AddHaltedUpdates(pods.Items, o.now())
-		if err := o.checkDriverName(cmd.Context(), c, gpuNodes, pods.Items); err != nil {
+		if err := cmp.Or(o.checkDriverName(cmd.Context(), c, gpuNodes, pods.Items), o.checkLeftPods(cmd.Context(), c, gpuNodes, pods.Items, args)); err != nil {
 			warnings = append(warnings, "The DeviceClasses and the claims of NVIDIA's DRA driver were not checked: "+err.Error())
 		}
 		if err := o.checkMPS(cmd.Context(), c); err != nil {
 			warnings = append(warnings, "Whether pods have lost their MPS daemon was not checked: "+err.Error())
 		}
 	}
-	if len(gpuNodes) == 0 {
+	if len(gpuNodes) == 0 && len(o.problems) == 0 {
 		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
 	}
 	if len(args) == 0 {

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -39,33 +43,69 @@ func (o *doctorOptions) checkDriverName(ctx context.Context, c *clients, nodes [
 			return err
 		}
 	}
-	return o.checkAdminClaims(ctx, c, nodes)
+	return nil
 }
 
-// checkAdminClaims names the pods with admin access through NVIDIA's driver. They usually belong to a
-// DaemonSet, so waiting for them does not help.
-func (o *doctorOptions) checkAdminClaims(ctx context.Context, c *clients, nodes []fleet.GPUNode) error {
-	if !slices.ContainsFunc(nodes, func(node fleet.GPUNode) bool { return node.Status.HeldWithoutClaims }) {
-		return nil
-	}
+// checkLeftPods names the pods whose GPUs are from the DRA driver that their node no longer runs.
+// Unless only is empty, it has the one node to check.
+func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []fleet.GPUNode, plugins []corev1.Pod, only []string) error {
 	claims, err := c.typed.ResourceV1().ResourceClaims("").List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return err
 	}
 
+	driver := cmp.Or(doctor.DriverName(plugins), o.driver.Name)
+	runsPlugin := map[string]bool{}
+	for _, pod := range plugins {
+		runsPlugin[pod.Spec.NodeName] = true
+	}
+	runsNVIDIA := map[string]bool{}
+	for _, node := range nodes {
+		runsNVIDIA[node.Name] = node.Status.FencedBy == fleet.FencedByDRADriver
+	}
+
+	withoutPlugin := map[string][]string{}
 	for _, claim := range claims.Items {
 		devices := ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results
 		i := slices.IndexFunc(devices, func(d resourceapi.DeviceRequestAllocationResult) bool {
-			return ptr.Deref(d.AdminAccess, false) && drivername.IsNVIDIADevice(d.Driver, d.Device)
+			return d.Driver == driver || drivername.IsNVIDIADevice(d.Driver, d.Device)
 		})
-		if i < 0 {
+		if i < 0 || (len(only) > 0 && only[0] != devices[i].Pool) {
 			continue
 		}
 
 		node := devices[i].Pool
+		ofNVIDIA := drivername.IsNVIDIADevice(devices[i].Driver, devices[i].Device)
 		for _, pod := range claim.Status.ReservedFor {
-			o.neighbours[node] = append(o.neighbours[node], fmt.Sprintf(
-				"Pod %s/%s has admin access through NVIDIA's DRA driver, so its GPUs are withheld; remove the pod from the node", claim.Namespace, pod.Name))
+			switch name := claim.Namespace + "/" + pod.Name; {
+			case !ofNVIDIA && !runsPlugin[node]:
+				withoutPlugin[node] = append(withoutPlugin[node], name)
+			case !ofNVIDIA || !runsPlugin[node]:
+			case ptr.Deref(devices[i].AdminAccess, false):
+				// Such a pod usually belongs to a DaemonSet, so neither waiting nor deleting it helps.
+				o.neighbours[node] = append(o.neighbours[node], "Pod "+name+" has admin access through NVIDIA's DRA driver, so its GPUs are withheld; remove the pod from the node")
+			case !runsNVIDIA[node]:
+				o.neighbours[node] = append(o.neighbours[node], "Pod "+name+" has a GPU of NVIDIA's DRA driver, so it cannot start again after a reboot; delete the pod")
+			}
+		}
+	}
+	return o.checkNVIDIANodes(ctx, c, withoutPlugin)
+}
+
+// checkNVIDIANodes takes Apportion's pods by node, and reports those whose GPUs NVIDIA's driver offers.
+func (o *doctorOptions) checkNVIDIANodes(ctx context.Context, c *clients, pods map[string][]string) error {
+	for _, node := range slices.Sorted(maps.Keys(pods)) {
+		selector := fields.Set{resourceapi.ResourceSliceSelectorNodeName: node, resourceapi.ResourceSliceSelectorDriver: drivername.NVIDIA}
+		published, err := c.typed.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: selector.String()})
+		if err != nil {
+			return err
+		}
+
+		if slices.ContainsFunc(published.Items, func(slice resourceapi.ResourceSlice) bool {
+			return len(slice.Spec.Devices) > 0 && drivername.IsNVIDIADevice(slice.Spec.Driver, slice.Spec.Devices[0].Name)
+		}) {
+			o.problems = append(o.problems, fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
+				node, strings.Join(slices.Compact(slices.Sorted(slices.Values(pods[node]))), ", ")))
 		}
 	}
 	return nil

@@ -95,7 +95,7 @@ func (g guideValues) saysItReplaces(name string) bool {
 }
 
 func TestAGuideKeepsTheValuesOfEveryEarlierGuide(t *testing.T) {
-	commands := regexp.MustCompile("<!-- change -->\n```sh\nhelm get values .* > (\\S+)\n(helm upgrade [^`]*)```").FindStringSubmatch(readText(t, "../../docs/upgrade.md"))
+	commands := regexp.MustCompile("<!-- change -->\n```sh\nhelm get values .* > (\\S+) &&\n(helm upgrade [^`]*)```").FindStringSubmatch(readText(t, "../../docs/upgrade.md"))
 	if commands == nil {
 		t.Fatal("docs/upgrade.md must have, after <!-- change -->, a block that saves the release's values and then runs helm upgrade")
 	}

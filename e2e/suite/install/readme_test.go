@@ -61,7 +61,7 @@ func upgradeCommands(t *testing.T) string {
 		t.Fatal("docs/upgrade.md must have, after <!-- upgrade -->, a block that sets REGISTRY first")
 	}
 
-	commands := regexp.MustCompile(`docker build .*--tag (\S+).*`).ReplaceAllString(string(block[1]), "docker tag $$INSTALLED $1")
+	commands := regexp.MustCompile(`docker build .*--tag (\S+).*`).ReplaceAllString(string(block[1]), "docker tag $$INSTALLED $1 &&")
 	return "INSTALLED=$REGISTRY/apportion:$TAG" + strings.ReplaceAll(commands, "values.yaml", filepath.Join(t.TempDir(), "values.yaml"))
 }
 

@@ -3,6 +3,8 @@ package nvidiadra
 import (
 	"strings"
 	"testing"
+
+	"apportion.dev/apportion/e2e/cluster"
 )
 
 func TestTheGuide(t *testing.T) {
@@ -17,32 +19,50 @@ func TestTheGuide(t *testing.T) {
 		r.wantRunning(4)
 	}
 	move := func(node, to string) {
-		r.sh(r.guide("3."), "NODE="+node, "TO="+to)
+		r.follow("3.", "NODE="+node, "TO="+to)
 		r.wantRunning(4)
 	}
 
 	r.Await("from-nvidia-dra.md(?s).*exit status 3", "apportion preflight --driver-name gpu.nvidia.com")
-	r.sh(r.guide("1.") + r.guide("2."))
+	r.follow("1.")
+	r.follow("2.")
+	r.stopsAtTheDrain("nvidia", "apportion")
 	move("a", "apportion")
 	wantNewPods()
 	r.Do("apportion doctor")
 
+	r.stopsAtTheDrain("apportion", "nvidia")
 	move("a", "nvidia")
-	r.sh(r.guide("Go back"))
+	r.follow("Go back")
 	wantNewPods()
 
-	r.sh(r.guide("2."))
+	r.follow("2.")
 	move("a", "apportion")
 	move("b", "apportion")
-	r.sh(r.guide("4."))
+	r.follow("4.")
 	wantNewPods()
 	r.Do("apportion doctor")
+}
+
+// stopsAtTheDrain tries to move node a while a pod without a controller has its last GPU.
+func (r rig) stopsAtTheDrain(from, to string) {
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: bare, namespace: default}, spec: {nodeSelector: {kubernetes.io/hostname: a},
+		terminationGracePeriodSeconds: 1, containers: [{name: main, image: %q, command: [sleep, 1d], resources: {limits: {nvidia.com/gpu: 1}}}]}}`, cluster.BusyboxImage)
+	r.wantRunning(5)
+
+	if err := r.paste(r.guide("3."), "NODE=a", "TO="+to); err == nil || !strings.Contains(err.Error(), "default/bare") {
+		r.Fatalf("the move ends with %v", err)
+	}
+	r.Await("^"+from+"true$", "kubectl get node a -o jsonpath={.metadata.labels.gpu-driver}{.spec.unschedulable}")
+	r.wantRunning(5)
+	r.Do("kubectl delete pod bare")
 }
 
 func TestMistakes(t *testing.T) {
 	r := start(t, "mistakes")
 	r.underTheDefaultName()
-	r.sh(r.guide("1.") + r.guide("2."))
+	r.follow("1.")
+	r.follow("2.")
 	r.withoutADrain()
 
 	r.sh("helm upgrade nvidia $NVIDIA_CHART -n nvidia --reuse-values --force-conflicts --set kubeletPlugin.nodeSelector.gpu-driver=apportion")
@@ -77,7 +97,7 @@ func (r rig) withoutADrain() {
 	r.deploy("monitor", "a", byClaim+", allocationMode: All, adminAccess: true")
 	r.Await("1/1", "kubectl get deployment monitor")
 
-	r.sh(strings.Replace(r.guide("3."), "kubectl drain", "# kubectl drain", 1), "NODE=a", "TO=apportion")
+	r.sh(strings.NewReplacer("kubectl drain", ": drain", `wait_until_gone "[`, `: "[`).Replace(r.guide("3.")), "NODE=a", "TO=apportion")
 	r.Await(`(?s)Draining.*Waits for: default/claim-\S+ default/count-.*Pod default/monitor-\S+ has admin access`, "apportion doctor")
 	r.Do("kubectl delete deployment monitor --cascade=foreground")
 

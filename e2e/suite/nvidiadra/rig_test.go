@@ -58,15 +58,27 @@ func start(t *testing.T, name string) rig {
 
 func (r rig) sh(script string, variables ...string) {
 	r.Helper()
-	cmd := exec.CommandContext(r.Context(), "timeout", "10m", "bash", "-exc", script)
+	r.Must(r.paste("set -e\n"+script, variables...))
+}
+
+// follow runs the commands below a heading of the guide.
+func (r rig) follow(heading string, variables ...string) {
+	r.Helper()
+	r.Must(r.paste(r.guide(heading), variables...))
+}
+
+// paste runs commands as a reader does, in a shell that goes on after a failure.
+func (r rig) paste(script string, variables ...string) error {
+	cmd := exec.CommandContext(r.Context(), "timeout", "10m", "bash", "-xc", script)
 	cmd.Dir = r.dir
 	cmd.Env = slices.Concat(os.Environ(), variables, []string{
 		"PATH=" + r.dir + ":" + os.Getenv("PATH"), "KUBECONFIG=" + r.Cluster.Kubeconfig(), "NO_PROXY=*", "no_proxy=*",
 		"NVIDIA_CHART=" + r.source + "/e2e/suite/nvidiadra/testdata/chart", "GPU_NODES=a b", "REGISTRY=apportion.dev", "TAG=dev",
 	})
 	if output, err := cmd.CombinedOutput(); err != nil {
-		r.Fatalf("%v:\n%s", err, output)
+		return fmt.Errorf("%w:\n%s", err, output)
 	}
+	return nil
 }
 
 // guide returns the commands below a heading of the guide.
@@ -77,7 +89,7 @@ func (r rig) guide(heading string) string {
 	if match == nil {
 		r.Fatalf("the guide has no commands below %q", heading)
 	}
-	return strings.Replace(string(match[1]), "> values.yaml", "> values.yaml\n"+fakeValues, 1)
+	return strings.Replace(string(match[1]), "> values.yaml", "> values.yaml && "+fakeValues, 1)
 }
 
 // Ways to ask for a GPU, beside the fields of a claim's request.

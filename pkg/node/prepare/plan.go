@@ -11,6 +11,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/node/cdi"
@@ -42,6 +43,9 @@ func (p *Preparer) plan(claim *resourceapi.ResourceClaim) ([]Device, error) {
 			return nil, fmt.Errorf("device %s is in pool %s, this node's pool is %s; was the pod moved to the wrong node?", result.Device, result.Pool, p.Pool)
 		}
 		target, ok := p.Resolve(result.Device)
+		if !ok && drivername.IsNVIDIADevice(result.Driver, result.Device) {
+			return nil, Reschedule(fmt.Errorf("device %s is from NVIDIA's DRA driver, which this node no longer runs; delete the pod so that it is scheduled again", result.Device))
+		}
 		if !ok {
 			return nil, Reschedule(fmt.Errorf("device %s is not on this node any more; was the GPU removed? Delete the pod so that it is scheduled again", result.Device))
 		}
