@@ -16,7 +16,7 @@ type options struct {
 	spread bool
 	// reuseLarger lets an init container use a larger share or partition than it asks for.
 	reuseLarger bool
-	// exclusive gives whole GPUs to a container with nvidia.com/gpucores: 100, as HAMi does.
+	// exclusive gives whole GPUs to a container that asks for all compute or all memory, as HAMi does.
 	exclusive bool
 	// positions has the index that each container had when it was translated. It is nil for a new pod.
 	positions map[string]int

@@ -61,13 +61,22 @@ func entriesOf(c *corev1.Container) corev1.ResourceList {
 	return entries
 }
 
-func isHAMi(name corev1.ResourceName) bool {
+// HAMiPriority is a resource that only HAMi's scheduler accepts, and that has no counterpart.
+const HAMiPriority corev1.ResourceName = "nvidia.com/priority"
+
+// IsHAMi reports whether a resource is one of HAMi's amounts of a GPU.
+func IsHAMi(name corev1.ResourceName) bool {
 	return name == hamiMemory || name == hamiCompute || name == hamiPercentage
+}
+
+// IsHAMiQuotaKey reports whether a key of a ResourceQuota limits such an amount.
+func IsHAMiQuotaKey(key corev1.ResourceName) bool {
+	return IsHAMi(corev1.ResourceName(strings.TrimPrefix(strings.TrimPrefix(string(key), corev1.DefaultResourceRequestsPrefix), "limits.")))
 }
 
 // IsSize says whether a resource is an amount of a device, rather than a number of them.
 func IsSize(name corev1.ResourceName) bool {
-	return strings.HasPrefix(string(name), prefix) || isHAMi(name)
+	return strings.HasPrefix(string(name), prefix) || IsHAMi(name)
 }
 
 // defaultSizes are the sizes that a LimitRange added to a container, in order.
@@ -99,7 +108,8 @@ func (in *Installation) read(pod *corev1.Pod, c container, o options) (reading, 
 		return field.Invalid(c.path.Child("limits").Key(string(name)), amount.String(), problem)
 	}
 
-	sized := want{exclusive: o.exclusive && in.translatesSize(hamiCompute) && within(entries[hamiCompute], 100, 100)}
+	takesAll := func(name corev1.ResourceName) bool { return in.translatesSize(name) && within(entries[name], 100, 100) }
+	sized := want{exclusive: o.exclusive && (takesAll(hamiCompute) || takesAll(hamiPercentage))}
 	var last corev1.ResourceName
 	for _, name := range names {
 		if !in.translatesSize(name) {
@@ -137,7 +147,7 @@ func (in *Installation) read(pod *corev1.Pod, c container, o options) (reading, 
 	}
 
 	// HAMi needs the count beside its own names.
-	counts := o.counts && (in.HAMi || !slices.ContainsFunc(names, isHAMi))
+	counts := o.counts && (in.HAMi || !slices.ContainsFunc(names, IsHAMi))
 	for _, name := range names {
 		amount := entries[name]
 		_, taken := r.taken[name]
@@ -182,6 +192,9 @@ func (w *want) set(name corev1.ResourceName, amount resource.Quantity) (problem 
 		}
 		target = &w.percent
 	case hamiPercentage:
+		if w.exclusive && within(amount, 100, 100) {
+			return ""
+		}
 		return fmt.Sprintf("a claim cannot ask for a percentage of memory: specify %s, such as 20Gi", ShareMemory)
 	default:
 		return fmt.Sprintf("unknown name; valid names are %s, %s and %s", ShareMemory, shareCompute, PartitionMemory)
@@ -197,7 +210,7 @@ func (w *want) set(name corev1.ResourceName, amount resource.Quantity) (problem 
 // check says why a container cannot have a share or a partition.
 func (in *Installation) check(w want) (problem string) {
 	switch {
-	case w.partitionBytes > 0 && w.shareBytes+w.percent > 0:
+	case w.partitionBytes > 0 && (w.shareBytes+w.percent > 0 || w.exclusive):
 		return "a container gets a share or a partition: remove one"
 	case w.exclusive:
 		return ""

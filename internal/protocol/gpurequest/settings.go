@@ -134,5 +134,5 @@ func (in *Installation) classOf(name corev1.ResourceName) string {
 
 // translatesSize is false for a name of our domain that an administrator's class serves.
 func (in *Installation) translatesSize(name corev1.ResourceName) bool {
-	return IsSize(name) && (in.HAMi || !isHAMi(name)) && in.extended.GetDeviceClass(name) == nil
+	return IsSize(name) && (in.HAMi || !IsHAMi(name)) && in.extended.GetDeviceClass(name) == nil
 }

@@ -84,7 +84,8 @@ func (c *cluster) fewerPods() []Finding {
 	// The class that is named after the driver selects no partitions.
 	serving, _ := c.serving(gpuResource)
 	onlyGPUs := len(serving) == 1 && serving[0].Name == c.options.DriverName
-	var fewer, unknown []string
+	convertsHAMi := c.convertsHAMi()
+	var fewer, ofHAMi, unknown []string
 	for _, node := range c.moving {
 		offers := c.offers[node.Name]
 		if len(offers) == 0 {
@@ -98,16 +99,22 @@ func (c *cluster) fewerPods() []Finding {
 					pods += offer.Pods
 				}
 			}
-			if today := allocatable(node, resource); pods < today {
-				fewer = append(fewer, fmt.Sprintf("%s: %d %s, afterwards %d", ref("Node", node), today, resource, pods))
+			today := allocatable(node, resource)
+			switch object := fmt.Sprintf("%s: %d %s, afterwards %d", ref("Node", node), today, resource, pods); {
+			case pods >= today:
+			case pods == 0 || !c.runsHAMi(node):
+				fewer = append(fewer, object)
+			case !convertsHAMi:
+				ofHAMi = append(ofHAMi, object)
 			}
 		}
 	}
-	return append(
+	return slices.Concat(
+		found(MigrationBlocker, ofHAMi, "HAMi shares the GPUs of these nodes, so without requests.hami they would fit fewer pods after the migration.", "Migrate these nodes by hand. "+hamiRemedy),
 		found(MigrationBlocker, fewer, "Apportion's settings do not match the device plugin's replicas, names or MIG strategy, so these nodes would fit fewer pods after the migration.",
 			"Upgrade the chart with the values of apportion preflight -o values."),
 		found(Warning, unknown, "Apportion publishes no devices on these nodes, so it is not known how many pods they would fit after the migration.",
-			"Run apportion doctor. Without the feature gate DRADeviceTaints, a node publishes no devices until NVIDIA's device plugin is removed from it.")...)
+			"Run apportion doctor. Without the feature gate DRADeviceTaints, a node publishes no devices until NVIDIA's device plugin is removed from it."))
 }
 
 // severalReplicas finds containers that have several replicas of one device. One request of a claim

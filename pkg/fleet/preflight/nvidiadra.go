@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"slices"
+	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -46,7 +47,7 @@ func (c *cluster) nvidiaKeepsResource() bool {
 }
 
 func (c *cluster) nvidiaDRADriver() []Finding {
-	findings := c.nvidiaGPUDriver()
+	findings := append(c.nvidiaGPUDriver(), c.nvidiaSharing()...)
 	if slices.ContainsFunc(c.Classes, func(class resourceapi.DeviceClass) bool { return class.Name == computedomain.NVIDIAClass }) {
 		findings = append(findings, found(Note, []string{"DeviceClass " + computedomain.NVIDIAClass}, "NVIDIA's DRA driver serves ComputeDomains. Apportion ignores ComputeDomains as long as that driver serves them.",
 			"Leave computeDomains.enabled off, or uninstall NVIDIA's DRA driver first. See docs/guides/nvlink.md.")...)
@@ -87,4 +88,38 @@ func (c *cluster) nvidiaGPUDriver() []Finding {
 	}
 	return found(Blocker, objects, "NVIDIA's DRA driver already has the name "+nvidiaDriver+". On one node, two drivers of one name replace each other's slices and socket.",
 		"Let a label choose each node's driver, as in "+drivername.MoveGuide+".")
+}
+
+// nvidiaSharing finds the setting consumableShares. With the value "memory", claims name their
+// amounts, and keep their shares.
+func (c *cluster) nvidiaSharing() []Finding {
+	var objects []string
+	replicas := "the number of pods that may share a GPU"
+	for _, set := range c.DaemonSets {
+		for _, container := range set.Spec.Template.Spec.Containers {
+			for _, variable := range container.Env {
+				if variable.Name != "CONSUMABLE_SHARES" || !isNVIDIAPlugin(&set) {
+					continue
+				}
+				if count, err := strconv.Atoi(variable.Value); err == nil && count > 1 {
+					replicas = variable.Value
+				} else if variable.Value != "unlimited" {
+					continue
+				}
+				objects = append(objects, ref("DaemonSet", &set)+": consumableShares="+variable.Value)
+			}
+		}
+	}
+	if len(objects) == 0 {
+		return nil
+	}
+
+	nodes := c.nvidiaNodes()
+	for _, pod := range c.Pods {
+		if nodes[pod.Spec.NodeName] && len(pod.Spec.ResourceClaims)+len(largestRequests(&pod)) > 0 {
+			objects = append(objects, ref("Pod", &pod))
+		}
+	}
+	return found(Warning, objects, "NVIDIA's DRA driver shares GPUs between claims. On a moved node, each claim without an amount of memory gets a whole GPU.",
+		"When all nodes have moved, set sharing.replicas to "+replicas+". Until then, fewer pods fit, unless their claims request memory.")
 }

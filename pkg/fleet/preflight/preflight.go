@@ -66,6 +66,8 @@ const (
 	QuotaKeys         Name = "quota-keys"
 	Descheduler       Name = "descheduler"
 	SchedulerCost     Name = "scheduler-cost"
+	HAMi              Name = "hami"
+	UnrequestedGPUs   Name = "unrequested-gpus"
 )
 
 type check struct {
@@ -114,6 +116,8 @@ var checks = []check{
 	{name: QuotaKeys, run: (*cluster).quotaKeys, needs: []Source{DeviceClasses, ResourceQuotas, LimitRanges}, beforeInstall: true, about: func(c *cluster) bool { return len(c.Quotas)+len(c.LimitRanges) > 0 }},
 	{name: Placement, run: (*cluster).placement, needs: []Source{Nodes, Pods, DaemonSets, ConfigMaps, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
+	{name: HAMi, run: (*cluster).hami, needs: []Source{Pods, DaemonSets, DeviceClasses, ResourceQuotas}, beforeInstall: true, about: (*cluster).hasDevicePlugin},
+	{name: UnrequestedGPUs, run: (*cluster).unrequestedGPUs, needs: []Source{Nodes, Pods}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }
 
 // Names returns the names of all checks, in the order in which they run.

@@ -11,6 +11,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -26,7 +27,8 @@ func pruneNode(node *corev1.Node) bool {
 // prunePod says whether any check is about a pod, and drops the large fields that none reads.
 func prunePod(pod *corev1.Pod) bool {
 	preemption := pod.Labels[reservation.OperatorLabel]
-	if len(largestRequests(pod)) == 0 && len(pod.Spec.ResourceClaims) == 0 && !wantsFraction(pod) && kaiVersion(pod) == "" && preemption == "" {
+	if len(largestRequests(pod)) == 0 && len(pod.Spec.ResourceClaims) == 0 && !wantsFraction(pod) && kaiVersion(pod) == "" && preemption == "" &&
+		!hasLimit(pod, gpurequest.IsHAMi) && !seesGPUsWithoutRequest(pod) {
 		return false
 	}
 	if !namesItsNode(pod) {
@@ -39,7 +41,12 @@ func prunePod(pod *corev1.Pod) bool {
 	}
 	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i, container := range containers {
-			containers[i] = corev1.Container{Image: container.Image, Resources: corev1.ResourceRequirements{Limits: container.Resources.Limits}}
+			containers[i] = corev1.Container{Name: container.Name, Image: container.Image, Resources: corev1.ResourceRequirements{Limits: container.Resources.Limits}}
+			for _, variable := range container.Env {
+				if variable.Name == visibleDevices {
+					containers[i].Env = []corev1.EnvVar{variable}
+				}
+			}
 		}
 	}
 	pod.Spec.Volumes, pod.Status = nil, corev1.PodStatus{ExtendedResourceClaimStatus: pod.Status.ExtendedResourceClaimStatus}

@@ -61,14 +61,18 @@ func (c *cluster) quotas() []Finding {
 		"This quota admits only pods with limits to Apportion's namespace, and the chart's pods have none by default.", "Set limits in the chart's resources values, or add a LimitRange.")...)
 }
 
-// quotaKeys goes by the installed settings, or by the chart's defaults.
-func (c *cluster) quotaKeys() (findings []Finding) {
+// installation has the installed settings, or the chart's defaults.
+func (c *cluster) installation() (*gpurequest.Installation, error) {
 	// Of two classes with one name, the later one counts.
 	classes := []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: c.options.DriverName, Annotations: map[string]string{gpurequest.SettingsAnnotation: "{}"}}}}
 	for i := range c.Classes {
 		classes = append(classes, &c.Classes[i])
 	}
-	installation, err := gpurequest.Find(c.options.DriverName, classes)
+	return gpurequest.Find(c.options.DriverName, classes)
+}
+
+func (c *cluster) quotaKeys() (findings []Finding) {
+	installation, err := c.installation()
 	if err != nil {
 		return []Finding{{Severity: Warning, Message: "Quotas were not checked: " + err.Error() + ".", Remedy: "Run preflight again afterwards."}}
 	}

@@ -84,7 +84,7 @@ const withoutSlices = "You may not read resourceslices, so free capacity and GPU
 
 // view joins what was read.
 func (s *Cluster) view(o objects, workload func(*corev1.Pod) *ownership.Workload) View {
-	v := View{problem: o.problem, partial: s.Options.Namespace != ""}
+	v := View{problem: o.problem, partial: s.Options.Namespace != "", withoutClaims: s.Options.withoutClaims(o.slices)}
 	published := ownership.NewPublished(s.Options.Driver, o.slices)
 	if o.slices != nil {
 		v.hardware = newHardware(published)

@@ -68,7 +68,7 @@ func (o *Options) ShowIdle(ctx context.Context, source Source, idle IdleOptions,
 	}
 	switch {
 	case len(owners) == 0:
-		return printNotes(notes, list.Problem, o.nothing())
+		return printNotes(notes, list.Problem, o.nothing(v))
 	case len(list.Owners) == 0 && idle.AtLeast > 0:
 		return printNotes(notes, list.Problem, "No holder is known to have been idle for "+duration.HumanDuration(idle.AtLeast))
 	case len(list.Owners) == 0:

@@ -72,6 +72,8 @@ type View struct {
 	hasPod func(namespace, name string) bool
 	// problem says why something may be stale or missing, empty if nothing is.
 	problem string
+	// withoutClaims says where pods use GPUs without being owners, empty if nowhere.
+	withoutClaims string
 }
 
 // Watch shows the owners, and again whenever they change, until the context ends.
@@ -103,7 +105,7 @@ func (o *Options) Show(ctx context.Context, source Source, out, notes io.Writer)
 	}
 	said := []string{o.problem(v)}
 	if len(owners) == 0 && o.forPeople() && o.By == "" {
-		said = append(said, o.nothing())
+		said = append(said, o.nothing(v))
 	}
 	return printNotes(notes, said...)
 }
@@ -125,9 +127,9 @@ func printNotes(notes io.Writer, said ...string) error {
 func (o *Options) forPeople() bool { return o.Output == Table || o.Output == Wide }
 
 // nothing is the hint that there is nothing to show.
-func (o *Options) nothing() string {
+func (o *Options) nothing(v View) string {
 	switch {
-	case o.NoDriver:
+	case o.NoDriver, v.withoutClaims != "":
 		return "There are no claims to show"
 	case o.Pod != "":
 		return fmt.Sprintf("Pod %s holds no GPU", o.Pod)

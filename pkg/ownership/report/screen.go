@@ -75,7 +75,7 @@ func (s *screen) showTable(v View, now time.Time, table string) error {
 	if problem := s.options.problem(v); problem != "" {
 		text += display.Visible(strings.ReplaceAll(problem, "\n", " ")) + "\n"
 	}
-	text += cmp.Or(table, display.Visible(s.options.nothing())+"\n")
+	text += cmp.Or(table, display.Visible(s.options.nothing(v))+"\n")
 	if !s.terminal {
 		_, err := io.WriteString(s.out, text+"\n")
 		return err

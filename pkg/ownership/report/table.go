@@ -93,7 +93,7 @@ func pick(table [][]string, columns []string) [][]string {
 
 // problem says why what is shown may be stale or lack something, empty if it does not.
 func (o *Options) problem(v View) string {
-	problems := []string{v.problem}
+	problems := []string{v.problem, v.withoutClaims}
 	if o.By != "" {
 		problems = append(problems, uncounted(o.selected(v)))
 	}

@@ -116,6 +116,10 @@ type Devices struct {
 	// if such a GPU supports MIG.
 	Replicas      bool `json:"replicas,omitempty"`
 	ReplicasOnMIG bool `json:"replicasOnMIG,omitempty"`
+	// Renamed is true if such replicas are served as nvidia.com/gpu.shared.
+	Renamed bool `json:"renamed,omitempty"`
+	// WithoutClaim is how many of the GPUs in state Fenced are used by a pod without a claim.
+	WithoutClaim int `json:"withoutClaim,omitempty"`
 	// Taint is the first of the devices in state OtherTaint.
 	Taint string `json:"taint,omitempty"`
 	// Wanted is how many devices the request needs, and it gets at most Possible. Both are 0 for a prioritized

@@ -151,12 +151,16 @@ func (a *Answer) countText(d *diagnosis.Devices, who subject) string {
 	} else if choices[0].Part == Replica || choices[0].Part == WholeOrReplica {
 		full = "with all replicas taken"
 	}
+	fenced := "fenced off for another GPU plugin"
+	if d.WithoutClaim > 0 {
+		fenced = "used by a pod without a claim"
+	}
 	phrases := []struct {
 		state diagnosis.State
 		text  string
 	}{
 		{diagnosis.Free, "free"}, {diagnosis.HeldWhole, held}, {diagnosis.Shared, "shared"}, {diagnosis.NoShareLeft, full}, {diagnosis.Partitioned, "partitioned"},
-		{diagnosis.Unhealthy, "unhealthy"}, {diagnosis.Fenced, "fenced off for another GPU plugin"}, {diagnosis.NotReady, "not ready"},
+		{diagnosis.Unhealthy, "unhealthy"}, {diagnosis.Fenced, fenced}, {diagnosis.NotReady, "not ready"},
 		{diagnosis.NotAnswering, "with an NVIDIA driver that does not answer"}, {diagnosis.PartitionsRefused, "with an NVIDIA driver that refuses to create partitions"},
 		{diagnosis.BeingEmptied, "cordoned for a move or a preemption"}, {diagnosis.OtherTaint, "tainted (" + d.Taint + ")"}, {diagnosis.TooSmall, "too small"},
 		{diagnosis.NotSelected, "not selected"}, {diagnosis.OnlyWhole, "offered only whole"}, {diagnosis.OnlyPartitions, "offered only as partitions"},

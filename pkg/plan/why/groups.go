@@ -120,9 +120,9 @@ func nodeKey(o diagnosis.Obstacle) string {
 	case o.Cause == diagnosis.NoDevices:
 		key += fmt.Sprint(d.Request)
 	case o.Cause == diagnosis.NoMatch:
-		key += fmt.Sprint(d.Request, d.Type, slices.Sorted(maps.Keys(d.States)), d.Replicas, d.ReplicasOnMIG)
+		key += fmt.Sprint(d.Request, d.Type, slices.Sorted(maps.Keys(d.States)), d.Replicas, d.ReplicasOnMIG, d.Renamed)
 	default:
-		key += fmt.Sprint(d.Request, d.Type, d.States, d.Taint, d.Wanted, d.Possible, d.Constraint, d.Misalignment)
+		key += fmt.Sprint(d.Request, d.Type, d.States, d.WithoutClaim, d.Taint, d.Wanted, d.Possible, d.Constraint, d.Misalignment)
 	}
 	return key
 }

@@ -50,11 +50,13 @@ func (a *Answer) help() []Sentence {
 		{Kind: HelpChange, Text: a.rolloutText()},
 		{Kind: HelpChange, Text: a.repairText(diagnosis.NotAnswering, deviceset.HangRemedy)},
 		{Kind: HelpChange, Text: a.repairText(diagnosis.PartitionsRefused, deviceset.RefusalRemedy)},
+		{Kind: HelpChange, Text: a.withoutClaimText()},
 		{Kind: HelpMove, Room: found.Move, Text: a.moveText(found.Move)},
 		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
 		{Kind: HelpChange, Text: a.changeText()},
 		{Kind: HelpChange, Text: a.replicasText()},
-		{Kind: HelpChange, Text: a.partitionClassText()},
+		{Kind: HelpChange, Text: a.resourceText()},
+		{Kind: HelpChange, Text: a.renamedText()},
 		{Kind: HelpSmaller, Text: a.smallerText()},
 		{Kind: HelpNewNode, Text: a.newNodeText()},
 	}, func(s Sentence) bool { return s.Text == "" })
@@ -74,7 +76,10 @@ func (a *Answer) help() []Sentence {
 		all = append(all, Sentence{Kind: HelpNone, Text: a.unsuitableText()})
 	}
 	for _, text := range noRoomTexts(found) {
-		all = append(all, Sentence{Kind: HelpNone, Text: text})
+		// The search knows only pods with claims, so it is wrong about a GPU that another pod uses.
+		if a.withoutClaimText() == "" {
+			all = append(all, Sentence{Kind: HelpNone, Text: text})
+		}
 	}
 	if a.SearchError != "" {
 		all = append(all, Sentence{Kind: HelpNone, Text: "The search for pods to move or evict failed: " + abbreviated(a.SearchError, mostDetailLength) + "."})
@@ -327,18 +332,6 @@ func (a *Answer) replicasText() string {
 		return ""
 	}
 	return "Request a replica with nvidia.com/gpu instead, or turn off replicas on some nodes: see docs/guides/replicas.md."
-}
-
-func (a *Answer) partitionClassText() string {
-	for _, g := range a.Nodes.Groups {
-		if g.Shortage == nil || !g.Shortage.Total.IsZero() {
-			continue
-		}
-		if remedy := deviceset.PartitionClassRemedy(g.Shortage.Resource); remedy != "" {
-			return "Request the partition with apportion.dev/partition-memory, or " + remedy + "."
-		}
-	}
-	return ""
 }
 
 func (a *Answer) newNodeText() string {

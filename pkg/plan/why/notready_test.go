@@ -37,6 +37,15 @@ func TestAnNVIDIADriverThatHangsOrRefusesIsNamedWithItsRemedy(t *testing.T) {
 			"a has 2 GPUs, both with an NVIDIA driver that does not answer.",
 			"Repair a: check `nvidia-smi` and the kernel log on the node, and reboot the node if they hang too.", noEviction,
 		}},
+		{"a pod without a claim", func(c *cluster) {
+			c.node("a", h100, "free free")
+			c.taint("a", 0, driver+"/device-plugin", "held")
+			c.taint("a", 1, driver+"/device-plugin", "held")
+			c.asks(whole(1))
+		}, []string{
+			"a has 2 GPUs, both used by a pod without a claim.",
+			"Stop the pods that use GPUs without a claim, or recreate them with a GPU request: `apportion doctor a` names them.",
+		}},
 		{"a refusal", func(c *cluster) {
 			c.node("a", h100, "free free")
 			c.refusePartitions()

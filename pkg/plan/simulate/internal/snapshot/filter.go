@@ -12,6 +12,7 @@ import (
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -251,6 +252,8 @@ func unlisted(name corev1.ResourceName) string {
 	wayOut := "add one with this extendedResourceName"
 	if remedy := deviceset.PartitionClassRemedy(name); remedy != "" {
 		wayOut = remedy
+	} else if name == gpurequest.HAMiPriority {
+		wayOut = "remove it, because only HAMi's scheduler accepts it"
 	} else if short == "gpu.shared" {
 		wayOut = "it needs --sharing-replicas and --sharing-rename, and in a cluster the extended classes"
 	}

@@ -160,6 +160,7 @@ func (p Place) count(g *physical, to *diagnosis.Devices) diagnosis.State {
 			}
 			if d.Type == diagnosis.GPU && d.Replicas {
 				to.Replicas = true
+				to.Renamed = to.Renamed || text(d.Spec, devicemodel.AttributeExtendedResource) == devicemodel.ResourceSharedGPU
 				to.ReplicasOnMIG = to.ReplicasOnMIG || ptr.Deref(d.Spec.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false)
 			}
 		}
@@ -167,6 +168,9 @@ func (p Place) count(g *physical, to *diagnosis.Devices) diagnosis.State {
 	}
 	if taint := g.taint(); taint != nil {
 		state := stateOfTaint(taint, g.devices[0].ID.Driver.String())
+		if state == diagnosis.Fenced && taint.Value == devicemodel.TaintValueHeld {
+			to.WithoutClaim++
+		}
 		if state == diagnosis.OtherTaint {
 			to.Taint = cmp.Or(to.Taint, strings.TrimSuffix(taint.Key+"="+taint.Value, "="))
 		}

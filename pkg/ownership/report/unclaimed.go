@@ -1,0 +1,32 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+)
+
+// withoutClaims says where pods use GPUs that no claim accounts for. It is empty if none does.
+func (o *Options) withoutClaims(published []*resourceapi.ResourceSlice) string {
+	held := func(taint resourceapi.DeviceTaint) bool {
+		return taint.Key == o.Driver+"/"+devicemodel.TaintDevicePlugin && taint.Value == devicemodel.TaintValueHeld
+	}
+
+	var nodes []string
+	for _, slice := range published {
+		node := slice.Spec.Pool.Name
+		if (o.Node == "" || o.Node == node) && slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool { return slices.ContainsFunc(d.Taints, held) }) {
+			nodes = append(nodes, node)
+		}
+	}
+	if len(nodes) == 0 {
+		return ""
+	}
+
+	slices.Sort(nodes)
+	return fmt.Sprintf("Pods without a claim use GPUs of %s; `%s doctor` names them", display.Some(slices.Compact(nodes), 3), o.Program)
+}
