@@ -41,6 +41,8 @@ type Converter struct {
 	converted, skipped int
 	// unrelated counts the files that ReadFound has left out.
 	unrelated int
+	// sources are the files in which ReadFound has found settings, and installers those with a device plugin.
+	sources, installers []string
 }
 
 // Read takes the documents of a file. One of a kind that it does not know is skipped with a note.

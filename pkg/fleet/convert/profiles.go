@@ -29,7 +29,7 @@ type group struct {
 }
 
 // groups returns the groups of all plugins. A node is in the first that selects it.
-func (c *Converter) groups(n *notes) []group {
+func (c *Converter) groups(n *notes) ([]group, error) {
 	plugins := slices.Clone(c.plugins)
 	if slices.ContainsFunc(plugins, func(p plugin) bool { return p.operator }) {
 		plugins = slices.DeleteFunc(plugins, func(p plugin) bool { return p.ofOperator })
@@ -50,9 +50,13 @@ func (c *Converter) groups(n *notes) []group {
 			n.add(p.where, "the nodeSelector %s is not converted; to keep Apportion to those nodes, set the chart value nodeSelector", labels.Set(p.nodeSelector))
 			p.nodeSelector = nil
 		}
-		groups = append(groups, p.groups(c.configsOf(p, plugins, n), n)...)
+		configs := c.configsOf(p, plugins, n)
+		if len(configs) > 0 && p.defaultConfig != "" && !slices.ContainsFunc(configs, func(c config) bool { return c.name == p.defaultConfig }) {
+			return nil, fmt.Errorf("%s: its default config %s is missing; add the ConfigMap that has it, or convert the output of kubectl kustomize", p.where, p.defaultConfig)
+		}
+		groups = append(groups, p.groups(configs, n)...)
 	}
-	return groups
+	return groups, nil
 }
 
 // configsOf returns the configs of a plugin, by name. The only plugin also has those that were
@@ -75,6 +79,11 @@ func (c *Converter) configsOf(p plugin, all []plugin, n *notes) []config {
 		case !slices.ContainsFunc(all, func(other plugin) bool { return isOf(other)(config) }):
 			n.add("config "+config.name, "left out; no device plugin in the input uses the ConfigMap that contains this config")
 		}
+	}
+	// A bare file gets its name from whatever makes a ConfigMap of it, such as Kustomize.
+	if p.configMap != "" && len(own) == 1 && own[0].configMap == "" && own[0].name == defaultName {
+		own[0].name = cmp.Or(p.defaultConfig, defaultName)
+		n.add(p.where, "the only config file is taken for the config %s of the ConfigMap %s", own[0].name, p.configMap)
 	}
 	if p.configMap != "" && len(own) == 0 {
 		n.add(p.where, "the settings are in the ConfigMap %s; convert that ConfigMap together with this file", p.configMap)

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -41,6 +42,11 @@ func (c *Converter) rewrittenQuotas(extended bool, n *notes) []corev1.ResourceQu
 	var quotas []corev1.ResourceQuota
 	for _, read := range c.quotas {
 		quota, where := *read.DeepCopy(), "ResourceQuota "+strings.TrimPrefix(read.Namespace+"/"+read.Name, "/")
+		for _, key := range slices.Sorted(maps.Keys(quota.Spec.Hard)) {
+			if gpurequest.IsHAMiQuotaKey(key) {
+				n.add(where, "HAMi's key %s will limit nothing; use %s, as in docs/guides/quotas.md", key, gpurequest.QuotaKey)
+			}
+		}
 		limit, limited := quota.Spec.Hard[corev1.DefaultResourceRequestsPrefix+devicemodel.ResourceGPU]
 		wanted := classes
 		if !limited && extended {

@@ -3,6 +3,7 @@ package convert
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"apportion.dev/apportion/internal/util/userfile"
@@ -27,7 +28,7 @@ func (c *Converter) ReadFound(path string, data []byte) error {
 		text = data
 	}
 	if sharingText.Match(text) {
-		return c.Read(data)
+		return c.readSource(path, data)
 	}
 
 	// The directories further up name the repository or the cluster, and not the program.
@@ -46,5 +47,36 @@ func (c *Converter) ReadFound(path string, data []byte) error {
 		c.notes.add(path, "skipped; %v", err)
 		return nil
 	}
-	return c.Read(data)
+	return c.readSource(path, data)
+}
+
+// readSource is Read, and remembers the file if it has settings.
+func (c *Converter) readSource(path string, data []byte) error {
+	count := func() int {
+		return len(c.plugins) + len(c.configs) + len(c.layouts) + len(c.layoutsInUse) + len(c.resources)
+	}
+	settings := count()
+	plugins := len(c.plugins)
+	if err := c.Read(data); err != nil {
+		return err
+	}
+
+	if count() > settings {
+		c.sources = append(c.sources, path)
+	}
+	if slices.ContainsFunc(c.plugins[plugins:], func(p plugin) bool { return !p.disabled && !p.ofOperator }) {
+		c.installers = append(c.installers, path)
+	}
+	return nil
+}
+
+// sourceNotes come before all other notes, because they may show that the whole result is wrong.
+func (c *Converter) sourceNotes() (n notes) {
+	if len(c.installers) > 1 {
+		n.add("several files configure a device plugin", "their settings are merged; if they are for different clusters, convert one cluster at a time")
+	}
+	for _, path := range sorted(c.sources) {
+		n.add(path, "supplied settings")
+	}
+	return n
 }

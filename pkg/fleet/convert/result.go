@@ -85,10 +85,12 @@ func (c *Converter) Result() (Result, error) {
 	if c.skipped+c.unrelated > 0 && c.converted == 0 && len(c.MIGProfiles) == 0 {
 		return Result{}, fmt.Errorf("nothing to convert (%s); specify %s", n[0], convertible)
 	}
-	groups := c.groups(&n)
+	groups, err := c.groups(&n)
+	if err != nil {
+		return Result{}, err
+	}
 	spec := *c.spec.DeepCopy()
 	spec.Driver.Root = driverRoot(groups, &n)
-	var err error
 	if spec.Profiles, err = c.profiles(groups, &n); err != nil {
 		return Result{}, err
 	}
@@ -111,7 +113,7 @@ func (c *Converter) Result() (Result, error) {
 	}
 	r.Quotas = c.rewrittenQuotas(extended, &n)
 	c.noteQueues(extended, &n)
-	r.Notes = n
+	r.Notes = append(c.sourceNotes(), n...)
 	return r, nil
 }
 

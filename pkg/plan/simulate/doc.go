@@ -56,7 +56,7 @@
 //
 // # The lower bound
 //
-// The lower bound holds for any plan that has the same pods on new nodes. It is worked out group by group:
+// The lower bound is zero if the plan puts pods on nodes that exist. Otherwise it is worked out group by group:
 // pods that have an instance type in common, directly or through other pods, form a group. No node can have
 // pods of two groups, so the bounds of groups add up. Within a group, each pod takes at least some part of
 // a node, for each resource and each kind of device: the smallest such part over the instance types on

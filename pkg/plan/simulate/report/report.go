@@ -355,7 +355,10 @@ func PlanSummary(plan *simulate.Plan) string {
 		text += fmt.Sprintf(", %s not planned", counted(len(plan.Unplanned), "object"))
 	}
 	if t.Price != nil {
-		text += fmt.Sprintf(", price %s (at least %s)", priceText(t.Price), priceText(&plan.LowerBound.Price))
+		text += ", price " + priceText(t.Price)
+	}
+	if t.Price != nil && plan.LowerBound.Nodes > 0 {
+		text += " (at least " + priceText(&plan.LowerBound.Price) + ")"
 	}
 	return text
 }

@@ -24,7 +24,8 @@ type Plan struct {
 	Unplanned []Unplanned `json:"unplanned,omitempty"`
 	// Removals are the nodes that consolidation looked at. Those without a reason can all go.
 	Removals []Removal `json:"removals,omitempty"`
-	// LowerBound is how many nodes the pods of the node claims need in any plan.
+	// LowerBound is how many nodes the pods of the node claims need in any plan. It is zero if the plan
+	// puts pods on nodes that exist.
 	LowerBound LowerBound `json:"lowerBound"`
 	Totals     Totals     `json:"totals"`
 	// Warnings say what was not taken into account.

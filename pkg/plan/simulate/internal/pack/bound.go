@@ -21,6 +21,11 @@ import (
 //
 // The bound on price is the same sum with each part at the lowest price that is known for it.
 func (p *Planner) lowerBound() model.LowerBound {
+	// Another plan might use the existing nodes better, and leave other pods or none for new nodes.
+	if slices.ContainsFunc(p.Nodes, func(t *Target) bool { return len(t.pods) > 0 }) {
+		return model.LowerBound{}
+	}
+
 	pods := map[*podClass]float64{}
 	for _, t := range p.NodeClaims {
 		for _, placed := range t.pods {

@@ -97,7 +97,10 @@ func (index *Index) podClaim(pod *corev1.Pod, podClaim *corev1.PodResourceClaim)
 		return nil, fmt.Errorf("ResourceClaim %s is missing: create it in namespace %s", *name, pod.Namespace)
 	case claim.DeletionTimestamp != nil:
 		return nil, fmt.Errorf("ResourceClaim %s is being deleted", *name)
-	case mustCheckOwner && resourceclaim.IsForPod(pod, claim, false) != nil:
+	case !mustCheckOwner || resourceclaim.IsForPod(pod, claim, true) == nil:
+	case len(claim.Status.ReservedFor) > 0:
+		return nil, fmt.Errorf("ResourceClaim %s was not created for this pod, and is in use: create the pod again", *name)
+	default:
 		return nil, fmt.Errorf("ResourceClaim %s was not created for this pod, but for another of the same name: delete the claim", *name)
 	}
 	return claim, nil
