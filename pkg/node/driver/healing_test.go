@@ -59,7 +59,7 @@ func TestACleanupThatFailsAfterAHangIsReportedAndRepeated(t *testing.T) {
 
 	r.must(r.machine.Fail("0", "mig-destroy", "in-use"))
 	r.must(r.machine.EndStalls(""))
-	r.within(2*time.Minute, "the report", func() bool { return strings.Contains(r.active().cleanups.problem().Message, "team/old") })
+	r.within(2*time.Minute, "the report", func() bool { return strings.Contains(r.active().cleanups.problem().Message, "team/claim-old") })
 	r.wantLine("Probe 2 CleanupFailed")
 
 	r.must(r.machine.Heal("0", "mig-destroy"))
