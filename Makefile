@@ -41,7 +41,7 @@ try-real: try-programs ## Test one of this machine's own GPUs, without root or a
 
 .PHONY: try-programs
 try-programs: linux $(BIN)/pods.yaml
-	@[ -e $(BIN)/apportion-try ] || echo "Compiling. The first time, that takes about four minutes on two cores."
+	@[ -e $(BIN)/apportion-try ] || echo "Compiling. The first time, that takes four to ten minutes on two cores."
 	@$(COLLECT_LESS) go build $(STRIPPED) -o $(BIN)/ ./cmd/apportion ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-try
 
 $(BIN)/pods.yaml: demo/try/pods.yaml
