@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
+	"apportion.dev/apportion/cmd/internal/nodeflags"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/pkg/plan/catalog"
@@ -50,12 +51,8 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	c := &o.controller
 	flags.StringVar(&o.types, "instance-types", defaultTypes, "File of the instance types that may be launched. If it is empty, or the default file is missing, all types in the catalog may be launched.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
-	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
-	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
-	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
-	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
-	flags.BoolVar(&o.policy.Labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
-	flags.StringSliceVar(&o.policy.Devices.Exclude, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
+	nodeflags.Add(flags, &o.policy)
+	nodeflags.AddLabels(flags, &o.policy)
 	o.sharing.Add(flags)
 	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also launch nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, Karpenter launches those nodes.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove a node if all of its pods fit on other nodes. The pods are evicted.")

@@ -3,13 +3,15 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/cmd/internal/nodeflags"
+	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/util/display"
 )
 
@@ -17,15 +19,15 @@ import (
 const helpWidth = 80
 
 // flagGroups are the headings under which a long help lists flags. A flag means the same in every
-// command, so its name decides.
+// command, so its name decides, unless it belongs to a set that carries its heading.
 var flagGroups = []struct {
 	heading string
-	names   *regexp.Regexp
+	names   []string
 }{
-	{"Input flags", regexp.MustCompile(`^(filename|kustomize|recursive|kubernetes-version)$`)},
-	{"Cluster flags", regexp.MustCompile(`^(kubeconfig|context|namespace|all-namespaces|driver-name)$`)},
-	{"New node flags", regexp.MustCompile(`^(instance-types|zones|(cuda-)?driver-version|host-devices|mig-mode|node-labels-.*|no-memory-enforcement)$`)},
-	{"Partition and share flags", regexp.MustCompile(`^(no-partitions|no-shares|whole-gpus-first|partition-.*|sharing-.*)$`)},
+	{"Input flags", []string{"filename", "kustomize", "recursive", "kubernetes-version"}},
+	{"Cluster flags", []string{"kubeconfig", "context", "namespace", "all-namespaces", "driver-name"}},
+	{nodeflags.Heading, []string{"instance-types", "zones", "no-memory-enforcement"}},
+	{sharing.Heading, nil},
 }
 
 // ungrouped is how many flags are still read best as one list.
@@ -100,7 +102,9 @@ func flagSections(cmd *cobra.Command, width int) string {
 	grouped := ""
 	if len(flags) > ungrouped {
 		for _, group := range flagGroups {
-			others := func(f *pflag.Flag) bool { return !group.names.MatchString(f.Name) }
+			others := func(f *pflag.Flag) bool {
+				return !command.IsUnder(f, group.heading) && !slices.Contains(group.names, f.Name)
+			}
 			grouped += section(group.heading, flagRows(slices.DeleteFunc(slices.Clone(flags), others)), width)
 			flags = slices.DeleteFunc(flags, func(f *pflag.Flag) bool { return !others(f) })
 		}

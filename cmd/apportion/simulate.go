@@ -16,12 +16,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/cmd/internal/nodeflags"
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/plan/kustomize"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/util/display"
-	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/gpu/nodelabels"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/live"
@@ -48,12 +47,7 @@ type planFlags struct {
 	translate         []string
 	driverName        string
 	kubernetesVersion string
-	driverVersion     string
-	cudaVersion       string
-	hostDevices       []string
-	excluded          []string
-	migMode           bool
-	labels            nodelabels.Options
+	newNodes          catalog.Policy
 	sharing           sharing.Flags
 	policy            *outputFlag
 	output            *outputFlag
@@ -117,26 +111,20 @@ func (o *planFlags) addNewNodes(cmd *cobra.Command) {
 // addNodeSettings adds the flags that an installation can set too.
 func (o *planFlags) addNodeSettings(flags *pflag.FlagSet) {
 	o.nodeSettings = flags
-	flags.StringVar(&o.driverVersion, "driver-version", "", "Version of NVIDIA's driver on new nodes, such as 580.95.05.")
-	flags.StringVar(&o.cudaVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0.")
-	flags.StringSliceVar(&o.hostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
-	flags.BoolVar(&o.migMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
-	flags.BoolVar(&o.labels.Shared, "node-labels-shared-suffix", false, "Product names in the labels of new nodes end with -SHARED, as with the kubelet plugin's flag of this name.")
-	flags.StringSliceVar(&o.excluded, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
+	nodeflags.Add(flags, &o.newNodes)
+	nodeflags.AddLabels(flags, &o.newNodes)
 	o.sharing.Add(flags)
 }
 
 // types are the instance types that the flags and templates among the files name.
 func (o *planFlags) types(files *manifests.Objects) ([]*simulate.InstanceType, error) {
-	devices := devicemodel.Policy{Exclude: o.excluded}
-	if err := o.sharing.Apply(&devices); err != nil {
+	policy := o.newNodes
+	policy.DriverName = o.driverName
+	if err := o.sharing.Apply(&policy.Devices); err != nil {
 		return nil, command.Usage(err)
 	}
-	devices.NoPartitions = devices.NoPartitions || o.unsafeCounters
-	types, err := typefile.Load(o.instanceTypes, typefile.Options{Zones: o.zones, Policy: catalog.Policy{
-		DriverName: o.driverName, DriverVersion: o.driverVersion, CUDADriverVersion: o.cudaVersion, HostDevices: o.hostDevices, MIGMode: o.migMode,
-		Devices: devices, Labels: o.labels,
-	}})
+	policy.Devices.NoPartitions = policy.Devices.NoPartitions || o.unsafeCounters
+	types, err := typefile.Load(o.instanceTypes, typefile.Options{Zones: o.zones, Policy: policy})
 	if err != nil {
 		return nil, command.Usage(err)
 	}

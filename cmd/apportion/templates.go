@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/cmd/internal/nodeflags"
 	"apportion.dev/apportion/cmd/internal/sharing"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -62,11 +63,7 @@ apportion templates --from-node node-7 > types.yaml`,
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Path of the kubeconfig file, for --from-node (environment: KUBECONFIG).")
 	flags.StringVar(&o.context, "context", "", "Name of the kubeconfig context to use, for --from-node.")
 	flags.StringVar(&o.policy.DriverName, "driver-name", catalog.DefaultDriverName, "Name of the DRA driver.")
-	flags.StringVar(&o.policy.DriverVersion, "driver-version", "", "Version of the NVIDIA driver on the nodes, such as 580.95.05; the attribute is left out if empty.")
-	flags.StringVar(&o.policy.CUDADriverVersion, "cuda-driver-version", "", "CUDA version of the NVIDIA driver on new nodes, such as 13.0; the attribute is left out if empty.")
-	flags.StringSliceVar(&o.policy.HostDevices, "host-devices", nil, "Host devices that new nodes have: GDRCopy, GDS, MOFED, IMEX.")
-	flags.BoolVar(&o.policy.MIGMode, "mig-mode", false, "Assume MIG is enabled on new A100 and A30 nodes.")
-	flags.StringSliceVar(&o.policy.Devices.Exclude, "exclude-products", nil, "GPU products that new nodes do not offer, as in the chart value excludeDevices.")
+	nodeflags.Add(flags, &o.policy)
 	o.sharing.Add(flags)
 	flags.BoolVar(&o.noEnforcement, "no-memory-enforcement", false, "The nodes have cgroups of version 1, so that the memory of shares is not limited.")
 	flags.VarP(o.output, "output", "o", "Output format; slices default to yaml.")

@@ -33,8 +33,13 @@ type Flags struct {
 	products                       string
 }
 
+// Heading is that of the flags in a long help.
+const Heading = "Partition and share flags"
+
 // Add adds them to a set.
-func (o *Flags) Add(flags *pflag.FlagSet) {
+func (o *Flags) Add(flags *pflag.FlagSet) { command.AddUnder(flags, Heading, o.declare) }
+
+func (o *Flags) declare(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.noPartitions, "no-partitions", false, "Offer no MIG partitions on demand.")
 	flags.StringSliceVar(&o.profiles, "partition-profiles", nil, "MIG profiles to offer as on-demand partitions, such as 1g.10gb,3g.*; all if empty.")
 	flags.StringVar(&o.migStrategy, "partition-strategy", "", "MIG strategy, as in NVIDIA's device plugin: single or mixed. With single, requests for nvidia.com/gpu can get partitions. If empty, mixed is used.")
