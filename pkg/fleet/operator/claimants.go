@@ -33,13 +33,46 @@ type claimants struct {
 func (c *claimants) describe(ctx context.Context, api client.Reader, driver string, spec fleet.GPUFleetSpec, nodes []*rollout.Node, now time.Time) (err error) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *rollout.Node) bool { return !n.NeedsClaimants(spec) })
 	if slices.ContainsFunc(nodes, func(n *rollout.Node) bool { return len(c.onNode[n.Object.Name]) == 0 || now.Sub(c.read) >= lookAgain }) {
-		c.onNode, err = listClaimants(ctx, api, driver, nodes)
+		c.onNode, err = c.readAgain(ctx, api, driver, nodes)
 		c.read = now
 	}
 	for _, n := range nodes {
 		n.Claimants, n.ClaimantsUnknown = c.onNode[n.Object.Name], err != nil
 	}
 	return err
+}
+
+// readAgain lists all claims only once a node has no known claimant left. Until then the node must
+// wait anyway, so a pod that is not known yet is merely found later.
+func (c *claimants) readAgain(ctx context.Context, api client.Reader, driver string, nodes []*rollout.Node) (map[string][]*corev1.Pod, error) {
+	remaining := map[string][]*corev1.Pod{}
+	for _, n := range nodes {
+		name := n.Object.Name
+		for _, known := range c.onNode[name] {
+			pod, holds, err := readClaimant(ctx, api, client.ObjectKeyFromObject(known), known.UID)
+			if err != nil {
+				return nil, err
+			}
+			if holds {
+				remaining[name] = append(remaining[name], pod)
+			}
+		}
+
+		if len(remaining[name]) == 0 {
+			return listClaimants(ctx, api, driver, nodes)
+		}
+	}
+	return remaining, nil
+}
+
+// readClaimant reads a pod. One that is gone, was replaced or has ended holds nothing.
+func readClaimant(ctx context.Context, api client.Reader, name types.NamespacedName, uid types.UID) (pod *corev1.Pod, holds bool, err error) {
+	pod = &corev1.Pod{}
+	err = api.Get(ctx, name, pod)
+	if err != nil && !apierrors.IsNotFound(err) {
+		return nil, false, fmt.Errorf("read pod %s: %w", name, err)
+	}
+	return pod, err == nil && pod.UID == uid && !podstatus.Ended(pod), nil
 }
 
 // listClaimants returns the pods of each node in the order of their names, without those that have ended.
@@ -67,12 +100,11 @@ func listClaimants(ctx context.Context, api client.Reader, driver string, nodes 
 	}
 	onNode := map[string][]*corev1.Pod{}
 	for _, r := range slices.SortedFunc(maps.Keys(reserved), func(a, b reservation) int { return cmp.Compare(a.pod.String(), b.pod.String()) }) {
-		pod := &corev1.Pod{}
-		switch err := api.Get(ctx, r.pod, pod); {
-		case apierrors.IsNotFound(err):
-		case err != nil:
-			return nil, fmt.Errorf("read pod %s: %w", r.pod, err)
-		case pod.UID == r.uid && !podstatus.Ended(pod):
+		pod, holds, err := readClaimant(ctx, api, r.pod, r.uid)
+		if err != nil {
+			return nil, err
+		}
+		if holds {
 			onNode[r.node] = append(onNode[r.node], pod)
 		}
 	}

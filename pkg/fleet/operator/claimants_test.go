@@ -84,3 +84,22 @@ func TestEveryPodWithAGPUOfANodeIsItsClaimant(t *testing.T) {
 		t.Errorf("the claimants are %s, want %s", got, want)
 	}
 }
+
+func TestClaimsAreListedOnlyWhenNoKnownClaimantRemains(t *testing.T) {
+	api := pagedClaims{"{allocation: {devices: {results: [{driver: gpu, pool: a}]}}, reservedFor: [{resource: pods, name: listed, uid: listed}]}"}
+	nodes := []*rollout.Node{{Object: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}}}
+	for _, test := range []struct {
+		known metav1.ObjectMeta
+		want  string
+	}{
+		{metav1.ObjectMeta{Name: "running", UID: "running"}, "running"},
+		{metav1.ObjectMeta{Name: "ended", UID: "ended"}, "listed"},
+		{metav1.ObjectMeta{Name: "replaced", UID: "earlier"}, "listed"},
+	} {
+		c := claimants{onNode: map[string][]*corev1.Pod{"a": {{ObjectMeta: test.known}}}}
+		got, err := c.readAgain(t.Context(), api, "gpu", nodes)
+		if err != nil || len(got["a"]) != 1 || got["a"][0].Name != test.want {
+			t.Errorf("after the pod %s, the claimants are %v (%v), want %s", test.known.Name, got, err, test.want)
+		}
+	}
+}
