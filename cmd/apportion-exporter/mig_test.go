@@ -41,7 +41,6 @@ func TestTheExporterLetsGoForAChangeOfPartitions(t *testing.T) {
 		lib.Release, lib.Load = folder, func(string) (nvml.Interface, error) { return own.NVML(), nil }
 		return lib
 	}
-	o.library = ofProcess()
 	exporter := start(t, o)
 	exporter.until(t, "a GPU", func(line string) bool { return strings.HasPrefix(line, "DCGM_FI_DEV_GPU_TEMP{") })
 
@@ -98,14 +97,14 @@ func TestAReleaseOfTheNVIDIADriverHasItsOwnProblem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	library := inventory.OpenLibrary("", m.DriverRoot())
-	library.Release = release.Folder(t.TempDir())
-	library.Load = func(string) (nvml.Interface, error) { return m.NVML(), nil }
 	o := optionsFor(m)
-	o.library = library
+	folder := release.In(o.driver.Folder())
+	if err := os.MkdirAll(string(folder), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	exporter := start(t, o)
 
-	if err := library.Release.Ask(release.Request{Until: time.Now().Add(time.Hour)}); err != nil {
+	if err := folder.Ask(release.Request{Until: time.Now().Add(time.Hour)}); err != nil {
 		t.Fatal(err)
 	}
 	exporter.until(t, "the release", func(line string) bool { return strings.HasPrefix(line, `apportion_nvml_problem{problem="released"} 1`) })

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/prometheus/exporter-toolkit/web"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -51,8 +50,8 @@ type options struct {
 
 	// fields are the names of the fields that are exported.
 	fields []string
-	// library is NVML; found by the flags if nil, as it is outside tests.
-	library nvml.Interface
+	// openLibrary finds NVML; tests put a fake machine behind it.
+	openLibrary func(path, driverRoot string) *inventory.Library
 	// listening is told where the program listens, once it does; tests wait for it.
 	listening func(net.Addr)
 }
@@ -60,7 +59,7 @@ type options struct {
 func defaultOptions() *options {
 	return &options{
 		driver: service.DefaultDriver(), interval: 5 * time.Second, retainEnded: 5 * time.Minute, retainTotals: time.Hour, maxTotals: 2000, address: ":9400",
-		listening: func(net.Addr) {},
+		openLibrary: inventory.OpenLibrary, listening: func(net.Addr) {},
 	}
 }
 
@@ -163,13 +162,11 @@ func (o *options) readFields(ctx context.Context) error {
 
 // Run wires the exporter and serves until ctx ends.
 func (o *options) Run(ctx context.Context) (err error) {
-	library := o.library
-	if library == nil {
-		found := inventory.OpenLibrary(o.nvmlLibrary, o.driver.Root)
-		found.Release, found.FindRoot = release.In(o.driver.Folder()), o.driver.FindRoot
-		nvmlcalls.Track(found)
-		library = found
-	}
+	library := o.openLibrary(o.nvmlLibrary, o.driver.Root)
+	library.Release = release.In(o.driver.Folder())
+	library.FindRoot = o.driver.FindRoot
+	nvmlcalls.Track(library)
+
 	reader, err := gpumetrics.NewReader(library, o.fields)
 	if err != nil {
 		return err

@@ -24,9 +24,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/metrics/exporter"
 	"apportion.dev/apportion/pkg/ownership"
 	ownershipserver "apportion.dev/apportion/pkg/ownership/server"
@@ -41,7 +43,13 @@ type running struct {
 // optionsFor are the options of an exporter that reads a machine's GPUs.
 func optionsFor(m *fakegpu.Machine) *options {
 	o := defaultOptions()
-	o.library, o.driver.Root = m.NVML(), m.DriverRoot()
+	o.driver.Root = m.DriverRoot()
+	o.driver.PluginsDir = m.Dir()
+	o.openLibrary = func(_, root string) *inventory.Library {
+		library := inventory.OpenLibrary(os.DevNull, root)
+		library.Load = func(string) (nvml.Interface, error) { return m.NVML(), nil }
+		return library
+	}
 	return o
 }
 
@@ -98,8 +106,7 @@ func (p *running) get(t *testing.T, client *http.Client, url, password string) (
 func (p *running) until(t *testing.T, what string, wanted func(line string) bool) {
 	t.Helper()
 	body := ""
-	for t.Context().Err() == nil {
-		_, body = p.get(t, http.DefaultClient, "http://"+p.address+"/metrics", "")
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if slices.ContainsFunc(strings.Split(body, "\n"), wanted) {
 			return
 		}
@@ -294,4 +301,32 @@ func selfSigned(t *testing.T) (certificate, key string, roots *x509.CertPool) {
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	roots.AppendCertsFromPEM(text)
 	return file(t, "tls.crt", string(text)), file(t, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER}))), roots
+}
+
+func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
+	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4", "t4"}})
+	if err == nil {
+		err = errors.Join(m.Stall("0", "", fakegpu.Forever), m.Stall("", "nvmlEventSetFree", fakegpu.Forever))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, optionsFor(m))
+	defer func() {
+		if err := m.EndStalls(""); err != nil {
+			t.Error(err)
+		}
+	}()
+
+	p.until(t, "the second GPU", func(line string) bool {
+		return strings.HasPrefix(line, "DCGM_FI_DEV_GPU_TEMP{") && strings.Contains(line, `gpu="1"`)
+	})
+
+	ended := make(chan error, 1)
+	go func() { ended <- p.end() }()
+	select {
+	case <-ended:
+	case <-time.After(30 * time.Second):
+		t.Error("the exporter outlasts its grace period")
+	}
 }

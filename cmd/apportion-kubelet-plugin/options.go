@@ -163,6 +163,18 @@ func (o *options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	providers, source := o.providers(client, gpuNodes, metrics)
+	err = driver.New(o.config, providers).Run(ctx)
+	// The driver no longer uses the hardware.
+	closed := source.Close()
+	if errors.Is(err, driver.ErrYielded) {
+		err = standBy(ctx)
+	}
+	return errors.Join(err, closed)
+}
+
+// providers connects the driver with the machine and the cluster. The caller must close the source.
+func (o *options) providers(client kubernetes.Interface, gpuNodes gpunode.Client, metrics *driver.Metrics) (driver.Providers, *inventory.NVML) {
 	library := inventory.OpenLibrary(o.nvmlLibrary, o.config.DriverRoot)
 	library.Release, library.FindRoot = o.config.Release(), o.config.FindDriverRoot
 	calls := nvmlcalls.Track(library)
@@ -178,13 +190,7 @@ func (o *options) Run(ctx context.Context) error {
 	if os.Getpid() != 1 {
 		providers.HostProc = os.DirFS("/proc")
 	}
-	err = driver.New(o.config, providers).Run(ctx)
-	// The driver no longer uses the hardware.
-	closed := source.Close()
-	if errors.Is(err, driver.ErrYielded) {
-		err = standBy(ctx)
-	}
-	return errors.Join(err, closed)
+	return providers, source
 }
 
 // standBy replaces this process. If it exited, its pod would not be ready, and be deleted.

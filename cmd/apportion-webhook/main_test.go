@@ -53,3 +53,13 @@ func TestACertificateThatOthersKeepNeedsNoNames(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestFlagsTurnOnTheirFeatures(t *testing.T) {
+	for flag, want := range map[string][3]bool{"--packing": {0: true}, "--translate": {1: true}, "--memory-quota": {2: true}} {
+		o := defaultOptions()
+		servicetest.Parse(t, o, []string{flag}, nil)
+		if got := [3]bool{o.config.Packing, o.config.Translate, o.config.MemoryQuota}; got != want {
+			t.Errorf("with %s, packing, translation and the quota are %v", flag, got)
+		}
+	}
+}

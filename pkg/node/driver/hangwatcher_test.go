@@ -101,6 +101,10 @@ func TestAGPUThatHangsIsWithheldAlone(t *testing.T) {
 
 	r.must(r.machine.EndStalls(""))
 	r.wantTaints(untainted, untainted, untainted)
+	r.eventually("the end of the alert's metric", func() bool {
+		got, err := testutil.GetGaugeMetricValue(r.driver.Metrics.notReady.WithLabelValues(second, "NVMLNotAnswering"))
+		return got == 0 && err == nil
+	})
 }
 
 func TestSeveralGPUsHangTwice(t *testing.T) {
