@@ -50,6 +50,8 @@ type options struct {
 	trace, workload, results string
 	// plot is the picture to draw from saved results.
 	plot string
+	// storage measures the API server and etcd instead of kube-scheduler.
+	storage bool
 }
 
 // selects reports whether a row is to be measured.
@@ -70,6 +72,7 @@ func main() {
 	flag.StringVar(&o.workload, "workload", "default", "the NAME of the trace's openb_pod_list_NAME.csv")
 	flag.StringVar(&o.results, "results", "../bin/trace", "the directory in which --trace saves its results")
 	flag.StringVar(&o.plot, "plot", "", "draw this SVG or PNG file from the saved results that the arguments name")
+	flag.BoolVar(&o.storage, "storage", false, "measure what the ResourceSlices cost the API server and etcd")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -114,6 +117,9 @@ func run(ctx context.Context, o options) error {
 	}
 
 	o.nodes = cmp.Or(o.nodes, 200)
+	if o.storage {
+		return runStorage(ctx, o)
+	}
 	if o.nodes < fewPods*states {
 		return fmt.Errorf("--nodes must be at least %d, so that %d of them are free", fewPods*states, fewPods)
 	}

@@ -64,10 +64,14 @@ func (s scheduler) read(ctx context.Context) (counts, error) {
 	if err != nil {
 		return counts{}, err
 	}
+	return countsIn(text)
+}
+
+func countsIn(text []byte) (counts, error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(bytes.NewReader(text))
 	if err != nil {
-		return counts{}, fmt.Errorf("read the scheduler's metrics: %w", err)
+		return counts{}, fmt.Errorf("read metrics: %w", err)
 	}
 	sum := func(name, label string, values ...string) float64 {
 		var total float64

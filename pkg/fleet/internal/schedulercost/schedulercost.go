@@ -100,6 +100,6 @@ func Advise(kubernetes string, nodes []Node, fewer string, sharing Sharing) (Adv
 			"Its allocator can then take tens of times as much CPU as without partitions."
 		a.Remedy = fewer + " " + sharingAdvice[sharing] + " Otherwise upgrade to Kubernetes 1.38 and set partitions.wholeGPUsFirst=true."
 	}
-	a.Cost, a.Remedy = fmt.Sprintf("This cluster has %d GPUs. %s", gpus, a.Cost), a.Remedy+guide
+	a.Cost, a.Remedy = fmt.Sprintf("This cluster has %d GPUs. %s Partitions also take memory in the API server, and space in etcd.", gpus, a.Cost), a.Remedy+guide
 	return a, true
 }
