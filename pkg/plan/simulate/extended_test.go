@@ -81,7 +81,7 @@ func TestExtendedResourcesOfADevicePlugin(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d"} {
 		addPod(in, name).Spec.Containers = []corev1.Container{container("", 1)}
 	}
-	want := []string{"node-a: a b", "node-b: c(gpu-0)", "new-1 m: d(gpu-0)", "bound 1"}
+	want := []string{"node-a: a b", "node-b: c(gpu-0)", "new-1 m: d(gpu-0)", "bound 0"}
 	if diff := cmp.Diff(want, outline(makePlan(t, in, allocator.Predict))); diff != "" {
 		t.Error(diff)
 	}

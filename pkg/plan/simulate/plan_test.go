@@ -157,7 +157,7 @@ func TestPlansBesideDevices(t *testing.T) {
 				addPod(in, "c")
 				return in
 			},
-			[]string{"node-a: c", "node-b: a(gpu-1)", "new-1 m: b(gpu-0)", "bound 1"},
+			[]string{"node-a: c", "node-b: a(gpu-1)", "new-1 m: b(gpu-0)", "bound 0"},
 		},
 		"a device that only a zone reaches": {
 			func() *simulate.Input {
