@@ -67,6 +67,12 @@ func TestManualExamples(t *testing.T) {
 	var class resourceapi.DeviceClass
 	var claim, alternatives resourceapi.ResourceClaimTemplate
 	examples := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindAllSubmatch(manual, -1)
+	// The page links to its last example, which is the first object of a demo.
+	demo, err := os.ReadFile("../../demo/partition-share-or-gpu.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	examples = append(examples, regexp.MustCompile("(?ms)(.*?)^---").FindAllSubmatch(demo, 1)...)
 	into := []any{&class, &claim, &alternatives}
 	if len(examples) != len(into) {
 		t.Fatalf("%d examples, want %d", len(examples), len(into))
@@ -93,9 +99,26 @@ func TestManualExamples(t *testing.T) {
 	if partition.Memory.Enforcement != "None" || partition.TimeSlice != "" {
 		t.Errorf("partition: %+v", partition)
 	}
+
+	// A config can also be for only one alternative.
+	const longSlices = `
+requests: [gpu/whole]
+opaque:
+  driver: gpu.apportion.dev
+  parameters:
+    apiVersion: resource.apportion.dev/v1alpha1
+    kind: GPUConfig
+    sharing: {timeSlicing: {interval: Long}}
+`
+	var ofWhole resourceapi.DeviceClaimConfiguration
+	if err := yaml.UnmarshalStrict([]byte(longSlices), &ofWhole); err != nil {
+		t.Fatal(err)
+	}
+	devices := &alternatives.Spec.Spec.Devices
+	devices.Config = append(devices.Config, ofWhole)
 	for request, interval := range map[string]v1alpha1.TimeSliceInterval{"gpu/share": "", "gpu/whole": "Long"} {
 		s := resolve(t, nil, configs[*v1alpha1.GPUConfig](t, alternatives, request))
-		if s.Memory.Enforcement != "Required" || s.TimeSlice != interval {
+		if s.Memory.SoftLimit.String() != "30Gi" || s.TimeSlice != interval {
 			t.Errorf("%s: %+v", request, s)
 		}
 	}
