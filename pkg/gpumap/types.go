@@ -107,7 +107,7 @@ type Parts struct {
 	Broken     float64 `json:"broken,omitempty"`
 }
 
-// Health is what is wrong with a GPU, in the words of docs/reference/health.md.
+// Health is what is wrong with a GPU, in the words of docs/guides/health.md.
 type Health struct {
 	State  string    `json:"state"`
 	Action string    `json:"action,omitempty"`

@@ -21,7 +21,7 @@ import (
 // attributeMeanings are what the manual says of attributes, in its order.
 var attributeMeanings = [][2]string{
 	{AttributeType, "`gpu` for a whole GPU, `mig` for a partition"},
-	{AttributeUUID, "NVML's identifier. The UUID of an on-demand partition is not known in advance, and may change when the partition is recreated; you can find it in the claim's status and in the pod's metadata file"},
+	{AttributeUUID, "NVML's identifier. For an on-demand partition, see the [claim's status](claims.md#claim-status)"},
 	{AttributeParentUUID, "UUID of the partition's GPU"},
 	{AttributeProfile, "MIG profile, as `nvidia-smi` shows it"},
 	{AttributeMemorySlices, "how many of the GPU's memory slices the partition occupies; 1 for the smallest profiles"},
@@ -76,18 +76,18 @@ var counterMeanings = [][2]string{
 // a row for each effect.
 var taintMeanings = [][2]string{
 	{"health=degraded", "the GPU is usable, but needs a reset or an inspection"},
-	{"health=" + otherValues, "the device is unhealthy or on probation; see [GPU health](health.md#states)"},
-	{"driver-changing=", "Apportion has released the NVIDIA driver, or the NVIDIA driver's kernel module and libraries have different versions; see [driver upgrades](../guides/driver-upgrades.md)"},
+	{"health=" + otherValues, "the device is unhealthy or on probation; see [GPU health](../guides/health.md#states)"},
+	{"driver-changing=", "the NVIDIA driver is [released or partly upgraded](../guides/driver-upgrades.md)"},
 	{"not-ready=CDISpecFailed", "a kernel module, device node or file that containers need is missing; see [the probe](driver.md#the-nodes-probe)"},
 	{"not-ready=ComputeProhibited", "the GPU has the compute mode `PROHIBITED`"},
 	{"not-ready=DiskNotWritable", "Apportion's kubelet plugin cannot record claims on the node's disk"},
 	{"not-ready=NotProbed", "the kubelet plugin's first probe of the node hangs"},
-	{"not-ready=NVMLNotAnswering", "[a call to NVML hangs](driver.md#an-nvidia-driver-that-hangs-or-refuses)"},
-	{"not-ready=PartitionsRefused", "the NVIDIA driver [keeps refusing to create partitions](driver.md#an-nvidia-driver-that-hangs-or-refuses)"},
-	{"not-ready=RebindFailed", "the GPU could not be [returned from VFIO](passthrough.md)"},
+	{"not-ready=NVMLNotAnswering", "[a call to NVML hangs](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
+	{"not-ready=PartitionsRefused", "the NVIDIA driver [keeps refusing to create partitions](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
+	{"not-ready=RebindFailed", "the GPU could not be [returned from VFIO](../guides/virtual-machines.md)"},
 	{"cordoned=", "the GPU is healthy, but is being drained; see [Cordoning GPUs](driver.md#cordoning-gpus)"},
 	{"missing=destroyed", "the partition was destroyed outside Apportion while a claim held it"},
-	{"missing=gone", "the device was replaced by another device [during a reboot](health.md#after-a-reboot)"},
+	{"missing=gone", "the device was replaced by another device [during a reboot](../guides/health.md#after-a-reboot)"},
 	{"device-plugin=active", "a device plugin may allocate the GPU; see [Migration](migration.md#the-fence)"},
 	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
 }

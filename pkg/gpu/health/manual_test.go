@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestTheManualHasEveryStateInTheOrderOfSeverity compares the table of docs/reference/health.md.
+// TestTheManualHasEveryStateInTheOrderOfSeverity compares the table of docs/guides/health.md.
 func TestTheManualHasEveryStateInTheOrderOfSeverity(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/health.md")
+	page, err := os.ReadFile("../../../docs/guides/health.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,9 @@
 // [Driver] is its life cycle, and [active] lists its parts. It is glue over inventory, devicemodel,
 // follow and prepare, and the only one of them that talks to the API server and the kubelet. It does
 // not know whether the hardware is real.
+//
+// The node's pods are saved in the data directory, so that a restarted plugin can report who holds
+// each device while the API server is unreachable.
 package driver
 
 import (

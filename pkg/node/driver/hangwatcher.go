@@ -25,6 +25,8 @@ import (
 
 // hangWatcher tells the loop which GPUs have a call to NVML that hangs. It runs on a goroutine of its
 // own, which never calls NVML.
+//
+// A hang can hold a lock that all GPUs need, so all GPUs are then asked at once.
 type hangWatcher struct {
 	outstanding func() map[uint64]nvmlcalls.Call
 	abandoned   func() []nvmlcalls.Call
