@@ -104,7 +104,7 @@ func newRig(t *testing.T, program string, apiServerFlags ...string) *rig {
 	t.Cleanup(func() { must(t, r.central.Stop()) })
 	r.client, r.dynamic = kubernetes.NewForConfigOrDie(r.central.Config), dynamic.NewForConfigOrDie(r.central.Config)
 
-	guide, err := os.ReadFile(repository + "/docs/reference/preflight.md")
+	guide, err := os.ReadFile(repository + "/docs/guides/preflight.md")
 	must(t, err)
 	r.kubectl(t, regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(guide))[1], "create", "-f", "-")
 	r.kubectl(t, "", "create", "clusterrolebinding", auditor, "--clusterrole=apportion-preflight", "--user="+auditor)

@@ -34,7 +34,7 @@ type Options struct {
 // Name is the name of a check. Names are stable.
 type Name string
 
-// The checks. docs/reference/preflight.md describes each.
+// The checks. docs/guides/preflight.md describes each.
 const (
 	KubernetesVersion Name = "kubernetes-version"
 	ExtendedResource  Name = "extended-resource"

@@ -367,7 +367,7 @@ func TestUsersTextStaysTextAndFindingsAreBounded(t *testing.T) {
 
 // The versions and gates have tests of their own.
 func TestTheGuideListsTheChecksAndEachBlockerHasACluster(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/reference/preflight.md")
+	guide, err := os.ReadFile("../../../docs/guides/preflight.md")
 	if err != nil {
 		t.Fatal(err)
 	}
