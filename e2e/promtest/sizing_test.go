@@ -19,7 +19,7 @@ func TestRightSizingKeepsPodsWithoutAControllerApart(t *testing.T) {
 		}
 	}
 	s := store(t, []*scraped{&samples})
-	guide, err := os.ReadFile("../../docs/guides/right-sizing.md")
+	guide, err := os.ReadFile("../../docs/guides/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}

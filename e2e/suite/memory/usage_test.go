@@ -62,10 +62,10 @@ func rightSizes(r shell.Rig, metrics string) {
 	defer func() { r.Must(server.Stop()) }()
 	r.Must(server.WaitScrapes(r.Context(), 2))
 
-	guide, err := os.ReadFile("../../../docs/guides/right-sizing.md")
+	guide, err := os.ReadFile("../../../docs/guides/monitoring.md")
 	r.Must(err)
 	got := map[string][]float64{}
-	for _, query := range regexp.MustCompile("```promql\n([^`]*)").FindAllStringSubmatch(string(guide), -1) {
+	for _, query := range regexp.MustCompile("```promql\n([^`]*apportion_share_memory_used_bytes[^`]*)").FindAllStringSubmatch(string(guide), -1) {
 		all, err := server.Query(r.Context(), query[1], time.Now())
 		r.Must(err)
 		for _, series := range all {
