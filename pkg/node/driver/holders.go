@@ -36,7 +36,15 @@ const (
 // holders follows which devices of the node are allocated, which decides what may be published: see
 // [devicemodel.Model.SlicesWithWaiting].
 //
-// Claims cannot be watched by node. So it knows those that are prepared, those that Prepare has
+// Allocations can overlap after a pod is force-deleted just as it starts:
+//  1. kube-scheduler considers the pod's GPU free, and allocates a partition of it to a new pod.
+//  2. The node still considers the GPU occupied, and withdraws that partition.
+//  3. kube-scheduler accounts only for published devices, and allocates the GPU to a second new pod.
+//
+// Publishing both devices would make kube-scheduler reject every GPU of the node. So that GPU offers
+// only its prepared devices until one of the claims is deallocated, even across a restart.
+//
+// Claims cannot be watched by node. So holders knows those that are prepared, those that Prepare has
 // refused, and those of pods that are pending on the node. Any of them may have been deallocated
 // since, which matters only where they overlap: there it asks the API server. A node whose pods
 // start normally makes no request. It runs on a goroutine of its own.

@@ -40,6 +40,7 @@ type Advice struct {
 
 // sharesAreCheap is the release from which kube-scheduler no longer compares each device of a node with
 // all shares in the cluster (IsDeviceAllocated in k8s.io/dynamic-resource-allocation/structured).
+// The comparison came with https://github.com/kubernetes/kubernetes/pull/139040.
 var sharesAreCheap = version.MajorMinor(1, 38)
 
 // FewerPartitions is the advice where the profiles in use are not known.
