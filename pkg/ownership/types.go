@@ -27,7 +27,7 @@ type Owner struct {
 	AdminAccess bool `json:"adminAccess,omitempty"`
 	// Consumed is what a share takes of the device by the claim's allocation:
 	// capacity name -> quantity in its canonical form. Empty for a device that is not
-	// shared.
+	// shared. A time-sliced replica consumes one of the "shares" and a "memory" of 0.
 	Consumed map[string]string `json:"consumed,omitempty"`
 	// MemoryLimitBytes is the limit that the hardware driver enforces for each container; nil
 	// where nothing limits it.
@@ -171,7 +171,8 @@ const (
 
 // Snapshot is who holds what at one moment.
 type Snapshot struct {
-	// Instance tells apart the processes that count generations.
+	// Instance tells apart the processes that count generations. It changes at each start of the
+	// kubelet plugin.
 	Instance string `json:"instance"`
 	// Generation grows with every change of Owners.
 	Generation uint64 `json:"generation"`

@@ -2,6 +2,21 @@
 //
 // It reads no Secret, ConfigMap or pod of a user, and copies only the fields of objects that
 // redact.go names.
+//
+// The archive has these files:
+//
+//   - check.json: the results of apportion check.
+//   - versions.yaml: the CLI, Kubernetes, the images and the NVIDIA drivers.
+//   - gpunodes.yaml, gpufleets.yaml, deviceclasses.yaml: all objects of these kinds, without the
+//     configs of DeviceClasses.
+//   - daemonsets.yaml, pods.yaml: the images, arguments and status of Apportion's own DaemonSets
+//     and pods.
+//   - events.yaml: the last 5,000 Events of nodes, claims, Apportion's namespace, and pods whose
+//     claims could not be prepared.
+//   - nodes/NODE/: the Node, its ResourceSlices, and apportion inventory as run in the kubelet
+//     plugin's container.
+//   - logs/: the last 5,000 lines of Apportion's containers, also from before a restart.
+//   - missing.txt: what could not be read, and why.
 package bundle
 
 import (
