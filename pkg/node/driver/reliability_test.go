@@ -48,6 +48,10 @@ type fault struct {
 
 // TestFaultMatrix takes the driver through each operation during each fault. The manual has
 // the table of what it saw.
+//
+// It also checks that nothing is leaked. After the claims have ended there is no record, CDI spec,
+// MIG partition or user of MPS left. The next claim gets the same device, and the node offers what
+// it offered before.
 func TestFaultMatrix(t *testing.T) {
 	seen := make([][5]string, len(faults))
 	t.Run("during", func(t *testing.T) {
@@ -58,15 +62,19 @@ func TestFaultMatrix(t *testing.T) {
 			})
 		}
 	})
-	table := bytes.NewBufferString("| fault | " + strings.Join(operations[:], " | ") + " |\n|---|---|---|---|---|---|\n")
+	table := bytes.NewBufferString("| fault | refused | waits |\n|---|---|---|\n")
 	for i, f := range faults {
 		if seen[i] != f.want {
 			t.Logf("The manual's table is not compared: not all of %q ran", f.name)
 			return
 		}
 		fmt.Fprintf(table, "| **%s**: %s |", f.name, f.how)
-		for _, words := range seen[i] {
-			fmt.Fprintf(table, " %s |", words)
+		byOutcome := map[string][]string{}
+		for j, outcome := range seen[i] {
+			byOutcome[outcome] = append(byOutcome[outcome], operations[j])
+		}
+		for _, outcome := range []string{refused, waits} {
+			fmt.Fprintf(table, " %s |", strings.Join(byOutcome[outcome], ", "))
 		}
 		table.WriteString("\n")
 	}
