@@ -3,8 +3,31 @@
 //
 //	go run ./hack/compat [api] [names] [get]
 //
-// "go run ./hack/compat list" prints the checkout's commands, flags, chart values and metrics as
-// lines for a new release's file in released/.
+// The parts are:
+//
+//   - api runs apidiff over all exported packages of each release since 0.2.0, and over those that
+//     0.1.0 offered. It compares the build for Linux with cgo. It also fails on a public package
+//     that no release had, unless the manual lists it as a Go library.
+//   - names checks that each name in released/ still exists. The built programs must accept the
+//     commands and flags, and the chart's schema must accept the values. Routes, metrics and
+//     reasons must be strings in the program's source. Each program's own tests check that they
+//     are still served or emitted.
+//   - get makes a file:// module proxy from HEAD, runs "go get" for both Karpenter modules outside
+//     the checkout, and runs their examples there.
+//
+// "make test" loads a frozen sample of each stored format from internal/testing/samples, and
+// compares it field by field. For the webhook's Secret, it checks the names of the keys. It also
+// runs pkg/allocator/example_test.go, a program written against 0.1.0's allocator.
+//
+// To freeze a new release:
+//
+//  1. Add its commit to the table in docs/compatibility.md, and to internal/testing/releases. The
+//     lifecycle tests upgrade from the newest two of that list.
+//  2. Save the output of "go run ./hack/compat list" as a new file in released/. It has the
+//     checkout's commands, flags, chart values and metrics. Add new routes, reasons and hidden
+//     flags yourself.
+//  3. Add a sample of each new format, as the release's own programs write it. Never change an
+//     existing line or sample.
 package main
 
 import (

@@ -1,4 +1,5 @@
 // Gate runs a list of checks in lanes, and prints how long each took. The lists are in steps.go.
+// It builds the image once, and runs three clusters at a time beside one step that only computes.
 // Run it through make, which sets the compiler's flags:
 //
 //	make check
