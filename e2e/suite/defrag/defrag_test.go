@@ -61,7 +61,7 @@ func start(t *testing.T) *demo {
 	d.client, err = d.Client()
 	must(t, err)
 
-	guide, err := os.ReadFile(filepath.Join(repository, "docs/reference/making-room.md"))
+	guide, err := os.ReadFile(filepath.Join(repository, "docs/guides/making-room.md"))
 	must(t, err)
 	role := regexp.MustCompile("(?s)```yaml\n([^`]*name: apportion-defrag\n[^`]*)```").FindSubmatch(guide)
 	if role == nil {

@@ -22,7 +22,7 @@ type Event struct {
 // Reason is the reason of a Kubernetes Event.
 type Reason string
 
-// The reasons; docs/reference/making-room.md explains them. Only PreemptionFailed is a warning.
+// The reasons; docs/reference/events.md explains them. Only PreemptionFailed is a warning.
 const (
 	Preempting       Reason = "Preempting"
 	Preempted        Reason = "Preempted"

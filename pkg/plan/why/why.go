@@ -1,6 +1,14 @@
 // Package why tells the owner of a pending pod what it asks for, what stands in its way, and what would
 // help. An [Answer] is made of the planner's diagnosis and of the search for room, and [Answer.Text] is
 // the one place where those become sentences. It is pure, and reads no sentence of another package.
+//
+// An answer names the devices that a request matches, as in "one whole GPU (H100)", instead of
+// repeating its selectors. A selector that GPU models and MIG profiles cannot describe is quoted,
+// and the devices of other drivers are described by their DeviceClass. Nodes with the same
+// explanation share one line.
+//
+// The explanation says if the pod would fit with or without --mig-mode, or if only the devices that
+// a DaemonSet holds keep the pod from fitting.
 package why
 
 import (

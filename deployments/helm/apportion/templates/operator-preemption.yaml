@@ -2,7 +2,7 @@
 {{- $it := list $ "preemption" }}
 {{- $name := include "apportion.nameOf" $it }}
 {{- $account := include "apportion.operator" $ }}
-# What the operator's account needs for preemption; docs/reference/making-room.md has the reasons.
+# What the operator's account needs for preemption; docs/guides/making-room.md has the reasons.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 {{ include "apportion.clusterMetadataOf" $it }}
