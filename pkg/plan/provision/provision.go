@@ -11,6 +11,24 @@
 //
 // State that must survive a restart is kept on the NodeClaims, each of which names its pods, and in
 // one record of the pauses, which the caller stores.
+//
+// A NodeClaim's name is a hash of its pods and its offering, so the same node is not created twice,
+// even after a crash. Pauses are measured by the provisioner's own clock, and a wasted launch
+// counts even if Karpenter deletes the machine while the provisioner is down.
+//
+// After a failed launch, the provisioner excludes only the offerings that the cloud tried. Spot
+// offerings are excluded before on-demand offerings. If the NodeClaim allowed several instance
+// types, those named in the cloud's error are excluded. On Azure, Karpenter can report an
+// allocation or quota error after the NodeClaim is marked as launched. The provisioner treats that
+// error as a lack of capacity.
+//
+// For consolidation, nodes are compared by their listed prices, or else by their estimated costs.
+// An on-demand node always counts as more expensive than a spot or reserved one. If a cost is
+// unknown, the destination counts as more expensive, unless both nodes have the same instance type
+// and capacity type.
+//
+// A node that Karpenter launched is marked as initialized only if Karpenter waits for nothing but
+// resources that a DeviceClass provides.
 package provision
 
 import (

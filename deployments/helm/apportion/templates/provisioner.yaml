@@ -28,17 +28,23 @@
             timeoutSeconds: 5
 ---
 {{ include "apportion.plannerAccount" $it }}
+  {{- /* To read the pools' settings, and to create nodes, record their pods and delete them. */}}
   - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, patch, delete]}
+  {{- /* To mark NodeClaims that Karpenter created as initialized. */}}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims/status], verbs: [patch]}
+  {{- /* To read the zones of the subnets. */}}
   - {apiGroups: [karpenter.k8s.aws], resources: [ec2nodeclasses], verbs: [list]}
+  {{- /* To add tolerations, and to remove the taints, label and annotations that the provisioner set. */}}
   - {apiGroups: [""], resources: [pods, nodes], verbs: [patch]}
+  {{- /* To record Events, and to quote Karpenter's. */}}
   - {apiGroups: [""], resources: [events], verbs: [list, create, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "apportion.metadataOf" $it }}
 rules:
+  {{- /* To elect a leader, and to keep the pauses. */}}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [apportion-provisioner], verbs: [get, update]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
