@@ -1,5 +1,16 @@
 // Package server serves the map: its page, and the API that docs/reference/map.md describes. It decides who
 // may see what, and nothing about GPUs.
+//
+// # The page
+//
+// Below a partly used GPU, the map shows how much memory new claims can still get. Each namespace
+// has a color and a pattern, which it keeps while it is on the page. Colors repeat only beyond
+// seven namespaces. A banner shows the age of the data when the cluster or the map's server does
+// not answer.
+//
+// The nodes that a way to make room involves are shown first, even if the filters would hide them.
+// If the cluster changes, the map keeps the previous result, and shows its age, until the search
+// has run again.
 package server
 
 import (
