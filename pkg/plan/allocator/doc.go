@@ -20,4 +20,11 @@
 //
 // The package does no I/O and reads no clock, environment variable or feature gate. It
 // knows the resource.k8s.io API and nothing of GPUs or of clouds.
+//
+// If some capacity types are not available in every zone, pass a separate instance type for each
+// available combination of zone and capacity type. Node claims that get the same claims in the same
+// order have identical allocations, which are computed and stored only once.
+//
+// Canceling the context also interrupts the evaluation of CEL selectors. Interrupted evaluations
+// are not cached.
 package allocator

@@ -66,4 +66,25 @@
 // Requests that a device outside the node could satisfy are not counted. So the bound can be too low, but
 // never too high. The bound on price is the same sum, with each part at the lowest price that is known for
 // it.
+//
+// # Claims and DaemonSets
+//
+// If an allocated claim is not in use, and its pod fits on no node that can reach the devices, the
+// claim gets other devices. kube-scheduler does the same.
+//
+// A DaemonSet's pod is placed before all others. That pod consumes its requests, host ports,
+// volumes and devices, whether it asks for those with claims or extended resources. A claim with
+// admin access consumes no device. The pod counts for the topology spread constraints, affinity and
+// anti-affinity of other pods, and its own anti-affinity applies too. The pod has the tolerations
+// that the DaemonSet controller adds.
+//
+// If a DaemonSet selects a label of new nodes, its pod is counted where the label matches or cannot
+// be predicted. If the label has several possible values, each is planned separately, and the label
+// becomes required if the other pods fit only with some. With a custom label that no instance type
+// lists, the pod runs only on nodes that get the label because another pod requires it.
+//
+// If a DaemonSet requests more of a resource than a new node has, that instance type is not used
+// for pods that request the same resource. If its claims cannot be allocated on a new node, its pod
+// stays Pending and consumes nothing. An existing node that does not run the pod yet gets it if
+// there is room.
 package simulate

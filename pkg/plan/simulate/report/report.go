@@ -1,5 +1,9 @@
 // Package report writes plans and explanations for people, as "apportion simulate" and
 // "apportion explain" print them. It decides nothing.
+//
+// Empty columns are omitted. A plan with ten or more new nodes also counts them by type, as in "New
+// nodes: 118 x g4dn.2xlarge, 2 x g6.xlarge". In the details of a pod that is not placed, existing
+// nodes come first, then planned nodes, then instance types.
 package report
 
 import (
