@@ -67,7 +67,12 @@ func follow(t *testing.T, c *cluster.Cluster, name string) {
 		}
 	}()
 
+	// The reader is in a checkout.
 	dir := t.TempDir()
+	demo, err := filepath.Abs("../../../demo")
+	must(t, err)
+	must(t, os.Symlink(demo, filepath.Join(dir, "demo")))
+
 	for _, step := range steps {
 		switch {
 		case step.File == "change.yaml":

@@ -49,7 +49,7 @@ var capacityMeanings = [][2]string{
 	{CapacityMemory, "memory, in bytes"},
 	{CapacityShares, "claims that can hold the device at once"},
 	{CapacityComputePercent, "percent of the GPU's compute"},
-	{CapacityTurn, "only with `requests.spread`: lets kube-scheduler [count the pods on the GPU](replicas.md#spreading); no part of a share's size"},
+	{CapacityTurn, "only with `requests.spread`: lets kube-scheduler [count the pods on the GPU](../guides/replicas.md#spreading); no part of a share's size"},
 	{CapacityMultiprocessors, "streaming multiprocessors"},
 	{CapacityCopyEngines, "copy engines"},
 	{CapacityDecoders, "video decoders (NVDEC)"},

@@ -31,7 +31,7 @@ var faults = []fault{
 	{name: "API down", how: "no request to the API server succeeds",
 		strike: func(s *scene) { s.setAway(true) }, end: func(s *scene) { s.setAway(false) },
 		refusal: "the API server is away", wholeNode: operations[:], want: [5]string{refused, works, works, works, waits}},
-	{name: "NVML hangs", how: "its calls for the GPU do not return, for less than the 20 seconds after which [the GPU is withheld](../reference/driver.md#an-nvidia-driver-that-hangs-or-refuses)",
+	{name: "NVML hangs", how: "its calls for the GPU do not return, for less than the 20 seconds after which [the GPU is withheld](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)",
 		before: func(s *scene) { s.library = func() nvml.Interface { return hangingLibrary{s.machine.NVML(), s} } },
 		strike: (*scene).beginHang, end: (*scene).endHang, wholeNode: []string{starting}, want: [5]string{waits, works, waits, works, waits}},
 	{name: "one GPU lost", how: "it falls off the bus; later it is reset, and put back into use with `apportion device clear`",
