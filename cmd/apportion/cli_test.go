@@ -126,7 +126,7 @@ func TestConvertReadsADirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := ok(t, "convert", "-f", file)
-	if flat, deep := ok(t, "convert", "-f", filepath.Dir(file)), ok(t, "convert", "-R", "-f", dir); flat != want || deep != want || !strings.Contains(want, "replicas: 4") {
+	if flat, deep := ok(t, "convert", "-f", filepath.Dir(file)), ok(t, "convert", "-R", "-f", dir); flat != want || deep != "# "+file+": supplied settings\n"+want || !strings.Contains(want, "replicas: 4") {
 		t.Errorf("the file gives\n%s\nits directory\n%s\nand the one above\n%s", want, flat, deep)
 	}
 	if code, _, stderr := call(t, "convert", "-f", dir); code != exitUsage || !strings.Contains(stderr, "--recursive") {

@@ -56,8 +56,11 @@ func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []f
 
 	driver := cmp.Or(doctor.DriverName(plugins), o.driver.Name)
 	runsPlugin := map[string]bool{}
-	for _, pod := range plugins {
-		runsPlugin[pod.Spec.NodeName] = true
+	for i, pod := range plugins {
+		// Any pod can have the plugin's label.
+		if doctor.DriverName(plugins[i:i+1]) != "" {
+			runsPlugin[pod.Spec.NodeName] = true
+		}
 	}
 	runsNVIDIA := map[string]bool{}
 	for _, node := range nodes {

@@ -13,7 +13,11 @@ import (
 )
 
 func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
-	const ours, theirs = "gpu-4f3a1b2c", "gpu-0"
+	const ours = "gpu-4f3a1b2c"
+	const theirs = "gpu-0"
+	plugin := corev1.Pod{Spec: corev1.PodSpec{NodeName: "with-plugin", Containers: []corev1.Container{{Name: "plugin", Args: []string{"--driver-name=" + nvidiaDriver}}}}}
+	plugin.OwnerReferences = []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}}
+
 	for name, test := range map[string]struct{ node, published, driver, held, warning, problem string }{
 		"NVIDIA's pod on our node": {"with-plugin", ours, nvidiaDriver, theirs, "team/train has a GPU of NVIDIA's DRA driver, so it cannot start again after a reboot; delete", ""},
 		"our pod on NVIDIA's node": {"other", theirs, nvidiaDriver, ours, "", "delete these pods: team/train"},
@@ -31,7 +35,7 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 		o := doctorOptions{neighbours: doctor.CheckNeighbours(nil, nil, nil)}
 		o.driver.Name = nvidiaDriver
 
-		err := o.checkLeftPods(t.Context(), &clients{typed: fake.NewClientset(claim, slice)}, nil, []corev1.Pod{{Spec: corev1.PodSpec{NodeName: "with-plugin"}}}, nil)
+		err := o.checkLeftPods(t.Context(), &clients{typed: fake.NewClientset(claim, slice)}, nil, []corev1.Pod{plugin, {Spec: corev1.PodSpec{NodeName: "other"}}}, nil)
 		says := func(lines []string, want string) bool {
 			return (len(lines) == 0) == (want == "") && strings.Contains(strings.Join(lines, ""), want)
 		}

@@ -279,7 +279,7 @@ POD              NODE     CLAIM        DEVICES
 team-a/second    node-b   wanted-too   1 x gpu
 team-a/waiting   new-1    wanted       1 x NVIDIA L4
 
-2 pods: 1 on nodes that exist, 1 on 1 new node (at least 1 needed), 0 not placed
+2 pods: 1 on nodes that exist, 1 on 1 new node, 0 not placed
 `
 
 func TestSimulateACluster(t *testing.T) {
@@ -337,7 +337,7 @@ NOT PLACED: team-a/waiting
   new-1 as g6.xlarge: REASON
   g6.xlarge: REASON
 
-3 pods: 1 on nodes that exist, 1 on 1 new node (at least 1 needed), 1 not placed
+3 pods: 1 on nodes that exist, 1 on 1 new node, 1 not placed
 `)
 }
 
