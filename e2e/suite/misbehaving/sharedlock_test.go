@@ -10,7 +10,7 @@ import (
 )
 
 func TestAHangHoldsTheLockOfAllGPUs(t *testing.T) {
-	r := shell.Start(t, "sharedlock", cluster.NodeSpec{Name: "a", FakeGPUs: "l4:8", DefaultTimers: true})
+	r := shell.Start(t, "lock", cluster.NodeSpec{Name: "a", FakeGPUs: "l4:8", DefaultTimers: true})
 	r.Install("{}")
 	machine := r.Machine("a")
 	t.Cleanup(func() { r.Must(machine.EndStalls("")) })
