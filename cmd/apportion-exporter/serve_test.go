@@ -107,6 +107,7 @@ func (p *running) until(t *testing.T, what string, wanted func(line string) bool
 	t.Helper()
 	body := ""
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		_, body = p.get(t, http.DefaultClient, "http://"+p.address+"/metrics", "")
 		if slices.ContainsFunc(strings.Split(body, "\n"), wanted) {
 			return
 		}
