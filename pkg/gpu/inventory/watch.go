@@ -37,11 +37,13 @@ func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 		if err != nil {
 			return
 		}
+		// No XID may be lost after the first report. Later reports must not wait for NVML.
+		anew := last == nil && events.follow(node, polled)
 		if news {
 			changed(node)
 			last = &node
 		}
-		if events.follow(node, polled) {
+		if anew || events.follow(node, polled) {
 			polled = false
 			continue
 		}
