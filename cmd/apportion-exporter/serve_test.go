@@ -326,7 +326,10 @@ func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- p.end() }()
 	select {
-	case <-ended:
+	case err := <-ended:
+		if err != nil {
+			t.Error(err)
+		}
 	case <-time.After(30 * time.Second):
 		t.Error("the exporter outlasts its grace period")
 	}
