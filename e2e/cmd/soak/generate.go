@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"apportion.dev/apportion/e2e/workload"
@@ -31,6 +32,17 @@ const (
 )
 
 var faultKinds = []faultKind{gpuLost, xidRaised, partitionMade, pluginKilled, kubeletRestarted, apiServerRestarted, gpuHangs, nvmlHangs, partitionsRefused, sharedLockHeld, cleanupsFail}
+
+// selectFaults narrows faultKinds. It must be called before the run begins.
+func selectFaults(text string) error {
+	selected := slices.DeleteFunc(slices.Clone(faultKinds), func(kind faultKind) bool { return !strings.Contains(string(kind), text) })
+	if len(selected) == 0 {
+		return fmt.Errorf("the faults are %q", faultKinds)
+	}
+
+	faultKinds = selected
+	return nil
+}
 
 // resetXID is an error after which the GPU must be reset. After the others of xids the
 // application is restarted, or nothing is done (NVIDIA's Xid catalog).

@@ -27,6 +27,7 @@ func main() {
 	packing := flag.Bool("packing", false, "install the driver with packing.enabled")
 	fillOrder := flag.Bool("fill-order", false, "install the driver with fillOrder.enabled")
 	spread := flag.Bool("spread", false, "install the driver with requests.spread")
+	flag.Func("faults", "cause only the faults whose names contain this text, such as hang", selectFaults)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	values := map[string]any{
