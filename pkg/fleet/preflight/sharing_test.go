@@ -21,8 +21,12 @@ func wantSaid(t *testing.T, check Name, objects string, phrases ...string) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	for _, f := range Check(st.snapshot(t)).Findings {
+	report := Check(st.snapshot(t))
+	for _, f := range report.Findings {
 		if f.Check == check {
+			if !strings.Contains(report.Problems(), f.Objects[0][:min(20, len(f.Objects[0]))]) {
+				t.Errorf("beside the values, nothing says %s", f)
+			}
 			fmt.Fprintln(&said, f.Severity, f.Message, f.Objects, f.Remedy)
 		}
 	}

@@ -65,12 +65,18 @@ func (u Unchecked) write(out *strings.Builder) {
 	out.WriteString("\n")
 }
 
-// Problems is the blockers and what was not checked, for a terminal; empty if there is neither.
+// Problems is the blockers, the warnings about ways of sharing that the values do not carry over, and
+// what was not checked, for a terminal; empty if there is none of these.
 func (r Report) Problems() string {
 	var out strings.Builder
 	blockers := r.Blockers()
 	for _, f := range blockers {
 		f.write(&out)
+	}
+	for _, f := range r.Findings {
+		if f.Severity == Warning && !f.Ignored && (f.Check == HAMi || f.Check == UnrequestedGPUs || f.Check == NVIDIADRADriver) {
+			f.write(&out)
+		}
 	}
 	for _, u := range r.NotChecked {
 		u.write(&out)
