@@ -13,7 +13,6 @@ import (
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/gpumodel"
-	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
 // hang begins a hang of one GPU of a node, or of all if the UUID is empty. It ends the hang once
