@@ -16,7 +16,7 @@ const (
 	// beforeFillOrder is release 0.8.0.
 	beforeFillOrder = "9fb8d10"
 	nodeNumbers     = `--output=jsonpath={.items[*].metadata.labels.apportion\.dev/fill-order}`
-	podWithCount    = `
+	podWithGPUs     = `
 ---
 apiVersion: v1
 kind: Pod
@@ -81,7 +81,7 @@ func (r *release) fillOrderAndBack(t *testing.T, values ...string) {
 func (r *release) runWithGPUs(t *testing.T, gpus int, names ...string) {
 	var manifests []byte
 	for _, name := range names {
-		manifests = fmt.Appendf(manifests, podWithCount, name, cluster.BusyboxImage, gpus)
+		manifests = fmt.Appendf(manifests, podWithGPUs, name, cluster.BusyboxImage, gpus)
 	}
 	must(t, r.cluster.Apply(t.Context(), manifests))
 
