@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"os"
 	"strings"
 	"testing"
 
@@ -20,7 +22,6 @@ func TestAWrongCallGetsOneLineAndItsStatus(t *testing.T) {
 		{"--partition", "--partition is for", 2},
 		{"--driver-root=.", "--driver-root is for", 2},
 		{"--real --driver-root=. own.yaml", `leave out "own.yaml"`, 2},
-		{"--real --driver-root=.", "no NVIDIA driver", 1},
 		{"own.yaml", "own.yaml", 2},
 		// The default file is missing beside a test's program.
 		{"--real=false", "/pods.yaml", 2},
@@ -41,5 +42,18 @@ func TestAnErrorAfterCtrlCIsNotPrinted(t *testing.T) {
 	var stderr strings.Builder
 	if status := command.Execute(ctx, newCommand(), []string{"own.yaml"}, &stderr); status != 130 || stderr.Len() > 0 {
 		t.Errorf("got the status %d and %q, want 130 and nothing", status, &stderr)
+	}
+}
+
+func TestAMachineWithoutADriverStillGetsAReport(t *testing.T) {
+	t.Chdir(t.TempDir())
+	status := command.Execute(t.Context(), newCommand(), []string{"--real", "--driver-root=."}, io.Discard)
+
+	files, err := os.ReadDir(".")
+	if status != 1 || len(files) != 1 {
+		t.Fatalf("the status is %d, and the files are %v (%v)", status, files, err)
+	}
+	if report, err := os.ReadFile(files[0].Name()); !strings.Contains(string(report), "no NVIDIA driver") {
+		t.Errorf("the report is %q (%v)", report, err)
 	}
 }

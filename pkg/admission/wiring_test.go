@@ -30,7 +30,8 @@ func TestTheServerConnectsEveryFeature(t *testing.T) {
 		response, err := client.Do(request)
 		must(t, err)
 		must(t, response.Body.Close())
-		if response.StatusCode != http.StatusOK {
+		// Some paths refuse a claim, because they are for other objects.
+		if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusBadRequest {
 			t.Errorf("%s: %s", path, response.Status)
 		}
 	}

@@ -37,7 +37,7 @@ var mayImport = map[string][]string{
 var shared = []string{"api", "protocol", "util"}
 
 // wiring is all that cmd/internal has. A feature belongs to an area.
-var wiring = []string{"apiserver", "command", "service", "servicetest", "sharing"}
+var wiring = []string{"apiserver", "command", "service", "servicetest", "sharing", "nodeflags"}
 
 // plannerParts lists the parts of simulate, each with the parts that it may import. The other packages
 // beside them import none.

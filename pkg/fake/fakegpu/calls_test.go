@@ -132,7 +132,7 @@ func TestEachCallIsCountedOnceByItsNameInC(t *testing.T) {
 	must(t, err)
 	want := map[string]int{
 		"nvmlDeviceGetHandleByIndex": 1, "nvmlDeviceGetGpuInstanceProfileInfo": 2, "nvmlDeviceCreateGpuInstance": 2,
-		"nvmlGpuInstanceDestroy": 2, "nvmlGpmSampleGet": 1, "nvmlEventSetCreate": 1, "nvmlEventSetWait": 1,
+		"nvmlGpuInstanceDestroy": 2, "nvmlGpmSampleGet": 1, "nvmlEventSetCreate": 1, "nvmlEventSetWait": 1, "nvmlEventSetFree": 1,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("calls (-want +got):\n%s", diff)
