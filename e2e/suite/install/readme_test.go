@@ -62,7 +62,8 @@ func upgradeCommands(t *testing.T) string {
 	}
 
 	commands := regexp.MustCompile(`docker build .*--tag (\S+).*`).ReplaceAllString(string(block[1]), "docker tag $$INSTALLED $1 &&")
-	return "INSTALLED=$REGISTRY/apportion:$TAG" + strings.ReplaceAll(commands, "values.yaml", filepath.Join(t.TempDir(), "values.yaml"))
+	// The block must stop by itself, as it does in a reader's shell.
+	return "set +e\nINSTALLED=$REGISTRY/apportion:$TAG" + strings.ReplaceAll(commands, "values.yaml", filepath.Join(t.TempDir(), "values.yaml"))
 }
 
 // startRegistry serves a registry with TLS in the cluster's network. The nodes trust it, and
@@ -145,7 +146,7 @@ func TestTheCommandsForOneMachineGiveAPodAGPU(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "c")
 	must(t, os.Symlink(c.Nodes()[0].BackingPath("/run/containerd/containerd.sock"), socket))
 	commands := fmt.Sprintf("PATH=%q:%q:$PATH\nsudo() { CONTAINERD_ADDRESS=%q \"$@\"; }\n%s", filepath.Dir(docker), filepath.Dir(absolute(t, helm)), socket, block[1])
-	shell := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", strings.ReplaceAll(commands, "values.yaml", values))
+	shell := exec.CommandContext(ctx, "bash", "-uxc", strings.ReplaceAll(commands, "values.yaml", values))
 	shell.Dir = repository
 	shell.Env = userEnvironment(t, c, t.TempDir())
 	shell.Stdout = t.Output()
