@@ -145,6 +145,11 @@ func largeJob(r shell.Rig) {
 	awaitRunning(r, "bio", 4)
 	r.Log("and", claimDelay(r, "after"), "after one of its pods has ended")
 
+	// Kubernetes' own retries can take the room before any pod is woken, but an edit is always seen.
+	setQuota(r, "bio", "25Gi")
+	awaitRunning(r, "bio", 5)
+	r.Log("and", claimDelay(r, "raised"), "after its quota was raised")
+
 	// The Job controller patches the ended pod too.
 	patches = counted(r, podPatches) - patches
 	failed = counted(r, failedCalls) - failed
