@@ -2,6 +2,11 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -27,5 +32,19 @@ func TestFlagsReachTheDevicesOfNewNodes(t *testing.T) {
 		if !strings.Contains(string(devices), want) {
 			t.Errorf("want %s in %s (%v)", want, devices, err)
 		}
+	}
+}
+
+func TestPausesAreStoredInTheContextsNamespaceByDefault(t *testing.T) {
+	withoutKarpenter := httptest.NewServer(http.NotFoundHandler())
+	defer withoutKarpenter.Close()
+	o := &options{kubeconfig: filepath.Join(t.TempDir(), "kubeconfig")}
+	const config = "{clusters: [{name: c, cluster: {server: %q}}], contexts: [{name: c, context: {cluster: c, namespace: gpus}}], current-context: c}"
+	if err := os.WriteFile(o.kubeconfig, fmt.Appendf(nil, config, withoutKarpenter.URL), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := o.Run(t.Context()); !strings.Contains(fmt.Sprint(err), "needs Karpenter") || o.controller.StateNamespace != "gpus" {
+		t.Errorf("the namespace is %q, and the error is %v", o.controller.StateNamespace, err)
 	}
 }

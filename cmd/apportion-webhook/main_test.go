@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
 
 	"apportion.dev/apportion/cmd/internal/service"
@@ -60,6 +62,16 @@ func TestFlagsTurnOnTheirFeatures(t *testing.T) {
 		servicetest.Parse(t, o, []string{flag}, nil)
 		if got := [3]bool{o.config.Packing, o.config.Translate, o.config.MemoryQuota}; got != want {
 			t.Errorf("with %s, packing, translation and the quota are %v", flag, got)
+		}
+	}
+}
+
+func TestFeaturesGetAClientAlsoWithTheCertificateOfCertManager(t *testing.T) {
+	for _, flag := range []string{"--packing", "--translate"} {
+		o := defaultOptions()
+		servicetest.Parse(t, o, []string{flag, "--certificate-dir=/certificates", "--kubeconfig=/missing", "--address=invalid"}, nil)
+		if err := o.Run(t.Context()); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("with %s, the kubeconfig is not read: %v", flag, err)
 		}
 	}
 }

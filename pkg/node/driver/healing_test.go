@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -135,6 +136,20 @@ func TestASharedLockWithholdsAllGPUsAtOnceAndLetsThePluginEnd(t *testing.T) {
 	})
 	r.start()
 	r.wantTaints(slices.Repeat([]string{untainted}, 8)...)
+}
+
+func TestAHangWhileNVMLIsOpenedDoesNotKeepTheNodesLock(t *testing.T) {
+	t.Parallel()
+	r := newHangingRig(t)
+	r.stop()
+	r.must(r.machine.Stall("", "nvmlInit", fakegpu.Forever))
+	r.start()
+	defer func() { r.must(r.machine.EndStalls("")) }()
+	r.eventually("withheld GPUs", func() bool { return strings.Contains(fmt.Sprint(r.devices()), "NVMLNotAnswering") })
+
+	// Run holds the lock until it returns.
+	r.driver.fail(context.Canceled)
+	r.within(time.Minute, "the end of the driver", func() bool { return len(r.ended) > 0 })
 }
 
 func TestOnlyOfferedGPUsAreAskedAtAHang(t *testing.T) {
