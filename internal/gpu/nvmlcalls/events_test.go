@@ -80,3 +80,12 @@ func TestOnlyOneEventSetIsCreatedDuringAHang(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise the waits would add up to more than the exporter's grace period.
+func TestAnEventSetIsGivenUpSoonerOnceAReadHangs(t *testing.T) {
+	withRig(t, func(r rig) {
+		r.must(r.machine.HoldSharedLock())
+		r.takes(20, inventory.NoAnswer, nameOf(r.t4))
+		r.takes(5, inventory.NoAnswer, func() nvml.Return { return code(r.lib.EventSetCreate()) })
+	})
+}

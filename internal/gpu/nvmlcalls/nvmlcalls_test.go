@@ -123,6 +123,17 @@ func TestAGPUWhoseCallsTimeOutNeverSeemsWell(t *testing.T) {
 	})
 }
 
+func TestAGPUThatIsOnlySlowAfterAHangComesBack(t *testing.T) {
+	withRig(t, func(r rig) {
+		r.must(r.machine.Stall("1", "", fakegpu.Forever))
+		r.takes(20, inventory.NoAnswer, nameOf(r.h100))
+
+		r.must(r.machine.Stall("1", "", 9*time.Second))
+		time.Sleep(time.Minute)
+		r.takes(9, nvml.SUCCESS, nameOf(r.h100))
+	})
+}
+
 func TestChangesAndStartsMayBeSlow(t *testing.T) {
 	withRig(t, func(r rig) {
 		r.must(r.machine.Stall("0", "nvmlDeviceSetComputeMode", 90*time.Second))

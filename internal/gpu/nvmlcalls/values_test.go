@@ -1,0 +1,71 @@
+package nvmlcalls
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
+)
+
+// fill changes a zero value, as far as that is possible.
+func fill(value reflect.Value) {
+	switch {
+	case !value.CanSet():
+	case value.CanInt():
+		value.SetInt(1)
+	case value.CanUint():
+		value.SetUint(1)
+	case value.Kind() == reflect.Bool:
+		value.SetBool(true)
+	case value.Kind() == reflect.String:
+		value.SetString("a")
+	case value.Kind() == reflect.Slice:
+		value.Set(reflect.MakeSlice(value.Type(), 1, 1))
+	case value.Kind() == reflect.Array:
+		fill(value.Index(0))
+	case value.Kind() == reflect.Struct:
+		for _, field := range value.Fields() {
+			fill(field)
+		}
+	}
+}
+
+func TestEveryReadReturnsWhatNVMLHasReturned(t *testing.T) {
+	system := &mock.Interface{}
+	lib := new(Tracker).Wrap(system).(library)
+	gpu := &mock.Device{}
+	instance := &mock.GpuInstance{}
+
+	wantSameValues[nvml.Interface](t, "SystemGet", system, lib)
+	wantSameValues[nvml.Device](t, "Get", gpu, lib.wrapDevice(gpu))
+	wantSameValues[nvml.GpuInstance](t, "Get", instance, lib.wrapGpuInstance(instance))
+}
+
+func wantSameValues[T any](t *testing.T, prefix string, mocked, wrapped T) {
+	for method := range reflect.TypeFor[T]().Methods() {
+		if !strings.HasPrefix(method.Name, prefix) {
+			continue
+		}
+
+		var arguments, want []reflect.Value
+		for in := range method.Type.Ins() {
+			arguments = append(arguments, reflect.Zero(in))
+			if in.Kind() == reflect.Pointer {
+				arguments[len(arguments)-1] = reflect.New(in.Elem())
+			}
+		}
+		for out := range method.Type.Outs() {
+			want = append(want, reflect.New(out).Elem())
+			fill(want[len(want)-1])
+		}
+		reflect.ValueOf(mocked).Elem().FieldByName(method.Name + "Func").Set(reflect.MakeFunc(method.Type, func([]reflect.Value) []reflect.Value { return want }))
+
+		for i, got := range reflect.ValueOf(wrapped).MethodByName(method.Name).Call(arguments) {
+			if !reflect.DeepEqual(got.Interface(), want[i].Interface()) {
+				t.Errorf("%s returns %v, want %v", method.Name, got, want[i])
+			}
+		}
+	}
+}

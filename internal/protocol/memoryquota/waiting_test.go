@@ -1,0 +1,82 @@
+package memoryquota
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+)
+
+// waitingPod was created long ago, and has been woken so many times, last so many seconds ago.
+func waitingPod(t *testing.T, name string, priority, wakes int, seconds time.Duration) *corev1.Pod {
+	pod := decode[corev1.Pod](t, fmt.Sprintf("{metadata: {name: %s, uid: %[1]s}, spec: {priority: %d, resourceClaims: [{name: a, resourceClaimTemplateName: a}]}}", name, priority))
+	pod.CreationTimestamp.Time = noon.Add(-24 * time.Hour)
+	if wakes > 0 {
+		pod.Annotations = map[string]string{RetryAnnotation: fmt.Sprintf("%d-%d", noon.Add(-seconds*time.Second).UnixMilli(), wakes)}
+	}
+	return pod
+}
+
+// woken takes pods that each ask for 1Gi.
+func woken(t *testing.T, hard string, pods ...*corev1.Pod) (names []string) {
+	template := &resourceapi.ResourceClaimTemplate{}
+	template.Spec.Spec = fromLimit(t, "", "gpu-memory: 1Gi").Spec
+	accounts := []*Account{Open(installation(t), quotaOf(t, hard, ""), nil, noon)}
+
+	Wake(accounts, pods, func(string) *resourceapi.ResourceClaimTemplate { return template }, noon, func(pod *corev1.Pod, _ string) bool {
+		names = append(names, pod.Name)
+		return true
+	})
+	return names
+}
+
+func TestWhichOfTwoPodsGetsTheRoomForOne(t *testing.T) {
+	other := waitingPod(t, "other", 5, 0, 0)
+	justCreated := waitingPod(t, "pod", 1, 0, 0)
+	justCreated.CreationTimestamp.Time = noon
+
+	for name, test := range map[string]struct {
+		pod  *corev1.Pod
+		want string
+	}{
+		"the higher priority":                {waitingPod(t, "pod", 9, 0, 0), "pod"},
+		"not a new pod of lower priority":    {justCreated, "other"},
+		"a turn holds against any priority":  {waitingPod(t, "pod", 1, 1, 5), ""},
+		"another replica's clock is ahead":   {waitingPod(t, "pod", 1, 1, -5), ""},
+		"a time in the future holds no turn": {waitingPod(t, "pod", 1, 1, -3600), "other"},
+		"a pause follows a wasted turn":      {waitingPod(t, "pod", 9, 1, 15), "other"},
+		"a second turn":                      {waitingPod(t, "pod", 9, 1, 25), "pod"},
+		"a past turn is no advantage":        {waitingPod(t, "pod", 1, 1, 25), "other"},
+		"last after two wasted turns":        {waitingPod(t, "pod", 9, 2, 3600), "other"},
+	} {
+		for _, pods := range [][]*corev1.Pod{{test.pod, other}, {other, test.pod}} {
+			if got := strings.Join(woken(t, "1Gi", pods...), " "); got != test.want {
+				t.Errorf("%s: it wakes %q, want %q", name, got, test.want)
+			}
+		}
+	}
+}
+
+func TestAtMostTwentyPodsHaveATurn(t *testing.T) {
+	pods := []*corev1.Pod{waitingPod(t, "earlier", 0, 1, 5)}
+	for i := range 30 {
+		pods = append(pods, waitingPod(t, fmt.Sprint("p", i), 0, 0, 0))
+	}
+	if got := woken(t, "100Gi", pods...); len(got) != 19 {
+		t.Errorf("beside one turn, it wakes %d pods", len(got))
+	}
+}
+
+func TestAMemberSeesTheUseThatTheQuotaShows(t *testing.T) {
+	quota := quotaOf(t, "100Gi", "")
+	quota.Status.Used = corev1.ResourceList{Key: resource.MustParse("90Gi")}
+	account := OpenWithoutSettings("gpu.apportion.dev", quota, []*resourceapi.ResourceClaim{fromLimit(t, "held", "gpu-memory: 10Gi")})
+
+	if err := account.Check(fromLimit(t, "new", "gpu-memory: 11Gi")); !strings.Contains(fmt.Sprint(err), "used: 90Gi") {
+		t.Errorf("the refusal is %v", err)
+	}
+}
