@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
 	"apportion.dev/apportion/internal/try/host"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -56,13 +58,22 @@ func TestNVMLMustListBothPrograms(t *testing.T) {
 	}
 }
 
+func TestAListOfProcessesThatNVMLWithholdsIsNoFailure(t *testing.T) {
+	for code, want := range map[nvml.Return]outcome{nvml.ERROR_NOT_SUPPORTED: notRun, nvml.ERROR_NO_PERMISSION: notRun, nvml.ERROR_UNKNOWN: failed} {
+		wantOutcome(t, code.String(), want, func() (string, error) { return (&together{listErr: code}).testProcesses(t.Context()) })
+	}
+}
+
 func TestAWaitEndsWithItsLastRealCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("no sample")
-		first := true
+		attempts := 0
 		err := await(t.Context(), "it", func(ctx context.Context) error {
-			if first {
-				first = false
+			attempts++
+			switch attempts {
+			case 1:
+				return errors.New("connection refused")
+			case 2:
 				return cause
 			}
 			<-ctx.Done()

@@ -69,3 +69,13 @@ func wantSameValues[T any](t *testing.T, prefix string, mocked, wrapped T) {
 		}
 	}
 }
+
+func TestAFailedInitIsRepeated(t *testing.T) {
+	system := &mock.Interface{InitFunc: func() nvml.Return { return nvml.ERROR_DRIVER_NOT_LOADED }}
+	lib := new(Tracker).Wrap(system)
+	for attempt := range 2 {
+		if ret := lib.Init(); ret != nvml.ERROR_DRIVER_NOT_LOADED {
+			t.Errorf("attempt %d returns %v", attempt, ret)
+		}
+	}
+}
