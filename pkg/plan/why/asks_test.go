@@ -1,6 +1,7 @@
 package why_test
 
 import (
+	"strings"
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -89,5 +90,14 @@ func TestAnExtendedResourceIsAReplicaWhereTheNodesHaveThem(t *testing.T) {
 	c.node("node-b", l4, "whole")
 	if got, want := c.diagnose().Text().Asks, "It asks for one GPU, whole or as a replica (nvidia.com/gpu: 1)."; got != want {
 		t.Errorf("\n got %s\nwant %s", got, want)
+	}
+}
+
+func TestAPodThatFitsIsToldWhatItWouldGet(t *testing.T) {
+	c := newCluster(t)
+	c.node("a", l4, "free")
+	c.asks(share("4Gi"))
+	if got := c.diagnose().Text().Asks; !strings.Contains(got, "On a it would get one 4Gi share") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -143,6 +143,12 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.types("g6.xlarge", "p5.48xlarge")
 			c.asks(share("80Gi"))
 		}, want: []string{"Request at most 81559Mi of GPU memory, or use a larger GPU."}},
+		{name: "a share of no such GPU", cluster: func(c *cluster) {
+			c.node("a", l4, "free")
+			request := share("30Gi")
+			request.Exactly.Selectors = selectors(`gpu.productName == "H100"`)
+			c.asks(request)
+		}, want: []string{"Change the request to one that these devices can serve, or add a node with other devices."}},
 		{name: "no such GPU", cluster: func(c *cluster) {
 			c.node("a", l4, "free")
 			c.asks(whole(1, `gpu.productName == "H100"`))

@@ -1,0 +1,52 @@
+package why_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/pkg/plan/why"
+)
+
+func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*cluster)
+		want   string
+	}{
+		"too much memory":   {func(*cluster) {}, "The request is too large for every GPU in the ResourceSlices: the largest has 22.4Gi."},
+		"all of the memory": {func(c *cluster) { c.asks(share("23034Mi")) }, ""},
+		"too many GPUs":     {func(c *cluster) { c.asks(whole(3)) }, "The request is too large for every node in the ResourceSlices: the largest has 2 GPUs."},
+		"all of the GPUs":   {func(c *cluster) { c.asks(whole(2)) }, ""},
+		"a missing class":   {func(c *cluster) { c.asks(devices("other", 1)) }, "Its DeviceClass other does not exist."},
+		"a missing claim":   {func(c *cluster) { c.Claims = c.Claims[:0] }, "Its ResourceClaim CLAIM does not exist."},
+		"forbidden claims":  {func(c *cluster) { c.Claims = nil }, ""},
+		"forbidden classes": {func(c *cluster) { c.Classes = nil }, ""},
+		"forbidden slices":  {func(c *cluster) { c.Slices = nil }, ""},
+	} {
+		c := newCluster(t)
+		c.node("a", l4, "free free")
+		c.Slices = slices.Insert(c.Slices, 0, &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: "network"}})
+		c.urgent.Status.Conditions = nil
+		c.asks(share("24Gi"))
+		test.change(c)
+
+		answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver}, c.urgent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(textsOf(answer.Text().Obstacles), " "); got != strings.ReplaceAll(test.want, "CLAIM", c.claim.Name) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestForbiddenTemplatesAloneAreReported(t *testing.T) {
+	c := newCluster(t)
+	c.ClaimTemplates = nil
+	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver}, c.urgent)
+	if err != nil || !strings.Contains(strings.Join(answer.NotChecked, " "), "their templates") {
+		t.Errorf("got %+v and %v", answer, err)
+	}
+}
