@@ -17,6 +17,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/workqueue"
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 )
@@ -200,4 +202,17 @@ func TestAllBacklogsTogetherAreBounded(t *testing.T) {
 			t.Errorf("full namespace %d was accepted: %t", i, got)
 		}
 	}
+}
+
+func TestAPodWhoseDeletionWasMissedStartsNoCount(t *testing.T) {
+	withTeam(t, func(r team) {
+		changed := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[string]())
+		defer changed.ShutDown()
+
+		quotaWatcher{quotas: r.quotas, changed: changed}.podChanged(cache.DeletedFinalStateUnknown{Key: "team/p"})
+		time.Sleep(soon)
+		if changed.Len() > 0 {
+			r.Error("a namespace is counted")
+		}
+	})
 }

@@ -27,6 +27,7 @@ func TestTheFillOrderIsAdvisedOnlyWhereItWouldHaveHelped(t *testing.T) {
 		for i, gpus := range test.nodes {
 			c.node(fmt.Sprint("n", i), l4, gpus).Labels["apportion.dev/fill-order"] = test.number
 		}
+		c.node("tainted", l4, "free free").Spec.Taints = noSchedule("other", "")
 		c.asks(whole(2))
 
 		help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), "\n")

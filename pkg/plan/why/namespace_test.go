@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/plan/why"
@@ -21,6 +22,9 @@ func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {
 		"all of the GPUs":   {func(c *cluster) { c.asks(whole(2)) }, ""},
 		"a missing class":   {func(c *cluster) { c.asks(devices("other", 1)) }, "Its DeviceClass other does not exist."},
 		"a missing claim":   {func(c *cluster) { c.Claims = c.Claims[:0] }, "Its ResourceClaim CLAIM does not exist."},
+		"a missing template": {func(c *cluster) {
+			c.urgent.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "other", ResourceClaimTemplateName: new("typo")}}
+		}, "Its ResourceClaimTemplate typo does not exist. Kubernetes has not created its ResourceClaim yet. Its Event FailedResourceClaimCreation says: refused"},
 		"forbidden claims":  {func(c *cluster) { c.Claims = nil }, ""},
 		"forbidden classes": {func(c *cluster) { c.Classes = nil }, ""},
 		"forbidden slices":  {func(c *cluster) { c.Slices = nil }, ""},
@@ -32,7 +36,9 @@ func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {
 		c.asks(share("24Gi"))
 		test.change(c)
 
-		answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver}, c.urgent)
+		// This Event is out of date once the pod has its claim.
+		events := []*corev1.Event{{Reason: "FailedResourceClaimCreation", Message: "refused"}}
+		answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver, Events: events}, c.urgent)
 		if err != nil {
 			t.Fatal(err)
 		}
