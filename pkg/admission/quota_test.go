@@ -216,3 +216,35 @@ func TestAPodWhoseDeletionWasMissedStartsNoCount(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAdmissionThatIsNeverStoredExpiresAfterFewCounts(t *testing.T) {
+	withTeam(t, func(r team) {
+		r.startWatching()
+		r.review(r.Context(), claimOf(r.T, "lost", 10))
+		r.addPod("next", 10, 0)
+		r.wantWoken(soon, "")
+
+		time.Sleep(6 * time.Second)
+		if calls := len(r.api.Actions()); calls > 20 {
+			r.Errorf("%d calls of the API server in six seconds", calls)
+		}
+		if woken := r.wokenIn(5 * time.Minute); !slices.Contains(woken, "next") {
+			r.Error("the room of the lost claim woke no pod")
+		}
+	})
+}
+
+func TestANamespaceWithoutTheLabelCostsNoCalls(t *testing.T) {
+	withTeam(t, func(r team) {
+		r.startWatching()
+		r.wantWoken(time.Minute, "")
+
+		claim := claimOf(r.T, "p", 1)
+		claim.Namespace = "other"
+		r.must(r.api.Tracker().Add(claim))
+		time.Sleep(time.Minute)
+		if calls := r.api.Actions(); len(calls) > 0 {
+			r.Errorf("the calls are %v", calls)
+		}
+	})
+}

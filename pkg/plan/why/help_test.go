@@ -3,6 +3,7 @@ package why_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -272,5 +273,19 @@ func TestAPlanExaminesOnlySoManyKindsOfPods(t *testing.T) {
 	}
 	if len(answers) != 60 || examined != 50 || searched != 10 {
 		t.Errorf("%d answers, %d examined, %d searched; want 60, 50, 10", len(answers), examined, searched)
+	}
+}
+
+func TestOnlyAPodThatLacksGPUsIsToldWhoHoldsThem(t *testing.T) {
+	c := newCluster(t)
+	c.node("a", l4, "whole")
+	c.asks(whole(1))
+	answer := c.explain(why.Options{})
+
+	for _, want := range []bool{true, false} {
+		if help := textsOf(answer.Text().Help); slices.Contains(help, wait) != want {
+			t.Errorf("for devices of the type %q, the help is %q", answer.Nodes.Groups[0].Devices.Type, help)
+		}
+		answer.Nodes.Groups[0].Devices.Type = ""
 	}
 }

@@ -7,7 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/plan/why"
 )
 
@@ -24,7 +26,13 @@ func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {
 		"a missing claim":   {func(c *cluster) { c.Claims = c.Claims[:0] }, "Its ResourceClaim CLAIM does not exist."},
 		"a missing template": {func(c *cluster) {
 			c.urgent.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "other", ResourceClaimTemplateName: new("typo")}}
-		}, "Its ResourceClaimTemplate typo does not exist. Kubernetes has not created its ResourceClaim yet. Its Event FailedResourceClaimCreation says: refused"},
+			quota := &corev1.ResourceQuota{}
+			quota.Name = "q"
+			quota.Spec.Hard = corev1.ResourceList{memoryquota.Key: resource.MustParse("8Gi")}
+			quota.Status.Used = corev1.ResourceList{memoryquota.Key: resource.MustParse("1Gi"), "pods": resource.MustParse("1")}
+			c.Quotas = append(c.Quotas, quota)
+		}, "Its ResourceClaimTemplate typo does not exist. Kubernetes has not created its ResourceClaim yet. " +
+			"ResourceQuota q has 1Gi of 8Gi limits.apportion.dev/gpu-memory in use. Its Event FailedResourceClaimCreation says: refused"},
 		"forbidden claims":  {func(c *cluster) { c.Claims = nil }, ""},
 		"forbidden classes": {func(c *cluster) { c.Classes = nil }, ""},
 		"forbidden slices":  {func(c *cluster) { c.Slices = nil }, ""},
