@@ -12,11 +12,11 @@ import (
 )
 
 // waitingPod was created long ago, and has been woken so many times, last so many seconds ago.
-func waitingPod(t *testing.T, name string, priority, wakes int, seconds time.Duration) *corev1.Pod {
+func waitingPod(t *testing.T, name string, priority, wakes, seconds int) *corev1.Pod {
 	pod := decode[corev1.Pod](t, fmt.Sprintf("{metadata: {name: %s, uid: %[1]s}, spec: {priority: %d, resourceClaims: [{name: a, resourceClaimTemplateName: a}]}}", name, priority))
 	pod.CreationTimestamp.Time = noon.Add(-24 * time.Hour)
 	if wakes > 0 {
-		pod.Annotations = map[string]string{RetryAnnotation: fmt.Sprintf("%d-%d", noon.Add(-seconds*time.Second).UnixMilli(), wakes)}
+		pod.Annotations = map[string]string{RetryAnnotation: fmt.Sprintf("%d-%d", noon.Add(-time.Duration(seconds)*time.Second).UnixMilli(), wakes)}
 	}
 	return pod
 }
