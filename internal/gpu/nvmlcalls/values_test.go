@@ -40,6 +40,7 @@ func TestEveryReadReturnsWhatNVMLHasReturned(t *testing.T) {
 
 	wantSameValues[nvml.Interface](t, "SystemGet", system, lib)
 	wantSameValues[nvml.Device](t, "Get", gpu, lib.wrapDevice(gpu))
+	wantSameValues[nvml.Device](t, "GpmQuery", gpu, lib.wrapDevice(gpu))
 	wantSameValues[nvml.GpuInstance](t, "Get", instance, lib.wrapGpuInstance(instance))
 }
 
