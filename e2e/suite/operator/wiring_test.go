@@ -7,7 +7,7 @@ import (
 	"apportion.dev/apportion/e2e/chart"
 )
 
-// What these controllers do is tested only by the long gate.
+// No other short test checks the start of the controllers for ComputeDomains, IMEX and overruns.
 func TestTheOperatorStartsAllOfItsControllers(t *testing.T) {
 	r := newRig(t, 1)
 	r.must(r.operator.Stop(syscall.SIGTERM))

@@ -145,7 +145,8 @@ func largeJob(r shell.Rig) {
 	awaitRunning(r, "bio", 4)
 	r.Log("and", claimDelay(r, "after"), "after one of its pods has ended")
 
-	// Kubernetes' own retries can take the room before any pod is woken, but an edit is always seen.
+	// Kubernetes' own retries can refill the ended pod's room unnoticed. An edit of the quota always
+	// reaches the webhook, and must not wake all pods either.
 	setQuota(r, "bio", "25Gi")
 	awaitRunning(r, "bio", 5)
 	r.Log("and", claimDelay(r, "raised"), "after its quota was raised")

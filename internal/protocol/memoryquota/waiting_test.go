@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// waitingPod was created long ago, and has been woken so many times, last so many seconds ago.
+// waitingPod is a day old. wakes is how often it was woken, and seconds is the time since the last wake.
 func waitingPod(t *testing.T, name string, priority, wakes, seconds int) *corev1.Pod {
 	pod := decode[corev1.Pod](t, fmt.Sprintf("{metadata: {name: %s, uid: %[1]s}, spec: {priority: %d, resourceClaims: [{name: a, resourceClaimTemplateName: a}]}}", name, priority))
 	pod.CreationTimestamp.Time = noon.Add(-24 * time.Hour)
