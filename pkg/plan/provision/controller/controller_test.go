@@ -170,9 +170,16 @@ func TestMachinesThatAreLostWhileTheProvisionerIsDownAreCounted(t *testing.T) {
 	b.wantEvents("NodePlanned")
 }
 
+// interceptConfigMaps locks the client, which PrependReactor does not do, because the cache is already using it.
+func (b *bench) interceptConfigMaps(verb string, react clienttesting.ReactionFunc) {
+	b.api.Lock()
+	defer b.api.Unlock()
+	b.api.PrependReactor(verb, "configmaps", react)
+}
+
 func TestPausesThatCannotBeStoredAreReportedAndPodsGetNodes(t *testing.T) {
 	b := newBench(t)
-	b.api.PrependReactor("*", "configmaps", forbid)
+	b.interceptConfigMaps("*", forbid)
 	if err := b.work(0); err == nil || !strings.Contains(err.Error(), "ConfigMap apportion-provisioner-pauses") {
 		t.Errorf("got %v", err)
 	}
@@ -181,7 +188,7 @@ func TestPausesThatCannotBeStoredAreReportedAndPodsGetNodes(t *testing.T) {
 
 func TestNothingIsLaunchedBeforeThePausesAreRead(t *testing.T) {
 	b := newBench(t)
-	b.api.PrependReactor("get", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
+	b.interceptConfigMaps("get", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewServiceUnavailable("later")
 	})
 	if err := b.work(0); err == nil {
