@@ -178,16 +178,11 @@ func (t *trial) startPlugin(ctx context.Context, programs string) (_ string, err
 		return "", err
 	}
 
-	// Only the probe counts, because the GPUNode also reports the problems of the other GPUs.
 	n := t.nodes[0]
 	var probe *metav1.Condition
-	err = await(ctx, "the plugin", func(context.Context) error {
-		status := n.Status()
-		probe = meta.FindStatusCondition(status.Conditions, fleet.StageProbe)
-		if probe == nil || probe.Reason == string(fleet.NotProbed) || len(n.Devices()) == 0 {
-			return fmt.Errorf("it offers no GPU, and reports %q", status.BlockedBy)
-		}
-		return nil
+	err = await(ctx, "the plugin", func(context.Context) (err error) {
+		probe, err = finishedProbe(n.Status(), len(n.Devices()))
+		return err
 	})
 
 	switch {
@@ -199,6 +194,16 @@ func (t *trial) startPlugin(ctx context.Context, programs string) (_ string, err
 		return "offers the GPU with " + unifiedMemory + " of the machine's RAM; in a cluster, the chart value sharing.unifiedMemory states that amount", nil
 	}
 	return "offers the GPU in a ResourceSlice", nil
+}
+
+// finishedProbe fails until the plugin has probed the node and published a device. Only the probe
+// counts, because the GPUNode also reports the problems of the other GPUs.
+func finishedProbe(status fleet.GPUNodeStatus, devices int) (*metav1.Condition, error) {
+	probe := meta.FindStatusCondition(status.Conditions, fleet.StageProbe)
+	if probe == nil || probe.Reason == string(fleet.NotProbed) || devices == 0 {
+		return nil, fmt.Errorf("it offers no GPU, and reports %q", status.BlockedBy)
+	}
+	return probe, nil
 }
 
 func (t *trial) cli() string { return filepath.Join(t.programs, "apportion") }

@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/try/host"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -83,4 +85,25 @@ func TestAWaitEndsWithItsLastRealCause(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestThePluginsRowWaitsForTheProbeAndADevice(t *testing.T) {
+	pending := metav1.Condition{Type: "Probe", Status: metav1.ConditionFalse, Reason: "NotProbed"}
+	probed := metav1.Condition{Type: "Probe", Status: metav1.ConditionTrue}
+
+	for name, test := range map[string]struct {
+		condition metav1.Condition
+		devices   int
+		waits     bool
+	}{
+		"no status yet": {metav1.Condition{}, 1, true},
+		"not probed":    {pending, 1, true},
+		"no slice yet":  {probed, 0, true},
+		"both":          {probed, 1, false},
+	} {
+		status := fleet.GPUNodeStatus{Conditions: []metav1.Condition{test.condition}}
+		if _, err := finishedProbe(status, test.devices); (err != nil) != test.waits {
+			t.Errorf("%s: got %v, want to wait: %v", name, err, test.waits)
+		}
+	}
 }

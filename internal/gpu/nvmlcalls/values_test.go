@@ -80,3 +80,31 @@ func TestAFailedInitIsRepeated(t *testing.T) {
 		}
 	}
 }
+
+// A read that hangs outlives its caller, who may then change the argument.
+func TestAReadGetsACopyOfItsProfile(t *testing.T) {
+	lib := new(Tracker).Wrap(&mock.Interface{}).(library)
+	gpu := &mock.Device{}
+	instance := &mock.GpuInstance{}
+
+	wantCopies[nvml.Device](t, &nvml.GpuInstanceProfileInfo{Id: 9}, gpu, lib.wrapDevice(gpu),
+		"GetGpuInstances", "GetGpuInstancePossiblePlacements", "GetGpuInstanceRemainingCapacity")
+	wantCopies[nvml.GpuInstance](t, &nvml.ComputeInstanceProfileInfo{Id: 2}, instance, lib.wrapGpuInstance(instance),
+		"GetComputeInstances", "GetComputeInstancePossiblePlacements", "GetComputeInstanceRemainingCapacity")
+}
+
+func wantCopies[T any, P comparable](t *testing.T, profile *P, mocked, wrapped T, methods ...string) {
+	for _, name := range methods {
+		var got *P
+		answer := reflect.ValueOf(mocked).Elem().FieldByName(name + "Func")
+		answer.Set(reflect.MakeFunc(answer.Type(), func(arguments []reflect.Value) []reflect.Value {
+			got = arguments[0].Interface().(*P)
+			return []reflect.Value{reflect.Zero(answer.Type().Out(0)), reflect.ValueOf(nvml.SUCCESS)}
+		}))
+
+		reflect.ValueOf(wrapped).MethodByName(name).Call([]reflect.Value{reflect.ValueOf(profile)})
+		if got == nil || got == profile || *got != *profile {
+			t.Errorf("%s passes on %+v at %[2]p, want a copy of %+v at %[3]p", name, got, profile)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
 )
@@ -74,6 +75,13 @@ func TestWhatIsInTheWay(t *testing.T) {
 			r.Exactly.Capacity.Requests["computePercent"] = resource.MustParse("30")
 			c.asks(r)
 		}, []string{"node-a has 1 GPU, shared. None with enough memory left also has 30% of its compute left."}},
+		{"compute, with a second choice", func(c *cluster) {
+			c.node("node-a", l4, "1Gi")
+			c.Claims[1].Status.Allocation.Devices.Results[0].ConsumedCapacity["computePercent"] = resource.MustParse("80")
+			r := share("1Gi")
+			r.Exactly.Capacity.Requests["computePercent"] = resource.MustParse("30")
+			c.asks(plantest.FirstAvailable(plantest.Requests{r}, plantest.GPUs(1))...)
+		}, []string{"node-a has 1 GPU, shared."}},
 		{"a withdrawn partition", func(c *cluster) {
 			c.node("node-a", h100, "whole 1g.10gb@0+3g.40gb@4")
 			c.node("node-b", l4, "free")
