@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
@@ -59,19 +60,29 @@ func TestRolloutWithDefaults(t *testing.T) {
 
 	r.step(t, "workloads use all CPUs", func(t *testing.T) {
 		plugin := r.awaitPlugins(t, "late")[nodeB]
-		failedProbes := []string{"get", "events", "--namespace", namespace, "--field-selector=reason=Unhealthy,involvedObject.name=" + plugin, "--output=jsonpath={range .items[*]}{.count} {.message};{end}"}
-		before := r.kubectl(t, failedProbes...)
-		r.kubectl(t, "exec", "train", "--", "sh", "-c", strings.Repeat("timeout 400 sh -c 'while :; do :; done' >/dev/null 2>&1 & ", cpus))
+		read := func() *corev1.Pod {
+			pod, err := r.client.CoreV1().Pods(namespace).Get(t.Context(), plugin, metav1.GetOptions{})
+			must(t, err)
+			return pod
+		}
+		before := read()
+		r.kubectl(t, "exec", "train", "--", "sh", "-c", strings.Repeat("timeout 600 sh -c 'while :; do :; done' >/dev/null 2>&1 & ", cpus))
 
-		// That outlasts the three liveness probes that would restart the plugin.
-		for began := time.Now(); time.Since(began) < 100*time.Second; {
+		// Single probes can time out, because the kernel can leave a pod without a CPU request waiting
+		// for seconds. The load outlasts the series of failures that would make the pod unready.
+		probe := before.Spec.Containers[0].ReadinessProbe
+		untilUnready := time.Duration(probe.FailureThreshold*probe.PeriodSeconds) * time.Second
+		for began := time.Now(); time.Since(began) < untilUnready+30*time.Second; {
 			started := time.Now()
 			r.serves(t, nodeB)
 			t.Log("a pod started and terminated in", time.Since(started).Round(time.Second))
 		}
+		t.Log("failed probes, with those of the trial:", r.kubectl(t, "get", "events", "--namespace", namespace,
+			"--field-selector=reason=Unhealthy,involvedObject.name="+plugin, "--output=jsonpath={range .items[*]}{.count} {.message};{end}"))
 
-		if after := r.kubectl(t, failedProbes...); after != before {
-			t.Errorf("the failed probes were %q, and are %q", before, after)
+		// The conditions' times also show a pod that was unready or restarted and has recovered.
+		if after := read(); !equality.Semantic.DeepEqual(after.Status.Conditions, before.Status.Conditions) {
+			t.Errorf("the plugin did not stay ready: its conditions were %v, and are %v", before.Status.Conditions, after.Status.Conditions)
 		}
 	})
 }
