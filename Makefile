@@ -80,7 +80,7 @@ linux:
 packages: ## Install the Debian packages that the other targets need. Needs root.
 	apt-get update -qq
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-		gcc libc6-dev make git ca-certificates runc busybox-static musl-tools iproute2 util-linux debian-archive-keyring protobuf-compiler libprotobuf-dev \
+		gcc libc6-dev make git ca-certificates runc busybox-static musl-tools iproute2 util-linux debian-archive-keyring xz-utils protobuf-compiler libprotobuf-dev \
 		gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user-static qemu-system-x86 kmod chromium fonts-dejavu-core >/dev/null
 	@# Debian's npm conflicts with other builds of Node.js, which bring their own.
 	command -v npm >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm >/dev/null
@@ -195,8 +195,8 @@ test-portable: ## Check that the CLI compiles without cgo and Unix.
 	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/apportion
 
 .PHONY: test-nvidia
-test-nvidia: ## Test against the files of real NVIDIA drivers, which it downloads from Debian. Needs root, no GPU.
-	cd e2e && go test -vet=off -count=1 -timeout 20m -v ./nvidia
+test-nvidia: ## Test with real NVIDIA drivers, which it downloads from Debian. Needs root and make packages, but no GPU.
+	cd e2e && go test -vet=off -count=1 -timeout 60m -v ./nvidia
 
 .PHONY: test-vfio
 test-vfio: ## Test passthrough against Debian's kernel in QEMU. Needs make packages.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # The first process of new mount, PID and network namespaces. It runs a command with a
-# private /dev and /run, and unable to load a kernel module. The driver root $1 gets the /dev,
-# /proc and /sys that a host's root directory has.
+# private /dev, /run and /var/lib, and unable to load a kernel module. The driver root $1 gets the
+# /dev, /proc and /sys that a host's root directory has.
 set -eu
 root=$1
 shift
@@ -15,7 +15,10 @@ done
 mkdir -m 1777 "$root/dev/shm"
 ln -s /proc/self/fd "$root/dev/fd"
 mount -n --bind "$root/dev" /dev
-mount -n -t tmpfs -o mode=755 run /run
+# The default paths of our programs must not lead to a kubelet or a container runtime of this machine.
+for dir in /run /var/run /var/lib; do
+	[ -L $dir ] || mount -n -t tmpfs -o mode=755 private $dir
+done
 mount -n --bind /proc "$root/proc"
 mount -n --rbind /sys "$root/sys"
 ip link set lo up

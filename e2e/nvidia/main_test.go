@@ -2,13 +2,16 @@ package nvidia
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -22,7 +25,11 @@ type suite struct {
 	optional bool
 }
 
-var suites = []suite{{name: "bookworm"}, {name: "trixie"}, {name: "experimental", optional: true}}
+var (
+	bookworm = suite{name: "bookworm"}
+	trixie   = suite{name: "trixie"}
+	suites   = []suite{bookworm, trixie, {name: "experimental", optional: true}}
+)
 
 // A test learns from these variables that it runs in its namespaces, and with what.
 const (
@@ -30,6 +37,13 @@ const (
 	rootVariable     = "APPORTION_TEST_ROOT"
 	programsVariable = "APPORTION_TEST_PROGRAMS"
 )
+
+// otherProgramsVariable may name a directory with programs to test in place of this checkout's,
+// such as those of an earlier commit.
+const otherProgramsVariable = "E2E_PROGRAMS"
+
+// parallelTests is the default of -parallel. The tests over the double mostly wait for timers.
+const parallelTests = "12"
 
 // driver is a real NVIDIA driver, without its kernel module.
 type driver struct {
@@ -52,7 +66,7 @@ func TestMain(m *testing.M) {
 	programs, err := os.MkdirTemp("", "apportion-programs-")
 	if err == nil {
 		// Tests run programs as other users too.
-		err = errors.Join(os.Chmod(programs, 0o755), os.Setenv(programsVariable, programs))
+		err = errors.Join(os.Chmod(programs, 0o755), os.Setenv(programsVariable, programs), flag.Set("test.parallel", parallelTests))
 	}
 	status := 1
 	if err == nil {
@@ -71,9 +85,14 @@ func isolated() bool { return os.Getenv(rootVariable) != "" }
 func skipUnlessPossible(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("downloads NVIDIA's drivers: run make test-nvidia")
+		t.Skip("too slow for -short: run make test-nvidia")
 	}
-	if _, err := os.Stat("/sys/module/nvidia"); err == nil {
+	skipUnlessMachineFits(t)
+}
+
+func skipUnlessMachineFits(t *testing.T) {
+	t.Helper()
+	if _, err := os.Stat("/sys/module/nvidia"); err == nil && !isolated() {
 		t.Skip("this machine has NVIDIA's kernel module: run apportion check instead")
 	}
 	if os.Geteuid() != 0 {
@@ -86,17 +105,22 @@ func skipUnlessPossible(t *testing.T) {
 func program(t *testing.T, name string) string {
 	t.Helper()
 	skipUnlessPossible(t)
+	return buildProgram(t, name)
+}
+
+func buildProgram(t *testing.T, name string) string {
+	t.Helper()
+	if dir := os.Getenv(otherProgramsVariable); dir != "" {
+		return filepath.Join(dir, name)
+	}
+
 	path := filepath.Join(os.Getenv(programsVariable), name)
-	if _, err := os.Stat(path); err == nil {
+	if isolated() {
 		return path
 	}
 	repository, err := image.FindRepository()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := image.BuildProgram(t.Context(), repository, name, path); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, once(path, func() error { return image.BuildProgram(t.Context(), repository, name, path) }))
 	return path
 }
 
@@ -108,14 +132,15 @@ func forEachDriver(t *testing.T, test func(*testing.T, driver)) {
 	skipUnlessPossible(t)
 	for _, s := range suites {
 		if !isolated() {
-			t.Run(s.name, func(t *testing.T) { runIsolated(t, s) })
+			t.Run(s.name, func(t *testing.T) { runIsolated(t, s, nil) })
 		} else if s.name == os.Getenv(suiteVariable) {
 			t.Run(s.name, func(t *testing.T) { test(t, driverIn(t, s, os.Getenv(rootVariable))) })
 		}
 	}
 }
 
-func runIsolated(t *testing.T, s suite) {
+// runIsolated runs a test in its namespaces. A wrapper returns a command that goes before the test's own.
+func runIsolated(t *testing.T, s suite, wrapper func(driver) []string) {
 	unpack(t, s)
 	// Not t.TempDir: its name is too long for the path of a socket, and only root may enter it.
 	dir, err := os.MkdirTemp("", "nvidia-")
@@ -132,19 +157,23 @@ func runIsolated(t *testing.T, s suite) {
 	}
 	root := filepath.Join(dir, "root")
 	run(t, "flock", "--shared", filepath.Join(cacheOf(t, s), "lock"), "cp", "-a", filepath.Join(cacheOf(t, s), "root"), root)
-	version := driverIn(t, s, root).Version
+	d := driverIn(t, s, root)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--propagation=private", "--net", "--pid", "--kill-child", "--mount-proc",
-		"./isolate.sh", root, self, "-test.v", "-test.timeout=5m", "-test.run", only)
+	command := []string{self, "-test.v", "-test.timeout=15m", "-test.short=" + strconv.FormatBool(testing.Short()), "-test.run", only}
+	if wrapper != nil {
+		command = append(wrapper(d), command...)
+	}
+	namespaces := []string{"--mount", "--propagation=private", "--net", "--pid", "--kill-child", "--mount-proc", "./isolate.sh", root}
+	cmd := exec.CommandContext(t.Context(), "unshare", slices.Concat(namespaces, command)...)
 	cmd.Env = append(os.Environ(), suiteVariable+"="+s.name, rootVariable+"="+root)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := cmd.CombinedOutput()
 	// The mark keeps tools from taking the lines for those of this process.
-	t.Logf("driver %s:\n| %s", version, strings.ReplaceAll(strings.TrimSpace(string(output)), "\n", "\n| "))
+	t.Logf("driver %s:\n| %s", d.Version, strings.ReplaceAll(strings.TrimSpace(string(output)), "\n", "\n| "))
 	switch {
 	case err != nil:
 		t.Fatal(err)
@@ -164,22 +193,29 @@ func cacheOf(t *testing.T, s suite) string {
 	return filepath.Join(cache, "apportion", "nvidia", s.name)
 }
 
-// unpacked has the result of unpack.sh for each suite.
-var unpacked = map[suite]error{}
+// results has a function for each key of [once].
+var results sync.Map
+
+// once does a piece of work once in a run, and gives its result to all tests that need it.
+func once(key string, work func() error) error {
+	result, _ := results.LoadOrStore(key, sync.OnceValue(work))
+	return result.(func() error)()
+}
 
 // unpack brings the cache of a suite up to date, once in a run.
 func unpack(t *testing.T, s suite) {
 	t.Helper()
-	err, done := unpacked[s]
-	if !done {
-		err = runUnpack(t, s)
-		unpacked[s] = err
-	}
-	const notServed = 3
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == notServed && s.optional {
+	err := once("unpack "+s.name, func() error { return runUnpack(t, s) })
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	_, cacheErr := os.Stat(filepath.Join(cacheOf(t, s), "unpacked"))
+
+	const notServed, mirrorFailed = 3, 4
+	switch {
+	case exited && exit.ExitCode() == notServed && s.optional:
 		t.Skipf("Debian's suite %s has no NVIDIA driver now", s.name)
-	}
-	if err != nil {
+	case exited && exit.ExitCode() == mirrorFailed && cacheErr == nil && testing.Short():
+		t.Logf("Debian's mirror failed, so the cached driver is used: %v", err)
+	case err != nil:
 		t.Fatalf("unpack the NVIDIA driver of Debian's suite %s: %v", s.name, err)
 	}
 }

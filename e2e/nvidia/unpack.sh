@@ -1,9 +1,11 @@
 #!/bin/sh
 # Unpacks the NVIDIA driver of the Debian suite $1 into the current directory, unless that has the
 # packages that Debian serves now. It leaves:
-#   system  a small Debian system without the driver
-#   root    the same with modprobe and the driver, laid out by Debian's own maintainer script
-# The exit status is 3 if the suite has no NVIDIA driver.
+#   system   a small Debian system without the driver
+#   root     the same with modprobe and the driver, laid out by Debian's own maintainer script
+#   headers  the headers of NVIDIA's open kernel modules, if the suite has their source
+# The exit status is 3 if the suite has no NVIDIA driver. It is 4 if the mirror fails, and then what
+# was unpacked before is unchanged.
 set -eu
 suite=$1
 base=trixie
@@ -22,6 +24,7 @@ mkdir -p apt/cache apt/empty
 cat >apt/sources.list <<END
 deb [signed-by=$keyring target=Packages] $mirror $base main contrib
 deb [signed-by=$keyring target=Packages] $mirror $suite non-free
+deb-src [signed-by=$keyring] $mirror $suite contrib
 END
 apt=$PWD/apt
 private() {
@@ -29,23 +32,33 @@ private() {
 	shift
 	"$program" -qq -o APT::Architectures="$(dpkg --print-architecture)" -o APT::Sandbox::User=root \
 		-o Dir::Etc::SourceList="$apt/sources.list" -o Dir::Etc::SourceParts="$apt/empty" \
-		-o Dir::State="$apt" -o Dir::State::status="$apt/status" -o Dir::Cache="$apt/cache" "$@"
+		-o Dir::State="$apt" -o Dir::State::status="$apt/status" -o Dir::Cache="$apt/cache" \
+		-o Dir::Cache::pkgcache=pkgcache.bin "$@"
 }
-private apt-get update --error-on=any
+private apt-get update --error-on=any || exit 4
 [ -n "$(private apt-cache madison libcuda1)" ] || exit 3
 # Drivers after 535 have a part of their graphics libraries here.
 [ -z "$(private apt-cache madison libnvidia-gpucomp)" ] || driver="$driver libnvidia-gpucomp"
+# The binary package of the kernel modules' source lacks the headers of the controls.
+modules=nvidia-open-gpu-kernel-modules
+[ -n "$(private apt-cache showsrc --only-source "$modules" 2>/dev/null)" ] || modules=
 
 # The list has the checksums, by which apt verifies what it downloads.
 rm -rf debs
 # shellcheck disable=SC2086 # one word for each package
 wanted=$(private apt-get download --print-uris $system $tools $loaders $driver && cksum <"$0")
+[ -z "$modules" ] || wanted="$wanted $(private apt-get source --print-uris --tar-only "$modules")"
 [ ! -f unpacked ] || [ "$wanted" != "$(cat unpacked)" ] || exit 0
 
-rm -rf unpacked system root
-mkdir debs system
+mkdir debs
 # shellcheck disable=SC2086
-(cd debs && private apt-get download $system $tools $loaders $driver)
+(cd debs && private apt-get download $system $tools $loaders $driver) || exit 4
+[ -z "$modules" ] || (cd debs && private apt-get source --download-only --tar-only "$modules") || exit 4
+
+rm -rf unpacked system root headers
+mkdir system headers
+[ -z "$modules" ] || tar -xf debs/*.orig.tar.* -C headers --strip-components=1 --wildcards \
+	'*/version.mk' '*/src/common/sdk' '*/src/common/inc' '*/src/nvidia/arch/nvalloc/unix/include' '*/kernel-open/common/inc'
 
 for package in $system; do
 	dpkg-deb -x debs/"$package"_*.deb system
