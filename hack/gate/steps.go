@@ -72,7 +72,7 @@ func except(packages []string, unwanted ...string) []string {
 }
 
 // longest are the packages that start first, so that no lane is left with one of them at the end.
-var longest = []string{"suite/production", "suite", "suite/lifecycle", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/operator", "suite/parity", "suite/experimental", "suite/misbehaving"}
+var longest = []string{"suite/production", "suite", "suite/lifecycle", "nvidia", "suite/provisioner", "suite/preemption", "suite/draining", "suite/install", "suite/operator", "suite/parity", "suite/experimental", "suite/misbehaving"}
 
 // parts are patterns of tests that get a cluster of their own. All other tests of their package
 // make one more part, so none is left out.
@@ -119,8 +119,9 @@ func endToEnd(packages []string, flags string, parts map[string][]string) (compu
 		} else {
 			steps = append(steps, test(fmt.Sprint(pkg, " ", len(steps)+1), "-skip='"+strings.Join(parts[pkg], "|")+"'"))
 		}
-		// The map's searches have time limits, which they miss with only the time that clusters leave.
-		if strings.HasPrefix(pkg, "suite") || pkg == "promtest" || pkg == "browser" {
+		// The map's searches and the daemons over the real NVML have time limits, which they miss with
+		// only the time that clusters leave.
+		if strings.HasPrefix(pkg, "suite") || pkg == "promtest" || pkg == "browser" || pkg == "nvidia" {
 			clusters = append(clusters, steps...)
 		} else {
 			computing = append(computing, steps...)

@@ -307,6 +307,9 @@ func (p *Plugin) Create(resource string, o interface {
 // PID is the process's ID.
 func (p *Plugin) PID() int { return p.process.PID() }
 
+// Ended is closed when the process has ended.
+func (p *Plugin) Ended() <-chan struct{} { return p.process.Ended() }
+
 // PluginsDir is the kubelet's folder for plugins' data.
 func (p *Plugin) PluginsDir() string { return p.path("plugins") }
 
