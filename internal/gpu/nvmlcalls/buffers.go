@@ -13,7 +13,10 @@ import (
 
 // GetFieldValues gives NVML a copy, so the caller may reuse its values at once.
 func (h device) GetFieldValues(values []nvml.FieldValue) nvml.Return {
-	own := slices.Clone(values)
+	// In queries of NVLink, drivers such as 580.178.04 and 595.91.07 may access one entry too many.
+	spare := nvml.FieldValue{NvmlReturn: uint32(nvml.ERROR_INVALID_ARGUMENT)}
+	own := slices.Concat(values, []nvml.FieldValue{spare})[:len(values)]
+
 	ret := h.read("GetFieldValues", func() nvml.Return { return h.Device.GetFieldValues(own) })
 	if ret != inventory.NoAnswer {
 		copy(values, own)

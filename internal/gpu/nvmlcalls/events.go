@@ -24,6 +24,8 @@ type eventSet struct {
 	inUse sync.WaitGroup
 	// waiting gets the result of the Wait that is under way. It is nil without one.
 	waiting chan waitResult
+	// gpus are the [Call.GPU] of those that are registered.
+	gpus []string
 }
 
 type waitResult struct {
@@ -55,6 +57,7 @@ func (h device) RegisterEvents(types uint64, to nvml.EventSet) nvml.Return {
 		return nvml.ERROR_INVALID_ARGUMENT
 	}
 
+	set.gpus = append(set.gpus, h.gpu)
 	set.inUse.Add(1)
 	return h.once("RegisterEvents", func() nvml.Return {
 		defer set.inUse.Done()
@@ -78,9 +81,21 @@ func (s *eventSet) Wait(milliseconds uint32) (nvml.EventData, nvml.Return) {
 	case result := <-s.waiting:
 		s.waiting = nil
 		s.tracker.record(Result{"EventSetWait", result.ret})
+		if result.ret == nvml.SUCCESS && result.event.EventType == nvml.EventMigConfigChange {
+			s.countMIGEvent()
+		}
 		return result.event, result.ret
 	case <-time.After(time.Duration(milliseconds)*time.Millisecond + time.Second):
 		return nvml.EventData{}, nvml.ERROR_TIMEOUT
+	}
+}
+
+func (s *eventSet) countMIGEvent() {
+	s.tracker.mu.Lock()
+	defer s.tracker.mu.Unlock()
+
+	for _, gpu := range s.gpus {
+		s.tracker.migEvents[gpu]++
 	}
 }
 

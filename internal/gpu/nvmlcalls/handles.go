@@ -87,6 +87,11 @@ func (l library) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) {
 		}
 	}
 
+	// The search would stop at a GPU that hangs, with a lock that the handles of all GPUs need.
+	if len(l.tracker.Abandoned()) > 0 {
+		return nil, nvml.ERROR_TIMEOUT
+	}
+
 	handle, ret := readValue(l.about(unknownGPU), "DeviceGetHandleByUUID", func() (nvml.Device, nvml.Return) { return l.Interface.DeviceGetHandleByUUID(uuid) })
 	if ret == inventory.NoAnswer {
 		// The device itself may answer, and [inventory.Handle] goes on to look for it.

@@ -45,6 +45,9 @@ type Tracker struct {
 	// indexes has the index at which each GPU was last seen, by UUID.
 	indexes map[string]int
 	results map[Result]bool
+	// openings counts the Inits that reached NVML, and migEvents the MIG events by [Call.GPU].
+	openings  uint64
+	migEvents map[string]uint64
 }
 
 // Track tracks the calls to a library that has not been loaded yet.
@@ -72,6 +75,7 @@ func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface {
 	t.abandoned = map[uint64]Call{}
 	t.indexes = map[string]int{}
 	t.results = map[Result]bool{}
+	t.migEvents = map[string]uint64{}
 	return library{lib, scope{tracker: t}}
 }
 

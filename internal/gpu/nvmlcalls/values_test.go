@@ -108,3 +108,16 @@ func wantCopies[T any, P comparable](t *testing.T, profile *P, mocked, wrapped T
 		}
 	}
 }
+
+func TestTheDriverGetsASpareFieldValue(t *testing.T) {
+	var room []nvml.FieldValue
+	gpu := &mock.Device{GetFieldValuesFunc: func(values []nvml.FieldValue) nvml.Return {
+		room = values[len(values):cap(values)]
+		return nvml.SUCCESS
+	}}
+
+	ret := new(Tracker).Wrap(&mock.Interface{}).(library).wrapDevice(gpu).GetFieldValues(make([]nvml.FieldValue, 3))
+	if ret != nvml.SUCCESS || len(room) == 0 || room[0].NvmlReturn == uint32(nvml.SUCCESS) {
+		t.Errorf("got %v, and after the values comes %+v", ret, room)
+	}
+}

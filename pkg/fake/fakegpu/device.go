@@ -6,6 +6,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/fakeroot"
 	"apportion.dev/apportion/pkg/fake/internal/chassis"
 	"apportion.dev/apportion/pkg/fake/internal/notsupported"
 )
@@ -37,6 +38,13 @@ func (d device) readAs(prefix, call string) (gpuView, nvml.Return) {
 	v, ok := st.byUUID(d.uuid)
 	if !ok {
 		return gpuView{}, nvml.ERROR_GPU_IS_LOST
+	}
+	if v.Lost && slices.Contains(cachedCalls, call) && d.lib.hasCached(v) {
+		return v, nvml.SUCCESS
+	}
+	// Such a driver takes the failure to read the MIG mode for a mode that is off.
+	if v.Lost && call == "GetGpuInstanceProfileInfo" && d.lib.hasCached(v) && fakeroot.Branch(st.DriverVersion) < 550 {
+		return v, nvml.ERROR_NOT_SUPPORTED
 	}
 	return v, v.failure(call)
 }

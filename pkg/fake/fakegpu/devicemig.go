@@ -143,14 +143,16 @@ func (d device) GetMigDeviceHandleByIndex(index int) (nvml.Device, nvml.Return) 
 		return nil, ret
 	case !v.MIGEnabled:
 		return nil, nvml.ERROR_NOT_FOUND
-	case index < 0 || index >= v.product.MIG.MaxDevices:
+	case index < 0:
 		return nil, nvml.ERROR_INVALID_ARGUMENT
 	}
-	devices := v.migDevices()
-	if index >= len(devices) {
-		return nil, nvml.ERROR_NOT_FOUND
+
+	if indexes := d.lib.list(v); index < len(indexes) {
+		if m, ok := v.migDevice(indexes[index].uuid); ok {
+			return d.lib.migDevice(m), ret
+		}
 	}
-	return d.lib.migDevice(devices[index]), ret
+	return nil, nvml.ERROR_NOT_FOUND
 }
 
 // GetGpuInstanceProfileInfo takes an NVML_GPU_INSTANCE_PROFILE_* constant.
@@ -178,7 +180,7 @@ func (v gpuView) profile(index int) (*products.Profile, nvml.Return) {
 	return p, nvml.SUCCESS
 }
 
-// hidesProfiles says whether profiles and placements are refused because the MIG mode is off. The
+// hidesProfiles says whether profiles are refused because the MIG mode is off. The
 // nvml.h of CUDA 12.2 (driver 535) says so, and that of 12.4 (driver 550) no longer does.
 func (v gpuView) hidesProfiles() bool {
 	return !v.MIGEnabled && fakeroot.Branch(v.state.DriverVersion) < 550
@@ -199,7 +201,7 @@ func (v gpuView) namedProfile(info *nvml.GpuInstanceProfileInfo) (*products.Prof
 		return nil, nvml.ERROR_INVALID_ARGUMENT
 	}
 	p, ok := v.product.ProfileByID(int(info.Id))
-	if !ok || v.hidesProfiles() {
+	if !ok {
 		return nil, nvml.ERROR_NOT_SUPPORTED
 	}
 	return p, nvml.SUCCESS
@@ -240,7 +242,7 @@ func (d device) CreateGpuInstanceWithPlacement(info *nvml.GpuInstanceProfileInfo
 }
 
 func (d device) createGPUInstance(call string, info *nvml.GpuInstanceProfileInfo, place *migrules.Placement) (nvml.GpuInstance, nvml.Return) {
-	var id int
+	var made migrules.Instance
 	ret := d.change(call, func(v gpuView) nvml.Return {
 		p, ret := v.namedProfile(info)
 		if ret != nvml.SUCCESS {
@@ -253,13 +255,16 @@ func (d device) createGPUInstance(call string, info *nvml.GpuInstanceProfileInfo
 		if v.MIGEnabled && len(v.Instances) == 0 && v.busy() {
 			return nvml.ERROR_IN_USE
 		}
-		id, ret = v.addInstance(p, place)
+		id, ret := v.addInstance(p, place)
+		if gi, ok := v.instance(id); ok {
+			made = *gi
+		}
 		return ret
 	})
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
-	return d.gpuInstance(id), ret
+	return d.gpuInstance(made), ret
 }
 
 // addInstance makes a GPU instance, at the last free place if none is given.
@@ -293,16 +298,13 @@ func (d device) GetGpuInstances(info *nvml.GpuInstanceProfileInfo) ([]nvml.GpuIn
 		return nil, ret
 	}
 	p, ret := v.namedProfile(info)
-	switch {
-	case ret != nvml.SUCCESS:
+	if ret != nvml.SUCCESS {
 		return nil, ret
-	case !v.MIGEnabled:
-		return nil, nvml.ERROR_NOT_SUPPORTED
 	}
 	instances := []nvml.GpuInstance{}
 	for _, gi := range v.Instances {
 		if gi.Profile == p.ID {
-			instances = append(instances, d.gpuInstance(gi.ID))
+			instances = append(instances, d.gpuInstance(gi))
 		}
 	}
 	return instances, ret
@@ -316,10 +318,11 @@ func (d device) GetGpuInstanceById(id int) (nvml.GpuInstance, nvml.Return) {
 	case !v.MIGEnabled:
 		return nil, nvml.ERROR_NOT_SUPPORTED
 	}
-	if _, ok := v.instance(id); !ok {
+	gi, ok := v.instance(id)
+	if !ok {
 		return nil, nvml.ERROR_NOT_FOUND
 	}
-	return d.gpuInstance(id), ret
+	return d.gpuInstance(*gi), ret
 }
 
 // migUUID is the UUID of the MIG device of a compute instance. As with the real

@@ -409,6 +409,12 @@ func TestNvidiaSmiShowsTheGPUsOfTheContainer(t *testing.T) {
 		t.Errorf("got\n%swant\n%s(the other partition is %s)", out, want, first)
 	}
 
+	// Kubernetes' AI conformance test asks so.
+	out, err = runSmi(t, m, dev, "--query-gpu=driver_version", "--format=csv,noheader,nounits")
+	if err != nil || out != "580.95.05\n580.95.05\n" {
+		t.Errorf("a query of all GPUs: %v %q", err, out)
+	}
+
 	must(t, m.LoseGPU("2"))
 	out, err = runSmi(t, m, dev)
 	must(t, err)

@@ -85,16 +85,11 @@ func (s *eventSet) next() (nvml.EventData, nvml.Return) {
 			GpuInstanceId: e.GPUInstance, ComputeInstanceId: e.ComputeInstance,
 		}, ret
 	}
-	for _, v := range st.present() {
-		if v.Lost && s.types[v.uuid] != 0 {
-			return nvml.EventData{}, v.loss()
-		}
-	}
 	return nvml.EventData{}, nvml.ERROR_TIMEOUT
 }
 
 // Wait gives the next event, or ERROR_TIMEOUT after the given milliseconds. It wakes for events
-// that other processes raise. Once a GPU of the set is lost there is no more waiting.
+// that other processes raise. On a lost GPU, it only times out.
 func (s *eventSet) Wait(timeoutMilliseconds uint32) (nvml.EventData, nvml.Return) {
 	if _, ret := s.lib.read("nvmlEventSetWait"); ret != nvml.SUCCESS {
 		return nvml.EventData{}, ret

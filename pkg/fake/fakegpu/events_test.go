@@ -85,8 +85,8 @@ func TestEventsComeInOrderAndOnlyThoseRegisteredFor(t *testing.T) {
 			t.Errorf("XID %d on %v, %v; want %+v", e.EventData, e.Device, ret, want)
 		}
 	}
-	// So says the header: "if a GPU has fallen off the bus".
-	if _, ret := set.Wait(0); ret != nvml.ERROR_GPU_IS_LOST {
+	// The header promises ERROR_GPU_IS_LOST, but NVIDIA's library only times out.
+	if _, ret := set.Wait(0); ret != nvml.ERROR_TIMEOUT {
 		t.Errorf("after the last: %v", ret)
 	}
 	must(t, m.RestoreGPU("0"))

@@ -94,8 +94,8 @@ func (m *Machine) RemoveGPU(id string) error {
 	})
 }
 
-// LoseGPU makes a GPU fall off the bus: it is still counted, but every call on it returns
-// ERROR_GPU_IS_LOST. XID 79 is raised.
+// LoseGPU makes a GPU fall off the bus: it is still counted, but every call that NVML cannot
+// answer from its cache returns ERROR_GPU_IS_LOST. XID 79 is raised.
 func (m *Machine) LoseGPU(id string) error { return m.LoseGPUWith(id, DefaultLoss) }
 
 // RestoreGPU brings a lost GPU back, as a reset does.

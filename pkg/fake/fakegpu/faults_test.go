@@ -7,7 +7,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-func TestALostGPUIsCountedAndAnswersNothing(t *testing.T) {
+func TestALostGPUIsCountedAndAnswersOnlyFromTheCache(t *testing.T) {
 	m := newMachine(t, "h100-sxm5-80gb:2")
 	lib := initialised(t, m)
 	held := gpuAt(t, lib, 0)
@@ -16,18 +16,18 @@ func TestALostGPUIsCountedAndAnswersNothing(t *testing.T) {
 		t.Errorf("%d GPUs", got)
 	}
 	for name, d := range map[string]nvml.Device{"held": held, "new": gpuAt(t, lib, 0)} {
-		if _, ret := d.GetUUID(); ret != nvml.ERROR_GPU_IS_LOST {
+		if _, ret := d.GetUUID(); ret != nvml.SUCCESS {
 			t.Errorf("%s handle, UUID: %v", name, ret)
 		}
 		if _, ret := d.GetMemoryInfo(); ret != nvml.ERROR_GPU_IS_LOST {
 			t.Errorf("%s handle, memory: %v", name, ret)
 		}
 	}
-	if _, ret := gpuAt(t, lib, 1).GetUUID(); ret != nvml.SUCCESS {
+	if _, ret := gpuAt(t, lib, 1).GetMemoryInfo(); ret != nvml.SUCCESS {
 		t.Errorf("its neighbour: %v", ret)
 	}
 	must(t, m.RestoreGPU("0"))
-	if _, ret := held.GetUUID(); ret != nvml.SUCCESS {
+	if _, ret := held.GetMemoryInfo(); ret != nvml.SUCCESS {
 		t.Errorf("after it is back: %v", ret)
 	}
 }

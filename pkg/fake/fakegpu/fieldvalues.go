@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/pkg/fake/fakeroot"
 )
 
 // stackedMemoryBits is the least width of the bus to stacked memory (HBM), which has a
@@ -30,6 +32,14 @@ func (d device) GetFieldValues(values []nvml.FieldValue) nvml.Return {
 
 // fieldValue reads one value.
 func (v gpuView) fieldValue(m meter, f *nvml.FieldValue) nvml.Return {
+	asksForReset := f.FieldId == nvml.FI_DEV_RESET_STATUS || f.FieldId == nvml.FI_DEV_DRAIN_AND_RESET_STATUS
+	if asksForReset && fakeroot.Branch(v.state.DriverVersion) == 555 {
+		return nvml.ERROR_INVALID_ARGUMENT
+	}
+	if v.Lost {
+		return nvml.ERROR_NOT_SUPPORTED // NVML hides the reason.
+	}
+
 	switch f.FieldId {
 	case nvml.FI_DEV_MEMORY_TEMP:
 		if v.product.Memory.BusWidthBits < stackedMemoryBits {

@@ -42,6 +42,8 @@ type gpmReading struct {
 	busy   uint64
 	pcie   bool
 	nvlink bool
+	// opening is the one in which a partition's sample was taken, and nil for a GPU's.
+	opening *opening
 }
 
 // GpmQueryDeviceSupport says whether a GPU has GPM.
@@ -55,8 +57,8 @@ func (v gpuView) GpmQueryDeviceSupport() nvml.GpmSupport {
 
 func (v migView) GpmQueryDeviceSupport() nvml.GpmSupport { return v.gpuView.GpmQueryDeviceSupport() }
 
-// GpmSampleAlloc makes a sample buffer, which must be freed. Like its sample it does not
-// depend on the library's initialisation.
+// GpmSampleAlloc makes a sample buffer, which must be freed. It outlasts the library's
+// initialization unless it holds a partition's sample.
 func (l *library) GpmSampleAlloc() (nvml.GpmSample, nvml.Return) {
 	return &gpmSample{lib: l}, nvml.SUCCESS
 }
@@ -124,7 +126,21 @@ func (s *gpmSample) MigGet(of nvml.Device, instance int) nvml.Return {
 	if !ok {
 		return nvml.ERROR_INVALID_ARGUMENT
 	}
-	return s.fill(d, "GpmMigSampleGet", func(v gpuView, m meter) (gpmReading, nvml.Return) {
+	if held, filled := readingOf(s); filled && !held.usable(d.lib, "GpmMigSampleGet") {
+		return nvml.ERROR_UNINITIALIZED
+	}
+
+	var present *opening
+	var blocked, listed bool
+	d.lib.present(func(o *opening) {
+		present = o
+		blocked = o.blocked[d.uuid]
+		listed = slices.ContainsFunc(o.indexes[d.uuid], func(m migView) bool { return m.uuid != "" && m.gi.ID == instance })
+	})
+	ret := s.fill(d, "GpmMigSampleGet", func(v gpuView, m meter) (gpmReading, nvml.Return) {
+		if blocked {
+			return gpmReading{}, nvml.ERROR_UNKNOWN
+		}
 		var busy, multiprocessors uint64
 		for _, on := range v.migDevices() {
 			if on.gi.ID == instance {
@@ -132,12 +148,25 @@ func (s *gpmSample) MigGet(of nvml.Device, instance int) nvml.Return {
 				multiprocessors += uint64(on.compute.Multiprocessors)
 			}
 		}
+		if multiprocessors == 0 && listed {
+			return gpmReading{}, nvml.ERROR_NO_PERMISSION
+		}
 		if multiprocessors == 0 {
-			return gpmReading{}, nvml.ERROR_NOT_FOUND
+			return gpmReading{}, nvml.ERROR_UNKNOWN
 		}
 		gi, _ := v.instance(instance)
-		return gpmReading{device: migUUID(v.uuid, *gi, gi.Compute[0]), busy: busy / multiprocessors}, nvml.SUCCESS
+		return gpmReading{device: migUUID(v.uuid, *gi, gi.Compute[0]), busy: busy / multiprocessors, opening: present}, nvml.SUCCESS
 	})
+
+	// NVML does not undo the subscription to the partition, which then blocks all others.
+	if ret == nvml.ERROR_UNKNOWN && listed {
+		d.lib.present(func(o *opening) { o.blocked[d.uuid] = true })
+	}
+	return ret
+}
+
+func (r gpmReading) usable(l *library, call string) bool {
+	return r.opening == nil || l.survives(r.opening, call)
 }
 
 // fill takes a sample.
@@ -179,6 +208,9 @@ func (l *library) GpmMetricsGet(get *nvml.GpmMetricsGetType) nvml.Return {
 	after, ok2 := readingOf(get.Sample2)
 	if !ok1 || !ok2 || before.device != after.device {
 		return nvml.ERROR_INVALID_ARGUMENT
+	}
+	if !before.usable(l, "GpmMetricsGet") || !after.usable(l, "GpmMetricsGet") {
+		return nvml.ERROR_UNINITIALIZED
 	}
 	for i := range get.Metrics[:get.NumMetrics] {
 		m := &get.Metrics[i]

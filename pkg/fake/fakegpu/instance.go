@@ -17,9 +17,14 @@ type gpuInstanceHandle struct {
 	notsupported.GPUInstance
 	device device
 	id     int
+	// profile and placement are as they were when the handle was opened.
+	profile   int
+	placement migrules.Placement
 }
 
-func (d device) gpuInstance(id int) gpuInstanceHandle { return gpuInstanceHandle{device: d, id: id} }
+func (d device) gpuInstance(gi migrules.Instance) gpuInstanceHandle {
+	return gpuInstanceHandle{device: d, id: gi.ID, profile: gi.Profile, placement: gi.Placement}
+}
 
 // computeInstanceHandle is the handle of a compute instance.
 type computeInstanceHandle struct {
@@ -77,7 +82,7 @@ func (h gpuInstanceHandle) readAs(prefix, call string) (instanceView, nvml.Retur
 func (v gpuView) instanceView(id int) (instanceView, nvml.Return) {
 	gi, ok := v.instance(id)
 	if !ok {
-		return instanceView{}, nvml.ERROR_NOT_FOUND
+		return instanceView{}, nvml.ERROR_NO_PERMISSION // NVML misses its capability in /proc.
 	}
 	p, ok := v.product.ProfileByID(gi.Profile)
 	if !ok {
@@ -86,14 +91,15 @@ func (v gpuView) instanceView(id int) (instanceView, nvml.Return) {
 	return instanceView{gi, p, v.product}, nvml.SUCCESS
 }
 
+// GetInfo answers from the handle, even if the instance or its GPU is gone.
 func (h gpuInstanceHandle) GetInfo() (nvml.GpuInstanceInfo, nvml.Return) {
-	v, ret := h.read("GetInfo")
+	_, ret := h.device.lib.readFor(h.device.uuid, "nvmlGpuInstanceGetInfo")
 	if ret != nvml.SUCCESS {
 		return nvml.GpuInstanceInfo{}, ret
 	}
 	return nvml.GpuInstanceInfo{
-		Device: h.device, Id: uint32(v.ID), ProfileId: uint32(v.Profile),
-		Placement: nvml.GpuInstancePlacement{Start: uint32(v.Placement.Start), Size: uint32(v.Placement.Size)},
+		Device: h.device, Id: uint32(h.id), ProfileId: uint32(h.profile),
+		Placement: nvml.GpuInstancePlacement{Start: uint32(h.placement.Start), Size: uint32(h.placement.Size)},
 	}, ret
 }
 
@@ -295,6 +301,7 @@ func (h computeInstanceHandle) GetInfo() (nvml.ComputeInstanceInfo, nvml.Return)
 // its MIG device.
 func (h computeInstanceHandle) Destroy() nvml.Return {
 	return h.gi.device.change("DestroyComputeInstance", func(v gpuView) nvml.Return {
+		defer h.gi.device.lib.list(v) // The process knows what it has destroyed.
 		return v.removeCompute(h.gi.id, h.id)
 	})
 }

@@ -31,6 +31,9 @@ type library struct {
 	meters map[string]meter
 	// missingCalls are for [Machine.MissingCalls].
 	missingCalls []string
+	// opening is the latest, and crashingCalls are for [Machine.CrashingCalls].
+	opening       *opening
+	crashingCalls []string
 }
 
 var (
@@ -39,7 +42,7 @@ var (
 )
 
 func newLibrary(m *Machine) *library {
-	return &library{machine: m}
+	return &library{machine: m, opening: newOpening()}
 }
 
 // Init loads the library.
@@ -52,13 +55,22 @@ func (l *library) InitWithFlags(flags uint32) nvml.Return {
 		return nvml.ERROR_UNKNOWN
 	}
 	allUnbound := len(st.present()) == 0 && slices.ContainsFunc(st.GPUs, func(g gpu) bool { return g.unbound() })
-	if st.DriverVersion == "" || allUnbound && flags&nvml.INIT_FLAG_NO_GPUS == 0 {
+	switch {
+	case st.DriverVersion == "":
 		return nvml.ERROR_DRIVER_NOT_LOADED
+	case !allUnbound || flags&nvml.INIT_FLAG_NO_GPUS != 0:
+	case fakeroot.Branch(st.DriverVersion) < 550:
+		return nvml.ERROR_UNKNOWN
+	default:
+		return nvml.ERROR_GPU_NOT_FOUND
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.users == 0 && l.attach() != nil {
 		return nvml.ERROR_UNKNOWN
+	}
+	if l.users == 0 {
+		l.opening = newOpening()
 	}
 	l.users++
 	return nvml.SUCCESS
@@ -175,14 +187,14 @@ func (l *library) DeviceGetHandleByIndex(index int) (nvml.Device, nvml.Return) {
 }
 
 // search is the start of a call that looks at every GPU for one: as the header says, it
-// fails if any of them is lost (see lossCodes).
+// fails if any of them is lost (see lossCodes), unless its identity is cached.
 func (l *library) search(symbol string) (*state, nvml.Return) {
 	st, ret := l.read(symbol)
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
 	for _, v := range st.present() {
-		if v.Lost {
+		if v.Lost && !l.hasCached(v) {
 			return nil, v.loss()
 		}
 	}
@@ -195,10 +207,11 @@ func (l *library) DeviceGetHandleByUUID(uuid string) (nvml.Device, nvml.Return) 
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
-	if _, ok := st.byUUID(uuid); ok {
-		return l.device(uuid), ret
+	if v, ok := st.byUUID(uuid); ok {
+		return l.open(v)
 	}
 	if m, ok := st.migDevice(uuid); ok {
+		l.list(m.gpuView)
 		return l.migDevice(m), ret
 	}
 	return nil, nvml.ERROR_NOT_FOUND

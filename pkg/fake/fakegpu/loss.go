@@ -27,9 +27,13 @@ var lossCodes = map[string]nvml.Return{
 // LossCodes are the codes that a lost GPU can return.
 func LossCodes() []string { return slices.Sorted(maps.Keys(lossCodes)) }
 
-// LoseGPUWith is [Machine.LoseGPU] with one of [LossCodes], which every call on the GPU and every
-// search by UUID returns. Unless it is [DefaultLoss], the GPU has no handle either, and no XID is
+// LoseGPUWith is [Machine.LoseGPU] with one of [LossCodes], which the GPU's calls and every
+// search by UUID return. Unless it is [DefaultLoss], the GPU cannot be opened either, and no XID is
 // raised. [Machine.RestoreGPU] and [Machine.ResetGPU] bring the GPU back.
+//
+// "unknown" is what firmware that does not answer causes. With it and with [DefaultLoss], a process that
+// has opened the GPU still gets its handle and identity. A process that fails to open it with "unknown"
+// keeps failing until its last shutdown of NVML.
 func (m *Machine) LoseGPUWith(id, code string) error {
 	if _, ok := lossCodes[code]; !ok {
 		return inputErrorf("unknown code %q; valid values: %s", code, strings.Join(LossCodes(), ", "))
@@ -53,12 +57,4 @@ func (g *gpu) loss() nvml.Return {
 		return code
 	}
 	return nvml.ERROR_GPU_IS_LOST
-}
-
-// open gives the handle of a GPU that was found by its index or address.
-func (l *library) open(v gpuView) (nvml.Device, nvml.Return) {
-	if v.Lost && v.loss() != nvml.ERROR_GPU_IS_LOST {
-		return nil, v.loss()
-	}
-	return l.device(v.uuid), nvml.SUCCESS
 }

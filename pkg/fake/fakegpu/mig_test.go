@@ -199,7 +199,7 @@ func TestLifeOfAPartition(t *testing.T) {
 			t.Errorf("destroy %s: %v, want %v", step.name, ret, step.want)
 		}
 	}
-	if _, ret := mig.GetUUID(); ret != nvml.ERROR_NOT_FOUND {
+	if _, ret := mig.GetUUID(); ret != nvml.ERROR_INVALID_ARGUMENT {
 		t.Errorf("handle of a destroyed MIG device: %v", ret)
 	}
 }

@@ -28,24 +28,55 @@ type migDevice struct {
 	uuid   string
 	// resets are those that the GPU had when the handle was opened.
 	resets int
+	// opening is the one that made the handle.
+	opening *opening
 }
 
-func (l *library) migDevice(v migView) migDevice {
-	return migDevice{parent: l.device(v.gpuView.uuid), uuid: v.uuid, resets: v.Resets}
+func (l *library) migDevice(v migView) (m migDevice) {
+	l.present(func(o *opening) {
+		m = migDevice{parent: l.device(v.gpuView.uuid), uuid: v.uuid, resets: v.Resets, opening: o}
+	})
+	return m
 }
 
-// read is the start of every call on the MIG device. One that was destroyed is
-// not found. After a reset or a change of the MIG mode, the handle stays invalid even if the same
-// partition is made again (nvmlDeviceGetMigDeviceHandleByIndex in nvml.h).
+// identityCalls are answered from a MIG device's handle itself.
+var identityCalls = []string{"GetUUID", "GetGpuInstanceId", "GetComputeInstanceId", "IsMigDeviceHandle", "GetDeviceHandleFromMigDeviceHandle"}
+
+// read is the start of every call on the MIG device. The handle of one that was destroyed keeps its
+// identity until the process notices that. After a reset or a change of the MIG mode, the handle stays
+// invalid even if the same partition is made again (nvmlDeviceGetMigDeviceHandleByIndex in nvml.h).
 func (m migDevice) read(call string) (migView, nvml.Return) {
+	lib := m.parent.lib
+	if !lib.survives(m.opening, call) {
+		return migView{}, nvml.ERROR_UNINITIALIZED
+	}
 	v, ret := m.parent.read(call)
-	if ret != nvml.SUCCESS {
+	identity := slices.Contains(identityCalls, call)
+	if ret != nvml.SUCCESS && (!identity || v.gpu == nil || !v.Lost || !lib.hasCached(v)) {
 		return migView{}, ret
 	}
-	if d, ok := v.migDevice(m.uuid); ok && m.resets == v.Resets {
-		return d, ret
+
+	var listed []migView
+	var blocked bool
+	lib.present(func(o *opening) {
+		listed = o.indexes[v.uuid]
+		blocked = o.blocked[v.uuid]
+	})
+	index := indexOf(listed, m.uuid)
+	d, exists := v.migDevice(m.uuid)
+	switch {
+	case call == "IsMigDeviceHandle":
+		return d, nvml.SUCCESS
+	case index < 0 || m.resets != v.Resets:
+		return migView{}, nvml.ERROR_INVALID_ARGUMENT
+	case identity:
+		return listed[index], nvml.SUCCESS
+	case !exists:
+		return migView{}, nvml.ERROR_NO_PERMISSION
+	case blocked:
+		return migView{}, nvml.ERROR_UNKNOWN
 	}
-	return migView{}, nvml.ERROR_NOT_FOUND
+	return d, nvml.SUCCESS
 }
 
 func (v migView) IsMigDeviceHandle() bool { return true }

@@ -354,7 +354,7 @@ func TestGPMOfAPartition(t *testing.T) {
 		if ret := lib.GpmMetricsGet(&nvml.GpmMetricsGetType{NumMetrics: 1, Sample1: before, Sample2: after}); ret != nvml.ERROR_INVALID_ARGUMENT {
 			t.Errorf("metrics of two devices: %v", ret)
 		}
-		wantReturn(t, "sample of no instance", lib.GpmMigSampleGet(d, 14, before), nvml.ERROR_NOT_FOUND)
+		wantReturn(t, "sample of no instance", lib.GpmMigSampleGet(d, 14, before), nvml.ERROR_UNKNOWN)
 		must(t, a.Close())
 	})
 }

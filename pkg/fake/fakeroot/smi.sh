@@ -151,6 +151,11 @@ query() {
 	echo "${line#, }"
 }
 
+# query_row prints the fields of each GPU, and nothing for a partition.
+query_row() {
+	[ "$kind" != gpu ] || (query "$uuid" "$fields")
+}
+
 case "${1-}" in
 -L | --list-gpus)
 	each list
@@ -162,6 +167,10 @@ case "${1-}" in
 	;;
 --id=*)
 	query "${1#*=}" "${2#--query-gpu=}"
+	;;
+--query-gpu=*)
+	fields=${1#*=}
+	each query_row
 	;;
 compute-policy)
 	shift
@@ -178,7 +187,7 @@ compute-policy)
 	exit "$status"
 	;;
 *)
-	echo "nvidia-smi of a fake GPU knows only -L, compute-policy and no argument, not: $*" >&2
+	echo "nvidia-smi of a fake GPU knows only -L, --query-gpu, compute-policy and no argument, not: $*" >&2
 	exit 2
 	;;
 esac

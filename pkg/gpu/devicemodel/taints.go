@@ -30,9 +30,9 @@ const (
 	// TaintNotReady is on the devices of a GPU for which no claim could be prepared now. Its value
 	// is the reason in the node's GPUNode, its effect NoSchedule.
 	TaintNotReady = "not-ready"
-	// TaintValueNVMLNotAnswering is its value while a call to NVML hangs. With
-	// TaintValuePartitionsRefused, it is only on the partitions that would have to be made, and no
-	// device is withheld in its place.
+	// TaintValueNVMLNotAnswering is its value while a call to NVML hangs, and while the calls of a GPU
+	// that is not lost yet fail. With TaintValuePartitionsRefused, it is only on the partitions that
+	// would have to be made, and no device is withheld in its place.
 	TaintValueNVMLNotAnswering  = "NVMLNotAnswering"
 	TaintValuePartitionsRefused = "PartitionsRefused"
 	// TaintCordoned is on the devices of a GPU in [Policy.Cordoned], with which nothing is wrong. It has
@@ -40,7 +40,7 @@ const (
 	TaintCordoned = "cordoned"
 )
 
-// Hangs reports whether a call to NVML hangs for the device's GPU.
+// Hangs reports whether calls to NVML hang or keep failing for the device's GPU.
 func (d Device) Hangs() bool { return d.NotReady == TaintValueNVMLNotAnswering }
 
 // healthEffect is the effect of the taint for an action; empty if there is no taint.

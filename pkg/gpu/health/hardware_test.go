@@ -17,6 +17,7 @@ type node struct {
 	source  *inventory.NVML
 	records map[string]health.Record
 	now     time.Time
+	boot    string
 	// xids are those that were raised: only Watch listens for them.
 	xids []inventory.XID
 }
@@ -27,7 +28,7 @@ func newNode(t *testing.T, driver string) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{t: t, Machine: m, now: time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)}
+	n := &node{t: t, Machine: m, boot: "boot-1", now: time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)}
 	n.source = inventory.NewNVML(inventory.Options{Library: m.NVML(), SysFS: m.SysFS()})
 	t.Cleanup(func() { n.must(n.source.Close()) })
 	n.after(0, health.None)
@@ -52,7 +53,7 @@ func (n *node) after(d time.Duration, want health.Action) health.Record {
 	read, err := n.source.Snapshot(n.t.Context())
 	n.must(err)
 	n.now, read.GPUs[0].XIDs = n.now.Add(d), n.xids
-	n.records = health.StepAll(n.records, read, health.Setting{BootID: "boot-1"}, n.now)
+	n.records = health.StepAll(n.records, read, health.Setting{BootID: n.boot}, n.now)
 	record := n.records[read.GPUs[0].UUID]
 	if got := record.Status(); got.Action != want {
 		n.t.Fatalf("the GPU is %s, want %s: %s", got.Action.State(), want.State(), got)
@@ -67,6 +68,26 @@ func TestThreeFailedReadsDoNotCondemnAGPU(t *testing.T) {
 		n.after(time.Hour, health.Unknown)
 		n.must(n.Heal("0", ""))
 		n.after(10*time.Second, health.None)
+	}
+}
+
+func TestUnknownErrorsAfterABootGetThreeReadingsToo(t *testing.T) {
+	n := newNode(t, "580.95.05")
+	n.must(n.LoseGPUWith("0", "unknown"))
+
+	// The GPU is healthy before the first of these boots, and lost before the second.
+	for _, meanwhile := range []health.Action{health.Unknown, health.Probation} {
+		n.boot += " and another"
+		n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
+		n.after(time.Hour, meanwhile)
+		n.after(time.Second, meanwhile)
+		n.after(time.Second, meanwhile)
+		n.after(20*time.Second, health.Lost)
+
+		// A restart of the plugin cures nothing.
+		n.must(n.source.Close())
+		n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
+		n.after(time.Second, health.Lost)
 	}
 }
 
@@ -90,6 +111,10 @@ func TestThreeLossesCondemnAGPU(t *testing.T) {
 					// The source sees no further change, so the record has to ask for a reading.
 					if due := n.after(time.Second, health.Unknown).Due().Sub(n.now); due != 20*time.Second {
 						t.Errorf("the next reading is due in %s", due)
+					}
+					// Time alone is not enough, and the record does not ask for one reading after another.
+					if due := n.after(time.Hour, health.Unknown).Due(); !due.IsZero() {
+						t.Errorf("the next reading is due at %s", due)
 					}
 				}
 				n.after(20*time.Second, health.Lost)

@@ -161,7 +161,8 @@ func (r Record) Due() time.Time {
 		if r.expires(c) {
 			add(c.Last.Add(suspectFor))
 		}
-		if c.isPassing() {
+		// After that time, the end of the retries comes with a reading.
+		if c.isPassing() && c.Last.Before(c.First.Add(lostAfter)) {
 			add(c.First.Add(lostAfter))
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// lostAfter is how long calls must fail, with codes that do not say that the GPU is lost, until it
-// counts as lost: three polls of the inventory in a row.
+// lostAfter is the least time for which calls must fail, with codes that do not say that the GPU is
+// lost, until it counts as lost. The inventory must also have stopped retrying.
 const lostAfter = 20 * time.Second
 
 // problem is why the GPU cannot be used or read, in the words of [inventory.GPU].
@@ -21,15 +21,21 @@ func (r Record) problem(f Facts, now time.Time) finding {
 	return finding{causeProblem, Lost, f.GPU.Problem}
 }
 
-// mayAnswerAgain says whether a GPU's problem may be a passing one: it has answered in this boot,
-// until less than [lostAfter] ago.
+// mayAnswerAgain says whether a GPU's problem may be a passing one. One that was lost in this boot stays
+// lost until it answers.
 func (r Record) mayAnswerAgain(f Facts, now time.Time) bool {
-	if !f.GPU.Unconfirmed || r.BootID == "" || r.BootID != f.BootID || actionIn(r.Causes, causeAbsent) != None {
+	if !f.GPU.Unconfirmed {
 		return false
 	}
 	for _, c := range r.Causes {
-		if c.Name == causeProblem && c.Action != None {
-			return c.isPassing() && !now.Before(c.First) && now.Sub(c.First) < lostAfter
+		if c.Action == None || c.BootID != f.BootID {
+			continue
+		}
+		if c.Name == causeAbsent {
+			return false
+		}
+		if c.Name == causeProblem {
+			return c.isPassing() && (f.GPU.Retrying || (!now.Before(c.First) && now.Sub(c.First) < lostAfter))
 		}
 	}
 	return true

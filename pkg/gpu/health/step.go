@@ -254,9 +254,12 @@ func (r *Record) take(found finding, bootID string, now time.Time) {
 		return
 	case c.Waived:
 		return
-	case c.Action == None:
+	case c.Action == None, c.Name == causeProblem && c.BootID != bootID && found.action == Unknown:
 		c.First, c.Count = now, 0
 	case c.Action == found.action && c.Reason == found.reason:
+		if c.isPassing() {
+			c.Last = now
+		}
 		return
 	}
 	c.Action, c.Reason, c.Last, c.BootID = found.action, found.reason, now, bootID
@@ -409,7 +412,7 @@ func (r *Record) tryOut(gpu *inventory.GPU, now time.Time) {
 	switch is := worst(r.Causes); {
 	case is.atLeast(DrainP2P):
 		r.Trial = nil // A relapse.
-	case gpu == nil || gpu.NotAnswering || is == Fabric || now.Before(trial.Last):
+	case gpu == nil || gpu.NotAnswering || gpu.Unconfirmed || is == Fabric || now.Before(trial.Last):
 		trial.Last, trial.Good = now, 0
 	case now.Sub(trial.Last) >= readingEvery:
 		trial.Last, trial.Good = now, trial.Good+1

@@ -52,6 +52,7 @@ func (n *NVML) readOrGiveBack(ctx context.Context, how depth) Node {
 	if node.Problem == "" && node.Changing == "" {
 		n.last = node
 		node.Changing = node.Halves.Problem()
+		node.VersionsDiffer = node.Changing != "" && !wanted
 	}
 	if wanted {
 		node.Changing = InitError(n.lib, givenBack).Problem

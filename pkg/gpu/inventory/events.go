@@ -21,7 +21,7 @@ const (
 	noInstance = ^uint32(0)
 )
 
-// listener waits for NVML's events. Each GPU has an event set of its own: a lost GPU ends
+// listener waits for NVML's events. Each GPU has an event set of its own: a lost GPU may end
 // every wait on its set, and one that fails to register leaves its set undefined
 // (nvmlDeviceRegisterEvents). So neither costs another GPU an event.
 type listener struct {
@@ -51,7 +51,8 @@ type ear struct {
 // of them, in which case nobody was woken for anything that happened to that GPU since the
 // reading. Where there are no events to wait for, only polling finds changes.
 func (l *listener) follow(node Node, polled bool) (anew bool) {
-	if node.Problem != "" || node.Changing != "" || len(node.GPUs) == 0 {
+	// Other files on the disk are no reason to stop: pods go on with the old module, perhaps for weeks.
+	if node.Problem != "" || (node.Changing != "" && !node.VersionsDiffer) || len(node.GPUs) == 0 {
 		// Whoever has initialised the library keeps it from finding another driver, and the
 		// driver from being changed: its GPUs are taken from it first.
 		l.stop()
@@ -65,7 +66,8 @@ func (l *listener) follow(node Node, polled bool) (anew bool) {
 	}
 	for i := range node.GPUs {
 		gpu := &node.GPUs[i]
-		if gpu.UUID == "" {
+		// Each call of a registration would take seconds on a GPU whose firmware is silent.
+		if gpu.UUID == "" || gpu.Problem == problemSilent {
 			continue
 		}
 		e := l.ears[gpu.UUID]

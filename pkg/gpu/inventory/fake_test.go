@@ -123,6 +123,7 @@ const (
 // has.
 func plainGPU(uuid, address string) *mock.Device {
 	return &mock.Device{
+		GetComputeModeFunc: func() (nvml.ComputeMode, nvml.Return) { return nvml.COMPUTEMODE_DEFAULT, nvml.SUCCESS },
 		GetPciInfoFunc:     func() (nvml.PciInfo, nvml.Return) { return busID(address), nvml.SUCCESS },
 		GetUUIDFunc:        func() (string, nvml.Return) { return uuid, nvml.SUCCESS },
 		GetMinorNumberFunc: func() (int, nvml.Return) { return 3, nvml.SUCCESS },

@@ -10,11 +10,14 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 )
 
 const (
-	problemLost  = "the GPU is lost: it fell off the bus or does not answer; reset it or reboot the node"
-	problemReset = "the GPU needs a reset before it can be used: stop its users and reset it (apportion device release, then nvidia-smi --gpu-reset), or reboot the node"
+	problemLost   = "the GPU is lost: it fell off the bus or does not answer; reset it or reboot the node"
+	problemSilent = "queries about the GPU fail with an unknown error: see the lines with NVRM in the kernel's log"
+	problemReset  = "the GPU needs a reset before it can be used: stop its users and reset it (apportion device release, then nvidia-smi --gpu-reset), or reboot the node"
 )
 
 // reading is one pass over the hardware.
@@ -32,6 +35,8 @@ type reading struct {
 	// settled has the last full readings, and handles gets each GPU and partition that is read, by UUID.
 	settled map[string]settled
 	handles map[string]nvml.Device
+	// lastHandles are those of the last reading, if the source has held its Init since.
+	lastHandles map[string]nvml.Device
 }
 
 func newReading(lib nvml.Interface, sysfs fs.ReadLinkFS, logger klog.Logger) *reading {
@@ -59,6 +64,7 @@ type gpuReading struct {
 	// hangs says that a read got no answer.
 	hangs bool
 	links []linkState
+	mode  migMode
 }
 
 // ok says whether a property was read. Codes about the whole GPU are noted as its
@@ -103,6 +109,10 @@ func (r *reading) gpu(index int) GPU {
 		return g.result()
 	}
 	g.identity()
+	if !g.answers() {
+		return g.result()
+	}
+
 	known := g.recognize()
 	if !known {
 		g.product()
@@ -124,9 +134,35 @@ func (r *reading) gpu(index int) GPU {
 	if g.failed && !g.hangs && g.gpu.Problem == "" {
 		if now, opened := r.open(index); !opened {
 			g = now
+		} else {
+			g.answers()
 		}
 	}
 	return g.result()
+}
+
+// migMode is the result of nvmlDeviceGetMigMode.
+type migMode struct {
+	current, pending int
+	ret              nvml.Return
+}
+
+// answers reads the MIG mode, and reports whether further calls make sense. Unlike the GPU's identity,
+// NVML never takes the mode from its cache.
+func (g *gpuReading) answers() bool {
+	g.mode = migMode{ret: nvml.ERROR_NOT_SUPPORTED}
+	if g.pass.symbols.Has("nvmlDeviceGetMigMode") {
+		g.mode.current, g.mode.pending, g.mode.ret = g.dev.GetMigMode()
+	}
+	g.ok("MIG mode", g.mode.ret)
+
+	unexplained := g.gpu.Problem == "" || g.gpu.Unconfirmed
+	if unexplained && g.mode.ret == nvml.ERROR_UNKNOWN && nvmlquery.ConfirmsSilence(g.pass.lib, g.dev) {
+		g.gpu.Problem = problemSilent
+		g.gpu.Unconfirmed = true
+		g.gpu.Retrying = false
+	}
+	return g.gpu.Problem != problemLost && g.gpu.Problem != problemSilent
 }
 
 // result is the GPU as it was read. A loss that NVML has reported before it hung still counts.
@@ -134,6 +170,7 @@ func (g *gpuReading) result() GPU {
 	if g.hangs && g.gpu.Problem != problemLost {
 		return notAnswering(g.gpu)
 	}
+	g.gpu.Retrying = g.gpu.Retrying && g.gpu.Unconfirmed
 	return g.gpu
 }
 
@@ -184,6 +221,7 @@ func (g *gpuReading) identity() {
 		g.pass.handles[uuid] = g.dev
 	case g.gpu.Problem == "":
 		g.gpu.Problem, g.gpu.Unconfirmed = "the GPU's UUID cannot be read: "+ret.Error(), true
+		g.gpu.Retrying = true // That alone never makes it lost.
 	}
 	if minor, ret := g.dev.GetMinorNumber(); g.ok("minor number", ret) {
 		g.gpu.Minor = &minor

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 )
 
 // UnreachableError means that [Handle] cannot open a GPU that may still be in the machine. What
@@ -44,18 +46,8 @@ func Handle(lib nvml.Interface, uuid string) (nvml.Device, nvml.Return) {
 			}
 			continue
 		}
-		partitions, ret := gpu.GetMaxMigDeviceCount()
-		if ret != nvml.SUCCESS {
-			continue
-		}
-		for j := range partitions {
-			device, ret := gpu.GetMigDeviceHandleByIndex(j)
-			if ret != nvml.SUCCESS {
-				continue
-			}
-			if own, ret := device.GetUUID(); ret == nvml.SUCCESS && own == uuid {
-				return device, ret
-			}
+		if device, ret := nvmlquery.MIGDevice(gpu, uuid); ret == nvml.SUCCESS {
+			return device, ret
 		}
 	}
 	return nil, searched
@@ -69,6 +61,10 @@ func (n *NVML) handle(uuid string) (nvml.Device, nvml.Return) {
 		if own, ret := device.GetUUID(); ret == nvml.SUCCESS && own == uuid {
 			return device, ret
 		}
+	}
+	// Each reading has all partitions, and a new one causes a reading.
+	if strings.HasPrefix(uuid, "MIG-") {
+		return nil, nvml.ERROR_NOT_FOUND
 	}
 	return Handle(n.lib, uuid)
 }

@@ -23,6 +23,9 @@ func findBesideLostGPU(t *testing.T, name string, code nvml.Return) {
 	must(t, err)
 	node := read(t, n)
 	must(t, m.LoseGPUWith("0", name))
+	// NVML would still know a GPU that it has opened before.
+	must(t, n.Close())
+	read(t, n)
 	lib := m.NVML()
 	for _, test := range []struct {
 		uuid string

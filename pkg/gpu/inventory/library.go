@@ -114,8 +114,9 @@ func (l *Library) Init() nvml.Return {
 	if ret == nvml.SUCCESS {
 		ret = l.Interface.Init()
 	}
-	// NVML takes a driver without GPUs for one that is not loaded.
-	if ret == nvml.ERROR_DRIVER_NOT_LOADED && slices.ContainsFunc(PCIDevices(SysFS(l.driverRoot)), func(d PCIDevice) bool { return d.OnVFIO }) {
+	// Without GPUs, driver 535 returns ERROR_UNKNOWN, and 550 and 555 return ERROR_GPU_NOT_FOUND.
+	noGPUs := ret == nvml.ERROR_GPU_NOT_FOUND || ret == nvml.ERROR_UNKNOWN || ret == nvml.ERROR_DRIVER_NOT_LOADED
+	if noGPUs && slices.ContainsFunc(PCIDevices(SysFS(l.driverRoot)), func(d PCIDevice) bool { return d.OnVFIO }) {
 		ret = l.InitWithFlags(nvml.INIT_FLAG_NO_GPUS)
 	}
 	if ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {
@@ -146,13 +147,13 @@ func (l *Library) Retain() (end func()) {
 func (l *Library) begin() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.users++
 	if l.Release == "" {
 		return true
 	}
-	if l.users == 0 {
+	if l.users == 1 {
 		l.held = l.Release.Hold()
 	}
-	l.users++
 	if l.Release.Request() == nil {
 		return true
 	}

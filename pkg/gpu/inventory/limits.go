@@ -4,6 +4,7 @@ package inventory
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -56,6 +57,12 @@ type limitsResult struct {
 
 // forget is for a kernel module that may have been loaded again, with another backend.
 func (p *limitsProof) forget() { p.found = nil }
+
+// keepSuccesses is for NVML that was opened again over the same kernel module. A probe that is repeated
+// may time out on a busy node, and new shares would then be unlimited.
+func (p *limitsProof) keepSuccesses() {
+	maps.DeleteFunc(p.found, func(_ string, result limitsResult) bool { return result.err != nil })
+}
 
 // fill completes the GPUs whose driver has the functions for limits. It probes within the reading,
 // so that a plugin that starts never publishes or prepares a share as unlimited for a moment.

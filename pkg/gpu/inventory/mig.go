@@ -18,14 +18,10 @@ import (
 func (g *gpuReading) mig() {
 	capable := false
 	g.gpu.MIG.Capable = &capable
-	if !g.pass.symbols.Has("nvmlDeviceGetMigMode") {
-		return
-	}
-	current, pending, ret := g.dev.GetMigMode()
 	switch {
-	case ret == nvml.ERROR_NOT_SUPPORTED:
+	case g.mode.ret == nvml.ERROR_NOT_SUPPORTED:
 		return
-	case !g.ok("MIG mode", ret):
+	case g.mode.ret != nvml.SUCCESS:
 		g.gpu.MIG.Capable = nil
 		return
 	}
@@ -33,7 +29,7 @@ func (g *gpuReading) mig() {
 	needsReset, ret := modeNeedsReset(g.pass.lib, g.dev)
 	g.ok("architecture", ret)
 	g.gpu.MIG.ModeNeedsReset = needsReset
-	enabled, willBe := current == nvml.DEVICE_MIG_ENABLE, pending == nvml.DEVICE_MIG_ENABLE
+	enabled, willBe := g.mode.current == nvml.DEVICE_MIG_ENABLE, g.mode.pending == nvml.DEVICE_MIG_ENABLE
 	g.gpu.MIG.Enabled, g.gpu.MIG.Pending = &enabled, &willBe
 
 	if g.gpu.MIG.Profiles == nil {
@@ -226,113 +222,6 @@ func migProfileSuffix(index int) string {
 		return "+gfx"
 	}
 	return ""
-}
-
-// migInstances reads the GPU instances that exist.
-func (g *gpuReading) migInstances() {
-	if !g.pass.symbols.Has("nvmlDeviceGetGpuInstances", "nvmlGpuInstanceGetInfo") {
-		return
-	}
-	devices := g.migDevices()
-	asked := map[int]bool{}
-	for _, profile := range g.gpu.MIG.Profiles {
-		// Two constants may mean one profile.
-		if asked[profile.ID] {
-			continue
-		}
-		asked[profile.ID] = true
-		instances, ret := g.dev.GetGpuInstances(&nvml.GpuInstanceProfileInfo{Id: uint32(profile.ID), InstanceCount: uint32(profile.MaxInstances)})
-		if !g.migOK("GPU instances", ret) {
-			continue
-		}
-		for _, instance := range instances {
-			info, ret := instance.GetInfo()
-			if !g.migOK("GPU instance", ret) {
-				continue // perhaps destroyed just now
-			}
-			g.gpu.MIG.Instances = append(g.gpu.MIG.Instances, MIGInstance{
-				ID:        int(info.Id),
-				ProfileID: int(info.ProfileId),
-				Placement: MIGPlacement{Start: int(info.Placement.Start), Size: int(info.Placement.Size)},
-				UUID:      devices[int(info.Id)].uuid,
-				Part:      devices[int(info.Id)].partOf(profile),
-			})
-		}
-	}
-	slices.SortFunc(g.gpu.MIG.Instances, func(a, b MIGInstance) int {
-		return cmp.Or(comparePlacements(a.Placement, b.Placement), cmp.Compare(a.ID, b.ID))
-	})
-}
-
-// migDevice is the first MIG device (compute instance) of a GPU instance.
-type migDevice struct {
-	uuid string
-	// attributes is nil if they cannot be read.
-	attributes *nvml.DeviceAttributes
-	// siblings says whether the GPU instance has more.
-	siblings bool
-}
-
-// partOf is what the device has of a GPU instance with the profile; nothing if it has all.
-func (d migDevice) partOf(profile MIGProfile) MIGPart {
-	if d.attributes == nil {
-		if d.siblings {
-			return MIGPart{Slices: 1} // The least that it can be.
-		}
-		return MIGPart{}
-	}
-	part := MIGPart{Slices: int(d.attributes.ComputeInstanceSliceCount), Multiprocessors: int(d.attributes.MultiprocessorCount)}
-	if part.Slices >= profile.Slices && part.Multiprocessors >= profile.Multiprocessors {
-		return MIGPart{}
-	}
-	return part
-}
-
-// migDevices returns the first MIG device of each GPU instance, by the instance's id.
-func (g *gpuReading) migDevices() map[int]migDevice {
-	devices := map[int]migDevice{}
-	if !g.pass.symbols.Has("nvmlDeviceGetMaxMigDeviceCount", "nvmlDeviceGetMigDeviceHandleByIndex", "nvmlDeviceGetGpuInstanceId") {
-		return devices
-	}
-	count, ret := g.dev.GetMaxMigDeviceCount()
-	if !g.migOK("number of MIG devices", ret) {
-		return devices
-	}
-	for i := range count {
-		mig, ret := g.dev.GetMigDeviceHandleByIndex(i)
-		if !g.migOK("MIG device", ret) {
-			continue
-		}
-		id, ret := mig.GetGpuInstanceId()
-		if !g.migOK("GPU instance of MIG device", ret) {
-			continue
-		}
-		uuid, ret := mig.GetUUID()
-		if !g.migOK("UUID of MIG device", ret) {
-			continue
-		}
-		g.pass.handles[uuid] = mig
-		device, seen := devices[id]
-		if seen {
-			device.siblings = true
-		} else {
-			device = migDevice{uuid: uuid, attributes: g.migAttributes(mig)}
-		}
-		devices[id] = device
-	}
-	return devices
-}
-
-func (g *gpuReading) migAttributes(mig nvml.Device) *nvml.DeviceAttributes {
-	// The first version of the structure lacks the slices.
-	if !g.pass.symbols.Has("nvmlDeviceGetAttributes_v2") {
-		return nil
-	}
-	attributes, ret := mig.GetAttributes()
-	if !g.ok("attributes of MIG device", ret) || attributes.ComputeInstanceSliceCount == 0 {
-		return nil
-	}
-	return &attributes
 }
 
 // virtualization reads whether the GPU is a virtual one, whose MIG a guest cannot change.

@@ -49,12 +49,19 @@ type NVML struct {
 
 	// lastRead is when the hardware was last read completely; nil until then.
 	lastRead atomic.Pointer[time.Time]
+	// reopenWanted is set by [NVML.SetReopenWanted]. awaitsReopening is true while Watch plans to open
+	// NVML again, and nothing has kept it from that.
+	reopenWanted, awaitsReopening atomic.Bool
 
 	// mu is held while the hardware is read.
 	mu sync.Mutex
 	// initialized says whether the source holds an Init, and listening whether Watch
 	// holds another one to listen to events.
 	initialized, listening bool
+	// closedBriefly is true from [NVML.closeBriefly] until the next Init.
+	closedBriefly bool
+	// failures counts the readings in a row in which a GPU has failed.
+	failures map[gpuPlace]int
 	// bound are the PCI addresses bound to the driver when NVML was initialised.
 	bound []string
 	// known are the GPUs that were read before, by PCI address.
@@ -139,7 +146,7 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	// cannot be initialised again: Watch sees the change itself, and stops listening.
 	if bound := n.boundAddresses(); n.initialized && !n.listening && !slices.Equal(bound, n.bound) {
 		logger.V(2).Info("The set of GPUs at the driver changed, initializing NVML again", "before", n.bound, "now", bound)
-		n.shutdownLogged(logger)
+		n.closeBriefly(logger)
 	}
 	// Another driver may see other things.
 	sameDriver := n.initialized
@@ -172,6 +179,7 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	}
 	r.known = n.known
 	r.settled = n.settled
+	r.lastHandles = n.handles
 	r.depth = how
 	r.forMetrics = n.forMetrics
 	if v, ret := r.cudaDriverVersion(); ret == nvml.SUCCESS {
@@ -187,6 +195,7 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	}
 	n.handles = r.handles
 	node.GPUs = n.recall(node.GPUs)
+	n.countFailures(node.GPUs)
 	slices.SortStableFunc(node.GPUs, CompareGPUs)
 	n.xids.fill(node.GPUs)
 	n.limits.fill(ctx, node)
@@ -198,12 +207,18 @@ func (n *NVML) count() (int, nvml.Return) {
 	if !n.initialized {
 		// Read first: a GPU that is bound during Init, and that NVML misses, must count as a change.
 		bound := n.boundAddresses()
+		sameModule := n.closedBriefly
+		n.closedBriefly = false
 		if ret := n.lib.Init(); ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {
 			return 0, ret
 		}
 		n.initialized = true
-		n.limits.forget()
 		n.bound = bound
+		if sameModule {
+			n.limits.keepSuccesses()
+		} else {
+			n.limits.forget()
+		}
 	}
 	return n.lib.DeviceGetCount()
 }
@@ -218,6 +233,13 @@ func (n *NVML) shutdown() error {
 		return fmt.Errorf("shutting down NVML: %w", ret)
 	}
 	return nil
+}
+
+// closeBriefly is for a working library that the source itself opens again within seconds. Nobody has
+// asked for the driver, so the kernel module counts as the same if that Init succeeds.
+func (n *NVML) closeBriefly(logger klog.Logger) {
+	n.closedBriefly = n.closedBriefly || n.initialized
+	n.shutdownLogged(logger)
 }
 
 // shutdownLogged is for a library that is to be initialised again, which succeeds or fails

@@ -126,6 +126,7 @@ func TestEveryPropertyIsReadOnItsOwn(t *testing.T) {
 			func(d *mock.Device) { d.GetUUIDFunc = func() (string, nvml.Return) { return "", unreadable } },
 			func(g *GPU) {
 				g.UUID, g.Problem, g.Unconfirmed = "", "the GPU's UUID cannot be read: ERROR_UNKNOWN", true
+				g.Retrying = true
 			},
 		},
 		{
@@ -278,6 +279,7 @@ func TestUUIDStaysKnown(t *testing.T) {
 	dev.GetMemoryInfoFunc = func() (nvml.Memory, nvml.Return) { return nvml.Memory{}, nvml.ERROR_UNKNOWN }
 	want := wantPlain(0, uuid0, "0000:07:00.0")
 	want.Problem, want.Unconfirmed = "the GPU's UUID cannot be read: ERROR_UNKNOWN", true
+	want.Retrying = true
 	if diff := cmp.Diff([]GPU{want}, snapshot(t, n).GPUs); diff != "" {
 		t.Errorf("GPUs (-want +got):\n%s", diff)
 	}

@@ -34,7 +34,7 @@ func (n *NVML) sitOutPause(ctx context.Context, events *listener) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	logger, initialized := klog.FromContext(ctx), n.initialized
-	n.shutdownLogged(logger)
+	n.closeBriefly(logger)
 	n.AwaitResume(ctx)
 	if !initialized {
 		return true

@@ -47,8 +47,7 @@ func (g *gpuReading) stillSettled() bool {
 	}
 
 	if before.migEnabled != nil {
-		mode, _, ret := g.dev.GetMigMode()
-		if ret != nvml.SUCCESS || *before.migEnabled != (mode == nvml.DEVICE_MIG_ENABLE) {
+		if g.mode.ret != nvml.SUCCESS || *before.migEnabled != (g.mode.current == nvml.DEVICE_MIG_ENABLE) {
 			return false
 		}
 	}

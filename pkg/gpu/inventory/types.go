@@ -47,6 +47,9 @@ type Node struct {
 	// Changing says in words why the GPUs cannot be used for now: an administrator has the
 	// driver, or its halves do not match. The GPUs are then reported as last read.
 	Changing string `json:"changing,omitempty"`
+	// VersionsDiffer is true if the only reason for Changing is that the halves do not match. This
+	// process still has the library of the loaded module, so the GPUs were read just now.
+	VersionsDiffer bool `json:"-"`
 	// RestartNeeded is true if only a new process can read the driver: it was
 	// replaced, and this process holds the library of the old one, which cannot
 	// be unloaded (see [Library]).
@@ -134,6 +137,9 @@ type GPU struct {
 	// Unconfirmed is true if Problem is only that a call failed, with a code that does not say what
 	// is wrong with the GPU, such as a timeout. The next call may succeed.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Retrying is true for an unconfirmed problem until three readings in a row have shown that the GPU
+	// cannot be opened, or that its firmware does not answer.
+	Retrying bool `json:"retrying,omitempty"`
 	// NotAnswering is true if Problem is that a read of the GPU hangs. Its other facts are the last
 	// ones that were read.
 	NotAnswering bool `json:"notAnswering,omitempty"`
@@ -146,6 +152,7 @@ func (g GPU) WithProblemOf(now GPU) GPU {
 	g.Index = now.Index
 	g.Problem, g.NeedsReset, g.Unconfirmed = now.Problem, now.NeedsReset, now.Unconfirmed
 	g.NotAnswering = now.NotAnswering
+	g.Retrying = now.Retrying
 	return g
 }
 

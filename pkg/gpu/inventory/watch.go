@@ -21,6 +21,8 @@ func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 	defer events.stop()
 	requests, ended := n.followRequests(ctx)
 	defer ended()
+	retries := &reopener{source: n, events: events}
+	defer n.awaitsReopening.Store(false)
 
 	var last *Node
 	polled := true
@@ -47,15 +49,22 @@ func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 			polled = false
 			continue
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			polled = true
-		case <-requests:
-		case <-events.wake:
-			polled = false
-			last = n.burst(ctx, events.wake, last, changed)
+
+		retries.follow(node)
+		for due := false; !due; {
+			due = true
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				polled = true
+			case <-requests:
+			case <-retries.due:
+				due = retries.close(events.logger)
+			case <-events.wake:
+				polled = false
+				last = n.burst(ctx, events.wake, last, changed)
+			}
 		}
 	}
 }

@@ -37,6 +37,9 @@ type pausable interface {
 	AwaitResume(ctx context.Context)
 }
 
+// reopenable is a source, such as inventory.NVML, that can close NVML and open it again.
+type reopenable interface{ SetReopenWanted(wanted bool) }
+
 // ErrRestart means that only a new process can read the hardware.
 var ErrRestart = errors.New("the NVIDIA driver was replaced while this process held its library: it must be started again")
 
@@ -202,6 +205,9 @@ func (r *runner) sample(ctx context.Context) error {
 	}
 	began := time.Now()
 	sample := r.reader.Read(ctx, *node, began)
+	if source, ok := r.source.(reopenable); ok {
+		source.SetReopenWanted(sample.WantsReopening)
+	}
 	if ctx.Err() == nil {
 		r.exporter.update(sample, time.Since(began))
 	}

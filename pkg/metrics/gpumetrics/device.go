@@ -1,13 +1,13 @@
 package gpumetrics
 
 import (
-	"slices"
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -21,6 +21,7 @@ func (r *Reader) readGPU(logger klog.Logger, devices []Device, node *inventory.N
 	device := Device{Kind: GPU, UUID: gpu.UUID, GPU: identityOf(gpu), MemoryBytes: ptr.Deref(gpu.MemoryBytes, 0)}
 	reading.dev = reading.openGPU()
 	reading.gpuDev = reading.dev
+	reading.followOpening()
 	reading.fill(&device)
 	if reading.reachable() && !mig {
 		device.Processes = reading.processes()
@@ -29,61 +30,24 @@ func (r *Reader) readGPU(logger klog.Logger, devices []Device, node *inventory.N
 	if !mig {
 		return devices
 	}
-	var running []inventory.RunningProcess
-	var handles map[string]nvml.Device
-	listed := false
-	if reading.reachable() && len(gpu.MIG.Instances) > 0 {
-		running, listed = reading.running(reading.dev)
-		handles = reading.openPartitions()
-	}
-	for i := range gpu.MIG.Instances {
-		if instance := &gpu.MIG.Instances[i]; instance.UUID != "" {
-			devices = append(devices, reading.readInstance(instance, handles[instance.UUID], running, listed))
-		}
-	}
-	return devices
+	return append(devices, reading.readPartitions()...)
 }
 
 func identityOf(gpu *inventory.GPU) GPUIdentity {
 	return GPUIdentity{Index: gpu.Index, Minor: gpu.Minor, UUID: gpu.UUID, PCIBusID: gpu.PCIBusID, ModelName: gpu.ProductName}
 }
 
-// readInstance reads a partition of a GPU, whose handle is nil if it was not found. The GPU's
-// processes are already known if listed.
-func (r *reading) readInstance(instance *inventory.MIGInstance, handle nvml.Device, ofGPU []inventory.RunningProcess, listed bool) Device {
-	id := instance.ID
-	profile := profileOf(r.gpu, instance)
-	device := Device{Kind: Instance, UUID: instance.UUID, GPU: identityOf(r.gpu), Profile: profile.Name, MemoryBytes: profile.MemoryMiB << 20, GPUInstanceID: &id}
-	of := &reading{
-		reader: r.reader, logger: r.logger, node: r.node, gpu: r.gpu, now: r.now, lost: r.lost, instance: instance, gpuDev: r.gpuDev,
-		state: r.reader.device(r.logger, instance.UUID, r.node.DriverVersion.Raw), made: map[string]any{},
-	}
-	if r.reachable() {
-		of.dev = handle
-	}
-	of.fill(&device)
-	if of.reachable() {
-		device.Processes = of.instanceProcesses(ofGPU, listed)
-	}
-	r.lost = of.lost
-	return device
-}
-
-func profileOf(gpu *inventory.GPU, instance *inventory.MIGInstance) inventory.MIGProfile {
-	i := slices.IndexFunc(gpu.MIG.Profiles, func(p inventory.MIGProfile) bool { return p.ID == instance.ProfileID })
-	if i < 0 {
-		return inventory.MIGProfile{}
-	}
-	return gpu.MIG.Profiles[i]
-}
-
-// openGPU returns the GPU's handle, or nil if NVML does not know the GPU. It goes by index, because
-// a lookup by UUID may search all GPUs and partitions. No handle is kept between readings, because
-// NVML may be shut down in between.
+// openGPU returns the GPU's handle, or nil if the GPU is down or NVML does not know it. It goes by
+// index, because a lookup by UUID may search all GPUs and partitions.
 func (r *reading) openGPU() nvml.Device {
+	// NVML would answer some calls from its cache, and each other one could delay all GPUs by seconds.
+	if r.gpu.Problem != "" && !r.gpu.NeedsReset && !r.gpu.NotAnswering {
+		return nil
+	}
+
 	dev, ret := r.reader.lib.DeviceGetHandleByIndex(r.gpu.Index)
 	if ret == nvml.SUCCESS {
-		// The index may now be another GPU's, and NVML may have the handle of one that answers nothing.
+		// The index may now be another GPU's.
 		var uuid string
 		if uuid, ret = dev.GetUUID(); ret == nvml.SUCCESS && uuid != r.gpu.UUID {
 			ret = nvml.ERROR_NOT_FOUND
@@ -100,39 +64,17 @@ func (r *reading) openGPU() nvml.Device {
 	return dev
 }
 
-// openPartitions returns the handles of the GPU's partitions by UUID. A partition that has ended is
-// absent. The UUIDs are read every time, because NVML reuses indexes and handles for other partitions.
-func (r *reading) openPartitions() map[string]nvml.Device {
-	if !r.reader.symbols.Has("nvmlDeviceGetMaxMigDeviceCount", "nvmlDeviceGetMigDeviceHandleByIndex") {
-		return nil
+// followOpening frees the GPU's samples once NVML has been opened again.
+func (r *reading) followOpening() {
+	era, known := nvmlcalls.EraOf(r.dev)
+	if !known || era.Opening == r.state.era.Opening {
+		return
 	}
 
-	missing := map[string]bool{}
-	for _, instance := range r.gpu.MIG.Instances {
-		if instance.UUID != "" {
-			missing[instance.UUID] = true
-		}
+	r.state.era = era
+	if err := r.state.sampler.free(r.reader.lib); err != nil {
+		r.logger.Error(err, "Memory of NVML was not freed", "device", r.gpu.UUID)
 	}
-
-	// The most partitions that a GPU can have are fixed. NVML gives 0 while the MIG mode is off.
-	if r.state.maxPartitions == 0 {
-		if count, ret := r.dev.GetMaxMigDeviceCount(); r.ok("number of partitions", ret) {
-			r.state.maxPartitions = count
-		}
-	}
-
-	handles := map[string]nvml.Device{}
-	for i := 0; i < r.state.maxPartitions && len(missing) > 0 && !r.lost; i++ {
-		dev, ret := r.dev.GetMigDeviceHandleByIndex(i)
-		if !r.ok("handle of a partition", ret) {
-			continue
-		}
-		if uuid, ret := dev.GetUUID(); r.ok("UUID of a partition", ret) {
-			handles[uuid] = dev
-			delete(missing, uuid)
-		}
-	}
-	return handles
 }
 
 // reachable says whether calls on the device make sense.

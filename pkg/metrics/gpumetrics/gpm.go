@@ -22,8 +22,8 @@ const symbolGPMInstance = "nvmlGpmMigSampleGet"
 const highestPercentage = 105
 
 // gpmSampler holds the sample buffers of a device. The library allocates them when they
-// are first needed, and they must be freed. They outlast the library's initialisation:
-// nothing in nvml.h makes them depend on it.
+// are first needed, and they must be freed. Those of a partition point to its handle, so NVML
+// crashes on them once it has been shut down.
 type gpmSampler struct {
 	// supported says whether the device has GPM, nil before NVML was asked.
 	supported *bool
@@ -96,7 +96,8 @@ func (r *reading) measure() []Value {
 		return s.values
 	}
 	s.values = nil
-	if !r.ok("GPM sample buffer", s.allocate(r.reader.lib)) || !r.ok("GPM sample", r.sample(s)) {
+	paused := r.instance != nil && (r.blocked || !r.now.After(r.gpuState.pause.until))
+	if paused || !r.ok("GPM sample buffer", s.allocate(r.reader.lib)) || !r.ok("GPM sample", r.sample(s)) {
 		s.taken = false
 		return nil
 	}
@@ -129,6 +130,9 @@ func (r *reading) supportsGPM(s *gpmSampler) bool {
 func (r *reading) sample(s *gpmSampler) (ret nvml.Return) {
 	if r.instance != nil {
 		ret = r.reader.lib.GpmMigSampleGet(r.gpuDev, r.instance.ID, s.spare)
+		if ret == nvml.ERROR_UNKNOWN {
+			r.gpuState.pause.begin(r.now)
+		}
 	} else {
 		ret = r.reader.lib.GpmSampleGet(r.dev, s.spare)
 	}

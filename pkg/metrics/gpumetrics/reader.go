@@ -21,7 +21,8 @@ import (
 //
 // The library is initialised only for the length of a reading: while somebody holds it,
 // NVML does not look for GPUs that were plugged in (see inventory.NVML). That costs
-// little while the inventory holds it.
+// little while the inventory holds it. With partitions, somebody must hold it between the readings:
+// NVML crashes on their samples after its last shutdown, which only Apportion's own programs notice.
 type Reader struct {
 	lib    nvml.Interface
 	fields []field
@@ -48,6 +49,8 @@ type Reader struct {
 	metricsGet nvml.GpmMetricsGetType
 	// initialized is what NVML's initialization gave at the last reading.
 	initialized nvml.Return
+	// wantsReopening is [Sample.WantsReopening] of the reading that is under way.
+	wantsReopening bool
 	// last are the devices of the last reading.
 	last   []Device
 	closed bool
@@ -139,6 +142,7 @@ func (r *Reader) Read(ctx context.Context, node inventory.Node, now time.Time) S
 		}
 	}
 	r.last = sample.Devices
+	sample.WantsReopening = r.wantsReopening
 	return sample
 }
 
@@ -182,6 +186,7 @@ func (r *Reader) start(logger klog.Logger) (problem string) {
 		r.usable[i] = r.symbols.Has(r.fields[i].symbols...)
 	}
 	r.gpmUsable = r.symbols.Has(gpmSymbols...)
+	r.wantsReopening = false
 	for _, s := range r.devices {
 		s.used = false
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -22,12 +23,15 @@ type reading struct {
 	instance *inventory.MIGInstance
 	// dev is the handle of the device itself, gpuDev of the GPU that it is or lies on.
 	dev, gpuDev nvml.Device
-	state       *deviceState
-	now         time.Time
+	// gpuState is that of a partition's GPU.
+	state, gpuState *deviceState
+	now             time.Time
 	// since is the start of the period over which values were measured, zero if none was.
 	since time.Time
 	// lost is true once a call reported that the GPU is lost or hangs; no more are made.
 	lost bool
+	// blocked is true for a partition that NVML cannot read until it is opened again.
+	blocked bool
 
 	// made are the results of calls that several fields need, by name.
 	made map[string]any
@@ -56,9 +60,23 @@ func (r *reading) ok(what string, ret nvml.Return) bool {
 		return false
 	case nvml.ERROR_GPU_IS_LOST, inventory.NoAnswer:
 		r.lost = true
+	case nvml.ERROR_UNKNOWN:
+		r.lost = r.lost || r.isSilent()
 	}
 	r.logger.V(5).Info("Value cannot be read", "value", what, "gpu", r.gpu.UUID, "reason", ret.Error())
 	return false
+}
+
+// isSilent reports whether the GPU's firmware does not answer. Each further call would take seconds.
+func (r *reading) isSilent() bool {
+	silent, _ := once(r, "silence", func() (bool, nvml.Return) {
+		if r.gpuDev == nil || !r.reader.symbols.Has("nvmlDeviceGetMigMode") {
+			return false, nvml.ERROR_NOT_SUPPORTED
+		}
+		_, _, ret := r.gpuDev.GetMigMode()
+		return ret == nvml.ERROR_UNKNOWN && nvmlquery.ConfirmsSilence(r.reader.lib, r.gpuDev), ret
+	})
+	return silent
 }
 
 // value reads the field with an index in the reader's list.

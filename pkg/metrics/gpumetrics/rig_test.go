@@ -137,8 +137,14 @@ func newMock(devices map[string]*mock.Device, missing ...string) *mock.Interface
 		if strings.HasPrefix(uuid, "MIG-") {
 			partitions = append(partitions, d)
 		}
+		d.GetMigModeFunc = func() (int, int, nvml.Return) { return 0, 0, nvml.ERROR_NOT_SUPPORTED }
 		d.GetMaxMigDeviceCountFunc = func() (int, nvml.Return) { return len(partitions), nvml.SUCCESS }
-		d.GetMigDeviceHandleByIndexFunc = func(i int) (nvml.Device, nvml.Return) { return partitions[i], nvml.SUCCESS }
+		d.GetMigDeviceHandleByIndexFunc = func(i int) (nvml.Device, nvml.Return) {
+			if i >= len(partitions) {
+				return nil, nvml.ERROR_NOT_FOUND
+			}
+			return partitions[i], nvml.SUCCESS
+		}
 	}
 	return &mock.Interface{
 		DeviceGetHandleByIndexFunc: func(index int) (nvml.Device, nvml.Return) {

@@ -1,6 +1,12 @@
 package gpumetrics
 
-import "time"
+import (
+	"time"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+)
 
 // deviceState is what is remembered about a GPU or a partition between readings.
 type deviceState struct {
@@ -10,6 +16,11 @@ type deviceState struct {
 	used bool
 	// maxPartitions is how many MIG devices a GPU can have, 0 until that is known.
 	maxPartitions int
+	// handle is a partition's, if it is kept. It and the samples are from the era.
+	handle nvml.Device
+	era    nvmlcalls.Era
+	// pause is that of a GPU's partitions.
+	pause samplingPause
 	// unlicensable says that the GPU takes no vGPU license, which only another driver could change.
 	unlicensable bool
 	// fixed are values that do not change, rates what counters grow by; both by the field's index.

@@ -52,6 +52,9 @@ type Sample struct {
 	// its MIG partitions. While there is a Problem they are those of the last sample, all
 	// lost. Some are missing if the context of the Read ended.
 	Devices []Device
+	// WantsReopening is true if a device fails in a way that may end when NVML is opened again
+	// (inventory.NVML.SetReopenWanted).
+	WantsReopening bool
 }
 
 // DeviceKind tells GPUs and partitions apart.

@@ -54,6 +54,9 @@ type Device struct {
 	Name string
 	// GPU is the UUID of the GPU (or MIG device) that a container gets; empty for none.
 	GPU string
+	// Parent is the UUID of the GPU that has the MIG device. Without it, all GPUs are searched, and one
+	// that hangs holds up the others.
+	Parent string
 	// Edits are what the claim adds for this device: environment, mounts, hooks. Host paths are as
 	// the container runtime sees them.
 	Edits specs.ContainerEdits

@@ -55,11 +55,12 @@ func (w *Writer) baseEdits(ctx context.Context, devices []Device) (common *part,
 			own = append(own, noEdits)
 			continue
 		}
-		edits := installed.gpu
+		var device *part
 		if strings.HasPrefix(d.GPU, "MIG-") {
-			edits = installed.partition
+			device, err = installed.partition(ctx, d.Parent, d.GPU)
+		} else {
+			device, err = installed.gpu(ctx, d.GPU)
 		}
-		device, err := edits(ctx, d.GPU)
 		if err != nil {
 			return nil, nil, err
 		}

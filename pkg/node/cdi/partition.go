@@ -1,6 +1,7 @@
 package cdi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/moby/sys/devices"
 	"tags.cncf.io/container-device-interface/specs-go"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -26,8 +28,8 @@ import (
 //
 // nvcdi would look for the capabilities' numbers in this process's /proc only, and
 // silently leave out nodes that are missing.
-func (i *installation) partition(ctx context.Context, uuid string) (*part, error) {
-	place, err := i.locate(uuid)
+func (i *installation) partition(ctx context.Context, gpu, uuid string) (*part, error) {
+	place, err := i.locate(gpu, uuid)
 	if err != nil {
 		return nil, fmt.Errorf("find MIG device %s: %w; is it still there (nvidia-smi -L)?", uuid, err)
 	}
@@ -45,7 +47,7 @@ func (i *installation) partition(ctx context.Context, uuid string) (*part, error
 	}
 	// The other nodes and the hooks of a GPU are for graphics.
 	if len(parent.part.edits.DeviceNodes) > 1 {
-		graphics, err := i.hasGraphics(uuid)
+		graphics, err := i.hasGraphics(place.handle)
 		if err != nil {
 			return nil, fmt.Errorf("read the profile of MIG device %s: %w", uuid, err)
 		}
@@ -64,14 +66,20 @@ type migPlace struct {
 	minor int
 	// gi and ci are the ids of its GPU instance and its compute instance.
 	gi, ci int
+	handle nvml.Device
 }
 
-// locate asks NVML where a MIG device lies.
-func (i *installation) locate(uuid string) (place migPlace, err error) {
-	handle, ret := inventory.Handle(i.options.Library, uuid)
+// locate asks NVML where a MIG device lies. The parent is empty if it is not known.
+func (i *installation) locate(parent, uuid string) (place migPlace, err error) {
+	handle, ret := inventory.Handle(i.options.Library, cmp.Or(parent, uuid))
+	if ret == nvml.SUCCESS && parent != "" {
+		handle, ret = nvmlquery.MIGDevice(handle, uuid)
+	}
 	if ret != nvml.SUCCESS {
 		return place, ret
 	}
+	place.handle = handle
+
 	gpu, ret := handle.GetDeviceHandleFromMigDeviceHandle()
 	if ret != nvml.SUCCESS {
 		return place, fmt.Errorf("find its GPU: %w", ret)
@@ -92,8 +100,8 @@ func (i *installation) locate(uuid string) (place migPlace, err error) {
 }
 
 // hasGraphics says whether the MIG device has a profile with graphics.
-func (i *installation) hasGraphics(uuid string) (bool, error) {
-	mig, err := device.New(findable{i.options.Library}).NewMigDeviceByUUID(uuid)
+func (i *installation) hasGraphics(handle nvml.Device) (bool, error) {
+	mig, err := device.New(findable{i.options.Library}).NewMigDevice(handle)
 	if err != nil {
 		return false, err
 	}

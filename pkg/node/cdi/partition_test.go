@@ -124,7 +124,7 @@ func TestOnlyPartitionsWithGraphicsHaveTheGPUsGraphics(t *testing.T) {
 		edits.Hooks = []*specs.Hook{links}
 		answer.part, answer.node, answer.folders = &part{edits: edits}, 0, nil
 		known.gpus[f.gpus[0]] = &answer
-		got, err := known.partition(t.Context(), partition)
+		got, err := known.partition(t.Context(), "", partition)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,6 +106,38 @@ func TestAGPUThatHangsIsWithheldAlone(t *testing.T) {
 		got, err := testutil.GetGaugeMetricValue(r.driver.Metrics.notReady.WithLabelValues(second, "NVMLNotAnswering"))
 		return got == 0 && err == nil
 	})
+}
+
+func TestAGPUWithSilentFirmwareIsWithheldBeforeItIsLost(t *testing.T) {
+	t.Parallel()
+	r := newHangingRig(t)
+	silent := r.devices()[1].Name
+
+	r.must(r.machine.LoseGPUWith("1", "unknown"))
+	r.wantTaints(untainted, hangs, untainted)
+	claim := r.claimOf("c", silent, "15Gi")
+	if got := r.prepare(claim)["c"].Error; !strings.Contains(got, "does not answer") {
+		t.Errorf("the claim gets the answer %q", got)
+	}
+
+	r.must(r.machine.RestoreGPU("1"))
+	r.wantTaints(untainted, untainted, untainted)
+}
+
+func TestAPartitionIsPreparedWithoutASearchOfAllGPUs(t *testing.T) {
+	t.Parallel()
+	r := newStoppedRig(t, nil, "t4", "h100-sxm5-80gb")
+	r.hangLookInterval = 300 * time.Millisecond
+	r.start()
+	r.eventually("the partitions", func() bool { return len(r.devices()) > 2 })
+	partition := device(t, r.devices(), "-mig-1g-10gb-0")
+
+	r.must(r.machine.CountCalls())
+	r.mustPrepare(r.claimOf("c", partition.Name, "9984Mi"))
+	calls, err := r.machine.Calls(os.Getpid())
+	if searches := calls["nvmlDeviceGetHandleByUUID"]; err != nil || searches > 0 {
+		t.Errorf("NVML searched %d times: %v", searches, err)
+	}
 }
 
 func TestSeveralGPUsHangTwice(t *testing.T) {

@@ -89,11 +89,13 @@ type PartitionsRefused struct{ GPUs []string }
 
 // notReady maps the UUIDs of a node's GPUs to the value of their taint [devicemodel.TaintNotReady]. A
 // hang comes first, because the probe's answer may be older than it.
-func notReady(node inventory.Node, hung Hung, probed Probed) map[string]string {
+func notReady(node inventory.Node, records map[string]health.Record, hung Hung, probed Probed) map[string]string {
 	reasons := map[string]string{}
 	for _, gpu := range node.GPUs {
 		reasons[gpu.UUID] = cmp.Or(probed.Node, probed.GPUs[gpu.UUID])
-		if gpu.NotAnswering || hung.All || slices.Contains(hung.GPUs, gpu.UUID) {
+		// Once a GPU whose calls fail counts as lost, its health taints it.
+		failing := gpu.Unconfirmed && records[gpu.UUID].Status().Action != health.Lost
+		if gpu.NotAnswering || failing || hung.All || slices.Contains(hung.GPUs, gpu.UUID) {
 			reasons[gpu.UUID] = devicemodel.TaintValueNVMLNotAnswering
 		}
 	}

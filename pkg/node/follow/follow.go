@@ -225,13 +225,16 @@ func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, ro
 }
 
 // examine assesses the health of the GPUs in a reading. While the driver is being changed, a
-// reading repeats the previous one and says nothing new.
+// reading repeats the previous one and says nothing new, unless only the versions differ.
 func (s State) examine(known map[string]health.Record, node inventory.Node, now time.Time) map[string]health.Record {
-	if node.Changing != "" {
+	if repeats(node) {
 		return known
 	}
 	return health.StepAll(known, health.Recall(known, node), s.judge, now)
 }
+
+// repeats reports whether a reading only repeats the last one in which NVML could be used.
+func repeats(node inventory.Node) bool { return node.Changing != "" && !node.VersionsDiffer }
 
 // movedTo says whether a GPU has a device node that it did not have before. One that was taken from
 // the driver and given back may have another GPU's former node.
@@ -257,7 +260,7 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 		policy.NoTaints = !s.gates.Taints
 	}
 	policy.Health, policy.Held, policy.Missing = records, owned.ready(), owned.lost
-	policy.NotReady = notReady(node, s.hung, s.probed)
+	policy.NotReady = notReady(node, records, s.hung, s.probed)
 	policy.PartitionsRefused = s.refused.GPUs
 	if s.fence != nil {
 		policy.Fenced = s.fence.Taints(node)

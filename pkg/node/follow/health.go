@@ -23,7 +23,7 @@ func (s State) keepHealth(effects []Effect) (State, []Effect) {
 			save.Records[uuid] = record
 		}
 		// No reading changes the health while the driver is being changed.
-		if at := record.Due(); !at.IsZero() && s.view.Node.Changing == "" && (due.IsZero() || at.Before(due)) {
+		if at := record.Due(); !at.IsZero() && !repeats(s.view.Node) && (due.IsZero() || at.Before(due)) {
 			due = at
 		}
 	}

@@ -126,3 +126,16 @@ func TestNothingIsDueWhileTheDriverIsBeingChanged(t *testing.T) {
 		t.Error("the probation does not go on")
 	}
 }
+
+func TestAFaultCountsWhileOnlyTheDriversVersionsDiffer(t *testing.T) {
+	s, _ := Step(New(devicemodel.Policy{}, "boot-1"), Started{Node: asking(nvml.GPU_RECOVERY_ACTION_NONE)}, noon)
+	broken := with(asking(nvml.GPU_RECOVERY_ACTION_GPU_RESET), func(n *inventory.Node) {
+		n.Changing = "the libraries are newer"
+		n.VersionsDiffer = true
+	})
+
+	s, _ = Step(s, Found{Node: broken}, noon)
+	if got := s.View().Health[broken.GPUs[0].UUID].Status().Action; got != health.Reset {
+		t.Errorf("the GPU needs %q, want a reset", got)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -72,7 +73,7 @@ func (g *gpu) mode() (bool, error) {
 		return false, nil
 	case nvml.ERROR_UNKNOWN, nvml.ERROR_INSUFFICIENT_POWER, nvml.ERROR_IRQ_ISSUE:
 		// NVML may still have the handle of a GPU that has stopped answering.
-		if _, alive := g.device.GetUUID(); alive != nvml.SUCCESS {
+		if ret != nvml.ERROR_UNKNOWN || nvmlquery.ConfirmsSilence(g.lib, g.device) {
 			return false, fmt.Errorf("read the MIG mode: %w", &inventory.UnreachableError{Code: ret})
 		}
 		fallthrough

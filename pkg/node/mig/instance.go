@@ -9,6 +9,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -148,17 +149,21 @@ func (g *gpu) migDevice(gi *gpuInstance, compute int) (Instance, error) {
 		return Instance{}, fmt.Errorf("read the number of MIG devices: %w", ret)
 	}
 	var failed error
-	for i := range count {
-		uuid, found, ret := migDeviceAt(g.device, i, int(gi.info.Id), compute)
+	for device, ret := range nvmlquery.MIGDevices(g.device, count) {
+		var uuid string
+		var found bool
+		if ret == nvml.SUCCESS {
+			uuid, found, ret = migDeviceOf(device, int(gi.info.Id), compute)
+		}
 		switch ret {
 		case nvml.SUCCESS:
 			if found {
 				return Instance{GPUInstance: int(gi.info.Id), ComputeInstance: compute, UUID: uuid}, nil
 			}
 		case nvml.ERROR_NOT_FOUND, nvml.ERROR_INVALID_ARGUMENT:
-			// Indices have gaps.
+			// It was destroyed just now.
 		default:
-			failed = errors.Join(failed, fmt.Errorf("read MIG device %d: %w", i, ret))
+			failed = errors.Join(failed, fmt.Errorf("read a MIG device: %w", ret))
 		}
 	}
 	if failed != nil {
@@ -167,13 +172,8 @@ func (g *gpu) migDevice(gi *gpuInstance, compute int) (Instance, error) {
 	return Instance{}, fmt.Errorf("%s has a compute instance, but its MIG device did not appear", gi)
 }
 
-// migDeviceAt returns the UUID of the MIG device with an index if it belongs to the
-// instances.
-func migDeviceAt(parent nvml.Device, index, gi, compute int) (uuid string, found bool, ret nvml.Return) {
-	device, ret := parent.GetMigDeviceHandleByIndex(index)
-	if ret != nvml.SUCCESS {
-		return "", false, ret
-	}
+// migDeviceOf returns the UUID of a MIG device if it belongs to the instances.
+func migDeviceOf(device nvml.Device, gi, compute int) (uuid string, found bool, ret nvml.Return) {
 	if id, ret := device.GetGpuInstanceId(); ret != nvml.SUCCESS || id != gi {
 		return "", false, ret
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
@@ -83,8 +84,7 @@ func (g *gpu) usersOf(gi *gpuInstance) string {
 	if ret != nvml.SUCCESS {
 		return ""
 	}
-	for i := range count {
-		device, ret := g.device.GetMigDeviceHandleByIndex(i)
+	for device, ret := range nvmlquery.MIGDevices(g.device, count) {
 		if ret != nvml.SUCCESS {
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
-var errNoAnswer = errors.New("a call to NVML hangs")
+var errNoAnswer = errors.New("a call to NVML hangs or fails")
 
 // hangs reports whether the driver knows that a call hangs for the device's GPU. It calls
 // [Preparer.Repair] when that ends.

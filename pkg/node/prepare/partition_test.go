@@ -165,7 +165,7 @@ func TestPartitionThatSomebodyDestroyedIsMadeAgain(t *testing.T) {
 	if devices[0].MIG.UUID != "MIG-2" || n.specs.of("1")[0] != "1-gpu-a-mig-3g-20gb-0=MIG-2" {
 		t.Errorf("prepared as %+v, spec %q", devices[0].MIG, n.specs.of("1"))
 	}
-	if reason := strings.Join(n.repaired, ";"); !strings.Contains(reason, "destroyed its partition gpu-a-mig-3g-20gb-0") {
+	if reason := strings.Join(n.repaired, ";"); !strings.Contains(reason, "its partition gpu-a-mig-3g-20gb-0 was gone") {
 		t.Errorf("repaired because of %q", reason)
 	}
 	clear(n.mig.instances)

@@ -208,7 +208,7 @@ func (p *Preparer) stale(ctx context.Context, r *Record) (string, error) {
 		case err != nil:
 			return "", fmt.Errorf("look for partition %s: %w", d.Device, err)
 		case !found:
-			return "somebody destroyed its partition " + d.Device, nil
+			return fmt.Sprintf("its partition %s was gone, as after a reset of the GPU or a reload of the NVIDIA driver", d.Device), nil
 		case d.MIG == nil || *d.MIG != instance:
 			return fmt.Sprintf("its partition %s was destroyed and recreated", d.Device), nil
 		}

@@ -203,7 +203,7 @@ func (p *Preparer) specDevices(r *Record) (out []cdi.Device, err error) {
 				return nil, err
 			}
 		}
-		out = append(out, cdi.Device{Name: name, GPU: d.visible(), Edits: edits, Host: r.hostDevicesInSpec(d)})
+		out = append(out, cdi.Device{Name: name, GPU: d.visible(), Parent: d.GPU, Edits: edits, Host: r.hostDevicesInSpec(d)})
 	}
 	return append(out, p.mpsSpecDevices(r)...), nil
 }

@@ -236,8 +236,8 @@ static void events(void)
 	number("the XID of a GPU that is lost", e.data, 79);
 	EXPECT(SUCCESS, nvmlEventSetFree, (handle), set);
 	EXPECT(INVALID_ARGUMENT, nvmlEventSetWait_v2, (handle, void *, unsigned), set, &e, 1);
-	EXPECT(GPU_IS_LOST, nvmlDeviceGetMinorNumber, (handle, unsigned *), h100, &minor);
-	EXPECT(GPU_IS_LOST, nvmlDeviceGetHandleByUUID, (const char *, handle *), uuid, &set);
+	EXPECT(GPU_IS_LOST, nvmlDeviceGetComputeMode, (handle, unsigned *), h100, &minor);
+	EXPECT(SUCCESS, nvmlDeviceGetMinorNumber, (handle, unsigned *), h100, &minor);
 	EXPECT(SUCCESS, nvmlDeviceGetMinorNumber, (handle, unsigned *), t4, &minor);
 }
 
