@@ -67,8 +67,9 @@ func (o *fakeOptions) loseCommand() *cobra.Command {
 	cmd := o.onGPU(&cobra.Command{
 		Use:   "lose-gpu",
 		Short: "Let a GPU fall off the bus",
-		Long: `The GPU is still counted, but every call on it fails, and so does the search for any GPU
-by UUID. With the default code XID 79 is raised. "restore-gpu" brings it back. Codes are:
+		Long: `The GPU is still counted, but every call on it fails unless NVML has cached the answer.
+The code "unknown" is what silent firmware causes. With the default code XID 79 is raised.
+"restore-gpu" brings it back. Codes are:
 ` + wrap(fakegpu.LossCodes()),
 		Example: `apportion fake lose-gpu --gpu 0
 apportion fake lose-gpu --gpu 0 --code irq-issue`,

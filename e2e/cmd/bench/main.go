@@ -35,15 +35,12 @@ func main() {
 	dir := flag.String("dir", os.TempDir(), "where the plugin's folders are made; its disk is part of what is measured")
 	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
 	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
-	onlyCalls := flag.Bool("nvml-calls", false, "only count the NVML calls of the idle plugin and of the apportion-exporter beside it")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
 	switch {
 	case *onlyOrders && *plugin != "":
 		err = orders(ctx, *plugin, *dir)
-	case *onlyCalls && *plugin != "":
-		err = nvmlCalls(ctx, *plugin, *dir)
 	default:
 		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
 	}
@@ -111,9 +108,6 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time
 		return err
 	}
 	if err := orders(ctx, program, dir); err != nil {
-		return err
-	}
-	if err := nvmlCalls(ctx, program, dir); err != nil {
 		return err
 	}
 	return requests(ctx, program, dir, func() error {
