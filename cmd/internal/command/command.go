@@ -17,7 +17,7 @@ import (
 )
 
 // version is what programs say of themselves. The linker sets it for a release (-X).
-var version = "0.9.0-dev"
+var version = "0.10.0-dev"
 
 // Version is the program's version. Unless it was built for a release, that is the chart's: the
 // next release, with "-dev".
