@@ -55,6 +55,7 @@ func TestPodsOfLaterReleases(t *testing.T) {
 	for name, limits := range map[string]string{
 		"92dca42/eight-gpus": "GPU: 8", "92dca42/limit-range": "MEMORY: 2500Mi, GPU: 1", "92dca42/smaller-init": "MEMORY: 12Gi",
 		"e74c5e7/spread": "GPU: 1", "e74c5e7/smaller-init": "MEMORY: 12Gi", "9fb8d10/all-cores": "GPUmem: 8000, GPUcores: 100",
+		"27d9588/all-memory": "GPUmem-percentage: 100",
 	} {
 		t.Run(name, func(t *testing.T) {
 			var stored *corev1.Pod

@@ -2,6 +2,7 @@ package memoryquota
 
 import (
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -19,4 +20,14 @@ func TestAReleasedQuotaLoadsWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	samples.Whole(t, sample, quota)
+}
+
+// The pod was woken for the second time at noon.
+func TestAPodThatAReleaseWokeKeepsItsTurnAndItsCount(t *testing.T) {
+	pod := decode[corev1.Pod](t, string(samples.Read(t, "27d9588/woken-pod.json")))
+
+	want := waiter{pod: pod, wakes: 2, turn: Turn - time.Second, pause: pauses[1] - time.Second}
+	if got := waiterOf(pod, noon.Add(time.Second)); got != want {
+		t.Errorf("it has %d wakes, a turn of %s and a pause of %s", got.wakes, got.turn, got.pause)
+	}
 }
