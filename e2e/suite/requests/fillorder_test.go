@@ -14,6 +14,7 @@ import (
 
 	"apportion.dev/apportion/e2e/internal/page"
 	"apportion.dev/apportion/e2e/internal/webhook"
+	"apportion.dev/apportion/internal/testing/samples"
 )
 
 const (
@@ -42,6 +43,7 @@ func TestFillOrder(t *testing.T) {
 	p.want("configured\n$", podWithSpec("earlier, labels: {a: b}", ""), "apply -f -")
 	lowNumbersScoreHigher(p)
 	everyShapeOfAffinity(p)
+	podOfARelease(p)
 	skippedPods(p)
 
 	stop()
@@ -125,6 +127,22 @@ func everyShapeOfAffinity(p plane) {
 				p.Errorf("%s (-want +stored or restored):\n%s", spec, diff)
 			}
 		}
+	}
+}
+
+// A pod's affinity cannot change, so the policy must put back exactly the terms that the release gave it.
+func podOfARelease(p plane) {
+	sample := samples.Read(p, "27d9588/fill-order-pod.json")
+	backup := p.parse(string(sample))
+	backup.ResourceVersion = ""
+	_, err := p.client.CoreV1().Pods("default").Create(p.Context(), backup, metav1.CreateOptions{})
+	p.must(err)
+
+	p.want(`^pod/released configured\n$`, podWithSpec("released", "affinity: null"), "apply -f -")
+	stored, err := p.client.CoreV1().Pods("default").Get(p.Context(), "released", metav1.GetOptions{})
+	p.must(err)
+	if diff := cmp.Diff(backup.Spec.Affinity, stored.Spec.Affinity); diff != "" {
+		p.Errorf("(-released +restored and applied again):\n%s", diff)
 	}
 }
 
