@@ -274,6 +274,10 @@ bench: fake-library ## Measure prepare and unprepare of the real plugin, ownersh
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter
 	go test -count=1 -v -run '^TestAScrapeCopiesNothing$$' ./pkg/metrics/exporter
 
+.PHONY: bench-ioctls
+bench-ioctls: ## Count the ioctls of the idle plugin and exporter over NVIDIA's real NVML. Needs root and make packages.
+	set -o pipefail; cd e2e && go test -vet=off -count=1 -v -run 'IdleNode//trixie' ./nvidia | grep -E 'ioctls|FAIL|SKIP'
+
 .PHONY: bench-allocator
 bench-allocator: ## Measure the allocator beside kube-scheduler's and Karpenter's.
 	cd bench/allocator && go run .

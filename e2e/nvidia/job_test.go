@@ -3,6 +3,7 @@ package nvidia
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -16,9 +17,10 @@ import (
 )
 
 const (
-	memoryUsed = "DCGM_FI_DEV_FB_USED"
-	memoryFree = "DCGM_FI_DEV_FB_FREE"
-	deviceUp   = "apportion_device_up"
+	memoryUsed     = "DCGM_FI_DEV_FB_USED"
+	memoryFree     = "DCGM_FI_DEV_FB_FREE"
+	engineActivity = "DCGM_FI_PROF_GR_ENGINE_ACTIVE"
+	deviceUp       = "apportion_device_up"
 )
 
 var uuidPattern = regexp.MustCompile(`(GPU|MIG)-[0-9a-f-]{36}`)
@@ -42,8 +44,7 @@ func (n *node) checkContainerSees(claim *resourceapi.ResourceClaim, want ...stri
 		c.config.Mounts = append(c.config.Mounts, oci.Mount{Source: dir, Destination: dir, Type: "bind", Options: []string{"rbind"}})
 	}
 
-	// The shell is static, so it needs no ld.so.cache to start. It reports a failure in its output.
-	output := c.output(n.t, "sh", "-c", "nvidia-smi -L || echo failed")
+	output := c.output(n.t, "nvidia-smi", "-L")
 	if got := uuidPattern.FindAllString(output, -1); !slices.Equal(got, want) {
 		n.t.Errorf("in the container of %s, nvidia-smi lists %q, want %q:\n%s", claim.Status.Allocation.Devices.Results[0].Device, got, want, output)
 	}
@@ -124,13 +125,27 @@ func TestPodsGetAGPUAShareAndAPartition(t *testing.T) {
 	})
 }
 
-// awaitPartitions waits until nvidia-smi lists exactly the partitions with these UUIDs.
+// awaitPartitions waits until the double has exactly the GPU instances of the partitions with these UUIDs.
 func (n *node) awaitPartitions(want ...string) {
 	n.t.Helper()
+	const capabilities = "/proc/driver/nvidia/capabilities/"
 	slices.Sort(want)
-	n.await(fmt.Sprintf("nvidia-smi to list the partitions %q", want), func() bool {
-		got := slices.DeleteFunc(uuidPattern.FindAllString(n.smi("-L"), -1), func(uuid string) bool { return uuid[:3] != "MIG" })
+
+	n.awaitNoObstacle("the right partitions", func() string {
+		paths, err := filepath.Glob(capabilities + "gpu*/mig/gi*")
+		noError(n.t, err)
+		var got []string
+		for _, path := range paths {
+			var gpu, instance int
+			_, err := fmt.Sscanf(path, capabilities+"gpu%d/mig/gi%d", &gpu, &instance)
+			noError(n.t, err)
+			got = append(got, partitionUUID(gpu, instance))
+		}
+
 		slices.Sort(got)
-		return slices.Equal(got, want)
+		if !slices.Equal(got, want) {
+			return fmt.Sprintf("they are %q, want %q", got, want)
+		}
+		return ""
 	})
 }

@@ -32,7 +32,7 @@ type machine struct {
 }
 
 // overDouble is [forEachDriver] with the double loaded, also into the test's own process. These
-// tests run in parallel.
+// tests run in parallel. A test that calls it in subtests should call t.Parallel too.
 func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 	t.Helper()
 	if !needs.short {
@@ -157,6 +157,8 @@ type fault struct {
 	// once has each process meet the fault only once.
 	once bool
 }
+
+func (f fault) String() string { return fmt.Sprintf("%s=%#x@%d", f.command, f.status, f.gpu) }
 
 // untilRepaired is the delay of a call that hangs.
 const untilRepaired = -time.Millisecond

@@ -27,7 +27,7 @@ const (
 	patience = 3 * time.Minute
 	// kubeletTimeout is how long the kubelet waits for a call to the plugin.
 	kubeletTimeout = 45 * time.Second
-	pollInterval   = 200 * time.Millisecond
+	pollInterval   = 500 * time.Millisecond
 
 	// The test has a network of its own.
 	exporterAddress = "127.0.0.1:9400"
@@ -163,14 +163,32 @@ func crashIn(log string) string {
 // await waits until a condition holds.
 func (n *node) await(what string, condition func() bool) {
 	n.t.Helper()
-	start := time.Now()
-	for n.supervise(); !condition(); n.supervise() {
-		if time.Since(start) > patience {
-			n.t.Fatalf("waited %s for %s; the GPUs have the taints %q", patience, what, n.allTaints())
+	n.awaitNoObstacle(what, func() string {
+		if condition() {
+			return ""
 		}
-		time.Sleep(pollInterval)
+		return "it did not happen"
+	})
+}
+
+// awaitNoObstacle is [node.await] for a condition that says why it does not hold.
+func (n *node) awaitNoObstacle(what string, obstacle func() string) {
+	n.t.Helper()
+	for start := time.Now(); ; time.Sleep(pollInterval) {
+		n.supervise()
+		reason := obstacle()
+		waited := time.Since(start).Round(time.Second)
+
+		if reason == "" {
+			if waited > time.Second {
+				n.t.Logf("waited %s for %s", waited, what)
+			}
+			return
+		}
+		if waited > patience {
+			n.t.Fatalf("waited %s for %s, but %s; the GPUs have the taints %q", waited, what, reason, n.allTaints())
+		}
 	}
-	n.t.Logf("%s: after %.0f s", what, time.Since(start).Seconds())
 }
 
 // observe lets time pass in which something must not happen.
@@ -238,6 +256,14 @@ func (n *node) allTaints() []string {
 func (n *node) awaitTaints(want ...string) {
 	n.t.Helper()
 	n.await(fmt.Sprintf("the taints %q", want), func() bool { return slices.Equal(n.allTaints(), want) })
+}
+
+// awaitDriverChanging allows other taints too: with new packages, the node's probe fails as well.
+func (n *node) awaitDriverChanging() {
+	n.t.Helper()
+	n.await("the taint driver-changing on all GPUs", func() bool {
+		return !slices.ContainsFunc(n.allTaints(), func(taints string) bool { return !strings.Contains(taints, "driver-changing") })
+	})
 }
 
 // forbidTaint fails the test if from now on one of the GPUs has a taint that contains a text.

@@ -139,16 +139,18 @@ static void write_at(int fd, off_t offset, const void *data, ssize_t size) {
 	must(pwrite(fd, data, size, offset) == size, "fill shared memory");
 }
 
-// shared_memory returns a file with what the module shares with a client. The profiling counters
-// stay zero, because NVIDIA has not published their layout.
+// shared_memory returns a file with what the module shares with a client. NVIDIA has not published
+// the layout of the profiling counters, so all of them count the time, and their ratios mean nothing.
 int shared_memory(struct object *object) {
 	int fd = memfd_create("shared", MFD_CLOEXEC);
 	must(ftruncate(fd, SHARED_BYTES) == 0, "create shared memory");
 	NvU64 now = nanoseconds();
 
 	if (object->class == NV_COUNTER_COLLECTION_UNIT) {
-		write_at(fd, 0, &now, sizeof now);
-		write_at(fd, sizeof now + counter_bytes(subscribed_instance(object)), &now, sizeof now);
+		NvU64 words[SHARED_BYTES / sizeof now];
+		EACH(word, words)
+			*word = now;
+		write_at(fd, 0, words, counter_bytes(subscribed_instance(object)) + 2 * sizeof now);
 		return fd;
 	}
 #ifdef NV00DE_RUSD_POLL_THERMAL // Older drivers read these with controls that NVIDIA has not published.
