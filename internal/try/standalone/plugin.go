@@ -330,9 +330,12 @@ func (p *Plugin) Devices() (devices []resourceapi.Device) {
 
 // ProcessorTime is how long the process has kept processors busy since it was
 // launched, all its threads and the kernel for them.
-func (p *Plugin) ProcessorTime() (time.Duration, error) {
+func (p *Plugin) ProcessorTime() (time.Duration, error) { return ProcessorTimeOf(p.process.PID()) }
+
+// ProcessorTimeOf is the processor time of any process.
+func ProcessorTimeOf(pid int) (time.Duration, error) {
 	// clock_getcpuclockid(3): of a process, by its id.
-	return processorTime(int32(^p.process.PID()<<3 | 2))
+	return processorTime(int32(^pid<<3 | 2))
 }
 
 // OwnProcessorTime is the processor time of this process.
