@@ -32,7 +32,7 @@ func Remember(records map[string]Record, node inventory.Node) map[string]Record 
 
 // Recall is the node with each GPU that tells no UUID as it was recorded at its PCI address, and
 // with its problem. So a GPU that was lost before this process began keeps its name and its devices.
-// One that the NVIDIA driver does not count any more is not brought back.
+// One that NVML does not count any more is brought back only while it is [inventory.Node.Unlisted].
 func Recall(records map[string]Record, node inventory.Node) inventory.Node {
 	node.GPUs = slices.Clone(node.GPUs)
 	for i, now := range node.GPUs {
@@ -53,6 +53,17 @@ func Recall(records map[string]Record, node inventory.Node) inventory.Node {
 			break
 		}
 	}
+	if len(node.Unlisted) == 0 {
+		return node
+	}
+
+	unlisted := inventory.GPU{Index: -1, Problem: "NVML does not list the GPU, although the kernel driver has it", Unconfirmed: true, Retrying: true}
+	for _, gpu := range Recorded(records) {
+		if slices.Contains(node.Unlisted, gpu.PCIBusID) && !slices.ContainsFunc(node.GPUs, func(other inventory.GPU) bool { return other.UUID == gpu.UUID }) {
+			node.GPUs = append(node.GPUs, gpu.WithProblemOf(unlisted))
+		}
+	}
+	slices.SortStableFunc(node.GPUs, inventory.CompareGPUs)
 	return node
 }
 

@@ -52,6 +52,8 @@ type NVML struct {
 	// reopenWanted is set by [NVML.SetReopenWanted]. awaitsReopening is true while Watch plans to open
 	// NVML again, and nothing has kept it from that.
 	reopenWanted, awaitsReopening atomic.Bool
+	// doubtful is true if the last reading had a failure that NVML may only be remembering.
+	doubtful atomic.Bool
 
 	// mu is held while the hardware is read.
 	mu sync.Mutex
@@ -195,7 +197,7 @@ func (n *NVML) read(ctx context.Context, how depth) Node {
 	}
 	n.handles = r.handles
 	node.GPUs = n.recall(node.GPUs)
-	n.countFailures(node.GPUs)
+	n.countFailures(&node, r.migFailed)
 	slices.SortStableFunc(node.GPUs, CompareGPUs)
 	n.xids.fill(node.GPUs)
 	n.limits.fill(ctx, node)

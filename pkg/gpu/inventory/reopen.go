@@ -3,7 +3,6 @@
 package inventory
 
 import (
-	"slices"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -37,7 +36,7 @@ type reopener struct {
 // follow plans a reopening after a reading, or drops the plan.
 func (r *reopener) follow(node Node) {
 	switch {
-	case !r.source.reopenWanted.Load() && !slices.ContainsFunc(node.GPUs, GPU.fails):
+	case !r.source.reopenWanted.Load() && !r.source.doubtful.Load():
 		r.pause = 0
 		r.due = nil
 		r.source.awaitsReopening.Store(false)
@@ -97,35 +96,43 @@ func (n *NVML) hasOtherUsers() bool {
 	return lib.users > own
 }
 
-// fails reports whether the GPU's calls return errors that do not say what is wrong.
-func (g GPU) fails() bool { return g.Unconfirmed && !g.NotAnswering }
-
 // gpuPlace tells GPUs apart that may never have told their UUID.
 type gpuPlace struct {
 	index   int
 	address string
 }
 
-// countFailures sets [GPU.Retrying]. A reading that precedes a planned reopening may only repeat what
-// NVML remembers, so it does not count.
-func (n *NVML) countFailures(gpus []GPU) {
+// countFailures sets [GPU.Retrying] and [Node.Unlisted], and notes whether a reopening may help.
+func (n *NVML) countFailures(node *Node, migFailed bool) {
 	failures := map[gpuPlace]int{}
-	for i := range gpus {
-		gpu := &gpus[i]
-		if !gpu.fails() {
-			continue
+	retrying := func(place gpuPlace) bool {
+		// A reading that precedes a planned reopening may only repeat what NVML remembers.
+		failures[place] = n.failures[place]
+		if failures[place] == 0 || !n.awaitsReopening.Load() {
+			failures[place]++
 		}
-
-		place := gpuPlace{gpu.Index, gpu.PCIBusID}
-		count := n.failures[place]
-		switch {
-		case gpu.Retrying: // It answers some calls.
-			count = 0
-		case count == 0 || !n.awaitsReopening.Load():
-			count++
-		}
-		failures[place] = count
-		gpu.Retrying = count < confirmingReadings
+		return failures[place] < confirmingReadings
 	}
+
+	doubtful := migFailed
+	for i := range node.GPUs {
+		if gpu := &node.GPUs[i]; gpu.Unconfirmed && !gpu.NotAnswering {
+			doubtful = true
+			// One that is retrying already still answers some calls, so it is not counted.
+			gpu.Retrying = gpu.Retrying || retrying(gpuPlace{gpu.Index, gpu.PCIBusID})
+		}
+	}
+
+	// A container can hide GPUs from NVML for good, so only those that it has listed before are tried further.
+	if len(node.GPUs) < len(n.bound) {
+		for _, gpu := range n.unaccounted(node.GPUs) {
+			if retrying(gpuPlace{address: gpu.PCIBusID}) {
+				node.Unlisted = append(node.Unlisted, gpu.PCIBusID)
+			}
+			doubtful = doubtful || gpu.UUID != "" || len(node.Unlisted) > 0
+		}
+	}
+
 	n.failures = failures
+	n.doubtful.Store(doubtful)
 }

@@ -14,6 +14,7 @@ import (
 
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
@@ -269,6 +270,58 @@ func TestPollsListNoPartitionsWhileTheyStayTheSame(t *testing.T) {
 		}
 		if want := slices.Replace(uuids, 0, 2, larger); !slices.Equal(got, want) {
 			t.Errorf("the partitions are %q, want %q", got, want)
+		}
+	})
+}
+
+// forgetful leaves the last GPU out in its first openings, as NVML does after a failed call.
+type forgetful struct {
+	nvml.Interface
+	openings int
+}
+
+func (f *forgetful) Init() nvml.Return {
+	f.openings--
+	return f.Interface.Init()
+}
+
+func (f *forgetful) DeviceGetCount() (int, nvml.Return) {
+	count, ret := f.Interface.DeviceGetCount()
+	if f.openings >= 0 {
+		count--
+	}
+	return count, ret
+}
+
+func TestAGPUThatNVMLLeavesOutIsWithheldWhileItIsRetried(t *testing.T) {
+	for openings, want := range map[int]health.Action{2: health.None, 3: health.Lost} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newWiredNode(t, "l4", "l4")
+			complete := read(t, n.source)
+			records := health.Remember(health.StepAll(nil, complete, health.Setting{}, time.Now()), complete)
+			must(t, n.source.Close())
+
+			// The plugin restarts.
+			n.source = inventory.NewNVML(inventory.Options{Library: &forgetful{n.NVML(), openings}, SysFS: n.SysFS()})
+			n.poll()
+			for _, want := range []health.Action{health.Unknown, health.Unknown, want} {
+				records = health.StepAll(records, health.Recall(records, n.after(11*time.Second)), health.Setting{}, time.Now())
+				if got := records[complete.GPUs[1].UUID].Status(); got.Action != want {
+					t.Errorf("with %d bad openings, the GPU is %s, want %s: %s", openings, got.Action.State(), want.State(), got)
+				}
+			}
+		})
+	}
+}
+
+func TestNVMLIsOpenedAgainForProfilesThatCannotBeRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newWiredNode(t, "h100-sxm5-80gb")
+		must(t, n.Fail("0", "mig-profiles", "unknown"))
+		n.poll()
+
+		if gpu := n.after(11 * time.Second).GPUs[0]; n.calls("nvmlInit") != 2 || gpu.Problem != "" {
+			t.Errorf("NVML was opened %d times, and the GPU's problem is %q", n.calls("nvmlInit"), gpu.Problem)
 		}
 	})
 }

@@ -29,6 +29,9 @@ type Node struct {
 	Machine string `json:"machine,omitempty"`
 	// GPUs are sorted by PCI address; those without one come last, by UUID.
 	GPUs []GPU `json:"gpus"`
+	// Unlisted are the PCI addresses of GPUs that the kernel driver has and NVML leaves out, until three
+	// readings in a row have shown that. One failed call while NVML is opened has that effect.
+	Unlisted []string `json:"-"`
 	// PCI are the GPUs on the bus. They are read only with [Options.Passthrough].
 	PCI []PCIDevice `json:"pci,omitempty"`
 	// HostDevices are those that the node has, in the order of [HostDevices].

@@ -128,6 +128,10 @@ func TestClaimsWithATimeSliceOrMPSEndOnAGPUThatCannotBeOpened(t *testing.T) {
 			s.must(s.machine.LoseGPUWith("1", code))
 			s.must(s.takeBack(sliced))
 			s.must(s.takeBack(limited))
+			if code == "unknown" {
+				// Silent firmware would hold up the pod, so once that is noticed, the cleanup follows later.
+				s.must(s.active().preparer.Finish(t.Context()))
+			}
 			left, err := filepath.Glob(filepath.Join(s.config.Dir(), "claims", "*.json"))
 			s.must(err)
 			s.users.Range(func(user, _ any) bool { left = append(left, user.(string)); return true })
