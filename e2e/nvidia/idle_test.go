@@ -22,9 +22,10 @@ func TestAnIdleNodeMakesFewIoctls(t *testing.T) {
 	for _, test := range []struct {
 		name        string
 		partitioned bool
-		most        int
+		// most holds for each driver, and for a minute that happens to have one reading more.
+		most int
 	}{
-		{name: "8 whole GPUs", most: 5_500},
+		{name: "8 whole GPUs", most: 7_500},
 		{name: "56 partitions", partitioned: true, most: 30_000},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 const (
 	memoryUsed     = "DCGM_FI_DEV_FB_USED"
 	memoryFree     = "DCGM_FI_DEV_FB_FREE"
-	engineActivity = "DCGM_FI_PROF_GR_ENGINE_ACTIVE"
+	tensorActivity = "DCGM_FI_PROF_PIPE_TENSOR_ACTIVE"
 	deviceUp       = "apportion_device_up"
 )
 

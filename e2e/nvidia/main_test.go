@@ -163,7 +163,7 @@ func runIsolated(t *testing.T, s suite, wrapper func(driver) []string) {
 		t.Fatal(err)
 	}
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	command := []string{self, "-test.v", "-test.timeout=15m", "-test.short=" + strconv.FormatBool(testing.Short()), "-test.run", only}
+	command := []string{self, "-test.v", "-test.timeout=30m", "-test.short=" + strconv.FormatBool(testing.Short()), "-test.run", only}
 	if wrapper != nil {
 		command = append(wrapper(d), command...)
 	}

@@ -179,7 +179,7 @@ func TestAPartitionRecoversFromAProfilingFailure(t *testing.T) {
 		m.repair()
 		m.runWorkload(0, 2, 700)
 		n.awaitMetric(memoryFree, 0, 2, 40448-700)
-		n.await("the activity of the partition", func() bool { return n.scrape().has(engineActivity, 0, 2) })
+		n.await("the activity of the partition", func() bool { return n.scrape().has(tensorActivity, 0, 2) })
 
 		m.endWorkloads(0)
 		n.unprepare(claim)
@@ -251,7 +251,7 @@ func TestAnEqualPartitionDoesNotInheritFigures(t *testing.T) {
 		claim := n.prepare(partitionName(0, "3g-40gb", 4))
 		m.runWorkload(0, 2, 700)
 		n.awaitMetric(memoryUsed, 0, 2, 700)
-		n.await("the activity of the partition", func() bool { return n.scrape().has(engineActivity, 0, 2) })
+		n.await("the activity of the partition", func() bool { return n.scrape().has(tensorActivity, 0, 2) })
 
 		n.whileExporterIsStopped(func() {
 			m.endWorkloads(0)
@@ -271,7 +271,7 @@ func TestAnEqualPartitionDoesNotInheritFigures(t *testing.T) {
 					t.Fatalf("the new partition is said to use %v MiB, want 300", s.value)
 				}
 			}
-			return scraped.is(memoryUsed, 0, 2, 300) && scraped.has(engineActivity, 0, 2)
+			return scraped.is(memoryUsed, 0, 2, 300) && scraped.has(tensorActivity, 0, 2)
 		})
 		// The activity is the difference between two samples.
 		if samples < 2 {
