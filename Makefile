@@ -266,10 +266,10 @@ soak: ## Run random claims and faults for 30 minutes, against a model. Needs roo
 # The daemons are measured with the collector as on a node, also under make e2e-long.
 .PHONY: bench
 bench: export GOGC = 100
-bench: fake-library ## Measure prepare and unprepare of the real plugin, ownership and scrapes.
+bench: fake-library ## Measure prepare and unprepare of the real plugin, idle CPU, ownership and scrapes. BESIDE=DIR compares idle CPU with other programs.
 	go build -ldflags "-s -w" -o $(BIN)/stripped/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
 	cp $(FAKE_LIBRARY) $(BIN)/stripped/
-	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/stripped/apportion-kubelet-plugin
+	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/stripped/apportion-kubelet-plugin --beside "$(abspath $(BESIDE))"
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter
 	go test -count=1 -v -run '^TestAScrapeCopiesNothing$$' ./pkg/metrics/exporter

@@ -35,14 +35,21 @@ func main() {
 	dir := flag.String("dir", os.TempDir(), "where the plugin's folders are made; its disk is part of what is measured")
 	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
 	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
+	onlyIdleCPU := flag.Bool("idle-cpu", false, "only measure the CPU time of the idle daemons")
+	beside := flag.String("beside", "", "a directory with the programs of another release, whose idle CPU time is measured in the same run")
 	flag.Parse()
+	programs := slices.DeleteFunc([]string{filepath.Dir(*plugin), *beside}, func(dir string) bool { return dir == "" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
 	switch {
 	case *onlyOrders && *plugin != "":
 		err = orders(ctx, *plugin, *dir)
+	case *onlyIdleCPU && *plugin != "":
+		err = idleCPU(ctx, *dir, programs...)
 	default:
-		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
+		if err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle); err == nil {
+			err = idleCPU(ctx, *dir, programs...)
+		}
 	}
 	stop()
 	if err != nil {

@@ -157,8 +157,8 @@ func (p *Plugin) makeMachine() error {
 
 func (p *Plugin) path(name string) string { return filepath.Join(p.dir, name) }
 
-// arguments are the plugin's flags. Servers on ports of the node are off.
-func (p *Plugin) arguments() []string {
+// Arguments are the plugin's flags. Servers on ports of the node are off.
+func (p *Plugin) Arguments() []string {
 	hardware := []string{"--nvml-library=" + p.options.Library}
 	if root := p.DriverRoot(); root != "" {
 		hardware = []string{"--nvidia-driver-root=" + root, "--container-driver-root=" + root}
@@ -177,7 +177,7 @@ func (p *Plugin) arguments() []string {
 // launch runs the process and waits until its slices are published and it answers.
 func (p *Plugin) launch(ctx context.Context) (err error) {
 	synced := p.api.synced(p.Node())
-	command := exec.Command(p.options.Program, append(p.arguments(), p.options.Flags...)...)
+	command := exec.Command(p.options.Program, append(p.Arguments(), p.options.Flags...)...)
 	command.Env = append(child.Environment(), p.options.Environment...)
 	if p.process, err = child.Start(command, p.path("log")); err != nil {
 		return err

@@ -14,12 +14,14 @@ import (
 
 // Lock takes an exclusive lock on a file, which it makes if it is missing, and holds it until the
 // file is closed. If somebody else has it, Lock calls busy once and, unless that fails, waits until
-// ctx ends. It polls, as nothing can end the kernel's own wait.
+// ctx ends. It polls, as nothing can end the kernel's own wait. The polls slow down, but a free lock is
+// taken within a second.
 func Lock(ctx context.Context, name string, busy func() error) (*os.File, error) {
 	file, err := Open(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	for first := true; ; first = false {
 		err := Flock(file, unix.LOCK_EX|unix.LOCK_NB)
 		switch {
@@ -32,7 +34,7 @@ func Lock(ctx context.Context, name string, busy func() error) (*os.File, error)
 		default:
 			select {
 			case <-ctx.Done():
-			case <-time.After(20 * time.Millisecond):
+			case <-time.After(min(20*time.Millisecond+time.Since(began)/16, 900*time.Millisecond)):
 			}
 			err = context.Cause(ctx)
 		}

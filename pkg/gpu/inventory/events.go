@@ -5,15 +5,17 @@ package inventory
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 )
 
 const (
-	// eventWait is how long one wait for an event lasts at most, in milliseconds.
-	// A wait cannot be interrupted, so it bounds how long stopping takes.
-	eventWait = 500
+	// eventsEvery is how often the events of all GPUs are fetched, at the same moment. The kernel keeps
+	// them meanwhile. A wait in NVML cannot be interrupted, so it would have to be short, and the end of
+	// each would wake the process.
+	eventsEvery = time.Second
 	// wantedEvents are those after which a GPU may look different.
 	wantedEvents = uint64(nvml.EventTypeXidCriticalError | nvml.EventMigConfigChange |
 		nvml.EventTypeGpuUnavailableError | nvml.EventTypeGpuRecoveryAction)
@@ -130,35 +132,52 @@ func (l *listener) free(set nvml.EventSet) {
 	}
 }
 
-// hear waits for events until the listener stops, or the set fails.
+// hear fetches events until the listener stops, or the set fails. The last fetch follows the stop,
+// because the events that the set still has would end with it.
 func (l *listener) hear(e *ear, set nvml.EventSet) {
 	defer l.free(set)
 	// The first version of the call does not give the instance.
 	instances := NewSymbols(l.source.lib).Has("nvmlEventSetWait_v2")
-	for {
+
+	for stopped := false; ; {
+		next := time.Now().Truncate(eventsEvery).Add(eventsEvery)
+		if !l.fetch(e, set, instances) || stopped {
+			return
+		}
+
 		select {
 		case <-l.stopped:
-			return
-		default:
+			stopped = true
+		case <-time.After(time.Until(next)):
 		}
-		switch event, ret := set.Wait(eventWait); ret {
-		case nvml.SUCCESS:
-			if event.EventType != nvml.EventTypeXidCriticalError {
-				l.logger.V(2).Info("NVML event", "gpu", e.uuid, "type", event.EventType)
-				l.notify()
-			} else if l.source.noteXID(l.logger, e, event, instances) {
-				l.notify()
-			}
-		case nvml.ERROR_TIMEOUT:
-		default:
+	}
+}
+
+// fetch takes the events that a set has, and reports whether it still works. A storm of events is left
+// after one interval, so that the listener can stop.
+func (l *listener) fetch(e *ear, set nvml.EventSet, instances bool) bool {
+	for began := time.Now(); time.Since(began) < eventsEvery; {
+		event, ret := set.Wait(0)
+		if ret != nvml.SUCCESS && ret != nvml.ERROR_TIMEOUT {
 			// The GPU was lost, or the driver went away.
 			l.logger.V(2).Info("Waiting for NVML events failed", "gpu", e.uuid, "reason", ret.Error())
 			e.deaf.Store(true)
 			l.notify()
-			return
+			return false
 		}
+
 		e.worked = true
+		switch {
+		case ret == nvml.ERROR_TIMEOUT:
+			return true
+		case event.EventType != nvml.EventTypeXidCriticalError:
+			l.logger.V(2).Info("NVML event", "gpu", e.uuid, "type", event.EventType)
+			l.notify()
+		case l.source.noteXID(l.logger, e, event, instances):
+			l.notify()
+		}
 	}
+	return true
 }
 
 // noteXID counts an XID, and says whether it is news.

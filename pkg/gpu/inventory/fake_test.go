@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"testing/fstest"
-	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
@@ -86,11 +85,11 @@ func newFakeLibrary(devices ...*mock.Device) *fakeLibrary {
 	}
 	f.EventSetCreateFunc = func() (nvml.EventSet, nvml.Return) {
 		return &mock.EventSet{
-			WaitFunc: func(milliseconds uint32) (nvml.EventData, nvml.Return) {
+			WaitFunc: func(uint32) (nvml.EventData, nvml.Return) {
 				select {
 				case event := <-f.events:
 					return event, nvml.SUCCESS
-				case <-time.After(time.Duration(milliseconds) * time.Millisecond):
+				default:
 					return nvml.EventData{}, nvml.ERROR_TIMEOUT
 				}
 			},

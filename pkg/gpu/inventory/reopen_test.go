@@ -325,3 +325,38 @@ func TestNVMLIsOpenedAgainForProfilesThatCannotBeRead(t *testing.T) {
 		}
 	})
 }
+
+func TestNoXidIsLostWhenListeningStops(t *testing.T) {
+	n := newWiredNode(t, "l4")
+	n.library.Release = release.Folder(t.TempDir())
+	n.watch()
+	n.await("the first reading", func(node inventory.Node) bool { return len(node.GPUs) == 1 })
+
+	for range 20 {
+		must(t, n.RaiseXID("0", 13))
+	}
+	must(t, n.library.Release.Pause())
+	n.await("the pause", func(inventory.Node) bool { return n.calls("nvmlShutdown") == 1 })
+	must(t, n.library.Release.Resume())
+
+	if xids := read(t, n.source).GPUs[0].XIDs; len(xids) != 1 || xids[0].Count != 20 {
+		t.Errorf("the Xids are %+v, want 20 times 13", xids)
+	}
+}
+
+func TestLinksAreReadOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newWiredNode(t, "h100-sxm5-80gb", "h100-sxm5-80gb")
+		n.poll()
+		first := n.calls("nvmlDeviceGetNvLinkState")
+		must(t, n.Fail("0", "nvlink", "not-supported"))
+
+		n.after(59 * time.Second)
+		if calls := n.calls("nvmlDeviceGetNvLinkState"); calls != first {
+			t.Errorf("polls have read %d links", calls-first)
+		}
+		if n.after(2 * time.Second).GPUs[0].NVLink.Switch {
+			t.Error("the links are still there")
+		}
+	})
+}

@@ -15,7 +15,7 @@ type depth int
 const (
 	// afterEvent reads what NVML's events are about: the GPU's condition and its partitions.
 	afterEvent depth = iota
-	// atPoll also reads the links, whose changes cause no event.
+	// atPoll also reads the links once a minute, because their changes cause no event.
 	atPoll
 	// inFull also reads the product, its place in the machine, the links' peers and the MIG profiles.
 	inFull
@@ -26,11 +26,16 @@ const (
 // guards against a cause that we do not know.
 const settledFor = 10 * time.Minute
 
+// linksEvery is how often a poll reads the links, of which an H100 has 18.
+const linksEvery = time.Minute
+
 // settled describes the last full reading of a GPU, in which every call was answered.
 type settled struct {
 	at         time.Time
 	migEnabled *bool
 	links      []linkState
+	// linksAt is when the links were last read.
+	linksAt time.Time
 }
 
 // linkState is the state of an NVLink that the GPU has.
@@ -51,6 +56,12 @@ func (g *gpuReading) stillSettled() bool {
 			return false
 		}
 	}
+	if time.Since(before.linksAt) < linksEvery {
+		return true
+	}
+
+	before.linksAt = time.Now()
+	g.pass.settled[g.gpu.UUID] = before
 	return !slices.ContainsFunc(before.links, func(was linkState) bool {
 		state, ret := g.dev.GetNvLinkState(was.link)
 		return ret != nvml.SUCCESS || state != was.state
@@ -63,5 +74,5 @@ func (g *gpuReading) settle() {
 		delete(g.pass.settled, g.gpu.UUID)
 		return
 	}
-	g.pass.settled[g.gpu.UUID] = settled{at: time.Now(), migEnabled: g.gpu.MIG.Enabled, links: g.links}
+	g.pass.settled[g.gpu.UUID] = settled{at: time.Now(), migEnabled: g.gpu.MIG.Enabled, links: g.links, linksAt: time.Now()}
 }

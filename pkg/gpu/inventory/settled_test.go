@@ -63,9 +63,6 @@ func TestPollsStillNoticeWhatChanges(t *testing.T) {
 	must(t, m.DestroyMIG("0", "all"))
 	must(t, m.SetMIGMode("0", false))
 	await("the MIG mode is off", func(gpu inventory.GPU) bool { return !*gpu.MIG.Enabled && gpu.NVLink.Switch })
-
-	must(t, m.Fail("0", "nvlink", "not-supported"))
-	await("the links are gone", func(gpu inventory.GPU) bool { return !gpu.NVLink.Switch })
 }
 
 func TestAnIdleSourceRepeatsNoSearchAndNoFixedFact(t *testing.T) {

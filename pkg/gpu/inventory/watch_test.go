@@ -180,7 +180,7 @@ func TestWatchWakesOnEvent(t *testing.T) {
 			time.Sleep(40 * time.Millisecond)
 		}
 		w.expect(t, "in a burst of events")
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(time.Second)
 		w.expect(t, "after events", report01)
 		lib.events <- nvml.EventData{EventType: nvml.EventMigConfigChange}
 		time.Sleep(time.Second)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -120,7 +121,13 @@ type healthService struct {
 	healthpb.UnimplementedHealthServer
 	liveness
 	ready func(now time.Time) bool
+	// alive is when the sockets last answered, and nil if they did not.
+	alive atomic.Pointer[time.Time]
 }
+
+// aliveFor is how long the readiness probe relies on that answer. The chart's liveness probe renews it
+// every 30 seconds, and a pod becomes unready only after minutes of failures.
+const aliveFor = 40 * time.Second
 
 // probeTimeout is below timeoutSeconds of the chart's probes, so that the probe
 // says why it failed.
@@ -133,13 +140,18 @@ func (h *healthService) Check(ctx context.Context, r *healthpb.HealthCheckReques
 		if !h.ready(time.Now()) {
 			return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
 		}
+		if at := h.alive.Load(); at != nil && time.Since(*at) < aliveFor {
+			return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
+		}
 	default:
 		return nil, status.Errorf(codes.NotFound, `unknown service %q; valid values: "", "liveness", "readiness"`, r.Service)
 	}
 	if err := h.probe(ctx); err != nil {
+		h.alive.Store(nil)
 		klog.FromContext(ctx).Error(err, "The plugin does not answer on its own sockets")
 		return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}, nil
 	}
+	h.alive.Store(new(time.Now()))
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }
 

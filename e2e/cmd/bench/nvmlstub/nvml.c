@@ -64,7 +64,7 @@ nvmlReturn_t nvmlDeviceGetTemperature(nvmlDevice_t device, nvmlTemperatureSensor
 nvmlReturn_t nvmlDeviceGetPowerUsage(nvmlDevice_t device, unsigned int *mw) { *mw = 120000; return NVML_SUCCESS; }
 nvmlReturn_t nvmlDeviceGetClockInfo(nvmlDevice_t device, nvmlClockType_t type, unsigned int *mhz) { *mhz = 1980; return NVML_SUCCESS; }
 nvmlReturn_t nvmlDeviceGetUtilizationRates(nvmlDevice_t device, nvmlUtilization_t *u) { u->gpu = 50; u->memory = 20; return NVML_SUCCESS; }
-nvmlReturn_t nvmlDeviceGetSupportedEventTypes(nvmlDevice_t device, unsigned long long *types) { *types = 0; return NVML_SUCCESS; }
+nvmlReturn_t nvmlDeviceGetSupportedEventTypes(nvmlDevice_t device, unsigned long long *types) { *types = nvmlEventTypeXidCriticalError; return NVML_SUCCESS; }
 
 nvmlReturn_t nvmlDeviceGetMemoryInfo(nvmlDevice_t device, nvmlMemory_t *memory) {
   memory->total = 85520809984ull;
@@ -139,10 +139,17 @@ nvmlReturn_t nvmlDeviceGetGpuInstances(nvmlDevice_t device, unsigned int profile
 
 nvmlReturn_t nvmlDeviceGetMigDeviceHandleByIndex(nvmlDevice_t device, unsigned int index, nvmlDevice_t *mig) { return NVML_ERROR_NOT_FOUND; }
 
+/* An H100 has 18 links. */
+nvmlReturn_t nvmlDeviceGetNvLinkState(nvmlDevice_t device, unsigned int link, nvmlEnableState_t *state) {
+  *state = NVML_FEATURE_ENABLED;
+  return link < 18 ? NVML_SUCCESS : NVML_ERROR_INVALID_ARGUMENT;
+}
+
 /* No event ever happens. */
+nvmlReturn_t nvmlDeviceRegisterEvents(nvmlDevice_t device, unsigned long long types, nvmlEventSet_t set) { return NVML_SUCCESS; }
 nvmlReturn_t nvmlEventSetCreate(nvmlEventSet_t *set) { set->handle = (struct nvmlEventSet_st *)gpus; return NVML_SUCCESS; }
 nvmlReturn_t nvmlEventSetFree(nvmlEventSet_t set) { return NVML_SUCCESS; }
 nvmlReturn_t nvmlEventSetWait_v2(nvmlEventSet_t set, nvmlEventData_t *data, unsigned int milliseconds) {
-  usleep(milliseconds * 1000);
+  if (milliseconds > 0) usleep(milliseconds * 1000);
   return NVML_ERROR_TIMEOUT;
 }
