@@ -116,9 +116,8 @@ func (s scope) once(name string, call, undo func() nvml.Return) nvml.Return {
 		looks = 1
 	}
 
-	returned := make(chan nvml.Return, 1)
-	go func() { returned <- call() }()
-	ret, answered := s.await(returned, looks)
+	returned, work := s.start(call)
+	ret, answered := s.await(returned, work, looks)
 	s.tracker.record(Result{name, ret})
 	if answered {
 		return ret

@@ -12,6 +12,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/internal/util/cpuwait"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -34,10 +35,13 @@ type Tracker struct {
 	installed *inventory.Library
 	// opening is held in Init and Shutdown.
 	opening sync.Mutex
+	work    cpuwait.Group
 
 	mu                     sync.Mutex
 	last                   uint64
 	outstanding, abandoned map[uint64]Call
+	// changes has the work of the outstanding calls.
+	changes map[uint64]*cpuwait.Work
 	// users counts the Inits that have had no Shutdown, and the abandoned reads.
 	users int
 	// attached has the indexes of the GPUs that were opened since NVML was initialized.
@@ -73,6 +77,7 @@ func (t *Tracker) Wrap(lib nvml.Interface) nvml.Interface {
 	t.lib = lib
 	t.outstanding = map[uint64]Call{}
 	t.abandoned = map[uint64]Call{}
+	t.changes = map[uint64]*cpuwait.Work{}
 	t.indexes = map[string]int{}
 	t.results = map[Result]bool{}
 	t.migEvents = map[string]uint64{}
@@ -86,6 +91,17 @@ func (t *Tracker) Outstanding() map[uint64]Call {
 	defer t.mu.Unlock()
 	return maps.Clone(t.outstanding)
 }
+
+// WaitsForCPU reports whether an outstanding call only waits for a CPU, which is no hang.
+func (t *Tracker) WaitsForCPU(number uint64) bool {
+	t.mu.Lock()
+	work := t.changes[number]
+	t.mu.Unlock()
+	return work != nil && work.Waits()
+}
+
+// AnyWaitsForCPU is [Tracker.WaitsForCPU] for all reads and changes.
+func (t *Tracker) AnyWaitsForCPU() bool { return t.work.Waits() }
 
 // Abandoned returns the reads that nobody waits for any more, the oldest first.
 func (t *Tracker) Abandoned() (calls []Call) {
@@ -108,10 +124,13 @@ type scope struct {
 
 func (s scope) begin(name string) (number uint64) {
 	t := s.tracker
+	work := t.work.Add(changeCPU)
+	work.Begin()
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
-
 	t.last++
+	t.changes[t.last] = work
 	t.outstanding[t.last] = Call{Name: name, GPU: s.gpu}
 	return t.last
 }
@@ -119,6 +138,8 @@ func (s scope) begin(name string) (number uint64) {
 func (s scope) end(number uint64, ret *nvml.Return) {
 	s.tracker.mu.Lock()
 	name := s.tracker.outstanding[number].Name
+	s.tracker.changes[number].End()
+	delete(s.tracker.changes, number)
 	delete(s.tracker.outstanding, number)
 	s.tracker.mu.Unlock()
 

@@ -9,11 +9,12 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/util/cpuwait"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// The age of a call is counted in looks, and not read from a clock. A process that gets no CPU time
-// misses its looks too, so it does not take its own delay for a hang.
+// The age of a call is counted in looks, and not read from a clock. The count starts again at a look
+// that finds the call waiting for a CPU, so a busy node does not take its own delay for a hang.
 const (
 	// LookInterval is the time between two looks at a call.
 	LookInterval = 5 * time.Second
@@ -21,6 +22,9 @@ const (
 	ChangeLooks = 12
 	// readLooks make 20 seconds, which is below Prepare's deadline and NVIDIA's own timeout.
 	readLooks = 4
+	// A call that has used this much CPU time is taken to spin, and no longer to wait for a CPU.
+	readCPU   = 100 * time.Millisecond
+	changeCPU = 5 * time.Second
 )
 
 // read makes a call that changes nothing. After [inventory.NoAnswer] the call may still be under way,
@@ -37,9 +41,8 @@ func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.
 		return inventory.NoAnswer
 	}
 
-	returned := make(chan nvml.Return, 1)
-	go func() { returned <- call() }()
-	ret, answered := s.await(returned, ChangeLooks)
+	returned, work := s.start(call)
+	ret, answered := s.await(returned, work, ChangeLooks)
 	s.tracker.record(Result{name, ret})
 	if answered {
 		return ret
@@ -53,6 +56,23 @@ func (s scope) readInto(name string, call func() nvml.Return, free func()) nvml.
 		end()
 	}()
 	return inventory.NoAnswer
+}
+
+// start makes a call on another goroutine.
+func (s scope) start(call func() nvml.Return) (<-chan nvml.Return, *cpuwait.Work) {
+	allowance := readCPU
+	if s.attaching {
+		allowance = changeCPU
+	}
+
+	work := s.tracker.work.Add(allowance)
+	returned := make(chan nvml.Return, 1)
+	go func() {
+		work.Begin()
+		defer work.End()
+		returned <- call()
+	}()
+	return returned, work
 }
 
 // hangs reports whether a read of this GPU, or one that is about all of NVML, was abandoned.
@@ -69,19 +89,33 @@ func (s scope) hangs() bool {
 }
 
 // await waits for a read. It waits longer beside a change, which may hold the lock of all GPUs.
-func (s scope) await(returned <-chan nvml.Return, mostLooks int) (ret nvml.Return, answered bool) {
+func (s scope) await(returned <-chan nvml.Return, work *cpuwait.Work, mostLooks int) (ret nvml.Return, answered bool) {
 	unexplained := 0
-	for looks := 0; looks < mostLooks && unexplained < readLooks; looks++ {
+	for looks := 0; looks < mostLooks && unexplained < readLooks; {
 		select {
 		case ret := <-returned:
 			return ret, true
 		case <-time.After(s.tracker.look()):
 		}
+		if work.Waits() {
+			looks = 0
+			unexplained = 0
+			continue
+		}
+
+		looks++
 		if !s.attaching && len(s.tracker.Outstanding()) == 0 {
 			unexplained++
 		}
 	}
-	return inventory.NoAnswer, false
+
+	// On a busy node, the answer and the last look can be due together.
+	select {
+	case ret := <-returned:
+		return ret, true
+	default:
+		return inventory.NoAnswer, false
+	}
 }
 
 func (t *Tracker) look() time.Duration { return cmp.Or(t.Look, LookInterval) }

@@ -1,0 +1,127 @@
+//go:build linux
+
+// Package cpuwait tells work that waits for a CPU from work that hangs. Where the kernel gives no
+// scheduling figures, nothing counts as waiting.
+package cpuwait
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// shortWait is the age below which work has not waited long enough to matter.
+const shortWait = 4 * time.Second
+
+// Group is work that may share locks. The zero value is ready for use.
+type Group struct {
+	mu sync.Mutex
+	// running has the oldest first.
+	running []*Work
+}
+
+// Work is one piece of work of a [Group], on one goroutine.
+type Work struct {
+	group     *Group
+	allowance time.Duration
+	// added is a time of the kernel's clock, by which threads are scheduled.
+	added time.Duration
+
+	// thread is zero until the work begins. ranBefore is the thread's CPU time when it was first
+	// examined, and zero until then. The group's lock guards both.
+	thread    int
+	ranBefore time.Duration
+}
+
+// Add announces work. The allowance is more CPU time than it needs, unless it spins.
+func (g *Group) Add(allowance time.Duration) *Work {
+	w := &Work{group: g, allowance: allowance, added: now()}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.running = append(g.running, w)
+	return w
+}
+
+// Begin ties the calling goroutine to its thread, until it calls [Work.End].
+func (w *Work) Begin() {
+	runtime.LockOSThread()
+
+	w.group.mu.Lock()
+	defer w.group.mu.Unlock()
+	w.thread = unix.Gettid()
+}
+
+// End undoes [Work.Begin] and [Group.Add].
+func (w *Work) End() {
+	runtime.UnlockOSThread()
+
+	w.group.mu.Lock()
+	defer w.group.mu.Unlock()
+	w.group.running = slices.DeleteFunc(w.group.running, func(other *Work) bool { return other == w })
+}
+
+// Waits reports whether the work, or older work whose lock it may need, could go on if it had a CPU.
+// Newer work does not count, because a steady stream of it would hide a hang.
+func (w *Work) Waits() bool {
+	g := w.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.running[:slices.Index(g.running, w)+1], (*Work).waits)
+}
+
+// Waits reports whether any of the work could go on if it had a CPU.
+func (g *Group) Waits() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.running, (*Work).waits)
+}
+
+func (w *Work) waits() bool {
+	if now()-w.added < shortWait {
+		return false
+	}
+	if w.thread == 0 {
+		return cpuTime("/proc/thread-self") > 0
+	}
+
+	thread := fmt.Sprint("/proc/self/task/", w.thread)
+	ran := cpuTime(thread)
+	if w.ranBefore == 0 {
+		w.ranBefore = ran
+	}
+	// The state alone would not do: the NVIDIA driver spins while it waits for a GPU's firmware.
+	return ran > 0 && ran-w.ranBefore < w.allowance && isRunnable(thread)
+}
+
+// cpuTime is 0 if the kernel does not say.
+func cpuTime(thread string) (ran time.Duration) {
+	data, err := os.ReadFile(thread + "/schedstat")
+	if err != nil {
+		return 0
+	}
+	if _, err := fmt.Sscan(string(data), &ran); err != nil {
+		return 0
+	}
+	return ran
+}
+
+func isRunnable(thread string) bool {
+	data, err := os.ReadFile(thread + "/stat")
+	// The state follows the program's name, which may contain anything.
+	return err == nil && bytes.HasPrefix(data[bytes.LastIndexByte(data, ')')+1:], []byte(" R"))
+}
+
+func now() time.Duration {
+	var t unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) != nil {
+		return 0
+	}
+	return time.Duration(t.Nano())
+}

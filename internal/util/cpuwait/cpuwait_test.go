@@ -1,0 +1,60 @@
+//go:build linux
+
+package cpuwait
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// begin starts work that is already old enough to count, and that ends with the test.
+func begin(t *testing.T, g *Group, allowance time.Duration, spins bool) *Work {
+	w := g.Add(allowance)
+	w.added -= shortWait
+	begun := make(chan struct{})
+	go func() {
+		w.Begin()
+		defer w.End()
+		close(begun)
+		for spins && t.Context().Err() == nil {
+			now()
+		}
+		<-t.Context().Done()
+	}()
+
+	<-begun
+	return w
+}
+
+func await(t *testing.T, what string, waits func() bool, want bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); waits() != want; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: it waits for a CPU: %t", what, !want)
+		}
+	}
+}
+
+// A thread that runs is runnable, just as one that waits for a CPU.
+func TestOnlyRunnableWorkWithinItsAllowanceWaits(t *testing.T) {
+	if cpuTime("/proc/self") == 0 {
+		t.Skip("this kernel gives no scheduling figures")
+	}
+
+	var g Group
+	blocked := begin(t, &g, time.Hour, false)
+	await(t, "work that is blocked", blocked.Waits, false)
+
+	spinning := begin(t, &g, 10*time.Millisecond, true)
+	await(t, "work that spins", func() bool { return spinning.Waits() || spinning.ranBefore == 0 }, false)
+	await(t, "its allowance", func() bool {
+		return cpuTime(fmt.Sprint("/proc/self/task/", spinning.thread))-spinning.ranBefore < spinning.allowance
+	}, false)
+
+	runnable := begin(t, &g, time.Hour, true)
+	await(t, "work that is runnable", runnable.Waits, true)
+	await(t, "the group", g.Waits, true)
+	await(t, "newer work that is blocked", begin(t, &g, time.Hour, false).Waits, true)
+	await(t, "older work beside it", func() bool { return blocked.Waits() || spinning.Waits() }, false)
+}
