@@ -36,6 +36,8 @@ type gpu struct {
 	lib    nvml.Interface
 	uuid   string
 	device nvml.Device
+	// heldByUs is true if Apportion's own monitoring has NVML open during a pause.
+	heldByUs bool
 }
 
 // open gets the GPU's handle.
@@ -121,7 +123,7 @@ func (g *gpu) setMode(mode int) error {
 	err := inventory.Advise(ret)
 	switch ret {
 	case nvml.ERROR_IN_USE:
-		err = inUse("GPU", inventory.Users(g.lib, g.device))
+		err = g.inUse("GPU", inventory.Users(g.lib, g.device))
 	case nvml.ERROR_RESET_REQUIRED:
 		// nvml.h names this for a GPU that is passed through.
 		err = fmt.Errorf("%w: here it takes a reset: %s; where the GPU cannot be reset, reboot the virtual machine instead", ret, g.resetInto(mode))

@@ -106,7 +106,7 @@ func (g *gpu) whyNot(place nvml.GpuInstancePlacement, ret nvml.Return) error {
 	const call = "CreateGpuInstance"
 	if ret == nvml.ERROR_IN_USE {
 		// The kernel refuses a GPU's first instance while channels or memory of its last user remain.
-		return g.refused(call, ret, fmt.Errorf("create the GPU instance: %w", inUse("GPU", inventory.Users(g.lib, g.device))))
+		return g.refused(call, ret, fmt.Errorf("create the GPU instance: %w", g.inUse("GPU", inventory.Users(g.lib, g.device))))
 	}
 	err := fmt.Errorf("create the GPU instance: %w", inventory.Advise(ret))
 	if ret != nvml.ERROR_INSUFFICIENT_RESOURCES {
@@ -199,7 +199,7 @@ func (gi gpuInstance) String() string {
 func (g *gpu) destroy(gi *gpuInstance) error {
 	err := gi.destroy()
 	if errors.Is(err, nvml.ERROR_IN_USE) {
-		return fmt.Errorf("destroy %s: %w", gi, inUse("partition", g.usersOf(gi)))
+		return fmt.Errorf("destroy %s: %w", gi, g.inUse("partition", g.usersOf(gi)))
 	}
 	return err
 }

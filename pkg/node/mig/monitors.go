@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// letGoWithin is how long Apportion's own monitoring gets to close NVML. It needs about a
-	// second, as a wait for NVML's events cannot be interrupted.
+	// letGoWithin is how long Apportion's own monitoring gets to close NVML. A reading that is
+	// under way must end first.
 	letGoWithin = 3 * time.Second
 	// retries is how often a blocked change is repeated, and retryAfter the time between those
 	// attempts: the end of another program's reading cannot be awaited.
@@ -28,8 +28,15 @@ const (
 var errHeldOpen = errors.New("NVML lists no process there, so it may be monitoring that holds it open, such as dcgm-exporter, " +
 	"nv-hostengine, nvsm or an nvidia-smi loop, or else nvidia-persistenced; fuser -v /dev/nvidia* on the node shows it")
 
+// errHeldByUs takes its place if Apportion's own monitoring has not followed a pause.
+var errHeldByUs = errors.New("the kubelet plugin or the exporter of Apportion cannot close NVML, probably because one of its calls hangs; " +
+	"check whether nvidia-smi answers on the node")
+
 // inUse is the error for ERROR_IN_USE from a GPU or a partition with these processes.
-func inUse(what, users string) error {
+func (g *gpu) inUse(what, users string) error {
+	if users == "" && g.heldByUs {
+		return fmt.Errorf("%w: %w", nvml.ERROR_IN_USE, errHeldByUs)
+	}
 	if users == "" {
 		return fmt.Errorf("%w: stop what uses the %s. %w", nvml.ERROR_IN_USE, what, errHeldOpen)
 	}
@@ -63,11 +70,18 @@ func (m *Manager) change(ctx context.Context, uuid string, f func(*gpu) error) e
 	}()
 	waiting, cancel := context.WithTimeout(ctx, letGoWithin)
 	defer cancel()
-	if err := release.Free(waiting, string(folder)); err != nil {
-		logger.Error(err, "The exporter or the plugin still has NVML open", "gpu", uuid)
+	stillOpen := release.Free(waiting, string(folder))
+	if stillOpen != nil {
+		logger.Error(stillOpen, "The exporter or the plugin still has NVML open", "gpu", uuid)
 	}
+	again := func(g *gpu) error {
+		g.heldByUs = stillOpen != nil
+		return f(g)
+	}
+
 	for attempt := 1; ; attempt++ {
-		if err = m.withGPU(ctx, uuid, f); !errors.Is(err, errHeldOpen) || attempt == retries {
+		err = m.withGPU(ctx, uuid, again)
+		if held := errors.Is(err, errHeldOpen) || errors.Is(err, errHeldByUs); !held || attempt == retries {
 			return err
 		}
 		select {
