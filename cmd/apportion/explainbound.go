@@ -8,8 +8,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -50,11 +50,9 @@ func deviceProblem(result resourceapi.DeviceRequestAllocationResult, published [
 
 		for _, taint := range slice.Spec.Devices[i].Taints {
 			tolerated := slices.ContainsFunc(result.Tolerations, func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) })
-			switch reason := deviceset.NotReadyReason(result.Driver, taint); {
-			case reason == fleet.NVMLNotAnswering:
-				return "the NVIDIA driver does not answer; " + deviceset.HangRemedy
-			case reason == fleet.PartitionsRefused:
-				return "the NVIDIA driver refuses to create partitions; " + deviceset.RefusalRemedy
+			switch problem, _ := nodeproblem.Of(deviceset.NotReadyReason(result.Driver, taint)); {
+			case problem.StopsPods:
+				return problem.Summary + "; " + problem.Remedy
 			case !tolerated && taint.Effect != resourceapi.DeviceTaintEffectNone && taint.Key != result.Driver+"/"+devicemodel.TaintCordoned:
 				return fmt.Sprintf("it has the taint %s, which `apportion doctor %s` explains", taint, result.Pool)
 			}

@@ -16,6 +16,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -232,10 +233,18 @@ func (b *board) fragments() []Span {
 	return spans
 }
 
-// notes explain the taints that the NVIDIA driver causes. Unlike a node's problem, all viewers see them.
-var notes = map[fleet.Reason]string{
-	fleet.NVMLNotAnswering:  "The NVIDIA driver does not answer, so the GPU takes no new claims. To repair it, " + deviceset.HangRemedy + ".",
-	fleet.PartitionsRefused: "The NVIDIA driver refuses to create partitions on this GPU. Other uses are not affected. To repair it, " + deviceset.RefusalRemedy + ".",
+// noteOn explains a reason for which a GPU is not ready. Unlike a node's problem, all viewers see it.
+func noteOn(reason fleet.Reason) string {
+	problem, known := nodeproblem.Of(reason)
+	if !known {
+		return ""
+	}
+
+	withheld := "this GPU"
+	if problem.Withholds == nodeproblem.Partitions {
+		withheld = "new partitions of this GPU"
+	}
+	return fmt.Sprintf("Claims do not get %s, because %s. To repair it, %s.", withheld, problem.Summary, problem.Remedy)
 }
 
 // judge sets a GPU's taints, health and state.
@@ -245,7 +254,7 @@ func (b *board) judge(g *GPU, driver string, closed bool) {
 		for _, t := range d.Taints {
 			g.Taints = append(g.Taints, (&corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)}).ToString())
 			g.Emptying = g.Emptying || t.Key == cordon.TaintKey(driver)
-			g.Note = cmp.Or(g.Note, notes[deviceset.NotReadyReason(driver, t)])
+			g.Note = cmp.Or(g.Note, noteOn(deviceset.NotReadyReason(driver, t)))
 			if action := health.Action(t.Value); t.Key == driver+"/"+devicemodel.TaintHealth && health.Worse(worst, action) != worst {
 				worst, g.Health = action, &Health{State: action.State(), Action: t.Value}
 				if t.TimeAdded != nil {

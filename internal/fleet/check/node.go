@@ -14,6 +14,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -159,7 +160,10 @@ func hasNoGPUs(s fleet.GPUNodeStatus) bool {
 // prepareProblem is the condition in which the plugin says that it could prepare no claim, or nil.
 func prepareProblem(s fleet.GPUNodeStatus) *metav1.Condition {
 	probe := meta.FindStatusCondition(s.Conditions, fleet.StageProbe)
-	if probe == nil || probe.Reason != string(fleet.CDISpecFailed) && probe.Reason != string(fleet.DiskNotWritable) {
+	if probe == nil {
+		return nil
+	}
+	if problem, _ := nodeproblem.Of(fleet.Reason(probe.Reason)); !problem.StopsPods || problem.Withholds != nodeproblem.Node {
 		return nil
 	}
 	return probe

@@ -11,6 +11,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/display"
 )
 
@@ -62,7 +63,7 @@ func (w Warnings) Report(nodes []fleet.GPUNode) (text string, ready bool) {
 }
 
 func findings(s fleet.GPUNodeStatus) []string {
-	var lines []string
+	var lines, effects []string
 	for _, c := range s.Conditions {
 		if c.Status == metav1.ConditionTrue {
 			continue
@@ -72,7 +73,13 @@ func findings(s fleet.GPUNodeStatus) []string {
 			since = " since " + c.LastTransitionTime.UTC().Format(time.RFC3339)
 		}
 		lines = append(lines, fmt.Sprintf("%s: %s%s: %s", c.Type, c.Reason, since, c.Message))
+
+		if problem, _ := nodeproblem.Of(fleet.Reason(c.Reason)); problem.Withholds != nodeproblem.Nothing {
+			effects = append(effects, fmt.Sprintf("While %s lasts, new claims do not get %s.", c.Reason, problem.Withholds))
+		}
 	}
+	lines = append(lines, effects...)
+
 	if s.FencedWithClaims {
 		lines = append(lines, "FencedWithClaims: another GPU plugin can allocate GPUs that claims already use; remove that plugin from the node, or delete the pods with claims")
 	}

@@ -20,4 +20,7 @@ func TestAHangDoesNotHideRefusedPartitions(t *testing.T) {
 	if ready || !strings.Contains(text, "Driver: NVMLNotAnswering: reboot the node\n  Probe: PartitionsRefused: stop DCGM\n") {
 		t.Errorf("ready is %t:\n%s", ready, text)
 	}
+	if !strings.Contains(text, "While PartitionsRefused lasts, new claims do not get new partitions of the affected GPUs.") {
+		t.Errorf("it does not say what is withheld:\n%s", text)
+	}
 }

@@ -46,7 +46,7 @@ func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted boo
 				problem = fmt.Sprintf("the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", pod.Namespace, pod.Name)
 			case outdatedNodes[node] && isLate(pod, now) && isStarting(pod):
 				w[node] = append(w[node], fmt.Sprintf("%s: the update waits for the new plugin, which is not ready yet. If workloads use all CPUs of the node, the kubelet may fail to register the plugin; "+
-					"set resources.requests.cpu to 50m in the chart's values. Otherwise, see kubectl logs -n %s %s", fleet.UpdatingPods, pod.Namespace, pod.Name))
+					"with cgroup v1, set resources.requests.cpu to 50m in the chart's values. Otherwise, see kubectl logs -n %s %s", fleet.UpdatingPods, pod.Namespace, pod.Name))
 			case outdatedNodes[node]:
 				problem = whyOverdue(pod, now)
 			}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/display"
 )
 
@@ -217,8 +218,12 @@ func (n *Node) reports() bool { return n.Status.Stage != fleet.StageUnknown }
 func (n *Node) works() bool {
 	return !slices.ContainsFunc([]string{fleet.StageDriver, fleet.StagePlugin, fleet.StageSlices, fleet.StageProbe}, func(stage string) bool {
 		c := meta.FindStatusCondition(n.Status.Conditions, stage)
-		// Whole GPUs and shares still work where partitions are refused, and other GPUs where a cleanup fails.
-		return c == nil || (c.Status != metav1.ConditionTrue && c.Reason != string(fleet.PartitionsRefused) && c.Reason != string(fleet.CleanupFailed))
+		if c == nil {
+			return true
+		}
+
+		problem, _ := nodeproblem.Of(fleet.Reason(c.Reason))
+		return c.Status != metav1.ConditionTrue && problem.HoldsRollout
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
@@ -70,14 +71,13 @@ func newActive(ctx context.Context, in inputs) (*active, error) {
 	a.hangs = newHangWatcher(in, c)
 	a.mps = &mpsWatcher{client: in.config.mpsClient, renewStatus: statuses.Add}
 	a.orphans = newOrphanCollector(in, c)
-	a.cleanups = &cleanupRetrier{view: in.view, finish: c.preparer.Finish}
+	a.cleanups = &cleanupRetrier{view: in.view, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupLooks * in.look()}
 	a.channels = newChannels(in, c, channelSpecs)
 	a.reporter = &nodeReporter{
 		config: in.config, view: in.view, now: in.now, node: c.node, owners: c.owners, fence: c.fence.watcher, records: c.records,
 		refusals: &a.claims.refusals, channels: a.channels, hangs: a.hangs,
 		sourceIsCurrent: in.Source.Current, probed: a.prober.result.Load, unpublished: in.publisher.unpublished.Load,
-		preparing: a.claims.preparing.Load, toEvict: c.overruns.toEvict, gone: a.recovery.result, refusedPartitions: c.partitions.problem,
-		failedCleanup: a.cleanups.problem,
+		preparing: a.claims.preparing.Load, toEvict: c.overruns.toEvict, gone: a.recovery.result,
 	}
 	a.control = controlServer{view: in.view, status: a.reporter.status, toLoop: c.toLoop}
 	a.workers = slices.Concat(a.claimWorkers(in), a.nodeWorkers(in, probeSpecs), a.nodeWriters(in))
@@ -197,4 +197,12 @@ func waitAtMost(limit time.Duration, groups ...*sync.WaitGroup) {
 	case <-time.After(limit):
 		klog.Background().Info("The plugin ends without waiting for its background work any longer", "waited", limit)
 	}
+}
+
+// look is the time between two examinations of a call to NVML. Other waits for NVML are multiples of it.
+func (in inputs) look() time.Duration {
+	if in.Calls == nil {
+		return nvmlcalls.LookInterval
+	}
+	return cmp.Or(in.Calls.Look, nvmlcalls.LookInterval)
 }

@@ -16,8 +16,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
@@ -30,13 +31,15 @@ import (
 type hangWatcher struct {
 	outstanding func() map[uint64]nvmlcalls.Call
 	abandoned   func() []nvmlcalls.Call
+	// waitsForCPU takes the number of an outstanding call.
+	waitsForCPU func(uint64) bool
 	library     nvml.Interface
 	view        *current.View
 	events      *eventRecorder
 	toLoop      chan<- follow.Event
 	interval    time.Duration
 
-	// ages has the number of looks since each outstanding call was first seen.
+	// ages has the number of looks since each outstanding call was first seen, or last waited for a CPU.
 	ages   map[uint64]int
 	latest atomic.Pointer[hangReport]
 }
@@ -54,8 +57,8 @@ func newHangWatcher(in inputs, c core) *hangWatcher {
 	}
 
 	w := &hangWatcher{
-		outstanding: in.Calls.Outstanding, abandoned: in.Calls.Abandoned, library: in.Library,
-		view: in.view, events: c.events, toLoop: c.toLoop, interval: cmp.Or(in.Calls.Look, nvmlcalls.LookInterval),
+		outstanding: in.Calls.Outstanding, abandoned: in.Calls.Abandoned, waitsForCPU: in.Calls.WaitsForCPU, library: in.Library,
+		view: in.view, events: c.events, toLoop: c.toLoop, interval: in.look(),
 	}
 	w.latest.Store(&hangReport{})
 	return w
@@ -122,6 +125,10 @@ func (w *hangWatcher) ask(index int) nvml.Return {
 	if ret == nvml.SUCCESS {
 		_, ret = device.GetMemoryInfo()
 	}
+	// The lists of processes can hang alone, because they wait for each process.
+	if ret == nvml.SUCCESS {
+		_, ret = inventory.NewSymbols(w.library).RunningProcesses(device)
+	}
 	return cmp.Or(ret, w.library.Shutdown())
 }
 
@@ -131,7 +138,10 @@ func (w *hangWatcher) look() (hung []nvmlcalls.Call) {
 	ages := map[uint64]int{}
 	for _, number := range slices.Sorted(maps.Keys(calls)) {
 		age, seen := w.ages[number]
-		if seen {
+		switch {
+		case age < nvmlcalls.ChangeLooks && w.waitsForCPU(number):
+			age = 0
+		case seen:
 			age++
 		}
 		ages[number] = age
@@ -170,7 +180,7 @@ func hangOf(calls []nvmlcalls.Call, gpus []inventory.GPU) hangReport {
 	if h.All || (len(h.GPUs) == len(gpus) && len(gpus) > 1) {
 		withheld = "any GPU of this node"
 	}
-	h.message = fmt.Sprintf("the NVML call %s does not return in time, so new claims do not get %s until it does; %s", first, withheld, deviceset.HangRemedy)
+	h.message = fmt.Sprintf("the NVML call %s does not return in time, so new claims do not get %s until it does; %s", first, withheld, nodeproblem.Remedy(fleet.NVMLNotAnswering))
 	return h
 }
 

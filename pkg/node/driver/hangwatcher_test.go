@@ -140,6 +140,16 @@ func TestAPartitionIsPreparedWithoutASearchOfAllGPUs(t *testing.T) {
 	}
 }
 
+func TestAllGPUsAreAskedForTheirProcessesAtAHang(t *testing.T) {
+	t.Parallel()
+	r := newHangingRig(t)
+	r.must(r.machine.Stall("", "nvmlDeviceGetComputeRunningProcesses", fakegpu.Forever))
+
+	if ret := r.active().hangs.ask(1); ret != inventory.NoAnswer {
+		t.Errorf("the GPU answers %v", ret)
+	}
+}
+
 func TestSeveralGPUsHangTwice(t *testing.T) {
 	t.Parallel()
 	r := newHangingRig(t)
@@ -230,6 +240,7 @@ func watchCalls(t *testing.T, gpus []inventory.GPU, length time.Duration, outsta
 	events := record.NewFakeRecorder(100)
 	toLoop := make(chan follow.Event, 100)
 	w := &hangWatcher{
+		waitsForCPU: func(uint64) bool { return false },
 		outstanding: outstanding, abandoned: func() []nvmlcalls.Call { return nil }, view: current.New(follow.View{Node: inventory.Node{GPUs: gpus}, Model: &devicemodel.Model{}}),
 		events: &eventRecorder{recorder: events}, toLoop: toLoop, interval: nvmlcalls.LookInterval,
 	}

@@ -17,6 +17,10 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
+	"apportion.dev/apportion/pkg/node/prepare"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // within is eventually for what takes several of the plugin's default intervals.
@@ -60,11 +64,27 @@ func TestACleanupThatFailsAfterAHangIsReportedAndRepeated(t *testing.T) {
 
 	r.must(r.machine.Fail("0", "mig-destroy", "in-use"))
 	r.must(r.machine.EndStalls(""))
-	r.within(2*time.Minute, "the report", func() bool { return strings.Contains(r.active().cleanups.problem().Message, "team/claim-old") })
+	const failed = "gpu.apportion.dev/not-ready=CleanupFailed:NoSchedule"
+	r.wantTaints(failed, failed, untainted, untainted)
 	r.wantLine("Probe 2 CleanupFailed")
+	if problems := r.driver.view.Load().Problems; !strings.Contains(problems[0].Message, "team/claim-old") {
+		t.Errorf("the problems are %v", problems)
+	}
+
+	bound := r.claimOf("bound", devices[1].Name, "10Gi")
+	claims := r.client.ResourceV1().ResourceClaims(bound.Namespace)
+	stored, err := claims.Get(t.Context(), bound.Name, metav1.GetOptions{})
+	r.must(err)
+	stored.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "serve", UID: "serve"}}
+	_, err = claims.UpdateStatus(t.Context(), stored, metav1.UpdateOptions{})
+	r.must(err)
+	refusal := r.prepare(bound)["bound"].Error
+	if stuck := r.active().reporter.status().StuckPods; !strings.Contains(refusal, "its cleanup keeps failing") || len(stuck) != 1 {
+		t.Errorf("a pod on the GPU is told %q, and the stuck pods are %v", refusal, stuck)
+	}
 
 	r.must(r.machine.Heal("0", "mig-destroy"))
-	r.within(time.Minute, "the cleanup", func() bool { return r.active().cleanups.problem().Message == "" })
+	r.wantTaints(untainted, untainted, untainted, untainted)
 	r.mustPrepare(r.claimOf("new", devices[1].Name, "10Gi"))
 	r.must(r.active().preparer.Finish(t.Context()))
 	if record, err := r.active().preparer.Record("new"); record == nil {
@@ -75,9 +95,10 @@ func TestACleanupThatFailsAfterAHangIsReportedAndRepeated(t *testing.T) {
 func TestNoCleanupIsTriedWithoutADriver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
-		r := &cleanupRetrier{view: current.New(follow.View{}), finish: func(context.Context) error {
+		sent := make(chan follow.Event, 1)
+		r := &cleanupRetrier{view: current.New(follow.View{}), toLoop: sent, interval: 20 * time.Second, finish: func(context.Context) error {
 			attempts.Add(1)
-			return errors.New("in use")
+			return &prepare.UnfinishedError{GPUs: []string{"GPU-0"}, Err: errors.New("in use")}
 		}}
 		go r.run(t.Context())
 
@@ -87,8 +108,8 @@ func TestNoCleanupIsTriedWithoutADriver(t *testing.T) {
 		}
 		r.view.Replace(follow.View{})
 		time.Sleep(40 * time.Second)
-		if attempts.Load() != 2 || r.problem().Reason != "" {
-			t.Errorf("after %d attempts, the problem is %v; want two attempts and none yet", attempts.Load(), r.problem())
+		if attempts.Load() != 2 || len(sent) > 0 {
+			t.Errorf("after %d attempts, %d problems were reported; want two attempts and none yet", attempts.Load(), len(sent))
 		}
 	})
 }

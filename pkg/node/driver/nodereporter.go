@@ -1,14 +1,16 @@
 package driver
 
 import (
+	"cmp"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"cmp"
-
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/fence"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/internal/channel"
@@ -31,15 +33,35 @@ type nodeReporter struct {
 	refusals *refusals
 	channels *channel.Plugin
 	// Each of these returns the latest result of another part.
-	sourceIsCurrent   func() bool
-	probed            func() *probed
-	refusedPartitions func() gpunode.Problem
-	failedCleanup     func() gpunode.Problem
-	unpublished       func() *string
-	preparing         func() int32
-	toEvict           func() []fleet.Overrun
-	gone              func() gone
-	now               func() time.Time
+	sourceIsCurrent func() bool
+	probed          func() *probed
+	unpublished     func() *string
+	preparing       func() int32
+	toEvict         func() []fleet.Overrun
+	gone            func() gone
+	now             func() time.Time
+
+	counted atomic.Pointer[countedUsage]
+}
+
+// countedUsage is a usage, and what it was counted from.
+type countedUsage struct {
+	model      *devicemodel.Model
+	node       *corev1.Node
+	generation uint64
+	usage      *fleet.GPUUsage
+}
+
+// usage counts only after a change, because counting builds all slices. The model and the Node are
+// replaced and never modified, and the owners have a generation.
+func (r *nodeReporter) usage(facts gpunode.Facts, held ownership.Snapshot) *fleet.GPUUsage {
+	last := r.counted.Load()
+	if last == nil || last.model != facts.Model || last.node != facts.Object || last.generation != held.Generation {
+		usage := gpunode.Usage(r.config.DriverName, facts.Object, facts.Model, held.Owners)
+		last = &countedUsage{model: facts.Model, node: facts.Object, generation: held.Generation, usage: usage}
+		r.counted.Store(last)
+	}
+	return last.usage.DeepCopy()
 }
 
 // status is what the GPUNode should say, without times.
@@ -47,7 +69,7 @@ func (r *nodeReporter) status() fleet.GPUNodeStatus {
 	facts := r.facts()
 	status := gpunode.Status(facts)
 	if held := r.owners.Snapshot(); held.Generation > 0 && facts.Object != nil {
-		status.Usage = gpunode.Usage(r.config.DriverName, facts.Object, facts.Model, held.Owners)
+		status.Usage = r.usage(facts, held)
 	}
 	status.Overruns = r.toEvict()
 	status.StuckPods = r.stuckPods()
@@ -60,9 +82,13 @@ func (r *nodeReporter) facts() gpunode.Facts {
 	view := r.view.Load().View
 	pods, _ := r.owners.Pods() // Pods that may be out of date are still the best that is known.
 	facts := gpunode.Facts{
-		View: view, OnBus: probed.onBus, Probe: cmp.Or(probed.problem, r.failedCleanup(), r.refusedPartitions()),
+		View: view, OnBus: probed.onBus, Probe: probed.problem,
 		Version: r.config.Version, DriverRoot: r.config.onHost(view.Node.DriverRoot), Object: r.node.Load(), Claimants: r.claimants, Pods: pods,
 		Passthrough: r.config.Policy.Passthrough, MemoryLibrary: r.config.libraryProblem(),
+	}
+
+	for _, p := range view.Problems {
+		facts.Probe = cmp.Or(facts.Probe, gpunode.Problem{Reason: p.Reason, Message: p.Message})
 	}
 
 	switch {

@@ -6,19 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/internal/refusing"
 	"apportion.dev/apportion/pkg/node/mig"
@@ -38,17 +36,11 @@ type partitionWatcher struct {
 	history refusing.History
 	// changed has a value when run has yet to see the history.
 	changed chan struct{}
-	latest  atomic.Pointer[gpunode.Problem]
 }
 
 func newPartitionWatcher(in inputs, c core) *partitionWatcher {
-	w := &partitionWatcher{view: in.view, events: c.events, toLoop: c.toLoop, now: in.now, changed: make(chan struct{}, 1)}
-	w.latest.Store(&gpunode.Problem{})
-	return w
+	return &partitionWatcher{view: in.view, events: c.events, toLoop: c.toLoop, now: in.now, changed: make(chan struct{}, 1)}
 }
-
-// problem is empty unless some partitions are withheld. Any goroutine may call it.
-func (w *partitionWatcher) problem() gpunode.Problem { return *w.latest.Load() }
 
 // made notes that a partition was made on a GPU.
 func (w *partitionWatcher) made(gpu string) {
@@ -84,7 +76,7 @@ func (w *partitionWatcher) note(err error) error {
 
 // run follows the history and the NVIDIA driver until ctx ends.
 func (w *partitionWatcher) run(ctx context.Context) {
-	var withheld []string
+	var reported follow.Problem
 	var driver string
 	for {
 		view := w.view.Load()
@@ -95,11 +87,15 @@ func (w *partitionWatcher) run(ctx context.Context) {
 		driver = view.Node.DriverVersion.Raw
 
 		paused, first := w.paused(view.Node.GPUs)
-		w.latest.Store(new(refusalProblem(paused, first)))
-		if !slices.Equal(paused, withheld) {
-			w.report(ctx, paused)
+		problem := refusalProblem(paused, first)
+		sameGPUs := slices.Equal(paused, reported.GPUs)
+		if !sameGPUs {
+			w.announce(ctx, problem)
 		}
-		withheld = paused
+		if !sameGPUs || problem.Message != reported.Message {
+			send[follow.Event](ctx, w.toLoop, problem)
+		}
+		reported = problem
 
 		var ends <-chan time.Time
 		if len(paused) > 0 {
@@ -139,23 +135,22 @@ func (w *partitionWatcher) paused(gpus []inventory.GPU) (uuids []string, first r
 	return uuids, first
 }
 
-func refusalProblem(paused []string, first refusing.Pause) gpunode.Problem {
+func refusalProblem(paused []string, first refusing.Pause) follow.Problem {
 	if len(paused) == 0 {
-		return gpunode.Problem{}
+		return follow.Problem{Reason: fleet.PartitionsRefused}
 	}
-	return gpunode.Problem{Reason: fleet.PartitionsRefused, Message: fmt.Sprintf(
+	return follow.Problem{Reason: fleet.PartitionsRefused, GPUs: paused, Message: fmt.Sprintf(
 		"the NVIDIA driver keeps refusing to create partitions, so none is created on demand on %s until %s; whole GPUs and shares still work. "+
 			"To fix this, %s, and then restart the kubelet plugin. The error was: %v",
-		display.Some(paused, 2), first.Until.UTC().Format(time.RFC3339), deviceset.RefusalRemedy, first.Refusal)}
+		display.Some(paused, 2), first.Until.UTC().Format(time.RFC3339), nodeproblem.Remedy(fleet.PartitionsRefused), first.Refusal)}
 }
 
-// report has the partitions tainted, and writes an Event.
-func (w *partitionWatcher) report(ctx context.Context, paused []string) {
-	klog.FromContext(ctx).Info("The GPUs that refuse partitions changed", "gpus", paused)
-	if len(paused) == 0 {
+// announce writes an Event.
+func (w *partitionWatcher) announce(ctx context.Context, problem follow.Problem) {
+	klog.FromContext(ctx).Info("The GPUs that refuse partitions changed", "gpus", problem.GPUs)
+	if len(problem.GPUs) == 0 {
 		w.events.recorder.Event(w.events.nodeRef, corev1.EventTypeNormal, "PartitionsOfferedAgain", "Partitions are created on demand again")
 	} else {
-		w.events.node("PartitionsRefused", "Partitions are tainted: %s", w.problem().Message)
+		w.events.node("PartitionsRefused", "Partitions are tainted: %s", problem.Message)
 	}
-	send[follow.Event](ctx, w.toLoop, follow.PartitionsRefused{GPUs: paused})
 }

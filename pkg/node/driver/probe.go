@@ -17,14 +17,15 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/internal/util/cpuwait"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/node/internal/computemode"
 	"apportion.dev/apportion/pkg/node/internal/current"
-	"apportion.dev/apportion/pkg/node/mps"
 )
 
 const (
@@ -36,6 +37,10 @@ const (
 	maxProbeAgain = 30 * time.Second
 	// firstProbe is how long publishing waits for each part of a probe that hangs.
 	firstProbe = 15 * time.Second
+	// probeLooks in a row, within that time, must find that the part does not just wait for a CPU. Once it
+	// has used probeCPU, it is taken to spin.
+	probeLooks = 3
+	probeCPU   = 5 * time.Second
 )
 
 // probed is what the last probe found.
@@ -64,6 +69,9 @@ type prober struct {
 	due    chan struct{}
 	// patience is [firstProbe].
 	patience time.Duration
+	// nvmlWaits reports whether a call to NVML waits for a CPU.
+	nvmlWaits func() bool
+	mps       mpsProbe
 	// answer has the devices tainted, and answered is how they were last, nil before that.
 	answer   func(ctx context.Context, before *follow.Probed, now *probed)
 	answered *follow.Probed
@@ -75,7 +83,9 @@ func newProber(in inputs, c core) *prober {
 		checkMode: c.leftovers.checkComputeMode, used: c.records.usedGPUs, loans: c.loans,
 		answer: probeAnswer{events: c.events, toLoop: c.toLoop}.give,
 		due:    make(chan struct{}, 1), patience: firstProbe,
+		mps: mpsProbe{ping: func(ctx context.Context) error { return in.config.mpsClient().Ping(ctx) }, toLoop: c.toLoop},
 	}
+	p.nvmlWaits = func() bool { return in.Calls != nil && in.Calls.AnyWaitsForCPU() }
 	p.result.Store(p.notProbed())
 	return p
 }
@@ -108,9 +118,7 @@ func (p *prober) run(ctx context.Context, specs *cdi.Writer) {
 			appeared = nil
 			p.report(ctx, result)
 		}
-		if result.problem.Reason == "" {
-			result.problem = p.probeMPS(ctx)
-		}
+		result.problem = cmp.Or(result.problem, p.mps.check(ctx, seen.Model))
 		p.result.Store(result)
 		pause := probeInterval
 		if published := p.publisher.check(ctx); !published || result.problem.Reason != "" && result.onBus > 0 {
@@ -151,14 +159,14 @@ func (p *prober) probe(ctx context.Context, specs *cdi.Writer, view follow.View)
 	// A warning taints nothing, because some pods can still use the GPUs.
 	var warning gpunode.Problem
 	if problem = cmp.Or(p.probeDisk(), p.probeHook()); problem.Reason == "" && slices.ContainsFunc(gpus, func(gpu inventory.GPU) bool { return !gpu.Lent }) {
-		hangs := gpunode.Problem{Reason: fleet.NotProbed, Message: "the search for the NVIDIA driver's files hangs; check whether nvidia-smi answers on the node"}
+		hangs := gpunode.Problem{Reason: fleet.NotProbed, Message: "the search for the NVIDIA driver's files hangs; " + nodeproblem.Remedy(fleet.NotProbed)}
 		p.orAnswer(ctx, &probed{problem: hangs, taints: follow.Probed{Node: string(hangs.Reason)}}, func() {
 			if err := specs.Probe(ctx, ""); errors.Is(err, inventory.NoAnswer) {
 				problem = hangs
 			} else if err != nil {
 				problem = gpunode.Problem{Reason: fleet.CDISpecFailed, Message: err.Error()}
 			} else if specs.LacksCUDA(ctx) {
-				warning = gpunode.Problem{Reason: fleet.NoCUDALibrary, Message: "the NVIDIA driver has no libcuda, so CUDA fails in containers; install that library on the node"}
+				warning = gpunode.Problem{Reason: fleet.NoCUDALibrary, Message: "the NVIDIA driver has no libcuda, so CUDA fails in containers; " + nodeproblem.Remedy(fleet.NoCUDALibrary)}
 			}
 		})
 	}
@@ -176,15 +184,28 @@ func (p *prober) orAnswer(ctx context.Context, interim *probed, try func()) {
 		try()
 		return
 	}
-	reported := make(chan struct{})
-	late := time.AfterFunc(p.patience, func() {
-		defer close(reported)
-		p.report(ctx, interim)
-	})
-	try()
-	if !late.Stop() {
-		<-reported
+
+	work := new(cpuwait.Group).Add(probeCPU)
+	tried := make(chan struct{})
+	go func() {
+		defer close(tried)
+		work.Begin()
+		defer work.End()
+		try()
+	}()
+
+	for looks := 0; looks < probeLooks; looks++ {
+		select {
+		case <-tried:
+			return
+		case <-time.After(p.patience / probeLooks):
+		}
+		if work.Waits() || p.nvmlWaits() {
+			looks = -1
+		}
 	}
+	p.report(ctx, interim)
+	<-tried
 }
 
 func (p *prober) probeDisk() gpunode.Problem {
@@ -197,7 +218,7 @@ func (p *prober) probeDisk() gpunode.Problem {
 	if cause, ok := errors.AsType[*os.PathError](err); ok {
 		err = cause.Err
 	}
-	return gpunode.Problem{Reason: fleet.DiskNotWritable, Message: fmt.Sprintf("no claim can be recorded in %s: %v; free space on its disk, or repair it", p.config.Dir(), err)}
+	return gpunode.Problem{Reason: fleet.DiskNotWritable, Message: fmt.Sprintf("no claim can be recorded in %s: %v; %s", p.config.Dir(), err, nodeproblem.Remedy(fleet.DiskNotWritable))}
 }
 
 // probeHook finds a directory that is mounted noexec, which a container's mount of it inherits.
@@ -235,16 +256,6 @@ func (p *prober) probeGPUs(ctx context.Context, specs *cdi.Writer, gpus []invent
 		}
 	}
 	return first, reasons
-}
-
-// probeMPS finds a problem that concerns only claims with MPS, and so taints nothing.
-func (p *prober) probeMPS(ctx context.Context) gpunode.Problem {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	if err := p.config.mpsClient().Ping(ctx); err != nil && !errors.Is(err, mps.ErrUnavailable) {
-		return gpunode.Problem{Reason: fleet.MPSNotAnswering, Message: err.Error()}
-	}
-	return gpunode.Problem{}
 }
 
 // probeAnswer passes on what the prober has found. It runs on the prober's goroutine.

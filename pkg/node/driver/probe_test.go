@@ -174,6 +174,7 @@ func TestAProbeThatHangsDoesNotHoldUpPublishing(t *testing.T) {
 			}
 		}}
 		p.loans = noLoans{}
+		p.nvmlWaits = func() bool { return false }
 		if problem, taints := p.probe(t.Context(), specs, follow.View{Node: node, Model: devicemodel.Build(node, devicemodel.Policy{})}); problem.Reason != "" || isTainted(taints) {
 			t.Errorf("after the hang the probe finds %v and %v", problem, taints)
 		}

@@ -67,7 +67,7 @@ type refusal struct {
 	// true if the last was a [prepare.RescheduleError].
 	first, last      time.Time
 	needsOtherDevice bool
-	// lasting is true if the last was a [lastingError].
+	// lasting is true if the last was a [lastingError], or is due to a cleanup that keeps failing.
 	lasting bool
 	devices []string
 	// ofGroup says that pods may lack some users of the claim.
@@ -87,6 +87,7 @@ func (r *refusals) note(claim *resourceapi.ResourceClaim, err error, now time.Ti
 	next := refusal{last: now}
 	_, next.needsOtherDevice = errors.AsType[prepare.RescheduleError](err)
 	_, next.lasting = errors.AsType[lastingError](err)
+	next.lasting = next.lasting || errors.Is(err, prepare.ErrCleanupFailed)
 	// A refused partition needs another device only once its GPU is paused, but the wait began before.
 	if _, partition := errors.AsType[*mig.RefusedError](err); partition || next.needsOtherDevice {
 		next.first = cmp.Or(r.claims[claim.UID].first, now)

@@ -85,6 +85,7 @@ type Hung struct {
 }
 
 // PartitionsRefused has the UUIDs of the GPUs on which the NVIDIA driver keeps refusing to make partitions.
+// It is a [Problem] with that reason and no message.
 type PartitionsRefused struct{ GPUs []string }
 
 // notReady maps the UUIDs of a node's GPUs to the value of their taint [devicemodel.TaintNotReady]. A

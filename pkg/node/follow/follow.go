@@ -33,6 +33,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -51,9 +52,9 @@ type State struct {
 	// probed is the last answer of the probe, and awaitProbe is true until the first.
 	probed     Probed
 	awaitProbe bool
-	// hung and refused are what NVML does not deliver.
-	hung    Hung
-	refused PartitionsRefused
+	hung       Hung
+	// problems are sorted by reason.
+	problems []Problem
 	// awaitCordon is true until the policy has the cordoned GPUs.
 	awaitCordon bool
 	// view is the last one shown, and owned says who owns its partitions.
@@ -92,6 +93,8 @@ type View struct {
 	Node   inventory.Node
 	Health map[string]health.Record
 	Model  *devicemodel.Model
+	// Problems are those that the model reflects, sorted by reason.
+	Problems []Problem
 }
 
 // CanProbe says whether there are devices, and an NVIDIA driver to try them with.
@@ -149,9 +152,10 @@ func Step(s State, e Event, now time.Time) (State, []Effect) {
 		return s.rebuild()
 	case Hung:
 		return s.setHung(e)
+	case Problem:
+		return s.setProblem(e)
 	case PartitionsRefused:
-		s.refused = e
-		return s.rebuild()
+		return s.setProblem(Problem{Reason: fleet.PartitionsRefused, GPUs: e.GPUs})
 	case Due:
 		s.due = time.Time{}
 		return s, []Effect{ReadAgain{}}
@@ -260,13 +264,12 @@ func (s State) show(node inventory.Node, records map[string]health.Record, owned
 		policy.NoTaints = !s.gates.Taints
 	}
 	policy.Health, policy.Held, policy.Missing = records, owned.ready(), owned.lost
-	policy.NotReady = notReady(node, records, s.hung, s.probed)
-	policy.PartitionsRefused = s.refused.GPUs
+	policy.NotReady, policy.PartitionsRefused = withhold(s.problems, notReady(node, records, s.hung, s.probed))
 	if s.fence != nil {
 		policy.Fenced = s.fence.Taints(node)
 	}
 	s.owned = owned
-	s.view = View{Node: node, Health: records, Model: devicemodel.Build(owned.foreignOnly(node), policy)}
+	s.view = View{Node: node, Health: records, Problems: s.problems, Model: devicemodel.Build(owned.foreignOnly(node), policy)}
 	return s, Show{View: s.view}
 }
 

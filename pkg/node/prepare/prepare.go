@@ -282,7 +282,7 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 		}
 	}
 	others := othersOf(records, ref.UID)
-	if err := conflict(others, ref.UID, devices); err != nil {
+	if err := available(others, ref.UID, devices); err != nil {
 		return nil, err
 	}
 	if err := incompatible(others, devices); err != nil {

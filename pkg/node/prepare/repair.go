@@ -61,8 +61,8 @@ func (p *Preparer) Repair(ctx context.Context) error {
 	return p.atOnce(ctx, p.repairs(records))
 }
 
-// Finish undoes the claims that were left unfinished, and returns the first error. A claim that has
-// been prepared by the time its locks are free is not undone.
+// Finish undoes the claims that were left unfinished, and returns an [UnfinishedError] for those
+// that stay. A claim that has been prepared by the time its locks are free is not undone.
 func (p *Preparer) Finish(ctx context.Context) error {
 	records, err := p.store.list()
 	if err != nil {
@@ -70,6 +70,7 @@ func (p *Preparer) Finish(ctx context.Context) error {
 	}
 
 	var first error
+	var held []string
 	for _, r := range records {
 		if r.State != Preparing {
 			continue
@@ -77,14 +78,18 @@ func (p *Preparer) Finish(ctx context.Context) error {
 		err := p.inTime(ctx, gpus(r.Devices), func(ctx context.Context) error { return p.repairClaim(ctx, r.Claim.UID) })
 		switch {
 		case err == nil:
-		case first == nil && !slices.ContainsFunc(r.Devices, p.knownUnusable):
-			first = fmt.Errorf("claim %s: %w", r.Claim, err)
+		case !slices.ContainsFunc(r.Devices, p.knownUnusable):
+			first = cmp.Or(first, fmt.Errorf("claim %s: %w", r.Claim, err))
+			held = append(held, gpus(r.Devices)...)
 		default:
 			// The node already reports a GPU that is gone or cannot be used.
 			klog.FromContext(ctx).V(2).Info("A claim is still not undone", "claim", r.Claim, "reason", err)
 		}
 	}
-	return first
+	if first == nil {
+		return nil
+	}
+	return &UnfinishedError{GPUs: slices.Compact(slices.Sorted(slices.Values(held))), Err: first}
 }
 
 // repairs has a job for each claim. Claims that are being prepared are among them: they may be

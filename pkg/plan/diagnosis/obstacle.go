@@ -120,6 +120,8 @@ type Devices struct {
 	Renamed bool `json:"renamed,omitempty"`
 	// WithoutClaim is how many of the GPUs in state Fenced are used by a pod without a claim.
 	WithoutClaim int `json:"withoutClaim,omitempty"`
+	// NotReady are the reasons, as a GPUNode names them, for which the node withholds GPUs. They are sorted.
+	NotReady []string `json:"notReady,omitempty"`
 	// Taint is the first of the devices in state OtherTaint.
 	Taint string `json:"taint,omitempty"`
 	// Wanted is how many devices the request needs, and it gets at most Possible. Both are 0 for a prioritized

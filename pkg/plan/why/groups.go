@@ -122,7 +122,7 @@ func nodeKey(o diagnosis.Obstacle) string {
 	case o.Cause == diagnosis.NoMatch:
 		key += fmt.Sprint(d.Request, d.Type, slices.Sorted(maps.Keys(d.States)), d.Replicas, d.ReplicasOnMIG, d.Renamed)
 	default:
-		key += fmt.Sprint(d.Request, d.Type, d.States, d.WithoutClaim, d.Taint, d.Wanted, d.Possible, d.Constraint, d.Misalignment)
+		key += fmt.Sprint(d.Request, d.Type, d.States, d.WithoutClaim, d.NotReady, d.Taint, d.Wanted, d.Possible, d.Constraint, d.Misalignment)
 	}
 	return key
 }

@@ -6,8 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/room"
 )
@@ -48,8 +49,7 @@ func (a *Answer) help() []Sentence {
 	}
 	all := slices.DeleteFunc([]Sentence{
 		{Kind: HelpChange, Text: a.rolloutText()},
-		{Kind: HelpChange, Text: a.repairText(diagnosis.NotAnswering, deviceset.HangRemedy)},
-		{Kind: HelpChange, Text: a.repairText(diagnosis.PartitionsRefused, deviceset.RefusalRemedy)},
+		{Kind: HelpChange, Text: a.repairText()},
 		{Kind: HelpChange, Text: a.withoutClaimText()},
 		{Kind: HelpMove, Room: found.Move, Text: a.moveText(found.Move)},
 		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
@@ -287,18 +287,20 @@ func (a *Answer) changeText() string {
 }
 
 // repairText gives the remedy for the nodes that have GPUs in a state.
-func (a *Answer) repairText(state diagnosis.State, remedy string) string {
-	var nodes []string
-	for _, g := range a.Nodes.Groups {
-		if g.Devices != nil && g.Devices.States[state] > 0 {
-			nodes = append(nodes, g.Names...)
+func (a *Answer) repairText() string {
+	var sentences []string
+	for _, reason := range nodeproblem.Reasons() {
+		var nodes []string
+		for _, g := range a.Nodes.Groups {
+			if g.Devices != nil && slices.Contains(g.Devices.NotReady, string(reason)) {
+				nodes = append(nodes, g.Names...)
+			}
+		}
+		if len(nodes) > 0 {
+			sentences = append(sentences, "Repair "+names(nodes, 1, "or", "other nodes")+": "+nodeproblem.Remedy(reason)+".")
 		}
 	}
-
-	if len(nodes) == 0 {
-		return ""
-	}
-	return "Repair " + names(nodes, 1, "or", "other nodes") + ": " + remedy + "."
+	return strings.Join(sentences, " ")
 }
 
 func (a *Answer) smallerText() string {

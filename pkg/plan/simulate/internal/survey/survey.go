@@ -171,6 +171,9 @@ func (p Place) count(g *physical, to *diagnosis.Devices) diagnosis.State {
 		if state == diagnosis.Fenced && taint.Value == devicemodel.TaintValueHeld {
 			to.WithoutClaim++
 		}
+		if reason := deviceset.NotReadyReason(g.devices[0].ID.Driver.String(), *taint); reason != "" {
+			to.NotReady = slices.Compact(slices.Sorted(slices.Values(append(to.NotReady, string(reason)))))
+		}
 		if state == diagnosis.OtherTaint {
 			to.Taint = cmp.Or(to.Taint, strings.TrimSuffix(taint.Key+"="+taint.Value, "="))
 		}

@@ -1,0 +1,132 @@
+// Package nodeproblem defines each reason that a GPUNode can report. All programs take what a reason
+// means from here.
+package nodeproblem
+
+import (
+	"maps"
+	"slices"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+)
+
+// Scope says which devices new claims do not get, because they are tainted or not published. Its
+// values are written for users.
+type Scope string
+
+const (
+	Nothing    Scope = ""
+	Channels   Scope = "the node's IMEX channels"
+	VFIO       Scope = "the affected GPUs as VFIO devices"
+	Partitions Scope = "new partitions of the affected GPUs"
+	GPUs       Scope = "the affected GPUs"
+	// Node is for a problem that can affect all GPUs at once. Where it affects only some, only those are
+	// withheld.
+	Node Scope = "some or all of the node's GPUs"
+)
+
+// Definition is what a reason means.
+type Definition struct {
+	// Summary is a clause that says what is wrong, and Remedy one that says what an administrator can do.
+	// They name no object, so anybody may see them.
+	Summary, Remedy string
+	// StopsPods is true if pods that are bound to the affected devices cannot start.
+	StopsPods bool
+	Withholds Scope
+	// HoldsRollout is true if the operator does not count the node as working.
+	HoldsRollout bool
+	// NoPublisher is true if the kubelet plugin is down or cannot write, so that it can withhold nothing.
+	NoPublisher bool
+}
+
+const seeLog = "read the log of the node's kubelet plugin"
+
+var table = map[fleet.Reason]Definition{
+	fleet.NoGPUs: {Summary: "the node has no NVIDIA GPU", Remedy: "check `lspci` on the node, if it should have one"},
+	fleet.GPUUnhealthy: {
+		Summary: "the GPU is unhealthy", Remedy: "run `apportion health` in the pod of the node's kubelet plugin",
+		StopsPods: true, Withholds: GPUs,
+	},
+	fleet.GPUOnProbation: {Summary: "the GPU has just recovered", Remedy: "wait a minute", Withholds: GPUs},
+	fleet.GPUNotOffered:  {Summary: "the GPU cannot be published", Remedy: seeLog, Withholds: GPUs},
+
+	fleet.DriverUnusable: {
+		Summary: "the NVIDIA driver cannot be used", Remedy: "make `nvidia-smi` work on the node",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+	fleet.DriverMismatch: {
+		Summary: "the NVIDIA driver's kernel module and libraries have different versions", Remedy: "finish the upgrade of the NVIDIA driver, or reboot the node",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+	fleet.DriverReleased: {
+		Summary: "the NVIDIA driver is released", Remedy: "run `apportion device release --back` when the maintenance is over",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+	fleet.NVMLNotAnswering: {
+		Summary: "the NVIDIA driver does not answer", Remedy: "check `nvidia-smi` and the kernel log on the node, and reboot the node if they hang too",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+
+	fleet.PluginNotRunning: {Summary: "the kubelet plugin does not run", Remedy: "check its DaemonSet and the Node", StopsPods: true, HoldsRollout: true, NoPublisher: true},
+	fleet.PluginSilent:     {Summary: "the kubelet plugin has never reported", Remedy: seeLog, StopsPods: true, HoldsRollout: true, NoPublisher: true},
+	fleet.PluginStopped:    {Summary: "the kubelet plugin was stopped", Remedy: "check its DaemonSet", StopsPods: true, HoldsRollout: true, NoPublisher: true},
+	fleet.PluginFailed:     {Summary: "the kubelet plugin has failed", Remedy: seeLog, StopsPods: true, HoldsRollout: true, NoPublisher: true},
+	fleet.NotPublished:     {Summary: "the ResourceSlices cannot be written", Remedy: seeLog, HoldsRollout: true, NoPublisher: true},
+
+	fleet.NotProbed: {
+		Summary: "the node has not been probed with its NVIDIA driver", Remedy: "check that `nvidia-smi` answers on the node",
+		Withholds: Node, HoldsRollout: true,
+	},
+	fleet.DiskNotWritable: {
+		Summary: "claims cannot be recorded on the node's disk", Remedy: "free space on its disk, or repair it",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+	fleet.CDISpecFailed: {
+		Summary: "a kernel module, device node or file that containers need is missing", Remedy: "complete the installation of the NVIDIA driver",
+		StopsPods: true, Withholds: Node, HoldsRollout: true,
+	},
+	fleet.NoCUDALibrary: {Summary: "the NVIDIA driver has no libcuda", Remedy: "install that library on the node", HoldsRollout: true},
+	fleet.ComputeProhibited: {
+		Summary: "the GPU has the compute mode PROHIBITED", Remedy: "set the compute mode DEFAULT with `nvidia-smi -c`",
+		StopsPods: true, Withholds: GPUs, HoldsRollout: true,
+	},
+	fleet.PartitionsRefused: {
+		Summary:   "the NVIDIA driver refuses to create partitions",
+		Remedy:    "stop DCGM, NVSM or other monitors that hold the GPU, turn off the memory mode CDMM on GH200 and GB200, or set `partitions.enabled: false` for such nodes",
+		StopsPods: true, Withholds: Partitions,
+	},
+	fleet.CleanupFailed: {
+		Summary: "what an ended claim left on the GPU cannot be removed", Remedy: "stop the programs that hold the GPU open, or drain and reboot the node",
+		StopsPods: true, Withholds: GPUs,
+	},
+	// The affected GPUs are those with replicas under MPS. Others stay on offer for claims without MPS.
+	fleet.MPSNotAnswering: {
+		Summary: "the container mps does not answer", Remedy: "read the log of the container mps in the pod of the node's kubelet plugin",
+		StopsPods: true, Withholds: GPUs, HoldsRollout: true,
+	},
+	fleet.RebindFailed: {
+		Summary: "the GPU cannot be returned from VFIO", Remedy: "stop the virtual machine that has the GPU, or reboot the node",
+		StopsPods: true, Withholds: GPUs, HoldsRollout: true,
+	},
+
+	fleet.ExporterNotRunning: {Summary: "the exporter does not run", Remedy: "check the exporter's pod on the node"},
+	fleet.NoPassthrough:      {Summary: "the GPU cannot be passed through", Remedy: "follow docs/guides/virtual-machines.md", StopsPods: true, Withholds: VFIO},
+	fleet.IMEXNotReady:       {Summary: "the IMEX daemon is not ready", Remedy: "read the log of the node's IMEX pod", StopsPods: true, Withholds: Channels},
+	// A share waits five minutes at most, and then starts without its limit.
+	fleet.NoMemoryLibrary: {Summary: "the memory library is missing or invalid", Remedy: "follow docs/guides/memory-library.md"},
+}
+
+// Of returns the definition of a reason. One that a newer release reports is not known, and holds up a
+// rollout to be safe.
+func Of(reason fleet.Reason) (_ Definition, known bool) {
+	definition, known := table[reason]
+	if !known {
+		return Definition{HoldsRollout: true}, false
+	}
+	return definition, true
+}
+
+// Remedy is the remedy of a reason, and empty for an unknown one.
+func Remedy(reason fleet.Reason) string { return table[reason].Remedy }
+
+// Reasons returns all reasons, sorted.
+func Reasons() []fleet.Reason { return slices.Sorted(maps.Keys(table)) }
