@@ -1,9 +1,15 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
 
 	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/cgroups/manager"
@@ -68,4 +74,33 @@ func removeGroups(path ...string) error {
 		return fmt.Errorf("remove the control group %s: %w", filepath.Join(path...), err)
 	}
 	return nil
+}
+
+// The CPU shares of a pod without a request. The lowest weight of cgroup v2 is worth 26 shares of v1.
+const (
+	LeastSharesOfV1 = 2
+	LeastSharesOfV2 = 26
+)
+
+// SetLeastCPUShares gives the node's pods and containers without a CPU request another weight, so that a
+// host with cgroup v1 can imitate v2. It does nothing on a host with v2.
+func (n *Node) SetLeastCPUShares(shares int) error {
+	own, err := group(groupName(n.cluster.dir), n.Name)
+	if err != nil || cgroups.IsCgroup2UnifiedMode() {
+		return err
+	}
+
+	return filepath.WalkDir(own.Path("cpu"), func(path string, entry fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && entry.Name() == "cpu.shares" {
+			data, err = os.ReadFile(path)
+		}
+		if now, notANumber := strconv.Atoi(strings.TrimSpace(string(data))); notANumber == nil && now <= LeastSharesOfV2 && now != shares {
+			err = os.WriteFile(path, []byte(strconv.Itoa(shares)), 0)
+		}
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV) {
+			return nil // The pod has just ended.
+		}
+		return err
+	})
 }

@@ -81,7 +81,7 @@ var parts = map[string][]string{
 	"suite/provisioner": {"WithDefaultTimers$"},
 	"suite/nvidiadra":   {"^TestTheGuide$"},
 	"suite/misbehaving": {"^TestEightGPUsRefusePartitions$", "^TestOneGPUOfEightHangs$", "^TestALongHang"},
-	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgrade(sWithTheOperator|UnderNVIDIAsName)$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$", "^Test(FillOrder|QuotaAcrossReleases)$"},
+	"suite/lifecycle":   {"^TestLifecycle$/^(crashes-.*|no-image|no-api|fails-early)$", "^TestGitOps$", "^TestUpgrade(sWithTheOperator|UnderNVIDIAsName)$", "^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestNoFalseAlarm$", "^Test(FillOrder|QuotaAcrossReleases)$", "^TestAFullAndBusyNode$"},
 }
 
 // shortParts are those of a run with -short.

@@ -412,11 +412,16 @@ terminationGracePeriodSeconds: 60
 
 # Resources of the kubelet plugin's container. An update runs a second kubelet plugin pod on each
 # node, so requests above 0 can preempt pods on a full node. The zeros are explicit, because missing
-# requests would default to your limits. On nodes whose workloads use all CPUs, request 50m.
+# requests would default to your limits. On busy nodes with cgroup v1, request 50m of CPU.
 resources:
   requests:
     cpu: "0"
     memory: "0"
+
+# Give the kubelet plugin's container a memory limit of 2Gi if its pod would otherwise be BestEffort,
+# so that GPU pods start promptly on a busy node: auto, always or never. auto omits the limit if a
+# LimitRange or ResourceQuota might refuse it, and under Argo CD and helm template, which cannot check.
+burstable: auto
 
 # Additional annotations of the kubelet plugin's pods.
 podAnnotations: {}

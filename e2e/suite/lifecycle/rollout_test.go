@@ -66,7 +66,9 @@ func TestRolloutWithDefaults(t *testing.T) {
 			return pod
 		}
 		before := read()
-		r.kubectl(t, "exec", "train", "--", "sh", "-c", strings.Repeat("timeout 600 sh -c 'while :; do :; done' >/dev/null 2>&1 & ", cpus))
+		r.useWeightsOfV2(t)
+		r.useAllCPUs(t, cpus)
+		defer r.noFalseHang(t, time.Now())
 
 		// Single probes can time out, because the kernel can leave a pod without a CPU request waiting
 		// for seconds. The load outlasts the series of failures that would make the pod unready.

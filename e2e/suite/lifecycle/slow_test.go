@@ -100,8 +100,7 @@ func TestUpdateOnABusyNode(t *testing.T) {
 			r.deploy(t, current, values...)
 			r.hold(t)
 			old := r.awaitPlugins(t, current)[nodeB]
-			spin := strings.Repeat("timeout 600 sh -c 'while :; do :; done' & ", cpus)
-			must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, loaderPod, cluster.BusyboxImage, spin, 10*test.percent*cpus)))
+			must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, loaderPod, cluster.BusyboxImage, strings.Repeat(spin, cpus), 10*test.percent*cpus)))
 			r.awaitPod(t, "loader")
 
 			began := time.Now()

@@ -202,9 +202,9 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 60
           {{- end }}
-          {{- with .Values.resources }}
+          {{- with include "apportion.pluginResources" . }}
           resources:
-            {{- toYaml . | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
           securityContext:
             # NVML opens the GPUs' device nodes, also those that appear later.

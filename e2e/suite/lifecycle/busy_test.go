@@ -1,0 +1,205 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/internal/testing/releases"
+	"apportion.dev/apportion/pkg/fake/fakegpu"
+)
+
+// useWeightsOfV2 gives node-b the CPU weights of cgroup v2 until the test ends. The kubelet keeps
+// writing its own.
+func (r *release) useWeightsOfV2(t *testing.T) {
+	node := r.cluster.Node(nodeB)
+	var writing sync.WaitGroup
+	t.Cleanup(func() {
+		writing.Wait()
+		must(t, node.SetLeastCPUShares(cluster.LeastSharesOfV1))
+	})
+
+	writing.Go(func() {
+		for tick := time.Tick(500 * time.Millisecond); t.Context().Err() == nil; <-tick {
+			if err := node.SetLeastCPUShares(cluster.LeastSharesOfV2); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+}
+
+const spin = "timeout 3600 sh -c 'while :; do :; done' >/dev/null 2>&1 & "
+
+// useAllCPUs makes the holder train use the CPUs that it requests.
+func (r *release) useAllCPUs(t *testing.T, cpus int) {
+	r.kubectl(t, "exec", "train", "--", "sh", "-c", strings.Repeat(spin, cpus))
+}
+
+// noFalseHang fails if a plugin has ever taken its own delay for a problem of its node.
+func (r *release) noFalseHang(t *testing.T, since time.Time) {
+	t.Helper()
+	events, err := r.client.CoreV1().Events("").List(t.Context(), metav1.ListOptions{FieldSelector: "involvedObject.kind=Node"})
+	must(t, err)
+
+	for _, event := range events.Items {
+		taints := event.Reason == "NVMLNotAnswering" || event.Reason == "CannotPrepare" || event.Reason == "GPUProblem"
+		if taints && !event.LastTimestamp.Time.Before(since) {
+			t.Errorf("%s has the Event %s: %s", event.InvolvedObject.Name, event.Reason, event.Message)
+		}
+	}
+}
+
+var prepareBucket = regexp.MustCompile(`(?m)^dra_grpc_operations_duration_seconds_bucket\{.*NodePrepareResources.*le="([^"]+)"\} (\d+)$`)
+
+// prepares counts the calls of node-b's kubelet, and those of them that took less than a second.
+func (r *release) prepares(t *testing.T) (all, prompt int) {
+	metrics := r.kubectl(t, "get", "--raw", "/api/v1/nodes/"+nodeB+"/proxy/metrics")
+	byBound := map[float64]int{}
+	for _, match := range prepareBucket.FindAllStringSubmatch(metrics, -1) {
+		bound, err := strconv.ParseFloat(match[1], 64)
+		must(t, err)
+		count, err := strconv.Atoi(match[2])
+		must(t, err)
+		byBound[bound] += count
+	}
+
+	for bound, count := range byBound {
+		all = max(all, count)
+		if bound <= 1 {
+			prompt = max(prompt, count)
+		}
+	}
+	return all, prompt
+}
+
+func (r *release) taintsOfB(t *testing.T) string {
+	return r.kubectl(t, "get", "resourceslices", "--field-selector=spec.nodeName="+nodeB, "--output=jsonpath={..taints[*].value}")
+}
+
+func TestAFullAndBusyNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
+	r := newRelease(t)
+	previous := releases.Commits()[0]
+	r.loadPrevious(t, previous)
+	values := []string{"hooks." + onlyNodeA, "webhook." + onlyNodeA, "updateStrategy.rollingUpdate.maxUnavailable=2"}
+	revision := r.deploy(t, previous, values...)
+	r.hold(t)
+
+	cpus := r.fill(t, nodeB)
+	for i := range 8 {
+		name := fmt.Sprint("best-effort-", i)
+		must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, `{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {nodeName: %s,
+			terminationGracePeriodSeconds: 1, containers: [{name: main, image: %q, command: [sh, -c, "%s wait"]}]}}`, name, nodeB, cluster.BusyboxImage, spin)))
+		r.holders[name] = r.awaitPod(t, name)
+	}
+	r.useAllCPUs(t, cpus)
+
+	var upgraded time.Time
+	r.step(t, "the upgrade", func(t *testing.T) {
+		r.useWeightsOfV2(t)
+		r.deploy(t, current, values...)
+		upgraded = time.Now()
+	})
+
+	r.step(t, "with the weights of cgroup v2", func(t *testing.T) {
+		r.useWeightsOfV2(t)
+		allBefore, promptBefore := r.prepares(t)
+		for range 7 {
+			r.serves(t, nodeB)
+		}
+
+		all, prompt := r.prepares(t)
+		t.Logf("%d of %d calls of Prepare took less than a second", prompt-promptBefore, all-allBefore)
+		if all == allBefore || 2*(prompt-promptBefore) <= all-allBefore {
+			t.Error("the median is not below a second")
+		}
+		r.noFalseHang(t, upgraded)
+	})
+
+	r.step(t, "with the weights of cgroup v1", func(t *testing.T) {
+		for began := time.Now(); time.Since(began) < 3*time.Minute; {
+			r.serves(t, nodeB)
+		}
+		r.noFalseHang(t, upgraded)
+	})
+
+	r.step(t, "a read hangs", func(t *testing.T) {
+		r.useWeightsOfV2(t)
+		machine, err := fakegpu.Open(r.cluster.Node(nodeB).BackingPath("/var/lib/apportion/fake"))
+		must(t, err)
+		must(t, machine.Stall("7", "", fakegpu.Forever))
+		began := time.Now()
+
+		eventually(t, "the GPU is withheld", func(context.Context) (bool, error) { return strings.Contains(r.taintsOfB(t), "NVMLNotAnswering"), nil })
+		t.Log("it was withheld after", time.Since(began).Round(time.Second))
+		if time.Since(began) > time.Minute {
+			t.Error("that is more than a minute")
+		}
+
+		must(t, machine.EndStalls(""))
+		eventually(t, "the GPU is offered again", func(context.Context) (bool, error) { return r.taintsOfB(t) == "", nil })
+	})
+
+	r.step(t, "the rollback", func(t *testing.T) {
+		r.useWeightsOfV2(t)
+		r.rollback(t, revision, previous)
+	})
+}
+
+func TestUpdatesKeepPodsRunning(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make e2e-long runs it")
+	}
+	r := newRelease(t)
+	wantClass := func(t *testing.T, want corev1.PodQOSClass, limit string) {
+		t.Helper()
+		r.deploy(t, current, fmt.Sprint("podLabels.update=at-", time.Now().UnixNano()), "updateStrategy.rollingUpdate.maxUnavailable=2")
+		r.kubectl(t, "rollout", "status", "daemonset", "--namespace", namespace, "--timeout=3m")
+		name := r.awaitPlugins(t, current)[nodeA]
+		got := r.kubectl(t, "get", "pod", name, "--namespace", namespace, "--output=jsonpath={.status.qosClass} {.spec.containers[*].resources.limits.memory}")
+		if want := strings.TrimSpace(fmt.Sprint(want, " ", limit)); got != want {
+			t.Errorf("the class and the limits are %q, want %q", got, want)
+		}
+	}
+	wantClass(t, corev1.PodQOSBurstable, "2Gi")
+
+	for _, test := range []struct {
+		kind, spec, limits string
+		class              corev1.PodQOSClass
+	}{
+		{"LimitRange", "{limits: [{type: Container, max: {memory: 1Gi}, defaultRequest: {memory: 1Mi}}]}", "1Gi 1Gi", corev1.PodQOSBurstable},
+		// It leaves room for the pods that were not BestEffort before.
+		{"ResourceQuota", "{hard: {pods: 7}, scopes: [NotBestEffort]}", "", corev1.PodQOSBestEffort},
+	} {
+		t.Run(test.kind, func(t *testing.T) {
+			must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, "{apiVersion: v1, kind: %s, metadata: {name: rule, namespace: %s}, spec: %s}", test.kind, namespace, test.spec)))
+			wantClass(t, test.class, test.limits)
+			r.kubectl(t, "delete", test.kind, "rule", "--namespace", namespace)
+		})
+	}
+
+	t.Run("updates keep the webhook's replicas apart", func(t *testing.T) {
+		r.deploy(t, current, "webhook.replicas=2")
+		for range 10 {
+			r.kubectl(t, "rollout", "restart", "deployment/apportion-webhook", "--namespace", namespace)
+			r.kubectl(t, "rollout", "status", "deployment/apportion-webhook", "--namespace", namespace, "--timeout=3m")
+			nodes := strings.Fields(r.kubectl(t, "get", "pods", "--namespace", namespace, "--selector=app.kubernetes.io/component=webhook",
+				`--output=go-template={{range .items}}{{if not .metadata.deletionTimestamp}}{{.spec.nodeName}} {{end}}{{end}}`))
+			if len(nodes) != 2 || nodes[0] == nodes[1] {
+				t.Fatalf("the replicas run on %v", nodes)
+			}
+		}
+	})
+}
