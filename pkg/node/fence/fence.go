@@ -229,14 +229,20 @@ func (s State) holdersOf(node inventory.Node, gpu string) []string {
 // "::N" for a replica; drivers before R470 call a MIG device "MIG-GPU-uuid/gi/ci". GKE's plugin
 // uses the device node's name, followed by "/giN" or "/vgpuN" for a part. NVIDIA's DRA driver
 // calls a GPU "gpu-MINOR", followed by "-mig-..." for a partition (CanonicalName in its
-// cmd/gpu-kubelet-plugin).
+// cmd/gpu-kubelet-plugin). HAMi uses the UUID, followed by "-N".
 var (
 	uuidID  = regexp.MustCompile(`(GPU|MIG)-[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)
 	minorID = regexp.MustCompile(`^(?:nvidia|gpu-)(\d+)(/|-mig-|$)`)
+	hamiID  = regexp.MustCompile(uuidID.String() + `-\d+$`)
 )
 
 // gpuOf returns the UUID of the GPU that a device plugin's device is, or is part of.
 func gpuOf(node inventory.Node, id string) (uuid string, known bool) {
+	// HAMi's scheduler chooses the GPU, whichever device the kubelet has recorded.
+	if hamiID.MatchString(id) {
+		return "", false
+	}
+
 	uuid = uuidID.FindString(id)
 	if strings.HasPrefix(uuid, "GPU-") {
 		return uuid, true

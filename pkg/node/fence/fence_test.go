@@ -79,6 +79,7 @@ func TestEachFormOfDeviceIDTaintsItsGPU(t *testing.T) {
 		"GPU-dddddddd-0000-4000-8000-000000000004": {},
 		"MIG-dddddddd-0000-4000-8000-000000000004": both,
 		"7":               both,
+		gpuA + "-3":       both, // HAMi may have given the pod another GPU.
 		gpuA + " " + gpuB: both, // One pod holds two GPUs.
 	} {
 		got := State{Phase: Draining, Holders: Holders{"team/old": strings.Fields(ids)}}.Taints(twoGPUs)

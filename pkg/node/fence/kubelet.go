@@ -35,7 +35,7 @@ const (
 // isGPU says whether a resource and its device IDs are NVIDIA GPUs. Network adapters are in the
 // domain nvidia.com too, and other plugins serve GPUs under names of their own.
 func isGPU(resource string, ids []string) bool {
-	return strings.HasPrefix(resource, "nvidia.com/gpu") || strings.HasPrefix(resource, "nvidia.com/mig-") ||
+	return strings.HasPrefix(resource, "nvidia.com/gpu") || strings.HasPrefix(resource, "nvidia.com/mig-") || resource == "nvidia.com/vgpu" ||
 		slices.ContainsFunc(ids, uuidID.MatchString)
 }
 
@@ -169,10 +169,10 @@ func parseCheckpoint(data []byte) (g given, registered []string, err error) {
 const nvidiaDriver = drivername.NVIDIA
 
 var (
-	// pluginSocket matches the sockets of NVIDIA's device plugin and of GKE's. They show a plugin
-	// whose devices are all unhealthy: the kubelet does not report it, but it may offer them again
-	// at any time.
-	pluginSocket = regexp.MustCompile(`^nvidia(-gpu|-mig|GPU).*\.sock$`)
+	// pluginSocket matches the sockets of NVIDIA's device plugin, of GKE's, and of HAMi's, which is
+	// named after its resource, such as vgpu. They show a plugin whose devices are all unhealthy: the
+	// kubelet does not report it, but it may offer them again at any time.
+	pluginSocket = regexp.MustCompile(`^nvidia(-.*gpu|-mig|GPU).*\.sock$`)
 	// nvidiaDriverSocket matches the registration socket of [nvidiaDriver], which has its pod's UID
 	// in it if it is updated without a gap.
 	nvidiaDriverSocket = regexp.MustCompile(`^` + regexp.QuoteMeta(nvidiaDriver) + `(-.+)?-reg\.sock$`)

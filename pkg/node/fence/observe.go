@@ -74,10 +74,13 @@ func (c Cluster) mayRun(holder string) bool {
 	})
 }
 
-var pluginPod = regexp.MustCompile(`nvidia-(gpu-)?device-plugin`)
+// pluginPod matches the pods of NVIDIA's device plugin, of GKE's and of HAMi's. HAMi's chart names
+// them after the release, such as hami-prod. Its mock plugin hands out no GPUs.
+var pluginPod = regexp.MustCompile(`(nvidia(-gpu)?|hami.*)-device-plugin`)
 
 func (o Options) isPluginPod(name string) bool {
-	return pluginPod.MatchString(name) || o.DevicePluginPod != "" && strings.Contains(name, o.DevicePluginPod)
+	known := pluginPod.MatchString(name) && !strings.Contains(name, "-mock-device-plugin")
+	return known || (o.DevicePluginPod != "" && strings.Contains(name, o.DevicePluginPod))
 }
 
 // IsMPSDaemon says whether a pod is the MPS daemon of NVIDIA's device plugin. It keeps the GPUs in a

@@ -263,3 +263,30 @@ func TestAFenceStaysClosedForAPluginThatIsExpectedBack(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFenceStaysClosedBesideHAMi(t *testing.T) {
+	waiting := func(name string) machine {
+		return machine{kubelet: &kubelet{}, saved: `{"phase":"Fenced"}`, cluster: pods(pod(name, "p", corev1.PodPending, "/var/lib/kubelet/device-plugins"))}
+	}
+	for name, test := range map[string]struct {
+		machine machine
+		want    Phase
+	}{
+		"its pod waits after a reboot":     {waiting("hami-device-plugin-x7k2p"), Fenced},
+		"its release is named hami-prod":   {waiting("hami-prod-device-plugin-x7k2p"), Fenced},
+		"its release is named gpus":        {waiting("gpus-hami-device-plugin-x7k2p"), Fenced},
+		"only its mock plugin is left":     {waiting("hami-mock-device-plugin-x7k2p"), Migrated},
+		"it crashes, and pods are unknown": {machine{kubelet: &kubelet{name: "hami-device-plugin-x7k2p"}, saved: `{"phase":"Fenced"}`}, Fenced},
+		"all renamed GPUs are unhealthy":   {machine{kubelet: &kubelet{}, listens: "nvidia-vgpu.sock"}, Fenced},
+	} {
+		w := test.machine.observe(t)
+		if got := Step(w.State(), w.observe(t.Context()), time.Now().Add(time.Hour)); got.Phase != test.want {
+			t.Errorf("%s: an hour later it is %+v, want %q", name, got, test.want)
+		}
+	}
+
+	restarting := machine{kubelet: &kubelet{}, checkpoint: `{"Data":{"RegisteredDevices":{"nvidia.com/vgpu":[]}}}`}
+	if got := restarting.observe(t).State(); got.Phase != Fenced {
+		t.Errorf("while the kubelet remembers the renamed resource, the fence is %+v", got)
+	}
+}
