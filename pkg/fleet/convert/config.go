@@ -53,6 +53,8 @@ func (c *Converter) readTexts(configMap string, from settings, path string) erro
 		switch file, _ := content.(map[string]any); {
 		case isLayouts(file):
 			err = c.readLayouts(file)
+		case isHAMiConfig(file):
+			err = c.readHAMiConfig(configMap, name, file)
 		case isConfig(file), content == nil:
 			err = c.readConfig(configMap, name, file)
 		default:

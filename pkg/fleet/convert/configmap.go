@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -25,6 +26,25 @@ func ConfigMapOf(pod *corev1.PodSpec) string {
 		}
 	}
 	return ""
+}
+
+// configMapKeyAt returns the ConfigMap and its key that a container sees as a file; empty if there is none.
+func configMapKeyAt(pod *corev1.PodSpec, container *corev1.Container, file string) (configMap, key string) {
+	for _, mount := range container.VolumeMounts {
+		below, mounted := strings.CutPrefix(path.Clean(file)+"/", path.Clean(mount.MountPath)+"/")
+		i := slices.IndexFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == mount.Name && v.ConfigMap != nil })
+		if !mounted || i < 0 {
+			continue
+		}
+
+		source := pod.Volumes[i].ConfigMap
+		key = path.Join(mount.SubPath, below)
+		if j := slices.IndexFunc(source.Items, func(item corev1.KeyToPath) bool { return item.Path == key }); j >= 0 {
+			key = source.Items[j].Key
+		}
+		return source.Name, key
+	}
+	return "", ""
 }
 
 func envOf(container *corev1.Container, name string) string {

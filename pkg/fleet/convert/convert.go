@@ -37,6 +37,8 @@ type Converter struct {
 	quotas    []corev1.ResourceQuota
 	queues    []queue
 	notes     notes
+	// hiding are the places with a setting that keeps GPUs from pods.
+	hiding []string
 	// converted and skipped count documents.
 	converted, skipped int
 	// unrelated counts the files that ReadFound has left out.
@@ -148,6 +150,8 @@ func (c *Converter) readerOf(kind string, d settings) func(where string, d setti
 		return nil
 	case isLayouts(d):
 		return func(_ string, d settings) error { return c.readLayouts(d) }
+	case isHAMiConfig(d):
+		return func(_ string, d settings) error { return c.readHAMiConfig("", defaultName, d) }
 	case isOperatorValues(d):
 		return c.operatorValues
 	case isPluginValues(d):

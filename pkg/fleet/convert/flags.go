@@ -16,6 +16,8 @@ import (
 type flags struct {
 	migStrategy, driverRoot   string
 	gdrcopy, gds, mofed, imex *bool
+	// visibleDevices is only ever in the environment.
+	visibleDevices string
 }
 
 // over returns f, with what it does not set from below.
@@ -49,20 +51,36 @@ func (f flags) validate() error {
 	return nil
 }
 
+// visibleDevices tells NVIDIA's container runtime which GPUs the device plugin's own container sees.
+const visibleDevices = "NVIDIA_VISIBLE_DEVICES"
+
+// plumbing are the variables and flags that only make a device plugin's own container work. C is the
+// flag of a shell, and V sets the log level.
+var plumbing = []string{
+	"C", "CONFIG_FILE", "HOOK_PATH", "LD_LIBRARY_PATH", "MPS_ROOT", "NODE_NAME", "NVIDIA_DRIVER_CAPABILITIES", "NVIDIA_MIG_MONITOR_DEVICES", "PATH", "V",
+}
+
 // readCommand reads a container's environment and then its arguments, which win. It returns the
-// names of settings whose values are not in the manifest.
-func (f *flags) readCommand(container corev1.Container) (unread []string, err error) {
-	texts := map[string]*string{"MIG_STRATEGY": &f.migStrategy, "NVIDIA_DRIVER_ROOT": &f.driverRoot, "DRIVER_ROOT": &f.driverRoot}
+// names of settings whose values are not in the manifest, and of all others that it does not convert.
+func (f *flags) readCommand(container corev1.Container) (unread, unknown []string, err error) {
+	texts := map[string]*string{
+		"MIG_STRATEGY": &f.migStrategy, "NVIDIA_DRIVER_ROOT": &f.driverRoot, "DRIVER_ROOT": &f.driverRoot, visibleDevices: &f.visibleDevices,
+	}
 	switches := map[string]**bool{"GDRCOPY_ENABLED": &f.gdrcopy, "GDS_ENABLED": &f.gds, "MOFED_ENABLED": &f.mofed}
 	const channels = "IMEX_CHANNEL_IDS"
 	variables := slices.Clone(container.Env)
+	spelling := map[string]string{}
 	arguments := slices.Concat(container.Command, container.Args)
 	for i, argument := range arguments {
+		if strings.Contains(argument, " --") {
+			unknown = append(unknown, "the flags inside its shell script")
+		}
 		if !strings.HasPrefix(argument, "-") {
 			continue
 		}
-		name, value, joined := strings.Cut(strings.TrimLeft(argument, "-"), "=")
-		name = strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		flag, value, joined := strings.Cut(argument, "=")
+		name := strings.ToUpper(strings.ReplaceAll(strings.TrimLeft(flag, "-"), "-", "_"))
+		spelling[name] = flag
 		if !joined && switches[name] != nil {
 			value = "true"
 		} else if !joined && i+1 < len(arguments) {
@@ -72,7 +90,9 @@ func (f *flags) readCommand(container corev1.Container) (unread []string, err er
 	}
 	for _, v := range variables {
 		switch {
+		case v.Name == "", slices.Contains(plumbing, v.Name):
 		case texts[v.Name] == nil && switches[v.Name] == nil && v.Name != channels:
+			unknown = append(unknown, cmp.Or(spelling[v.Name], v.Name))
 		case v.ValueFrom != nil:
 			unread = append(unread, v.Name)
 		case v.Value == "":
@@ -83,7 +103,7 @@ func (f *flags) readCommand(container corev1.Container) (unread []string, err er
 		default:
 			on, err := strconv.ParseBool(v.Value)
 			if err != nil {
-				return nil, fmt.Errorf("%s is %q; specify true or false", v.Name, v.Value)
+				return nil, nil, fmt.Errorf("%s is %q; specify true or false", v.Name, v.Value)
 			}
 			*switches[v.Name] = &on
 		}
@@ -91,5 +111,5 @@ func (f *flags) readCommand(container corev1.Container) (unread []string, err er
 	if len(container.EnvFrom) > 0 {
 		unread = append(unread, "envFrom")
 	}
-	return unread, f.validate()
+	return unread, sorted(unknown), f.validate()
 }

@@ -79,10 +79,13 @@ func (c *Converter) profilesOfLayout(name string) []string {
 }
 
 // node reads a Node's MIG layout and the resources that it offers.
-func (c *Converter) node(_ string, d settings) error {
+func (c *Converter) node(where string, d settings) error {
 	var node corev1.Node
 	if err := decode(d, &node); err != nil {
 		return err
+	}
+	if uuids := node.Annotations[AnnotationHAMiCordon]; uuids != "" {
+		c.noteHidden(where, fmt.Sprintf("the annotation %s hides %s", AnnotationHAMiCordon, uuids))
 	}
 	c.layoutsInUse = append(c.layoutsInUse, node.Labels[layoutLabel])
 	for resource := range node.Status.Capacity {

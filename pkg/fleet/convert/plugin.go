@@ -27,6 +27,8 @@ type plugin struct {
 	// fallback that finds one.
 	configMap, defaultConfig string
 	fallbacks                []string
+	// onlyDefault is true if it reads defaultConfig itself, without a config manager.
+	onlyDefault bool
 	// label chooses a node's config, if it is not configLabel.
 	label string
 }
@@ -120,11 +122,25 @@ func (c *Converter) addPlugin(p plugin, s settings, configs string) error {
 }
 
 func (c *Converter) readCommand(p *plugin, container corev1.Container) error {
-	unread, err := p.flags.readCommand(container)
+	unread, unknown, err := p.flags.readCommand(container)
+	// With void or none, the device plugin gets its GPUs in another way, such as by being privileged.
+	if visible := p.flags.visibleDevices; !slices.Contains([]string{"", "all", "void", "none"}, visible) {
+		c.noteHidden(p.where, fmt.Sprintf("%s=%s may hide the other GPUs", visibleDevices, visible))
+	}
+	if len(unknown) > 0 {
+		c.notes.add(p.where, "not converted: %s", strings.Join(unknown, ", "))
+	}
 	if len(unread) > 0 {
 		c.notes.add(p.where, "these environment settings are not converted, because their values are kept elsewhere: %s", strings.Join(unread, ", "))
 	}
 	return err
+}
+
+// noteHidden notes a setting that keeps GPUs from pods. It is never converted, because an index or a
+// list of visible GPUs does not tell which UUIDs to exclude.
+func (c *Converter) noteHidden(where, setting string) {
+	c.hiding = append(c.hiding, where)
+	c.notes.add(where, "%s, but Apportion offers all GPUs; add the UUIDs of the hidden GPUs to the chart value excludeDevices", setting)
 }
 
 // pluginContainer returns the container of a DaemonSet that runs the device plugin, or nil.
@@ -166,6 +182,15 @@ func (c *Converter) daemonSet(where string, d settings) error {
 			}
 		}
 	}
+
+	file := configFileOf(&container)
+	if _, key := configMapKeyAt(&pod, &container, file); key != "" {
+		p.defaultConfig = key
+		p.onlyDefault = true
+	} else if file != "" && p.configMap == "" {
+		c.notes.add(where, "its config file %s is not in a ConfigMap, so it is converted only if you give apportion convert a copy", file)
+	}
+
 	// A migration changes these labels.
 	maps.DeleteFunc(p.nodeSelector, func(key, _ string) bool { return strings.HasPrefix(key, "nvidia.com/gpu.deploy.") })
 	err := c.readCommand(&p, container)

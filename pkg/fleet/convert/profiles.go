@@ -103,6 +103,10 @@ func (p plugin) groups(configs []config, n *notes) []group {
 			rest.config, found = config, true
 			continue
 		}
+		if p.onlyDefault {
+			n.add(p.where, "config %s does not apply; this device plugin has no config manager, and reads only %s", config.name, defaultConfig)
+			continue
+		}
 		groups = append(groups, group{config, labels.Merge(p.nodeSelector, labels.Set{label: config.name})})
 	}
 	if len(configs) > 0 && !found {

@@ -24,6 +24,8 @@ type Result struct {
 	Values Values                 `json:"values"`
 	// Notes name each setting that has no counterpart or that needs a change by hand.
 	Notes []string `json:"notes,omitempty"`
+	// HidingGPUs names the places with a setting that keeps GPUs from pods. Each has a note too.
+	HidingGPUs []string `json:"-"`
 }
 
 // Values are the chart's values that the settings need, the spec of the GPUFleet among them.
@@ -83,7 +85,7 @@ func (c *Converter) Result() (Result, error) {
 		n.add("files of other programs", "%d skipped", c.unrelated)
 	}
 	if c.skipped+c.unrelated > 0 && c.converted == 0 && len(c.MIGProfiles) == 0 {
-		return Result{}, fmt.Errorf("nothing to convert (%s); specify %s", n[0], convertible)
+		return Result{}, fmt.Errorf("nothing to convert (%s); specify %s", display.Some(n, 3), convertible)
 	}
 	groups, err := c.groups(&n)
 	if err != nil {
@@ -103,7 +105,7 @@ func (c *Converter) Result() (Result, error) {
 			TypeMeta:   metav1.TypeMeta{APIVersion: fleet.GroupVersion.String(), Kind: "GPUFleet"},
 			ObjectMeta: metav1.ObjectMeta{Name: fleet.FleetName}, Spec: spec,
 		},
-		Values: ValuesOf(spec),
+		Values: ValuesOf(spec), HidingGPUs: sorted(c.hiding),
 	}
 	extended := slices.ContainsFunc(groups, func(g group) bool { return g.single() || g.sharing.Rename != nil })
 	r.Values.DeviceClasses.Extended.Enabled = extended
@@ -129,7 +131,12 @@ func driverRoot(groups []group, n *notes) string {
 		n.add("nvidiaDriverRoot", "left out; a GPUFleet supports only one NVIDIA driver root, but the settings specify %s", strings.Join(roots, " and "))
 		return ""
 	}
-	return strings.Join(roots, "")
+	if len(roots) == 0 {
+		return ""
+	}
+
+	n.add("nvidiaDriverRoot", "driver.root turns off Apportion's search for the NVIDIA driver; remove it unless the driver is installed in %s, because the device plugin can work with a wrong path", roots[0])
+	return roots[0]
 }
 
 // YAML is the notes and the chart's values as comments, then the GPUFleet, the DeviceClasses and the quotas.
