@@ -26,7 +26,7 @@ func newConvertCommand() *cobra.Command {
 		Short: "Turn settings of NVIDIA's device plugin and operator into a GPUFleet and DeviceClasses",
 		Long: `Reads the device plugin's configs, ConfigMap, DaemonSet or Helm values, a ClusterPolicy or
 the GPU Operator's Helm values, configs of mig-parted, Nodes, ResourceQuotas and Kueue's
-ClusterQueues. Helm values may be inside a HelmRelease of Flux or an Application of Argo CD.
+ClusterQueues. Helm values may be inside a HelmRelease, a HelmChart or an Argo CD Application.
 
 It prints a GPUFleet, DeviceClasses and rewritten quotas, after a comment for each setting
 that is not converted or that you have to change yourself. It changes nothing.

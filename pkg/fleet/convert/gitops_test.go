@@ -25,10 +25,16 @@ func application(spec string) string {
 
 func TestEmbeddedValuesConvertLikeAFile(t *testing.T) {
 	for name, test := range map[string]struct{ object, values string }{
-		"Flux":                  {helmRelease("nvidia-device-plugin", "values: "+valuesOfPlugin), valuesOfPlugin},
-		"Flux with a reference": {"{kind: HelmRelease, spec: {chartRef: {name: nvidia-gpu-operator}, values: " + valuesOfGPUOp + "}}", valuesOfGPUOp},
-		"a wrapping chart":      {helmRelease("./charts/gpu-operator", "values: {gpu-operator: "+valuesOfGPUOp+"}"), valuesOfGPUOp},
-		"Argo CD with text":     {application(fmt.Sprintf("source: {chart: gpu-operator, helm: {values: %q}}", valuesOfGPUOp)), valuesOfGPUOp},
+		"Flux":                    {helmRelease("nvidia-device-plugin", "values: "+valuesOfPlugin), valuesOfPlugin},
+		"Flux with a reference":   {"{kind: HelmRelease, spec: {chartRef: {name: nvidia-gpu-operator}, values: " + valuesOfGPUOp + "}}", valuesOfGPUOp},
+		"a reference named nvdp":  {"{kind: HelmRelease, spec: {chartRef: {name: nvdp}, values: " + valuesOfPlugin + "}}", valuesOfPlugin},
+		"a dependency named nvdp": {"nvdp: " + valuesOfPlugin, valuesOfPlugin},
+		"k3s":                     {fmt.Sprintf("{kind: HelmChart, spec: {chart: gpu-operator, valuesContent: %q}}", valuesOfGPUOp), valuesOfGPUOp},
+		"k3s with an archive": {
+			fmt.Sprintf("{kind: HelmChart, spec: {chart: 'https://example.com/nvidia-device-plugin-0.20.0.tgz', valuesContent: %q}}", valuesOfPlugin), valuesOfPlugin,
+		},
+		"a wrapping chart":  {helmRelease("./charts/gpu-operator", "values: {gpu-operator: "+valuesOfGPUOp+"}"), valuesOfGPUOp},
+		"Argo CD with text": {application(fmt.Sprintf("source: {chart: gpu-operator, helm: {values: %q}}", valuesOfGPUOp)), valuesOfGPUOp},
 		"an object replaces text": {
 			application("source: {chart: nvidia-device-plugin, helm: {values: 'migStrategy: single', valuesObject: " + valuesOfPlugin + "}}"), valuesOfPlugin,
 		},
@@ -56,6 +62,9 @@ func TestValuesThatAreNotReadAreNamed(t *testing.T) {
 		application("source: {path: apps/gpu-operator}"):                                                         "from path",
 		helmRelease("cilium", "values: {operator: {replicas: 1}}"):                                               "skipped; if it installs",
 		helmRelease("amd-gpu-operator", "values: {driver: {enabled: true}}"):                                     "skipped; if it installs",
+		"{kind: HelmChart, spec: {chart: gpu-operator, set: {mig.strategy: mixed}}}":                             "from spec.set",
+		"{kind: HelmChart, spec: {chart: gpu-operator, sourceRef: {name: nvidia}}}":                              "skipped; if it installs",
+		"{kind: HelmRelease, metadata: {name: gpu-operator}, spec: {chartRef: {name: amd}}}":                     "skipped; if it installs",
 		"{kind: ApplicationSet, metadata: {name: r}}":                                                            "skipped; if it installs",
 	} {
 		notes := resultOf(t, object, quota).Notes
@@ -69,5 +78,21 @@ func TestReleaseWithAllValuesElsewhereIsNotTakenForTheDefaults(t *testing.T) {
 	_, err := convert(helmRelease("gpu-operator", "valuesFrom: [{kind: Secret, name: v}]"))
 	if err == nil || !strings.Contains(err.Error(), "spec.valuesFrom") {
 		t.Errorf("error %v, want one that names spec.valuesFrom", err)
+	}
+}
+
+func TestReleaseIsRecognizedWhateverItsSourceIsNamed(t *testing.T) {
+	for object, note := range map[string]string{
+		"{kind: HelmRelease, metadata: {name: nvidia-device-plugin}, spec: {chartRef: {name: charts}, values: " + valuesOfPlugin + "}}":   "because of its name",
+		application("source: {repoURL: 'oci://example.com/nvidia-device-plugin', path: ., helm: {valuesObject: " + valuesOfPlugin + "}}"): "from path",
+	} {
+		wantInValues(t, []string{object}, "replicas: 3", note)
+	}
+}
+
+func TestErrorNamesTheReleaseBehindItsSource(t *testing.T) {
+	_, err := convert("kind: OCIRepository", "{kind: HelmRelease, metadata: {name: cards}, spec: {chartRef: {name: charts}}}")
+	if err == nil || !strings.Contains(err.Error(), "HelmRelease cards: skipped") {
+		t.Errorf("error %v, want one that names the HelmRelease", err)
 	}
 }
