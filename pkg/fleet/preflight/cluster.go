@@ -3,6 +3,7 @@ package preflight
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/fleet/convert"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
@@ -73,7 +75,7 @@ func newCluster(s Snapshot, o Options) *cluster {
 		default:
 			c.moving = append(c.moving, node)
 		}
-		if published[node.Name] || hasGPU(node) {
+		if published[node.Name] || hasGPU(node) || len(c.unservedResources(node)) > 0 {
 			c.gpuNodes = append(c.gpuNodes, node)
 		}
 	}
@@ -113,6 +115,27 @@ func gpuResources(list corev1.ResourceList) []corev1.ResourceName {
 // advertised are the resources that a device plugin offers on a node.
 func advertised(node *corev1.Node) []corev1.ResourceName {
 	return gpuResources(node.Status.Allocatable)
+}
+
+// gpuLikeResource matches the names that device plugins for sharing give NVIDIA's GPUs.
+var gpuLikeResource = regexp.MustCompile(`^(nvidia\.com|volcano\.sh|aliyun\.com)/v?gpu`)
+
+func isGPULike(name corev1.ResourceName) bool { return gpuLikeResource.MatchString(string(name)) }
+
+// unservedResources are a node's resources for NVIDIA GPUs that Apportion never serves, sorted.
+func (c *cluster) unservedResources(node *corev1.Node) []string {
+	// HAMi's resourceName can be in any domain.
+	renamedByHAMi := len(advertised(node)) == 0 && c.runsHAMi(node)
+
+	var names []string
+	for name, amount := range node.Status.Allocatable {
+		ofGPUs := isGPULike(name) || (renamedByHAMi && strings.Contains(string(name), "gpu"))
+		if ofGPUs && amount.Sign() > 0 && !isGPUResource(name) && !gpurequest.IsSize(name) {
+			names = append(names, string(name))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func allocatable(node *corev1.Node, name corev1.ResourceName) int64 {

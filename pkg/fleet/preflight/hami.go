@@ -14,6 +14,9 @@ import (
 
 const hamiRemedy = "Set requests.hami=true once the first node is migrated, and do not set sharing.replicas. Drain each node before you migrate it. Follow the order in docs/guides/counts.md."
 
+// hamiScheduler is the default name of HAMi's scheduler.
+const hamiScheduler = "hami-scheduler"
+
 func isHAMiPlugin(set *appsv1.DaemonSet) bool {
 	return strings.HasSuffix(set.Name, "hami-device-plugin") || set.Spec.Template.Labels["app.kubernetes.io/component"] == "hami-device-plugin"
 }
@@ -36,14 +39,15 @@ func hasLimit(pod *corev1.Pod, matches func(corev1.ResourceName) bool) bool {
 
 func (c *cluster) hami() (findings []Finding) {
 	users := refs("DaemonSet", c.plugins, isHAMiPlugin)
-	var changed, quotas []string
+	var quotas []string
+	podsByChange := map[string][]string{}
 	for i := range c.Pods {
 		pod := &c.Pods[i]
 		if hasLimit(pod, gpurequest.IsHAMi) {
 			users = append(users, ref("Pod", pod))
 		}
 		for _, change := range c.changesFromHAMi(pod) {
-			changed = append(changed, ref("Pod", pod)+": "+change)
+			podsByChange[change] = append(podsByChange[change], ref("Pod", pod))
 		}
 	}
 	for _, quota := range c.Quotas {
@@ -57,7 +61,12 @@ func (c *cluster) hami() (findings []Finding) {
 			found(Warning, users, "This cluster shares GPUs through HAMi. Without requests.hami, nothing serves nvidia.com/gpumem and nvidia.com/gpucores on a migrated node.", hamiRemedy),
 			found(Warning, quotas, "HAMi's keys in these quotas will limit nothing.", fmt.Sprintf("Use %s instead, as in docs/guides/quotas.md.", gpurequest.QuotaKey)))
 	}
-	return append(findings, found(Warning, changed, "These pods use features of HAMi that Apportion does not have.", "Change their manifests as described in the list.")...)
+
+	// A finding names only some of its objects, so each change has a finding of its own.
+	for _, change := range slices.Sorted(maps.Keys(podsByChange)) {
+		findings = append(findings, found(Warning, podsByChange[change], "These pods use a feature of HAMi that Apportion does not have.", "Change their manifests: "+change+".")...)
+	}
+	return findings
 }
 
 // changesFromHAMi says what a pod must change, even with requests.hami.
@@ -65,6 +74,9 @@ func (c *cluster) changesFromHAMi(pod *corev1.Pod) []string {
 	changes := gpurequest.IgnoredAnnotations(pod.Annotations)
 	if hasLimit(pod, func(name corev1.ResourceName) bool { return name == gpurequest.HAMiPriority }) {
 		changes = append(changes, fmt.Sprintf("no node will offer %s: remove it", gpurequest.HAMiPriority))
+	}
+	if pod.Spec.SchedulerName == hamiScheduler {
+		changes = append(changes, "remove schedulerName: "+hamiScheduler+", unless only HAMi's webhook adds it")
 	}
 	if !hasLimit(pod, gpurequest.IsHAMi) {
 		return changes

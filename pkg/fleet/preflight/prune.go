@@ -13,13 +13,16 @@ import (
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/fleet/convert"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
 // pruneNode drops the large fields that no check reads.
 func pruneNode(node *corev1.Node) bool {
 	node.ManagedFields = nil
-	maps.DeleteFunc(node.Annotations, func(key, _ string) bool { return key != fleet.AnnotationNoScaleDown })
+	maps.DeleteFunc(node.Annotations, func(key, _ string) bool {
+		return key != fleet.AnnotationNoScaleDown && key != convert.AnnotationHAMiCordon
+	})
 	node.Status = corev1.NodeStatus{Capacity: node.Status.Capacity, Allocatable: node.Status.Allocatable, NodeInfo: node.Status.NodeInfo}
 	return true
 }

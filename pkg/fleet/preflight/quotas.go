@@ -43,8 +43,9 @@ func (c *cluster) quotas() []Finding {
 			tooFew = append(tooFew, fmt.Sprintf("%s: allows %d, needs %d", ref("ResourceQuota", quota), hard.Value(), used.Value()+needed))
 		}
 		for name := range quota.Spec.Hard {
-			resource := corev1.ResourceName(strings.TrimPrefix(string(name), corev1.DefaultResourceRequestsPrefix))
-			if isGPUResource(resource) && !gpurequest.IsSize(resource) && len(quota.Spec.Scopes) == 0 && quota.Spec.ScopeSelector == nil {
+			// A key without the prefix limits nothing, as the check quota-keys says.
+			resource, effective := strings.CutPrefix(string(name), corev1.DefaultResourceRequestsPrefix)
+			if effective && isGPUResource(corev1.ResourceName(resource)) && len(quota.Spec.Scopes) == 0 && quota.Spec.ScopeSelector == nil {
 				onGPUs = append(onGPUs, ref("ResourceQuota", quota))
 			}
 			if quota.Namespace == c.options.Namespace && (name == corev1.ResourceLimitsCPU || name == corev1.ResourceLimitsMemory) {

@@ -153,7 +153,7 @@ func (c *cluster) otherSchedulers() []Finding {
 	pods := c.affectedPods()
 	return append(
 		found(Warning, refs("Pod", pods, func(pod *corev1.Pod) bool {
-			return !c.ofKubeScheduler(pod) && !kubescheduler.OfVolcano(pod) && !kubescheduler.OfKAI(pod)
+			return !c.ofKubeScheduler(pod) && !kubescheduler.OfVolcano(pod) && !kubescheduler.OfKAI(pod) && pod.Spec.SchedulerName != hamiScheduler
 		}),
 			"These pods name a scheduler that preflight does not know. Unless it serves extended resources from DRA, as kube-scheduler does, they cannot run on nodes without a device plugin.",
 			"Test one of these pods on the first node that you migrate, or "+keepTheirNodes),

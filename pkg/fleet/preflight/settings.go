@@ -32,6 +32,9 @@ func wantedConfigMaps(sets []appsv1.DaemonSet, policies []ClusterPolicy) []types
 		if name := convert.ConfigMapOf(&set.Spec.Template.Spec); name != "" && !isGKEPlugin(set) {
 			names = append(names, types.NamespacedName{Namespace: set.Namespace, Name: name})
 		}
+		if name := convert.HAMiNodeConfigMapOf(&set.Spec.Template.Spec); name != "" && isHAMiPlugin(set) {
+			names = append(names, types.NamespacedName{Namespace: set.Namespace, Name: name})
+		}
 	}
 	for _, policy := range activePolicies(policies) {
 		for _, name := range []string{policy.Spec.DevicePlugin.Config.Name, policy.Spec.MIGManager.Config.Name} {
@@ -145,7 +148,19 @@ func (c *cluster) settings() []Finding {
 			return replicas > 1 && replicas != c.convertedReplicas(node, resource)
 		})
 	})
+
+	var renamed []string
+	for _, node := range c.gpuNodes {
+		if names := c.unservedResources(node); len(names) > 0 && !isKept(node) {
+			renamed = append(renamed, ref("Node", node)+": "+strings.Join(names, ", "))
+		}
+	}
+
 	return slices.Concat(
+		found(MigrationBlocker, renamed, "A device plugin offers these nodes' GPUs under names that Apportion does not serve, so pods that request those names could not run after a migration.",
+			orKeep("Change the pods to request nvidia.com/gpu or apportion.dev/gpu-memory instead. Then drain each node, and remove that device plugin from it")),
+		found(Warning, c.converted.HidingGPUs, "Settings in these places hide GPUs from pods, but with the suggested values, Apportion offers all GPUs.",
+			"Add the UUIDs of the hidden GPUs to the chart value excludeDevices. The notes of the conversion name the settings."),
 		found(c.blocksMigration(), append(missing, c.unconverted...), "These settings could not be converted, so the values are incomplete.",
 			"Correct them, or run apportion convert on corrected copies and ignore this check."),
 		found(Warning, unexplained, "The labels of these nodes show replicas that no config in the cluster explains, so the suggested values omit those replicas.",

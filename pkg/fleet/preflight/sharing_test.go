@@ -45,7 +45,7 @@ func TestHAMisUsersLearnWhatChanges(t *testing.T) {
 - {kind: Pod, metadata: {name: half}, spec: {nodeName: a, containers: [{name: c, resources: {limits: {nvidia.com/gpumem-percentage: 50}}}]}}
 - {kind: Pod, metadata: {name: low}, spec: {nodeName: a, containers: [{name: c, resources: {limits: {nvidia.com/gpu: 1, nvidia.com/priority: 1}}}]}}
 - {kind: ResourceQuota, metadata: {name: budget}, spec: {hard: {limits.nvidia.com/gpumem: 24000}}}`
-	wantSaid(t, HAMi, objects, "requests.hami=true", "Pod fine", "!Pod fine:", "Pod half:", "Pod low:", "ResourceQuota budget", "limits.apportion.dev/gpu-memory", "!"+string(MigrationBlocker))
+	wantSaid(t, HAMi, objects, "requests.hami=true", "Pod fine", "![Pod fine] Change", "[Pod half] Change", "[Pod low] Change", "ResourceQuota budget", "limits.apportion.dev/gpu-memory", "!"+string(MigrationBlocker))
 
 	const installed = objects + `
 - {kind: DeviceClass, metadata: {name: gpu.apportion.dev, annotations: {%s: '{"hami": %t}'}}}
@@ -54,7 +54,7 @@ func TestHAMisUsersLearnWhatChanges(t *testing.T) {
 	converting := fmt.Sprintf(installed, gpurequest.SettingsAnnotation, true)
 	wantSaid(t, FewerPods, converting, "!afterwards")
 	wantSaid(t, FewerPods, strings.ReplaceAll(converting, "hami-device-plugin", "plugin"), "afterwards 1")
-	wantSaid(t, HAMi, converting, "!requests.hami=true", "Pod half:")
+	wantSaid(t, HAMi, converting, "!requests.hami=true", "[Pod half] Change")
 }
 
 func TestPodsThatUseAGPUWithoutARequestAreNamed(t *testing.T) {
@@ -63,6 +63,7 @@ func TestPodsThatUseAGPUWithoutARequestAreNamed(t *testing.T) {
 - {kind: Pod, metadata: {name: video}, spec: {nodeName: a, containers: [{env: [{name: NVIDIA_VISIBLE_DEVICES, value: all}]}]}}
 - {kind: Pod, metadata: {name: blind}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{env: [{name: NVIDIA_VISIBLE_DEVICES, value: void}]}]}}
 - {kind: Pod, metadata: {name: metrics}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{image: nvidia/dcgm-exporter}]}}
+- {kind: Pod, metadata: {name: renamed}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{resources: {limits: {nvidia.com/vgpu: 1}}}]}}
 - {kind: Pod, metadata: {name: speech}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{resources: {limits: {nvidia.com/gpu: 1}}}]}}`,
 		string(Warning), "[Pod chat Pod video]", "no claim gets a GPU")
 }

@@ -19,7 +19,7 @@ var managesGPUs = regexp.MustCompile(`device-plugin|gpu-feature-discovery|dcgm|g
 // seesGPUsWithoutRequest reports whether NVIDIA's container runtime may give a pod GPUs that it has not
 // requested. CUDA's images set the variable themselves, so the runtime class is enough.
 func seesGPUsWithoutRequest(pod *corev1.Pod) bool {
-	if len(largestRequests(pod)) > 0 || len(pod.Spec.ResourceClaims) > 0 || wantsFraction(pod) || hasLimit(pod, gpurequest.IsSize) ||
+	if len(largestRequests(pod)) > 0 || len(pod.Spec.ResourceClaims) > 0 || wantsFraction(pod) || hasLimit(pod, gpurequest.IsSize) || hasLimit(pod, isGPULike) ||
 		slices.ContainsFunc(pod.Spec.Containers, func(container corev1.Container) bool { return managesGPUs.MatchString(container.Image) }) {
 		return false
 	}
