@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -17,8 +18,14 @@ func (c *cluster) placement() []Finding {
 			return devices > 1 && devices < allocatable(node, resource)
 		})
 	})
+	// The chart allows neither requests.spread nor packing beside the fill order.
+	order := c.fillOrder()
+	spread := "After the migration, set requests.counts and requests.spread. Until then, start such pods one after the other."
+	if len(order) > 0 {
+		spread = "Start such pods one after the other."
+	}
 	findings := found(Note, piled, "Pods that request GPU replicas and are created at the same time fill one GPU before the next, whereas the device plugin spreads them. Pods that start one after the other are spread.",
-		"After the migration, set requests.counts and requests.spread. Until then, start such pods one after the other. See docs/guides/replicas.md.")
+		spread+" See docs/guides/replicas.md.")
 
 	split := refs("Pod", c.affectedPods(), func(pod *corev1.Pod) bool {
 		count := largestRequests(pod)[gpuResource]
@@ -28,9 +35,9 @@ func (c *cluster) placement() []Finding {
 	findings = append(findings, found(Warning, split, "These pods take several GPUs of a node. The device plugin chooses those that NVLink connects, on one NUMA node; kube-scheduler takes the first that are free.",
 		"After you migrate the nodes, let the webhook convert the pods' nvidia.com/gpu requests to claims (docs/guides/counts.md), or use a claim with a constraint on nvlinkDomain.")...)
 
-	// The chart allows only one of the two, and the fill order keeps GPUs free as well.
-	if advice := c.fillOrder(); len(advice) > 0 {
-		return append(findings, advice...)
+	// The fill order keeps GPUs free, as packing does.
+	if len(order) > 0 {
+		return append(findings, order...)
 	}
 
 	// Packing chooses among nodes, and pays where pods take parts of GPUs, as those of MIG's resources do.
@@ -59,6 +66,19 @@ func (c *cluster) fillOrder() []Finding {
 		count := largestRequests(pod)[gpuResource]
 		return count.Value() > 1 && stays(c.nodes[pod.Spec.NodeName])
 	})
+
+	values := "fillOrder.enabled=true"
+	if len(refs("Node", c.gpuNodes, repelsOtherPods)) == len(c.gpuNodes) {
+		values += " and, because all GPU nodes are tainted, fillOrder.pods=gpu"
+	}
 	return found(Note, large, "These pods need several GPUs on one node. kube-scheduler spreads small pods over all nodes, so such pods can wait while many GPUs are free.",
-		"After the migration, set fillOrder.enabled=true to keep whole nodes free. It cannot be combined with packing or requests.spread. See docs/guides/packing.md.")
+		"To keep whole nodes free after the migration, set "+values+". The fill order cannot be combined with packing or requests.spread. See docs/guides/packing.md.")
+}
+
+// repelsOtherPods reports whether a taint keeps pods without GPUs off a node. The taints of a cordon
+// and of node conditions do not last.
+func repelsOtherPods(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Spec.Taints, func(taint corev1.Taint) bool {
+		return taint.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(taint.Key, "node.kubernetes.io/")
+	})
 }

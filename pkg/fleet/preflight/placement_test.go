@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -61,5 +62,30 @@ func TestTheFillOrderIsAdvisedForLargePodsOnNodesThatStay(t *testing.T) {
 		if advised != (name == "advised") {
 			t.Errorf("%s: advised is %t", name, advised)
 		}
+	}
+}
+
+// twoNodesAndALargePod takes the taints of each node, and the replicas of the second one.
+const twoNodesAndALargePod = `
+- {kind: Node, metadata: {name: a}, spec: {taints: [%s]}, status: {allocatable: {nvidia.com/gpu: 8}}}
+- {kind: Node, metadata: {name: b, labels: {nvidia.com/gpu.replicas: '%[3]d'}}, spec: {taints: [%[2]s]}, status: {allocatable: {nvidia.com/gpu: 8}}}
+- {kind: Node, metadata: {name: cpus}}
+- {kind: Pod, metadata: {name: train}, spec: {nodeName: a, containers: [{resources: {limits: {nvidia.com/gpu: 8}}}]}}`
+
+func TestSpreadingIsNotAdvisedBesideTheFillOrder(t *testing.T) {
+	objects := fmt.Sprintf(twoNodesAndALargePod, "", "", 4)
+	wantInReport(t, objects, "fillOrder.enabled=true", "one after the other", "!set requests.counts and requests.spread")
+	wantInReport(t, strings.Replace(objects, "limits: {nvidia.com/gpu: 8}", "limits: {nvidia.com/gpu: 1}", 1), "!fillOrder", "set requests.counts and requests.spread")
+}
+
+func TestOnlyGPUPodsAreOrderedIfAllGPUNodesAreTainted(t *testing.T) {
+	const tainted = "{key: nvidia.com/gpu, effect: NoSchedule}"
+	for taint, want := range map[string]string{
+		tainted: "fillOrder.pods=gpu",
+		"":      "!fillOrder.pods",
+		"{key: nvidia.com/gpu, effect: PreferNoSchedule}":             "!fillOrder.pods",
+		"{key: node.kubernetes.io/unschedulable, effect: NoSchedule}": "!fillOrder.pods",
+	} {
+		wantInReport(t, fmt.Sprintf(twoNodesAndALargePod, tainted, taint, 1), "fillOrder.enabled=true", want)
 	}
 }
