@@ -24,6 +24,8 @@ const (
 	preferred      = "preferredDuringSchedulingIgnoredDuringExecution"
 	nodeTerm       = "{matchExpressions: [{key: zone, operator: Exists}]}"
 	podTerm        = "{topologyKey: zone, labelSelector: {matchLabels: {app: a}}}"
+
+	softAntiAffinity = "affinity: {podAntiAffinity: {" + preferred + ": [{weight: 1, podAffinityTerm: " + podTerm + "}]}}"
 )
 
 func podWithSpec(metadata, spec string) string {
@@ -36,11 +38,14 @@ func TestFillOrder(t *testing.T) {
 		t.Errorf("with default values, a pod gets %v", got)
 	}
 	p.want("created", podWithSpec("earlier", ""), "apply -f -")
+	const apart = "affinity: {podAntiAffinity: {" + required + ": [" + podTerm + "]}}"
+	p.want("created", podWithSpec("earlier-apart", apart), "apply -f -")
 
 	p.stopWebhook()
 	stop := webhook.Start(t, p.central, "{fillOrder: {enabled: true}, memoryQuota: {enabled: true, largestGPU: 80Gi}}")
 	p.await(fillOrderLabel, podWithSpec("p", ""), dryCreate)
 	p.want("configured\n$", podWithSpec("earlier, labels: {a: b}", ""), "apply -f -")
+	p.want("configured\n$", podWithSpec("earlier-apart, labels: {a: b}", apart), "apply -f -")
 	lowNumbersScoreHigher(p)
 	everyShapeOfAffinity(p)
 	podOfARelease(p)
@@ -101,11 +106,17 @@ func everyShapeOfAffinity(p plane) {
 		"affinity: {nodeAffinity: {" + preferred + ": []}}, topologySpreadConstraints: []",
 		"affinity: {nodeAffinity: {" + required + ": {nodeSelectorTerms: [" + nodeTerm + "]}}}",
 		"affinity: {podAffinity: {" + required + ": [" + podTerm + "]}}",
+		"affinity: {podAntiAffinity: {" + required + ": [" + podTerm + "]}}",
+		"affinity: {nodeAffinity: null, podAntiAffinity: {" + required + ": [" + podTerm + "]}}",
+		"topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]",
+		softAntiAffinity + ", resourceClaims: [{name: gpu, resourceClaimName: own}]",
+		softAntiAffinity + ", initContainers: [{name: init, image: x, resources: {limits: {" + share + "}}}]",
 		"initContainers: [{name: init, image: x, resources: {limits: {" + share + "}}}]",
 	} {
 		want := p.parse(podWithSpec("p", "affinity: {nodeAffinity: {}}")).Spec.Affinity
 		if own := p.parse(podWithSpec("p", spec)).Spec.Affinity; own != nil {
 			want.PodAffinity = own.PodAffinity
+			want.PodAntiAffinity = own.PodAntiAffinity
 			if own.NodeAffinity != nil {
 				want.NodeAffinity = own.NodeAffinity
 			}
@@ -150,7 +161,7 @@ func skippedPods(p plane) {
 	for _, text := range []string{
 		podWithSpec("p", "affinity: {nodeAffinity: {"+preferred+": [{weight: 1, preference: "+nodeTerm+"}]}}"),
 		podWithSpec("p", "affinity: {podAffinity: {"+preferred+": [{weight: 1, podAffinityTerm: "+podTerm+"}]}}"),
-		podWithSpec("p", "affinity: {podAntiAffinity: {"+required+": ["+podTerm+"]}}"),
+		podWithSpec("p", softAntiAffinity),
 		podWithSpec("p", "topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway}]"),
 		podWithSpec("p", "nodeName: a"),
 		podWithSpec("p, annotations: {apportion.dev/packing: 'false'}", ""),
@@ -179,4 +190,29 @@ func onlyGPUPods(p plane) {
 		}
 	}
 	p.want(fillOrderLabel, podWithSpec("p", "resourceClaims: [{name: gpu, resourceClaimName: own}]"), dryCreate)
+}
+
+func TestReplicasWithSpreadRulesLeaveANodeForALargePod(t *testing.T) {
+	p := startPlane(t, "{fillOrder: {enabled: true}}")
+	p.startScheduling()
+	for _, number := range []string{"0", "5", "10", "15"} {
+		p.addNode("node-"+number, map[string]string{fillOrderLabel: number, corev1.LabelHostname: "node-" + number})
+	}
+	p.await(fillOrderLabel, podWithSpec("p", ""), dryCreate)
+	start := func(name, app string, gpus int, rule, want string) {
+		p.want("created", fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {app: %s}}, spec: {
+			containers: [{name: main, image: x, resources: {limits: {nvidia.com/gpu: %d}, requests: {cpu: 200m, memory: 1Gi}}}], %s}}`, name, app, gpus, rule), "create -f -")
+		p.await("^"+want+"$", "", "get pod "+name+" -o jsonpath={.spec.nodeName}")
+	}
+
+	for app, rule := range map[string]string{
+		"required":  "affinity: {podAntiAffinity: {" + required + ": [{%s}]}}",
+		"preferred": "affinity: {podAntiAffinity: {" + preferred + ": [{weight: 1, podAffinityTerm: {%s}}]}}",
+		"spread":    "topologySpreadConstraints: [{maxSkew: 1, whenUnsatisfiable: DoNotSchedule, %s}]",
+	} {
+		rule = fmt.Sprintf(rule, "topologyKey: "+corev1.LabelHostname+", labelSelector: {matchLabels: {app: "+app+"}}")
+		start(app+"-0", app, 1, rule, "node-0")
+		start(app+"-1", app, 1, rule, "node-5")
+	}
+	start("large", "large", 8, "", "node-10")
 }

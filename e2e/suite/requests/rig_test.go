@@ -56,11 +56,21 @@ func startPlane(t testing.TB, values string, apiServerFlags ...string) plane {
 }
 
 func (p plane) schedule() {
+	p.startScheduling()
+	p.addNode("node-a", nil)
+}
+
+func (p plane) startScheduling() {
 	p.must(p.central.StartScheduler(p.Context()))
 	p.must(p.central.StartControllers("resourceclaim-controller", "namespace-controller", "garbage-collector-controller", "resourcequota-controller"))
+}
 
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}
-	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("1000")}
+// addNode adds a node with eight H100s, which is only an object.
+func (p plane) addNode(name string, labels map[string]string) {
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+	node.Status.Allocatable = corev1.ResourceList{
+		corev1.ResourcePods: resource.MustParse("1000"), corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("24Gi"),
+	}
 	_, err := p.client.CoreV1().Nodes().Create(p.Context(), node, metav1.CreateOptions{})
 	p.must(err)
 

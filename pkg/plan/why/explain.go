@@ -94,10 +94,11 @@ func search(ctx context.Context, in *simulate.Input, options Options, answers []
 	options.Room.Cache = cmp.Or(options.Room.Cache, options.Plan.Cache)
 	s, failure := room.New(ctx, in, options.Room)
 	preempting := slices.ContainsFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Labels[reservation.OperatorLabel] == reservation.Evicts })
+	numbers := fillOrderOf(in.Nodes)
 	for i, a := range answers {
 		a.Hold, a.Preempting = holdOf(in, pods[i]), preempting
 		a.withoutApportion = drivername.OnlyNVIDIA(in.Classes)
-		a.lacksFillOrder = !slices.ContainsFunc(in.Nodes, hasFillOrder)
+		a.fillOrder = numbers
 		found, err := room.Answer{}, failure
 		if err == nil {
 			found, err = s.Find(ctx, pods[i])

@@ -1,7 +1,10 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -9,11 +12,24 @@ import (
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 
-func hasFillOrder(node *corev1.Node) bool { return node.Labels[fillorder.Label] != "" }
+// farApart is the least difference of two nodes' numbers that reliably outweighs kube-scheduler's
+// preference for the emptier node. Each step is worth 13 of its points.
+const farApart = 3
 
-// prevention advises the fill order if a pod waits for several GPUs that are free only across nodes.
+func fillOrderOf(nodes []*corev1.Node) map[string]int {
+	numbers := map[string]int{}
+	for _, node := range nodes {
+		if number, err := strconv.Atoi(node.Labels[fillorder.Label]); err == nil {
+			numbers[node.Name] = number
+		}
+	}
+	return numbers
+}
+
+// prevention advises the fill order, or better numbers, if a pod waits for several GPUs that are free only
+// across nodes.
 func (a *Answer) prevention() []Sentence {
-	if !a.lacksFillOrder || a.withoutApportion || len(a.Asks) != 1 {
+	if a.fillOrder == nil || a.withoutApportion || len(a.Asks) != 1 {
 		return nil
 	}
 	// A converted count has alternatives, of which the last takes any GPUs.
@@ -25,6 +41,7 @@ func (a *Answer) prevention() []Sentence {
 
 	free := 0
 	wouldFit := false
+	var withFreeGPUs []string
 	for _, g := range a.Nodes.Groups {
 		if g.Cause != diagnosis.InUse {
 			continue
@@ -35,6 +52,9 @@ func (a *Answer) prevention() []Sentence {
 		}
 
 		free += len(g.Names) * states[diagnosis.Free]
+		if states[diagnosis.Free] > 0 {
+			withFreeGPUs = append(withFreeGPUs, g.Names...)
+		}
 		held := states[diagnosis.HeldWhole] + states[diagnosis.Shared] + states[diagnosis.Partitioned] + states[diagnosis.NoShareLeft]
 		wouldFit = wouldFit || states[diagnosis.Free]+held >= wanted.Count
 	}
@@ -42,6 +62,56 @@ func (a *Answer) prevention() []Sentence {
 	if !wouldFit || free < wanted.Count {
 		return nil
 	}
-	return []Sentence{{Kind: HelpChange, Text: fmt.Sprintf(
-		"%d GPUs are free, but on different nodes. To prevent this, an administrator can set `fillOrder.enabled`, which keeps whole nodes free: see docs/guides/packing.md.", free)}}
+
+	advice := "To prevent this, an administrator can set `fillOrder.enabled`, which keeps whole nodes free: see docs/guides/packing.md."
+	if len(a.fillOrder) > 0 {
+		advice = a.renumbering(withFreeGPUs)
+	}
+	if advice == "" {
+		return nil
+	}
+	return []Sentence{{Kind: HelpChange, Text: fmt.Sprintf("%d GPUs are free, but on different nodes. %s", free, advice)}}
+}
+
+// renumbering names two of the nodes whose numbers are too close. It is empty if there are none, or if
+// the cluster has so many nodes that no number is far from all others.
+func (a *Answer) renumbering(nodes []string) string {
+	nodes = slices.DeleteFunc(nodes, func(node string) bool {
+		_, numbered := a.fillOrder[node]
+		return !numbered
+	})
+	slices.SortFunc(nodes, func(x, y string) int { return cmp.Or(cmp.Compare(a.fillOrder[x], a.fillOrder[y]), cmp.Compare(x, y)) })
+
+	for i := 1; i < len(nodes); i++ {
+		first, second := nodes[i-1], nodes[i]
+		if a.fillOrder[second]-a.fillOrder[first] >= farApart {
+			continue
+		}
+
+		number, distance := a.loneliestNumber(second)
+		if distance < farApart {
+			return ""
+		}
+		return fmt.Sprintf("%s and %s have the equal or nearby numbers %d and %d in the fill order, so pods fill both at once. "+
+			"To prevent this, an administrator can set numbers far apart: `kubectl label --overwrite node %s %s=%d`.",
+			first, second, a.fillOrder[first], a.fillOrder[second], second, fillorder.Label, number)
+	}
+	return ""
+}
+
+// loneliestNumber is the number that is farthest from those of all other nodes.
+func (a *Answer) loneliestNumber(node string) (best, distance int) {
+	for number := range fillorder.Last + 1 {
+		nearest := fillorder.Last
+		for other, taken := range a.fillOrder {
+			if other != node {
+				nearest = min(nearest, max(number-taken, taken-number))
+			}
+		}
+		if nearest > distance {
+			best = number
+			distance = nearest
+		}
+	}
+	return best, distance
 }

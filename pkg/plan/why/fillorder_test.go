@@ -11,7 +11,6 @@ import (
 func TestTheFillOrderIsAdvisedOnlyWhereItWouldHaveHelped(t *testing.T) {
 	for name, test := range map[string]struct {
 		nodes     []string
-		number    string
 		maxShares int
 		advised   bool
 	}{
@@ -20,12 +19,11 @@ func TestTheFillOrderIsAdvisedOnlyWhereItWouldHaveHelped(t *testing.T) {
 		"no share is left":        {nodes: []string{"4Gi+4Gi free", "4Gi+4Gi free"}, maxShares: 2, advised: true},
 		"too few are free":        {nodes: []string{"whole free", "whole whole"}},
 		"no node is large enough": {nodes: []string{"free", "free", "whole"}},
-		"it is on already":        {nodes: []string{"whole free", "whole free"}, number: "0"},
 	} {
 		c := newCluster(t)
 		c.policy.Sharing.MaxShares = test.maxShares
 		for i, gpus := range test.nodes {
-			c.node(fmt.Sprint("n", i), l4, gpus).Labels["apportion.dev/fill-order"] = test.number
+			c.node(fmt.Sprint("n", i), l4, gpus)
 		}
 		c.node("tainted", l4, "free free").Spec.Taints = noSchedule("other", "")
 		c.asks(whole(2))
@@ -33,6 +31,26 @@ func TestTheFillOrderIsAdvisedOnlyWhereItWouldHaveHelped(t *testing.T) {
 		help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), "\n")
 		if strings.Contains(help, "fillOrder.enabled") != test.advised || strings.Contains(help, "2 GPUs are free") != test.advised {
 			t.Errorf("%s: %s", name, help)
+		}
+	}
+}
+
+func TestNumbersThatAreTooCloseAreNamed(t *testing.T) {
+	for numbers, want := range map[string]string{
+		"12 12":              "n0 and n1 have the equal or nearby numbers 12 and 12 in the fill order, so pods fill both at once. To prevent this, an administrator can set numbers far apart: `kubectl label --overwrite node n1 apportion.dev/fill-order=0`.",
+		"15 2 0":             "numbers 0 and 2 in the fill order, so pods fill both at once. To prevent this, an administrator can set numbers far apart: `kubectl label --overwrite node n1 apportion.dev/fill-order=7`.",
+		"0 15":               "",
+		"0 3 3 6 9 12 15 15": "",
+	} {
+		c := newCluster(t)
+		for i, number := range strings.Fields(numbers) {
+			c.node(fmt.Sprint("n", i), l4, "whole free").Labels["apportion.dev/fill-order"] = number
+		}
+		c.asks(whole(2))
+
+		help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), "\n")
+		if !strings.Contains(help, want) || strings.Contains(help, "GPUs are free") != (want != "") || strings.Contains(help, "fillOrder.enabled") {
+			t.Errorf("with the numbers %s: %s", numbers, help)
 		}
 	}
 }

@@ -66,8 +66,8 @@ type Answer struct {
 
 	// withoutApportion says that the cluster has NVIDIA's DRA driver instead, so that our features are no help.
 	withoutApportion bool
-	// lacksFillOrder says that no node has a number in the fill order.
-	lacksFillOrder bool
+	// fillOrder has the numbers of the nodes that have one. It is nil if the nodes were not examined.
+	fillOrder map[string]int
 	// partial is the text of an answer of [InNamespace].
 	partial *Text
 }

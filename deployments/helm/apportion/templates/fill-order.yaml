@@ -31,13 +31,16 @@ spec:
       expression: >-
         request.operation == "CREATE" ? !has(object.spec.nodeName) :
         oldObject.spec.?affinity.?nodeAffinity.?preferredDuringSchedulingIgnoredDuringExecution[?1].?preference.?matchExpressions[?0].?key.orValue("") == "apportion.dev/fill-order"
+    # The terms cannot override a required rule. A pod that is skipped takes the emptiest node, which is
+    # the one that is being kept free. An existing pod keeps its terms, whatever a webhook has added since.
     - name: has-no-preferences-of-its-own
       expression: >-
+        request.operation == "UPDATE" || (
         object.metadata.?annotations[?"apportion.dev/packing"].orValue("") != "false" &&
-        size(object.spec.?topologySpreadConstraints.orValue([])) == 0 &&
-        !object.spec.?affinity.?podAntiAffinity.hasValue() &&
-        size(object.spec.?affinity.?nodeAffinity.?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) == 0 &&
-        size(object.spec.?affinity.?podAffinity.?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) == 0
+        object.spec.?topologySpreadConstraints.orValue([]).all(rule, rule.whenUnsatisfiable == "DoNotSchedule") &&
+        size(object.spec.?affinity.?podAffinity.?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) == 0)
+    - name: has-no-preferred-nodes
+      expression: size(object.spec.?affinity.?nodeAffinity.?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) == 0
     - name: is-not-in-a-kueue-group
       expression: >-
         object.metadata.?labels[?"kueue.x-k8s.io/pod-group-name"].orValue("") == "" &&
@@ -47,16 +50,22 @@ spec:
         request.namespace != "kube-system" &&
         !object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "DaemonSet") &&
         !(request.namespace == {{ quote .Release.Namespace }} && object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") == {{ include "apportion.name" . | quote }})
-    {{- if eq $pods "gpu" }}
     {{- $counts := include "apportion.isCount" . }}
     {{- if and (not .Values.extendedResourceName) (eq ((.Values.requests).counts | default "none") "none") }}
     {{- $counts = printf `(%s) && !name.startsWith("nvidia.com/gpu")` $counts }}
     {{- end }}
+    {{- if eq $pods "gpu" }}
     - name: requests-devices
       expression: >-
+    {{- else }}
+    # Databases often have a preferred anti-affinity, and their operators replace pods whose affinity differs.
+    - name: requests-devices-or-has-no-preferred-anti-affinity
+      expression: >-
+        request.operation == "UPDATE" ||
+        size(object.spec.?affinity.?podAntiAffinity.?preferredDuringSchedulingIgnoredDuringExecution.orValue([])) == 0 ||
+    {{- end }}
         size(object.spec.?resourceClaims.orValue([])) > 0 ||
         {{- include "apportion.anyResource" (printf `(%s || (%s)) && string(entries[name]) != "0"` (include "apportion.isSize" .) $counts) | nindent 8 }}
-    {{- end }}
   variables:
     # Each bit of the number has a term. With NotIn, a node without the label counts as 0.
     # kube-scheduler ignores the empty term. Karpenter takes the heaviest term for a requirement,
