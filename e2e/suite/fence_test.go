@@ -107,7 +107,7 @@ func TestBesideADevicePluginNoGPUIsInTwoPods(t *testing.T) {
 	tolerant.Tolerations = []resourceapi.DeviceToleration{{Operator: resourceapi.DeviceTolerationOpExists}}
 	s.template("tolerant", asks(request("gpu", tolerant)))
 	s.start(on(n, usesTemplate("new-claim", "any")), on(n, usesResource("new-gpu", gpuResource)), usesTemplate("tolerant", "tolerant"))
-	s.wantEvent("tolerant", failedPrepare, "held without a claim by pod "+s.name+"/old-gpu")
+	s.wantEvent("tolerant", failedPrepare, "held without a claim by another pod")
 	s.deletePods("tolerant")
 	stillFenced := func(after string) {
 		t.Helper()

@@ -47,7 +47,7 @@ func TestAGPUThatTheDevicePluginJustHandedOutIsNotPrepared(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := r.prepare(r.claimOf("held", gpus[0].Name, "15Gi"), r.claimOf("free", gpus[1].Name, "15Gi"))
-	if !strings.Contains(got["held"].Error, "held without a claim by pod old") || got["free"].Error != "" {
+	if !strings.Contains(got["held"].Error, "held without a claim by another pod;") || got["free"].Error != "" {
 		t.Errorf("the held GPU: %q; the free one: %q", got["held"].Error, got["free"].Error)
 	}
 	r.fenceTaints("held", "")

@@ -61,7 +61,9 @@ func podOf(pid int, pods []*corev1.Pod) string {
 	uid := cgroup.PodOf(os.DirFS("/proc"), pid)
 	for _, pod := range pods {
 		if string(pod.UID) == uid {
-			return " of pod " + pod.Namespace + "/" + pod.Name
+			// The text reaches the Events of the virtual machine's namespace.
+			klog.Background().Info("A pod has a GPU open that a virtual machine needs", "pod", klog.KObj(pod), "pid", pid)
+			return " of a pod that the plugin's log names"
 		}
 	}
 	return ""

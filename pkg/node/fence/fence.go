@@ -200,12 +200,13 @@ func (s State) Taints(node inventory.Node) map[string]string {
 }
 
 // Check returns why a claim must not get the GPU with a UUID, or a part of it; nil if it may.
+// The claim's namespace reads the error, so only the node's Events and its GPUNode name other pods.
 func (s State) Check(node inventory.Node, gpu string) error {
-	if pods := s.holdersOf(node, gpu); len(pods) > 0 {
-		return fmt.Errorf("GPU %s is held without a claim by %s; wait until it is free, or delete this pod so that it is scheduled again", gpu, namePods(pods))
+	if len(s.holdersOf(node, gpu)) > 0 {
+		return fmt.Errorf("GPU %s is held without a claim by another pod; wait until it is free, or delete this pod so that it is scheduled again", gpu)
 	}
 	if s.closed() {
-		return fmt.Errorf("GPU %s is left to the device plugin (%s); delete this pod so that it is scheduled again", gpu, s.Reason)
+		return fmt.Errorf("GPU %s is left to the device plugin; delete this pod so that it is scheduled again", gpu)
 	}
 	return nil
 }

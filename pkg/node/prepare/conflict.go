@@ -19,6 +19,24 @@ func othersOf(records []*Record, uid types.UID) []*Record {
 	return slices.DeleteFunc(slices.Clone(records), func(r *Record) bool { return r.Claim.UID == uid })
 }
 
+// seenBy names a claim in a refusal of another one, which that claim's whole namespace can read.
+func (c ClaimRef) seenBy(other ClaimRef) string {
+	if c.Namespace != other.Namespace {
+		return "a claim of another namespace"
+	}
+	return "claim " + c.String()
+}
+
+// neighborsOf returns the claims on the GPUs of some devices, for the log.
+func neighborsOf(others []*Record, devices []Device) (names []string) {
+	for _, r := range others {
+		if slices.ContainsFunc(r.Devices, func(d Device) bool { return slices.Contains(gpus(devices), d.GPU) }) {
+			names = append(names, r.Claim.String())
+		}
+	}
+	return names
+}
+
 // excludes says whether two different devices of one GPU cannot be held at once.
 func (d Device) excludes(e Device) bool {
 	return d.Placement == nil || e.Placement == nil || d.Placement.onGPU().Overlaps(e.Placement.onGPU())
@@ -34,12 +52,12 @@ func (d Device) exclusiveOf(other Device, memory int64) bool {
 	return d.amount(devicemodel.CapacityShares) >= int64(d.Replicas)
 }
 
-// conflict is the last line of defence against double use: it fails if the claim uid
+// conflict is the last line of defence against double use: it fails if the claim
 // wants what another claim holds, was given something twice, or if the shares of a device
 // would add up to more than the device has. Devices with admin access hold nothing. A
 // whole GPU and a partition of it exclude each other, as do partitions that share a
 // memory slice.
-func conflict(others []*Record, uid types.UID, devices []Device) error {
+func conflict(others []*Record, ref ClaimRef, devices []Device) error {
 	type holding struct {
 		Device
 		claim ClaimRef
@@ -63,19 +81,19 @@ func conflict(others []*Record, uid types.UID, devices []Device) error {
 			switch {
 			case h.Device.Device != d.Device:
 				if h.Device.excludes(d) {
-					return fmt.Errorf("device %s overlaps %s, which claim %s (uid %s) has; it is free once that claim's last pod has ended", d.Device, h.Device.Device, h.claim, h.claim.UID)
+					return fmt.Errorf("device %s overlaps %s, which %s has; it is free once that claim's last pod has ended", d.Device, h.Device.Device, h.claim.seenBy(ref))
 				}
 				continue
-			case whole && h.claim.UID == uid:
+			case whole && h.claim.UID == ref.UID:
 				return Reschedule(fmt.Errorf("the claim was allocated device %s twice; delete the pod so that it is scheduled again", d.Device))
 			case whole, h.exclusiveOf(d, memory), d.exclusiveOf(h.Device, memory):
-				return fmt.Errorf("device %s is in use by claim %s (uid %s); it is free once that claim's last pod has ended", d.Device, h.claim, h.claim.UID)
+				return fmt.Errorf("device %s is in use by %s; it is free once that claim's last pod has ended", d.Device, h.claim.seenBy(ref))
 			}
 			if err := add(used, h.Consumed); err != nil {
-				return fmt.Errorf("claim %s: %w", h.claim, err)
+				return fmt.Errorf("%s: %w", h.claim.seenBy(ref), err)
 			}
-			if h.claim.UID != uid {
-				holders = append(holders, h.claim.String())
+			if h.claim.UID != ref.UID {
+				holders = append(holders, strings.TrimPrefix(h.claim.seenBy(ref), "claim "))
 			}
 		}
 		if err := add(used, d.Consumed); err != nil {
@@ -89,7 +107,7 @@ func conflict(others []*Record, uid types.UID, devices []Device) error {
 			}
 		}
 		// A device that the claim has twice counts twice.
-		onGPU[d.GPU] = append(onGPU[d.GPU], holding{d, ClaimRef{UID: uid}})
+		onGPU[d.GPU] = append(onGPU[d.GPU], holding{d, ref})
 	}
 	return nil
 }
@@ -109,14 +127,14 @@ func add(sum map[string]resource.Quantity, consumed map[string]string) error {
 
 // incompatible fails if two claims, or two requests of this one, ask a GPU for different time
 // slices: a GPU has only one.
-func incompatible(others []*Record, devices []Device) error {
+func incompatible(others []*Record, ref ClaimRef, devices []Device) error {
 	for i, d := range devices {
 		differs := func(o Device) bool {
 			return o.GPU == d.GPU && o.TimeSlice != "" && d.TimeSlice != "" && o.TimeSlice != d.TimeSlice
 		}
 		for _, r := range others {
 			if j := slices.IndexFunc(r.Devices, differs); j >= 0 {
-				return fmt.Errorf("request %s asks GPU %s for the time slice %s, but claim %s, which is on the same GPU, for %s; ask for the same, or for a GPU of your own", d.Request, d.GPU, d.TimeSlice, r.Claim, r.Devices[j].TimeSlice)
+				return fmt.Errorf("request %s asks GPU %s for the time slice %s, but %s, which is on the same GPU, for %s; ask for the same, or for a GPU of your own", d.Request, d.GPU, d.TimeSlice, r.Claim.seenBy(ref), r.Devices[j].TimeSlice)
 			}
 		}
 		if j := slices.IndexFunc(devices[:i], differs); j >= 0 {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/types"
-
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
@@ -26,12 +24,12 @@ var ErrCleanupFailed = errors.New("its cleanup keeps failing")
 
 // available fails if the devices conflict with those of other claims. The caller holds their GPUs, so
 // an unfinished record on them is not being prepared: it stands for what an earlier claim has left.
-func available(others []*Record, uid types.UID, devices []Device) error {
+func available(others []*Record, ref ClaimRef, devices []Device) error {
 	prepared := slices.DeleteFunc(slices.Clone(others), func(r *Record) bool { return r.State == Preparing })
-	if err := conflict(prepared, uid, devices); err != nil {
+	if err := conflict(prepared, ref, devices); err != nil {
 		return err
 	}
-	if len(prepared) == len(others) || conflict(others, uid, devices) == nil {
+	if len(prepared) == len(others) || conflict(others, ref, devices) == nil {
 		return nil
 	}
 

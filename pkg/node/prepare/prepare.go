@@ -10,6 +10,7 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -282,10 +283,8 @@ func (p *Preparer) prepareLocked(ctx context.Context, ref ClaimRef, devices []De
 		}
 	}
 	others := othersOf(records, ref.UID)
-	if err := available(others, ref.UID, devices); err != nil {
-		return nil, err
-	}
-	if err := incompatible(others, devices); err != nil {
+	if err := cmp.Or(available(others, ref, devices), incompatible(others, ref, devices)); err != nil {
+		klog.FromContext(ctx).Info("Other claims are in the way", "claimsOnItsGPUs", neighborsOf(others, devices))
 		return nil, err
 	}
 	return p.reserve(ctx, ref, devices)

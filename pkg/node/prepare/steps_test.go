@@ -189,7 +189,7 @@ func TestAConflictIsFoundBehindDevicesWithoutOne(t *testing.T) {
 		t.Errorf("the held partitions are %v, %v", held, err)
 	}
 
-	wantError(t, incompatible(nil, []Device{{TimeSlice: "Long"}, {}, {TimeSlice: "Short"}}), "Long and Short")
+	wantError(t, incompatible(nil, ClaimRef{}, []Device{{TimeSlice: "Long"}, {}, {TimeSlice: "Short"}}), "Long and Short")
 }
 
 func TestAShareLosesItsLimitOnlyWithAnOlderDriver(t *testing.T) {
