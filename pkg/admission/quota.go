@@ -130,12 +130,13 @@ func (q *quotas) enqueue(namespace string, review *quotaReview) (_ *reviewQueue,
 
 func (q *quotas) decideBatch(ctx context.Context, namespace string, batch []*quotaReview) {
 	refusals := make([]error, len(batch))
-	_, err := q.settle(ctx, namespace, memoryquota.Limits, func(accounts []*memoryquota.Account) (store bool) {
+	_, err := q.settle(ctx, namespace, memoryquota.Limits, func(accounts []*memoryquota.Account, devices memoryquota.DeviceQuotas) (store bool) {
 		for i, r := range batch {
 			refusals[i] = r.abandoned()
 			if refusals[i] == nil {
-				refusals[i] = memoryquota.Admit(accounts, &r.claim, r.dryRun)
-				store = store || !r.dryRun
+				free := r.dryRun || (memoryquota.IsNewPodClaim(&r.claim) && devices.Refuse(r.claim.Spec))
+				refusals[i] = memoryquota.Admit(accounts, &r.claim, free)
+				store = store || !free
 			}
 		}
 		return store

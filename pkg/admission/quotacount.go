@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/memoryquota"
 )
 
@@ -70,7 +71,7 @@ func (q *quotas) settle(ctx context.Context, namespace string, enforced quotaFil
 
 type (
 	quotaFilter func(*corev1.ResourceQuota) bool
-	quotaChange func([]*memoryquota.Account) (store bool)
+	quotaChange func([]*memoryquota.Account, memoryquota.DeviceQuotas) (store bool)
 )
 
 // update counts the enforced quotas of a namespace, lets change alter them, and stores them. After a
@@ -84,8 +85,8 @@ func (q *quotas) update(ctx context.Context, namespace string, enforced quotaFil
 		if err != nil {
 			return nil, err
 		}
-		accounts, err := q.open(ctx, slices.DeleteFunc(slices.Clone(list.Items), func(quota corev1.ResourceQuota) bool { return !enforced(&quota) }))
-		if err != nil || !change(accounts) {
+		accounts, in, err := q.open(ctx, slices.DeleteFunc(slices.Clone(list.Items), func(quota corev1.ResourceQuota) bool { return !enforced(&quota) }))
+		if err != nil || !change(accounts, memoryquota.DeviceQuotas{Installation: in, Quotas: list.Items}) {
 			return accounts, err
 		}
 		if err := q.store(ctx, list.Items, accounts); !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
@@ -95,20 +96,20 @@ func (q *quotas) update(ctx context.Context, namespace string, enforced quotaFil
 }
 
 // open reads the claims from the API server, because a cache could be older than the quotas.
-func (q *quotas) open(ctx context.Context, enforced []corev1.ResourceQuota) (accounts []*memoryquota.Account, _ error) {
+func (q *quotas) open(ctx context.Context, enforced []corev1.ResourceQuota) (accounts []*memoryquota.Account, _ *gpurequest.Installation, _ error) {
 	if len(enforced) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	in, err := q.installation()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	// An admission that has expired by now was stored before the list, or never.
 	now := time.Now()
 	list, err := q.client.ResourceV1().ResourceClaims(enforced[0].Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	claims := make([]*resourceapi.ResourceClaim, len(list.Items))
 	for i := range list.Items {
@@ -118,7 +119,7 @@ func (q *quotas) open(ctx context.Context, enforced []corev1.ResourceQuota) (acc
 	for i := range enforced {
 		accounts = append(accounts, memoryquota.Open(in, &enforced[i], claims, now))
 	}
-	return accounts, nil
+	return accounts, in, nil
 }
 
 // store writes the quotas that have changed. Those without an account show no use.

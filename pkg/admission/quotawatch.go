@@ -176,7 +176,11 @@ func (w quotaWatcher) recount(ctx context.Context, name string) error {
 	}
 	labeled := namespace.Labels[memoryquota.Label] == "true"
 	enforced := func(quota *corev1.ResourceQuota) bool { return labeled && memoryquota.Limits(quota) }
-	accounts, err := w.settle(ctx, name, enforced, func([]*memoryquota.Account) bool { return true })
+	var devices memoryquota.DeviceQuotas
+	accounts, err := w.settle(ctx, name, enforced, func(_ []*memoryquota.Account, counted memoryquota.DeviceQuotas) bool {
+		devices = counted
+		return true
+	})
 	if err != nil {
 		return err
 	}
@@ -185,7 +189,7 @@ func (w quotaWatcher) recount(ctx context.Context, name string) error {
 	}
 
 	// A namespace that has lost its label is followed only while its pods take turns.
-	again, err := w.wake(ctx, name, accounts, pods)
+	again, err := w.wake(ctx, name, accounts, devices, pods)
 	if again > 0 && (labeled || again <= memoryquota.Turn) {
 		w.changed.AddAfter(name, max(again, recountDelay))
 	}
@@ -194,7 +198,7 @@ func (w quotaWatcher) recount(ctx context.Context, name string) error {
 
 // wake has Kubernetes try again to create the claims of the pods that fit. Changing their templates
 // would do that too, but would also create claims for pods that have finished.
-func (w quotaWatcher) wake(ctx context.Context, namespace string, accounts []*memoryquota.Account, pods []*corev1.Pod) (again time.Duration, failure error) {
+func (w quotaWatcher) wake(ctx context.Context, namespace string, accounts []*memoryquota.Account, devices memoryquota.DeviceQuotas, pods []*corev1.Pod) (again time.Duration, failure error) {
 	templates := func(name string) *resourceapi.ResourceClaimTemplate {
 		object, _, err := w.templates.GetStore().GetByKey(namespace + "/" + name)
 		failure = cmp.Or(failure, err)
@@ -202,6 +206,8 @@ func (w quotaWatcher) wake(ctx context.Context, namespace string, accounts []*me
 		return template
 	}
 
+	// No pod is forgotten: room in a quota on devices changes that quota, which starts another count.
+	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return devices.RefusePod(pod, templates) })
 	again = memoryquota.Wake(accounts, pods, templates, time.Now(), func(pod *corev1.Pod, value string) bool {
 		// A conflict means that another replica has woken the pod, or that another change of it has.
 		patch := fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q,"annotations":{%q:%q}}}`, pod.ResourceVersion, memoryquota.RetryAnnotation, value)

@@ -69,6 +69,7 @@ func TestAQuotaOnGPUMemory(t *testing.T) {
 		awaitUse(r, "many", "100Gi")
 	})
 	r.Step("each kind of claim is charged", kinds)
+	r.Step("a quota on devices beside the quota on memory", bothQuotas)
 	r.Step("the webhook can change nothing else", permissions)
 	r.Step("random claims and killed replicas", random)
 

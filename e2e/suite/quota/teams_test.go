@@ -29,6 +29,24 @@ func TestTeams(t *testing.T) {
 	r.Step("a Job of 500 pods", largeJob)
 }
 
+func bothQuotas(r shell.Rig) {
+	setQuota(r, "optics", "100Gi")
+	r.Do("kubectl create quota devices -n optics --hard=gpu.apportion.dev.deviceclass.resource.k8s.io/devices=2,mig.apportion.dev.deviceclass.resource.k8s.io/devices=2")
+	r.Await(`devices +0 `, "kubectl describe quota devices -n optics")
+	createPods(r, "optics", "sweep", 102, "limits: {"+share+"10Gi}", "")
+	awaitRunning(r, "optics", 2)
+
+	began := time.Now()
+	createPods(r, "optics", "partition", 1, "limits: {apportion.dev/partition-memory: 10Gi}", "")
+	r.Await("^a$", "kubectl get pod partition-0 -n optics -o jsonpath={.spec.nodeName}")
+	r.Logf("the pod that fits both quotas was bound within %s", time.Since(began).Round(time.Second))
+	if time.Since(began) > 15*time.Second {
+		r.Error("that is more than 15 seconds")
+	}
+	r.Do("kubectl delete pods --all -n optics --wait=false")
+	awaitUse(r, "optics", "0")
+}
+
 func noUselessEviction(r shell.Rig) {
 	setQuota(r, "lab", "40Gi")
 	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: small, namespace: lab}, spec: {devices: {requests: [{name: gpu,

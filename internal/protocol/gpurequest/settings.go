@@ -106,6 +106,15 @@ func (in *Installation) Serves(class string) bool {
 	return selectsDriver(in.classes[class], in.Class.Name)
 }
 
+// QuotaKeys are the keys of a ResourceQuota against which Kubernetes counts the devices of a class.
+func (in *Installation) QuotaKeys(class string) []corev1.ResourceName {
+	keys := []corev1.ResourceName{corev1.ResourceName(class + corev1.ResourceClaimsPerClass)}
+	if name := in.extended.GetExtendedResource(class); name != "" {
+		keys = append(keys, corev1.ResourceName(corev1.DefaultResourceRequestsPrefix+name), corev1.ResourceName(corev1.ResourceImplicitExtendedClaimsPerClass+class))
+	}
+	return keys
+}
+
 // classOfCount returns our class that serves a resource, empty for none. The names are those that the
 // chart's match conditions send to the webhook.
 func (in *Installation) classOfCount(name corev1.ResourceName) string {

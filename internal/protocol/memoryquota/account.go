@@ -3,6 +3,7 @@ package memoryquota
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -199,12 +200,29 @@ func (a *Account) refusal(requested cost, used int64, onlyAllocated bool) error 
 		return nil
 	}
 
-	err := fmt.Errorf("exceeded quota: %s, requested: %s=%s, used: %s, limited: %s%s",
-		a.quota.Name, Key, quantity(requested.bytes), quantity(used), quantity(a.hard), largestOf(a.holders, onlyAllocated))
-	if requested.estimated && a.prices.unsized > 0 {
-		return fmt.Errorf("%w; a device of unknown size counts as %s, which the quota's annotation %s can change", err, quantity(a.prices.unsized), UnsizedAnnotation)
+	amounts := fmt.Sprintf("exceeded quota: %s, requested: %s=%s, used: %s, limited: %s", a.quota.Name, Key, quantity(requested.bytes), quantity(used), quantity(a.hard))
+	price := ""
+	if requested.bySize {
+		price = "; a partition that is requested by size counts as the largest that it may get"
 	}
-	return err
+	if requested.estimated && a.prices.unsized > 0 {
+		price += fmt.Sprintf("; a device of unknown size counts as %s, which an administrator can change with the quota's annotation %s", quantity(a.prices.unsized), UnsizedAnnotation)
+	}
+
+	if requested.bytes > a.hard {
+		return fmt.Errorf("%s; %w%s", amounts, errNeverFits, price)
+	}
+	return errors.New(amounts + largestOf(a.holders, onlyAllocated) + price)
+}
+
+var errNeverFits = errors.New("the request exceeds the whole quota, so request less or ask for a larger quota")
+
+// Predicament says what a refusal means for a pod, as a sentence without its subject.
+func Predicament(refusal error) string {
+	if errors.Is(refusal, errNeverFits) {
+		return "can never fit its quota: " + refusal.Error()
+	}
+	return "waits for GPU memory: " + refusal.Error()
 }
 
 // Charge notes that the write of a claim was admitted.

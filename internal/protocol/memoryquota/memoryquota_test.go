@@ -251,3 +251,18 @@ func TestWhichQuotasAndPodsAreConcerned(t *testing.T) {
 		}
 	}
 }
+
+func TestARequestAboveTheWholeQuotaIsNotToldToWait(t *testing.T) {
+	n := &namespace{T: t, quota: quotaOf(t, "16Gi", ""), claims: []*resourceapi.ResourceClaim{at("1", fromLimit(t, "notebook", "gpu-memory: 10Gi"))}}
+	for limit, want := range map[string]string{
+		"gpu-memory: 16Gi":       `^waits for GPU memory: .*largest holders`,
+		"gpu-memory: 17Gi":       `^can never fit its quota: .*limited: 16Gi; the request exceeds the whole quota[^;]*$`,
+		"partition-memory: 10Gi": `^can never fit .*=19Gi.*whole quota.*counts as the largest that it may get$`,
+	} {
+		n.with(func(a *Account) {
+			if got := Predicament(a.Check(fromLimit(t, "new", limit))); !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("%s: the pod %s", limit, got)
+			}
+		})
+	}
+}

@@ -34,10 +34,12 @@ type cost struct {
 	bytes int64
 	// estimated is true if it includes a device whose size is not known.
 	estimated bool
+	// bySize is true if it includes a partition that is requested by size.
+	bySize bool
 }
 
 func (c cost) plus(count int64, each cost) cost {
-	return cost{min(c.bytes+count*each.bytes, mostBytes), c.estimated || each.estimated}
+	return cost{min(c.bytes+count*each.bytes, mostBytes), c.estimated || each.estimated, c.bySize || each.bySize}
 }
 
 // of is the memory in a claim's allocation, or else the most that it can get.
@@ -68,18 +70,21 @@ func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
 
 		var most cost
 		for _, way := range gpurequest.Choices(request) {
-			count := min(max(way.Count, 1), resourceapi.AllocationResultsMaxSize)
-			if way.AllocationMode == resourceapi.DeviceAllocationModeAll {
-				count = resourceapi.AllocationResultsMaxSize
-			}
 			each := p.ofDevice(ptr.Deref(way.Capacity, resourceapi.CapacityRequirements{}).Requests, way)
-			if all := (cost{}).plus(count, each); all.bytes > most.bytes && p.installation.Serves(way.DeviceClassName) {
+			if all := (cost{}).plus(mostDevices(way), each); all.bytes > most.bytes && p.installation.Serves(way.DeviceClassName) {
 				most = all
 			}
 		}
 		sum = sum.plus(1, most)
 	}
 	return sum
+}
+
+func mostDevices(way resourceapi.DeviceSubRequest) int64 {
+	if way.AllocationMode == resourceapi.DeviceAllocationModeAll {
+		return resourceapi.AllocationResultsMaxSize
+	}
+	return min(max(way.Count, 1), resourceapi.AllocationResultsMaxSize)
 }
 
 func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity, request resourceapi.DeviceSubRequest) cost {
@@ -96,7 +101,7 @@ func (p prices) ofDevice(amounts map[resourceapi.QualifiedName]resource.Quantity
 	for _, selector := range request.Selectors {
 		if largest := p.installation.LargestPartition(selector); largest > 0 {
 			// The selector also allows a GPU's smallest partition, however large that is.
-			return cost{bytes: min(max(largest, p.largestGPU/mostSlices), p.largestGPU)}
+			return cost{bytes: min(max(largest, p.largestGPU/mostSlices), p.largestGPU), bySize: true}
 		}
 	}
 	return cost{bytes: p.unsized, estimated: true}

@@ -7,6 +7,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
 )
@@ -24,7 +25,7 @@ func (s *Snapshot) holdBackOverMemory() {
 
 		claims, _ := p.ClaimsOn(nil, s.Claims)
 		if err := memory.Admit(p.Name.Namespace, claims); err != nil {
-			p.Problem = Brief("it waits for GPU memory: " + err.Error())
+			p.Problem = Brief("it " + memoryquota.Predicament(err))
 			s.overMemory[p.Name] = p.Problem
 		}
 	}
