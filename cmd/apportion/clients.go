@@ -89,7 +89,15 @@ func connect(kubeconfig, context string) (*clients, error) {
 // explainList adds a remedy to an error from reading the cluster.
 func explainList(err error) error {
 	if e, ok := errors.AsType[*live.ListError](err); ok {
-		return report.Explain(e.Err, kube.VerbList, e.Resource, e.Where, "")
+		return failedList{report.Explain(e.Err, kube.VerbList, e.Resource, e.Where, ""), e.Resource + e.Where}
 	}
 	return err
 }
+
+// failedList keeps what could not be listed, such as "pods in all namespaces".
+type failedList struct {
+	error
+	objects string
+}
+
+func (e failedList) Unwrap() error { return e.error }

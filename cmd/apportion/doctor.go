@@ -137,6 +137,9 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		byNode.FieldSelector = fields.OneTermEqualSelector("spec.nodeName", args[0]).String()
 	}
 	list, err := c.gpuNodes.List(cmd.Context(), byName)
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("you may not list gpunodes.fleet.apportion.dev: ask for that permission, or ask about one pod with apportion explain (%w)", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read GPUNodes: %w; check that Apportion is installed, or use --local on the node", err)
 	}
@@ -165,8 +168,11 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		o.neighbours = doctor.CheckNeighbours(gpuNodes, nodes.Items, validators.Items)
 		o.neighbours.AddReservations(nodes.Items, o.now())
 		o.halted = o.neighbours.AddHaltedUpdates(pods.Items, o.now())
-		if err := cmp.Or(o.checkDriverName(cmd.Context(), c, gpuNodes, pods.Items), o.checkLeftPods(cmd.Context(), c, gpuNodes, pods.Items, args)); err != nil {
-			warnings = append(warnings, "The DeviceClasses and the claims of NVIDIA's DRA driver were not checked: "+err.Error())
+		if err := o.checkDriverName(cmd.Context(), c, gpuNodes, pods.Items); err != nil {
+			warnings = append(warnings, "The DeviceClasses were not checked: "+err.Error())
+		}
+		if err := o.checkLeftPods(cmd.Context(), c, gpuNodes, pods.Items, args); err != nil {
+			warnings = append(warnings, "Whether each pod's node still runs the driver of its GPUs was not checked: "+err.Error())
 		}
 		if err := o.checkMPS(cmd.Context(), c); err != nil {
 			warnings = append(warnings, "Whether pods have lost their MPS daemon was not checked: "+err.Error())
@@ -180,7 +186,7 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 		if err != nil {
 			slips = append(slips, "Not all claims, quotas and pods were checked: "+err.Error())
 		}
-		warnings = append(warnings, slips...)
+		warnings = slices.Concat(warnings, slips, checkFinishedPods(cmd.Context(), c))
 		if o.schedulerCost, err = doctor.SchedulerCost(cmd.Context(), c.typed, o.driver.Name, gpuNodes); err != nil {
 			warnings = append(warnings, "Whether MIG partitions slow kube-scheduler was not checked: "+err.Error())
 		}

@@ -18,6 +18,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/fleet/doctor"
+	"apportion.dev/apportion/pkg/ownership/report"
 )
 
 // checkDriverName notes what a move from or to NVIDIA's DRA driver can break. It takes the driver's
@@ -49,7 +50,12 @@ func (o *doctorOptions) checkDriverName(ctx context.Context, c *clients, nodes [
 // checkLeftPods names the pods whose GPUs are from the DRA driver that their node no longer runs.
 // Unless only is empty, it has the one node to check.
 func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []fleet.GPUNode, plugins []corev1.Pod, only []string) error {
-	claims, err := c.typed.ResourceV1().ResourceClaims("").List(ctx, metav1.ListOptions{})
+	claims, err := report.ListAll(ctx, report.Page(c.typed.ResourceV1().ResourceClaims("").List), func(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
+		return &resourceapi.ResourceClaim{
+			ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace},
+			Status:     resourceapi.ResourceClaimStatus{Allocation: claim.Status.Allocation, ReservedFor: claim.Status.ReservedFor},
+		}
+	})
 	if err != nil {
 		return err
 	}
@@ -68,7 +74,7 @@ func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []f
 	}
 
 	withoutPlugin := map[string][]string{}
-	for _, claim := range claims.Items {
+	for _, claim := range claims {
 		devices := ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results
 		i := slices.IndexFunc(devices, func(d resourceapi.DeviceRequestAllocationResult) bool {
 			return d.Driver == driver || drivername.IsNVIDIADevice(d.Driver, d.Device)

@@ -106,7 +106,7 @@ func (o *explainOptions) objects(cmd *cobra.Command) (*planInput, error) {
 func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	in, err := o.objects(cmd)
 	if apierrors.IsForbidden(err) && len(o.files) == 0 && o.kustomization == "" {
-		return o.runInNamespace(cmd, name)
+		return o.runInNamespace(cmd, name, err)
 	}
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 	}
 	pod, err := o.pod(in.Input, name)
 	if err != nil {
-		return err
+		return o.withEvents(cmd.Context(), in, name, err)
 	}
 	if advice := kubescheduler.Needs(pod); advice != "" && !o.foreignDriver {
 		warnings = append(warnings, "This answer is kube-scheduler's. "+advice)
@@ -155,7 +155,7 @@ func (o *explainOptions) run(cmd *cobra.Command, name string) error {
 		answer.InstanceTypes.Groups = nil
 	}
 	if answer.Doubt == "" && explanation.Reason == "" {
-		answer.Doubt = awaitedRetry(pod, time.Now())
+		answer.Doubt = awaitedRetry(pod, in.Input, time.Now())
 	}
 	// Volcano and KAI have their own advice among the warnings.
 	if answer.Doubt == "" && explanation.Fits() && kubescheduler.Needs(pod) == "" {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,7 @@ import (
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/memoryquota"
+	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -64,9 +66,12 @@ func lostResource(pod *corev1.Pod, message string, in *simulate.Input, now time.
 const claimCreationTime = 10 * time.Second
 
 // awaitedRetry recognizes a stored pod for which the claim controller has failed to create a claim.
-func awaitedRetry(pod *corev1.Pod, now time.Time) string {
+func awaitedRetry(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
 	if !memoryquota.AwaitsClaim(pod) || pod.CreationTimestamp.IsZero() || now.Sub(pod.CreationTimestamp.Time) < claimCreationTime {
 		return ""
+	}
+	if cause := kubebugs.FinishedAmong(in.Pods, in.KubernetesVersion); cause != "" {
+		return "the pod's ResourceClaim has not been created. " + strings.TrimSuffix(cause, ".")
 	}
 	return fmt.Sprintf("the pod's ResourceClaim has not been created. After a failure, such as a full quota, Kubernetes' claim controller waits up to 17 minutes for its next retry. "+
 		"To retry now, run `kubectl annotate pod -n %s %s --overwrite apportion.dev/retry=%d`", pod.Namespace, pod.Name, now.Unix())

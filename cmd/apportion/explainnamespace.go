@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership/kube"
 	"apportion.dev/apportion/pkg/ownership/report"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -22,8 +24,8 @@ func onlyNamespace(name string) string {
 	return "You may not read the whole cluster, so this answer is from namespace " + name + " alone."
 }
 
-// runInNamespace answers a user who may not read the whole cluster.
-func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string) error {
+// runInNamespace answers a user who may not read the whole cluster, as the refusal shows.
+func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string, refusal error) error {
 	c, err := o.connect(o.kubeconfig, o.context)
 	if err != nil {
 		return err
@@ -31,6 +33,9 @@ func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string) error {
 	n, err := o.readNamespace(cmd.Context(), c)
 	if err != nil {
 		return err
+	}
+	if list, ok := errors.AsType[failedList](refusal); ok {
+		n.Forbidden = list.objects
 	}
 
 	if o.workload.kind != "" {
@@ -43,11 +48,7 @@ func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	err = listIfAllowed(cmd.Context(), &n.Events, "events", func(ctx context.Context, options metav1.ListOptions) (*corev1.EventList, error) {
-		options.FieldSelector = fmt.Sprintf("type=%s,involvedObject.uid=%s", corev1.EventTypeWarning, pod.UID)
-		return c.typed.CoreV1().Events(o.namespace).List(ctx, options)
-	})
-	if err != nil {
+	if n.Events, err = warningsAbout(cmd.Context(), c, pod); err != nil {
 		return err
 	}
 
@@ -61,9 +62,36 @@ func (o *explainOptions) runInNamespace(cmd *cobra.Command, name string) error {
 	return cmp.Or[error](warn(cmd.ErrOrStderr(), []string{note}), o.print(cmd.OutOrStdout(), explanation, answer), errNotPlaced)
 }
 
+// warningsAbout returns a pod's warning Events. They are nil if they are forbidden.
+func warningsAbout(ctx context.Context, c *clients, pod *corev1.Pod) (events []*corev1.Event, _ error) {
+	err := listIfAllowed(ctx, &events, "events", func(ctx context.Context, options metav1.ListOptions) (*corev1.EventList, error) {
+		options.FieldSelector = fmt.Sprintf("type=%s,involvedObject.uid=%s", corev1.EventTypeWarning, pod.UID)
+		return c.typed.CoreV1().Events(pod.Namespace).List(ctx, options)
+	})
+	return events, err
+}
+
+// withEvents adds its Events to the answer about a pod that has a node and has not started.
+func (o *explainOptions) withEvents(ctx context.Context, in *planInput, name string, answer error) error {
+	pod, _ := o.unstartedPod(in.Input, name) // The answer is its error.
+	if pod == nil || !in.ofCluster {
+		return answer
+	}
+	c, err := o.connect(o.kubeconfig, o.context)
+	if err != nil {
+		return errors.Join(answer, err)
+	}
+
+	events, err := warningsAbout(ctx, c, pod)
+	for _, quote := range why.QuoteEvents(events) {
+		answer = fmt.Errorf("%w. %s", answer, display.Line(quote))
+	}
+	return errors.Join(answer, err)
+}
+
 // unstartedPod is [planFlags.pod], but also finds a pod that has a node and has not started.
 func (o *explainOptions) unstartedPod(in *simulate.Input, name string) (*corev1.Pod, error) {
-	i := slices.IndexFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Name == name })
+	i := slices.IndexFunc(in.Pods, func(pod *corev1.Pod) bool { return pod.Namespace == o.namespace && pod.Name == name })
 	if i >= 0 && in.Pods[i].Spec.NodeName != "" && in.Pods[i].Status.Phase == corev1.PodPending {
 		return in.Pods[i], nil
 	}
@@ -79,6 +107,11 @@ func (o *explainOptions) readNamespace(ctx context.Context, c *clients) (_ *why.
 	}
 	if err != nil {
 		return nil, report.Explain(err, kube.VerbList, "pods", " in namespace "+o.namespace, "")
+	}
+
+	// Only the advice on finished pods needs the version, so the answer can do without it.
+	if server, err := c.typed.Discovery().ServerVersionWithContext(ctx); err == nil {
+		n.KubernetesVersion = server.GitVersion
 	}
 
 	// Claims are read after pods, so that none that a pod names seems to be missing.

@@ -111,3 +111,23 @@ func TestAPodFromAFileIsToldOfTheQuota(t *testing.T) {
 		t.Errorf("%v: %s", err, stderr)
 	}
 }
+
+func TestExplainNamesTheOneMissingPermission(t *testing.T) {
+	c := teamAtItsQuota(t)
+	forbid(c, "list", "resourceclaimtemplates")
+	wantExplanation(t, c, "large -n team-a", "may not list resourceclaimtemplates.resource.k8s.io in all namespaces", "list all nodes|list ResourceClaims")
+}
+
+func TestAMemberIsToldThatThePodWaitsForItsQuota(t *testing.T) {
+	wantExplanation(t, asMember(teamAtItsQuota(t)), "serve-new", "is held back by its quota", "waits for a node")
+}
+
+func TestAnAdministratorSeesTheEventsOfABoundPod(t *testing.T) {
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "bound"}, Spec: corev1.PodSpec{NodeName: "a"}, Status: corev1.PodStatus{Phase: corev1.PodPending}}
+	event := &corev1.Event{ObjectMeta: pod.ObjectMeta, Reason: "FailedPrepareDynamicResources", Message: "the device is in use"}
+
+	_, _, err := planCommand(t, fakeCluster(t, pod, event), "explain", "bound", "-n", "team-a")
+	if err == nil || !strings.Contains(err.Error(), "Its Event FailedPrepareDynamicResources says: the device is in use") {
+		t.Errorf("the answer is %v", err)
+	}
+}

@@ -7,6 +7,7 @@ metadata:
 spec:
   parallelism: 2
   completions: 2
+  ttlSecondsAfterFinished: 3600
   template:
     spec:
       restartPolicy: Never

@@ -68,6 +68,7 @@ const (
 	SchedulerCost     Name = "scheduler-cost"
 	HAMi              Name = "hami"
 	UnrequestedGPUs   Name = "unrequested-gpus"
+	FinishedPods      Name = "finished-pods"
 )
 
 type check struct {
@@ -118,6 +119,7 @@ var checks = []check{
 	{name: SchedulerCost, run: (*cluster).schedulerCost, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 	{name: HAMi, run: (*cluster).hami, needs: []Source{Pods, DaemonSets, DeviceClasses, ResourceQuotas}, beforeInstall: true, about: (*cluster).hasDevicePlugin},
 	{name: UnrequestedGPUs, run: (*cluster).unrequestedGPUs, needs: []Source{Nodes, Pods}, beforeInstall: true, about: (*cluster).hasGPUNodes},
+	{name: FinishedPods, run: (*cluster).finishedPods, needs: []Source{Pods, AutoscalerStatus}, beforeInstall: true, about: (*cluster).hasGPUNodes},
 }
 
 // Names returns the names of all checks, in the order in which they run.

@@ -67,6 +67,7 @@ type Snapshot struct {
 	published schedulercost.Tally
 	// claimsShares is true if a claim requests a part of a device.
 	claimsShares bool
+	finished     finishedTally
 	// Autoscaler is true if cluster-autoscaler has written its status.
 	Autoscaler bool
 

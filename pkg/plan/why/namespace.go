@@ -15,6 +15,7 @@ import (
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/memoryquota"
+	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -26,6 +27,8 @@ type Namespace struct {
 	// Events are the warnings about the pod.
 	Events []*corev1.Event
 	Driver string
+	// Forbidden is what the user may not list in the cluster, such as "pods in all namespaces".
+	Forbidden string
 }
 
 // reasonNoClaim is that of the Events of Kubernetes' claim controller.
@@ -47,29 +50,42 @@ func InNamespace(n *Namespace, pod *corev1.Pod) (*Answer, error) {
 		return nil, err
 	}
 	p := &partialAnswer{Namespace: n, pod: pod, installation: installation}
-	p.Summary = "Pod " + pod.Namespace + "/" + pod.Name + " waits for a node."
-	if pod.Spec.NodeName != "" {
-		p.Summary = "Pod " + pod.Namespace + "/" + pod.Name + " is on node " + pod.Spec.NodeName + ", but has not started."
-	}
-
 	p.describeRequests(p.requests())
 	overQuota := p.checkQuotas()
 	p.checkScheduler()
-	p.quoteEvents(func(reason string) bool {
-		// The condition has the scheduler's latest words, and a count is newer than a refusal's Event.
-		return reason != "FailedScheduling" && (reason != reasonNoClaim || (memoryquota.AwaitsClaim(pod) && !overQuota))
-	})
+
+	// A count is newer than a refusal's Event.
+	outdated := func(e *corev1.Event) bool {
+		return e.Reason == reasonNoClaim && (overQuota || !memoryquota.AwaitsClaim(pod))
+	}
+	for _, quote := range QuoteEvents(slices.DeleteFunc(slices.Clone(n.Events), outdated)) {
+		p.obstacle(quote)
+	}
+
+	state := "waits for a node"
+	switch {
+	case pod.Spec.NodeName != "":
+		state = "is on node " + pod.Spec.NodeName + ", but has not started"
+	case overQuota:
+		state = "is held back by its quota"
+	case memoryquota.AwaitsClaim(pod):
+		state = "waits for its ResourceClaim"
+	}
+	p.Summary = "Pod " + pod.Namespace + "/" + pod.Name + " " + state + "."
 	return &Answer{Namespace: pod.Namespace, Name: pod.Name, Unexamined: true, NotChecked: n.notChecked(), partial: &p.Text}, nil
 }
 
 func (n *Namespace) notChecked() []string {
-	lines := []string{"Which GPUs are free, and the nodes' taints, labels and CPUs, because you may not list all nodes, pods and claims. Ask an administrator, or open the cluster's map if it has one."}
+	lines := []string{"Which GPUs are free, and the nodes' taints, labels and CPUs, because you may not list " + cmp.Or(n.Forbidden, "the whole cluster") +
+		". Ask an administrator, or open the cluster's map if it has one."}
 	for _, check := range []struct {
 		forbidden bool
 		text      string
 	}{
-		{n.Slices == nil || n.Classes == nil, "Whether any GPU is large enough, because you may not list ResourceSlices and DeviceClasses: see docs/guides/quotas.md."},
-		{n.Claims == nil || n.ClaimTemplates == nil, "The pod's claims, because you may not list ResourceClaims and their templates."},
+		{n.Slices == nil, "Whether any GPU is large enough, because you may not list ResourceSlices: see docs/guides/quotas.md."},
+		{n.Classes == nil, "Which GPUs the pod may get, because you may not list DeviceClasses."},
+		{n.Claims == nil, "The pod's claims, because you may not list ResourceClaims."},
+		{n.ClaimTemplates == nil, "The pod's claim templates, because you may not list ResourceClaimTemplates."},
 		{n.Quotas == nil, "The quotas, because you may not list ResourceQuotas."},
 		{n.Events == nil, "The pod's Events, because you may not list them."},
 	} {
@@ -139,7 +155,7 @@ func (p *partialAnswer) checkQuotas() (refused bool) {
 			continue
 		}
 		if err := p.refusal(quota, p.Claims); err != nil {
-			p.obstacle("It waits for GPU memory: " + err.Error() + ".")
+			p.obstacle("It " + memoryquota.Predicament(err) + ".")
 			refused = true
 			fitsWithoutOldPods = fitsWithoutOldPods && p.refusal(memoryquota.Uncounted(quota), without.Claims) == nil
 		}
@@ -147,6 +163,9 @@ func (p *partialAnswer) checkQuotas() (refused bool) {
 
 	if !refused {
 		p.obstacle("Kubernetes has not created its ResourceClaim yet." + strings.Join(uses, ""))
+		if cause := kubebugs.FinishedAmong(p.Pods, p.KubernetesVersion); cause != "" {
+			p.obstacle(cause)
+		}
 	} else if fitsWithoutOldPods {
 		p.Help = append(p.Help, Sentence{Kind: HelpChange, Text: rolloutAdvice(slices.Max(slices.Collect(maps.Values(oldOn))), "quota")})
 	}
@@ -177,8 +196,9 @@ func (p *partialAnswer) checkScheduler() {
 	}
 }
 
-// quoteEvents quotes the latest Event of each wanted reason.
-func (p *partialAnswer) quoteEvents(wanted func(reason string) bool) {
+// QuoteEvents quotes a pod's latest Event of each reason, but for the scheduler's, whose latest words
+// are in the pod's condition.
+func QuoteEvents(events []*corev1.Event) (quotes []string) {
 	seen := func(e *corev1.Event) int64 {
 		if e.Series != nil {
 			return e.Series.LastObservedTime.Unix()
@@ -187,12 +207,13 @@ func (p *partialAnswer) quoteEvents(wanted func(reason string) bool) {
 	}
 
 	latest := map[string]string{}
-	for _, e := range slices.SortedStableFunc(slices.Values(p.Events), func(a, b *corev1.Event) int { return cmp.Compare(seen(a), seen(b)) }) {
-		if wanted(e.Reason) {
+	for _, e := range slices.SortedStableFunc(slices.Values(events), func(a, b *corev1.Event) int { return cmp.Compare(seen(a), seen(b)) }) {
+		if e.Reason != "FailedScheduling" {
 			latest[e.Reason] = e.Message
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(latest)) {
-		p.obstacle("Its Event " + reason + " says: " + latest[reason])
+		quotes = append(quotes, "Its Event "+reason+" says: "+latest[reason])
 	}
+	return quotes
 }
