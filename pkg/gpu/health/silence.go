@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 )
 
@@ -39,6 +40,14 @@ func (r Record) mayAnswerAgain(f Facts, now time.Time) bool {
 		}
 	}
 	return true
+}
+
+// failedJustNow says whether a GPU's passing problem is younger than lostAfter. If NVML leaves such a GPU
+// out, readings can follow each other too quickly to prove that it is gone.
+func (r Record) failedJustNow(f Facts, now time.Time) bool {
+	return slices.ContainsFunc(r.Causes, func(c Cause) bool {
+		return c.isPassing() && c.BootID == f.BootID && !now.Before(c.First) && now.Sub(c.First) < lostAfter
+	})
 }
 
 // isPassing says whether the cause is a GPU that does not answer, but does not count as lost yet.

@@ -84,6 +84,9 @@ func Step(r Record, f Facts, now time.Time) Record {
 		r.Trial = nil // A new one begins when it is back.
 		return r
 	}
+	if f.GPU == nil && f.DriverProblem == "" && r.failedJustNow(f, now) {
+		return r
+	}
 	if r.Lent {
 		r.Lent, r.Trial = false, &Trial{Since: now, Last: now}
 	}

@@ -384,3 +384,27 @@ func TestAnotherGPUInTheSlotEndsTheRecordOfTheOldOne(t *testing.T) {
 		t.Errorf("records are %+v", records)
 	}
 }
+
+func TestAnotherDriverVersionIsAReset(t *testing.T) {
+	record := Record{BootID: "boot-1", DriverVersion: "580.95.05"}
+	for version, want := range map[string]bool{"580.95.05": false, "": false, "590.44.01": true} {
+		if got := record.wasReset(Facts{GPU: &inventory.GPU{}, DriverVersion: version, Setting: Setting{BootID: "boot-1"}}); got != want {
+			t.Errorf("driver %q is a reset: %t", version, got)
+		}
+	}
+}
+
+func TestQuickReadingsDoNotLoseAGPUThatNVMLLeavesOut(t *testing.T) {
+	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1"}, Setting: Setting{BootID: "boot-1"}}
+	record := Step(Record{}, f, start)
+	f.GPU = &inventory.GPU{UUID: "GPU-1", Problem: "NVML does not list the GPU", Unconfirmed: true, Retrying: true}
+	record = Step(record, f, start)
+
+	f.GPU = nil
+	for after, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		lost := slices.ContainsFunc(Step(record, f, start.Add(after)).Causes, func(c Cause) bool { return c.Action == Lost })
+		if lost != want {
+			t.Errorf("after %s, the GPU is lost: %t", after, lost)
+		}
+	}
+}
