@@ -90,7 +90,9 @@ func TestAFullAndBusyNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make e2e-long runs it")
 	}
-	r := newRelease(t)
+	// With this gate, the kubelet reports the imitated weights as CPU requests, which overfills the node.
+	// The lowest weight of a real cgroup v2 is reported as no request. TestRolloutWithDefaults keeps the gate.
+	r := newReleaseWith(t, map[string]bool{"InPlacePodLevelResourcesVerticalScaling": false})
 	previous := releases.Commits()[0]
 	r.loadPrevious(t, previous)
 	values := []string{"hooks." + onlyNodeA, "webhook." + onlyNodeA, "updateStrategy.rollingUpdate.maxUnavailable=2"}

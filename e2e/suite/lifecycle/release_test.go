@@ -59,8 +59,12 @@ func eventually(t *testing.T, what string, f func(context.Context) (bool, error)
 	must(t, cluster.Eventually(t.Context(), what, f))
 }
 
-func newRelease(t *testing.T) *release {
-	c, err := cluster.Up(t.Context(), cluster.OptionsForTests("helm", os.Stderr))
+func newRelease(t *testing.T) *release { return newReleaseWith(t, nil) }
+
+func newReleaseWith(t *testing.T, gates map[string]bool) *release {
+	options := cluster.OptionsForTests("helm", os.Stderr)
+	options.FeatureGates = gates
+	c, err := cluster.Up(t.Context(), options)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
 	r := &release{cluster: c, charts: map[string]string{}}
