@@ -19,8 +19,10 @@ RUN go mod download
 
 ARG BASE_IMAGE
 ARG VERSION
+# The commit that the programs report, since .git is not copied.
+ARG COMMIT
 COPY . .
-RUN go run -C build -trimpath ./cmd/release layer -arch "$TARGETARCH" -base "$BASE_IMAGE" -version "$VERSION" -o /tmp/layer.tar \
+RUN go run -C build -trimpath ./cmd/release layer -arch "$TARGETARCH" -base "$BASE_IMAGE" -version "$VERSION" -commit "$COMMIT" -o /tmp/layer.tar \
  && mkdir /layer && tar -xpf /tmp/layer.tar -C /layer && rm /tmp/layer.tar
 
 FROM ${BASE_IMAGE}

@@ -20,6 +20,9 @@ COLLECT_LESS := GOGC=400
 GO_138 := GOTOOLCHAIN=go1.27.3 go
 
 BIN := bin
+# What the programs name beside their version; empty without git.
+COMMIT := $(shell git describe --always --dirty 2>/dev/null)
+STAMP := -X apportion.dev/apportion/cmd/internal/command.commit=$(COMMIT)
 # demo: "local" builds and starts a cluster without Docker, "kind" has kind make one in
 # Docker, and "auto" is kind where a Docker daemon answers.
 DEMO_CLUSTER ?= auto
@@ -27,7 +30,7 @@ DEMO_CLUSTER ?= auto
 ##@ Start here
 
 # A program without debug information links faster.
-STRIPPED := -ldflags='-s -w'
+STRIPPED := -ldflags='-s -w $(STAMP)'
 FILES ?= demo/try/pods.yaml
 .PHONY: try
 try: try-programs ## See pods get fake GPUs, without root, Docker or a cluster. FILES=... runs your manifests.
@@ -87,7 +90,7 @@ packages: ## Install the Debian packages that the other targets need. Needs root
 
 .PHONY: build
 build: fake-library $(BIN)/pods.yaml ## Build the programs and the fake libnvidia-ml into bin/.
-	$(COLLECT_LESS) go build -o $(BIN)/ ./cmd/...
+	$(COLLECT_LESS) go build -ldflags='$(STAMP)' -o $(BIN)/ ./cmd/...
 
 # Go's linker takes no name for a shared library, so the C linker is told.
 FAKE_LIBRARY := $(BIN)/libnvidia-ml.so
@@ -97,15 +100,15 @@ fake-library: linux ## Build NVML for fake GPUs, as bin/libnvidia-ml.so.
 
 .PHONY: image
 image: ## Build the driver's image without Docker, as bin/apportion.tar; for Arm with ARCH=arm64.
-	cd build && go run ./cmd/release image -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
+	cd build && go run ./cmd/release image -commit "$(COMMIT)" -arch "$(ARCH)" -o ../$(BIN)/apportion$(ARCH:%=-%).tar
 
 .PHONY: release
 release: ## Build the files of a release into bin/release: make release VERSION=0.2.0 [RELEASE_URL=]
-	cd build && go run ./cmd/release files -version "$(VERSION)" -archs "$(ARCHS)" -url "$(RELEASE_URL)" -o ../$(BIN)/release
+	cd build && go run ./cmd/release files -commit "$(COMMIT)" -version "$(VERSION)" -archs "$(ARCHS)" -url "$(RELEASE_URL)" -o ../$(BIN)/release
 
 .PHONY: push
 push: ## Build the image, push it and the chart: make push REGISTRY=registry.example.com/gpu [VERSION=] [ARCHS=amd64] [PLAIN_HTTP=true]
-	@cd build && go run ./cmd/release push -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
+	@cd build && go run ./cmd/release push -commit "$(COMMIT)" -registry "$(REGISTRY)" -version "$(VERSION)" -archs "$(ARCHS)" -plain-http=$(or $(PLAIN_HTTP),false)
 
 .PHONY: generate
 generate: ## Generate the config API's files, the ownership service and the fake libnvidia-ml.

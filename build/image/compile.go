@@ -118,6 +118,13 @@ func (b goBuild) runWith(ctx context.Context, repoRoot, output string, options O
 	if options.Version != "" {
 		ldflags = append(ldflags, "-X", "apportion.dev/apportion/cmd/internal/command.version="+options.Version)
 	}
+	if strings.ContainsAny(options.Commit, " \t\n'\"") {
+		return fmt.Errorf("the commit %q has a space or a quote; use the output of git describe --always --dirty", options.Commit)
+	}
+	if options.Commit != "" {
+		ldflags = append(ldflags, "-X", "apportion.dev/apportion/cmd/internal/command.commit="+options.Commit)
+	}
+
 	tags := append([]string{BuildTag}, options.Tags...)
 	cmd := exec.CommandContext(ctx, "go", slices.Concat(
 		[]string{"build", "-buildvcs=false", "-trimpath"}, b.flags,

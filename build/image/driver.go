@@ -27,6 +27,8 @@ type Options struct {
 	// Version makes a release of it: the programs say the version, and the image has it as
 	// its tag. Empty for none.
 	Version string
+	// Commit is the source that the programs name beside their version. Empty if it is not known.
+	Commit string
 	// Tags are build tags.
 	Tags []string
 }

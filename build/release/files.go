@@ -20,6 +20,8 @@ type Source struct {
 	Root string
 	// Version is a semantic version without a "v".
 	Version string
+	// Commit is what the programs name beside the version. It may be empty.
+	Commit string
 	// Archs are the image's architectures, such as [Archs].
 	Archs []string
 	// URL is where the files of the release will be, for the manifest of krew. Without it, the
@@ -64,7 +66,7 @@ func (s Source) check(ctx context.Context) error {
 func (s Source) say(format string, args ...any) { _, _ = fmt.Fprintf(s.Progress, format+"\n", args...) }
 
 func (s Source) buildImage(ctx context.Context, arch, dir string) (tarPath string, err error) {
-	return image.BuildDriver(ctx, s.Root, dir, s.Progress, image.Options{Arch: arch, Version: s.Version})
+	return image.BuildDriver(ctx, s.Root, dir, s.Progress, image.Options{Arch: arch, Version: s.Version, Commit: s.Commit})
 }
 
 const checksumsFile = "SHA256SUMS"
@@ -171,7 +173,7 @@ func (w writer) driver(ctx context.Context, arch string) error {
 	}
 
 	w.say("compiling apportion-try")
-	if err := image.BuildTry(ctx, w.Root, filepath.Join(dir, "bin", "apportion-try"), image.Options{Arch: arch, Version: w.Version}); err != nil {
+	if err := image.BuildTry(ctx, w.Root, filepath.Join(dir, "bin", "apportion-try"), image.Options{Arch: arch, Version: w.Version, Commit: w.Commit}); err != nil {
 		return err
 	}
 
@@ -205,7 +207,7 @@ func (w writer) cli(ctx context.Context, p Platform) (krewPlatform, error) {
 	name := "apportion-cli-" + suffix
 	w.say("compiling %s", name)
 	program := filepath.Join(w.scratch, name)
-	if err := image.BuildCLI(ctx, w.Root, program, p.OS, image.Options{Arch: p.Arch, Version: w.Version}); err != nil {
+	if err := image.BuildCLI(ctx, w.Root, program, p.OS, image.Options{Arch: p.Arch, Version: w.Version, Commit: w.Commit}); err != nil {
 		return krewPlatform{}, err
 	}
 	content, err := os.ReadFile(program)

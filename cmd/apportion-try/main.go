@@ -84,7 +84,7 @@ func (o *options) run(cmd *cobra.Command, files []string) error {
 		if len(files) > 0 {
 			return command.Usagef("--real accepts no manifests, because their claims could change a GPU's settings: leave out %q", files[0])
 		}
-		return try.Real(cmd.Context(), programs, command.Version(), o.host)
+		return try.Real(cmd.Context(), programs, command.Build(), o.host)
 	}
 
 	for _, name := range []string{"gpu", "busy", "partition", "driver-root"} {

@@ -106,7 +106,7 @@ func (o *supportBundleOptions) collect(ctx context.Context, c *clients, progress
 	finding, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()
 	cluster := bundle.Cluster{Client: c.typed, GPUNodes: c.gpuNodes, Exec: bundle.Exec(c.config, c.typed)}
-	files, err := cluster.Files(finding, bundle.Scope{Namespace: o.namespace, Node: o.node, Version: command.Version()})
+	files, err := cluster.Files(finding, bundle.Scope{Namespace: o.namespace, Node: o.node, Version: command.Version(), Commit: command.Commit()})
 	if err != nil {
 		return nil, err
 	}

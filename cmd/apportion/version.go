@@ -18,10 +18,11 @@ func newVersionCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			build := struct {
 				Version   string `json:"version"`
+				Commit    string `json:"commit,omitempty"`
 				GoVersion string `json:"goVersion"`
 				Platform  string `json:"platform"`
-			}{command.Version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-			text, err := output.text(build, cmd.Root().DisplayName()+" version "+build.Version+"\n")
+			}{command.Version(), command.Commit(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+			text, err := output.text(build, cmd.Root().DisplayName()+" version "+command.Build()+"\n")
 			if err == nil {
 				_, err = io.WriteString(cmd.OutOrStdout(), text)
 			}

@@ -19,6 +19,7 @@ func writeImage(ctx context.Context, command string, args []string) (err error) 
 	output := flags.String("o", "apportion.tar", "`file` to write")
 	flags.StringVar(&options.Arch, "arch", "", "`architecture`, amd64 or arm64 (default: this machine's)")
 	flags.StringVar(&options.Version, "version", "", "`version` that the programs report (default: the chart's)")
+	flags.StringVar(&options.Commit, "commit", "", "`commit` that the programs report")
 	if command == "layer" {
 		flags.StringVar(&base, "base", image.Scratch, "`image` that the layer is for")
 	}

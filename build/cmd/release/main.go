@@ -79,6 +79,7 @@ func push(ctx context.Context, args []string) error {
 // parse adds the flags that both commands have.
 func parse(flags *flag.FlagSet, args []string) (source release.Source, err error) {
 	flags.StringVar(&source.Version, "version", "", "semantic `version`, such as 0.2.0 (push makes a new one by default)")
+	flags.StringVar(&source.Commit, "commit", "", "`commit` that the programs report")
 	archs := flags.String("archs", "", "the image's `architectures`, separated by commas or spaces (default amd64,arm64)")
 	if err := flags.Parse(args); err != nil {
 		return source, err

@@ -16,13 +16,6 @@ import (
 	"apportion.dev/apportion/internal/util/display"
 )
 
-// version is what programs say of themselves. The linker sets it for a release (-X).
-var version = "0.10.0-dev"
-
-// Version is the program's version. Unless it was built for a release, that is the chart's: the
-// next release, with "-dev".
-func Version() string { return version }
-
 // UsageError is a mistake in how the program was called.
 type UsageError struct{ error }
 
@@ -48,7 +41,7 @@ func (s Status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 func Execute(ctx context.Context, cmd *cobra.Command, args []string, stderr io.Writer) int {
 	cmd.SetArgs(args)
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
-	cmd.Version = version
+	cmd.Version = Build()
 	cmd.SetFlagErrorFunc(flagError)
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {

@@ -48,8 +48,8 @@ type Scope struct {
 	Namespace string
 	// Node is the one node to describe; empty for up to [MaxNodes], those with a problem first.
 	Node string
-	// Version is this program's.
-	Version string
+	// Version and Commit are this program's.
+	Version, Commit string
 }
 
 // Files returns the files of a bundle. It fails only if the API server does not answer or the node
@@ -72,7 +72,7 @@ func (c Cluster) Files(ctx context.Context, scope Scope) ([]File, error) {
 		nodes = chooseNodes(gpuNodes, pods)
 	}
 	files := []File{
-		value("versions.yaml", versionsOf(scope.Version, server, pods, gpuNodes), nil),
+		value("versions.yaml", versionsOf(scope, server, pods, gpuNodes), nil),
 		value("daemonsets.yaml", each(daemonSets, redactDaemonSet), daemonSetsErr),
 		value("gpunodes.yaml", gpuNodes, gpuNodesErr),
 		object("gpufleets.yaml", c.gpuFleets),
@@ -218,13 +218,14 @@ func (c Cluster) events(ctx context.Context, daemonSets []appsv1.DaemonSet) ([]c
 // in each node's file.
 type versions struct {
 	CLI           string   `json:"cli"`
+	CLICommit     string   `json:"cliCommit,omitempty"`
 	Kubernetes    string   `json:"kubernetes"`
 	Images        []string `json:"images"`
 	NVIDIADrivers []string `json:"nvidiaDrivers"`
 }
 
-func versionsOf(cli string, server *version.Info, pods []corev1.Pod, gpuNodes []fleet.GPUNode) versions {
-	v := versions{CLI: cli, Kubernetes: server.GitVersion}
+func versionsOf(scope Scope, server *version.Info, pods []corev1.Pod, gpuNodes []fleet.GPUNode) versions {
+	v := versions{CLI: scope.Version, CLICommit: scope.Commit, Kubernetes: server.GitVersion}
 	for _, pod := range pods {
 		for _, container := range pod.Spec.Containers {
 			v.Images = append(v.Images, container.Image)
