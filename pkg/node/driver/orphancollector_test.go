@@ -114,6 +114,11 @@ func TestAReservedClaimIsAnOrphanOnlyIfNoneOfItsGPUsIsHere(t *testing.T) {
 		if err != nil || (reason != "") != orphan {
 			t.Errorf("with its GPU on %s: got %q and %v", pool, reason, err)
 		}
+
+		reason, err = c.whyOrphan(t.Context(), ownership.ClaimRef{Namespace: "team", Name: "c", UID: "earlier"})
+		if err != nil || reason == "" {
+			t.Errorf("an earlier claim of the same name is no orphan: %v", err)
+		}
 	}
 }
 
