@@ -9,6 +9,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/internal/util/natural"
 )
 
 // namedHolders is how many holders a refusal names.
@@ -38,7 +40,7 @@ func holdersOf(claims []*resourceapi.ResourceClaim, costs map[types.UID]int64) (
 		}
 	}
 	slices.SortFunc(all, func(a, b holder) int {
-		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name), firstIf(a.pending, b.pending))
+		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name), natural.TrueFirst(a.pending, b.pending))
 	})
 	return all
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/internal/util/podstatus"
 )
 
@@ -92,21 +93,11 @@ func queueOf(pods []*corev1.Pod, now time.Time) (queue []waiter) {
 	}
 
 	slices.SortFunc(queue, func(a, b waiter) int {
-		return cmp.Or(firstIf(a.wakes > 0 && a.turn > 0, b.wakes > 0 && b.turn > 0), firstIf(a.wakes < 2, b.wakes < 2),
+		return cmp.Or(natural.TrueFirst(a.wakes > 0 && a.turn > 0, b.wakes > 0 && b.turn > 0), natural.TrueFirst(a.wakes < 2, b.wakes < 2),
 			cmp.Compare(ptr.Deref(b.pod.Spec.Priority, 0), ptr.Deref(a.pod.Spec.Priority, 0)),
 			a.pod.CreationTimestamp.Compare(b.pod.CreationTimestamp.Time), cmp.Compare(a.pod.Name, b.pod.Name))
 	})
 	return queue
-}
-
-func firstIf(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // Wake gives turns to as many pods of a namespace as its quotas have room for. annotate sets a pod's

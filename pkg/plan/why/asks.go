@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
@@ -103,20 +104,9 @@ func choiceOf(a diagnosis.Alternative) Choice {
 func modelsWith(a diagnosis.Alternative, matches ...allocator.Match) []diagnosis.Model {
 	models := slices.DeleteFunc(slices.Collect(maps.Keys(a.Seen)), func(m diagnosis.Model) bool { return !a.Seen[m].Has(matches...) })
 	slices.SortFunc(models, func(a, b diagnosis.Model) int {
-		return cmp.Or(firstIf(a.InCluster, b.InCluster), cmp.Compare(a.Memory, b.Memory), cmp.Compare(a.Product, b.Product), cmp.Compare(a.Profile, b.Profile))
+		return cmp.Or(natural.TrueFirst(a.InCluster, b.InCluster), cmp.Compare(a.Memory, b.Memory), cmp.Compare(a.Product, b.Product), cmp.Compare(a.Profile, b.Profile))
 	})
 	return models
-}
-
-// firstIf orders what has a property before what lacks it.
-func firstIf(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // classify sets the type and the part by some models: by the cluster's, if it has any.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 )
 
@@ -58,7 +59,7 @@ func rankOfType(g Group) int {
 // placesOf groups the places whose obstacles have the same key.
 func placesOf(all []diagnosis.Place, key func(diagnosis.Obstacle) string, rank func(Group) int) Places {
 	p, index := Places{Total: len(all)}, map[string]int{}
-	for _, place := range slices.SortedStableFunc(slices.Values(all), func(a, b diagnosis.Place) int { return firstIf(!a.LastResort, !b.LastResort) }) {
+	for _, place := range slices.SortedStableFunc(slices.Values(all), func(a, b diagnosis.Place) int { return natural.TrueFirst(!a.LastResort, !b.LastResort) }) {
 		if place.Obstacle == nil {
 			p.Fit = append(p.Fit, Fit{place.Name, place.Price})
 			continue

@@ -18,6 +18,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -174,7 +175,7 @@ func roomFor(r *room.Room, sees func(string) bool) *room.Room {
 	own := *r
 	own.Pods, own.Ending = nil, nil
 	// The hidden ones come last, or their places would tell how their names sort.
-	for _, pod := range slices.SortedStableFunc(slices.Values(r.Pods), func(a, b room.Pod) int { return firstIf(sees(a.Namespace), sees(b.Namespace)) }) {
+	for _, pod := range slices.SortedStableFunc(slices.Values(r.Pods), func(a, b room.Pod) int { return natural.TrueFirst(sees(a.Namespace), sees(b.Namespace)) }) {
 		own.Pods = append(own.Pods, podFor(pod, sees))
 	}
 	return &own

@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	draapi "k8s.io/dynamic-resource-allocation/api"
 
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
@@ -116,23 +117,12 @@ func (p Pools) WithTemplates(templates ...*Template) Pools {
 func sortPools(pools []*pool) {
 	slices.SortStableFunc(pools, func(a, b *pool) int {
 		return cmp.Or(
-			order(a.late, b.late),
+			natural.TrueFirst(b.late, a.late),
 			cmp.Compare(a.id.driver.String(), b.id.driver.String()),
-			order(a.template, b.template),
+			natural.TrueFirst(b.template, a.template),
 			cmp.Compare(a.id.name.String(), b.id.name.String()),
 		)
 	})
-}
-
-// order sorts false before true.
-func order(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
 }
 
 // Shape is equal for pools that differ only in the names of templates' pools, devices and

@@ -9,6 +9,7 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -115,7 +116,7 @@ func (s *comparison) measureNodes(ctx context.Context, order *scarcity) (contest
 	if len(elsewhere) == 0 || !slices.ContainsFunc(s.best.Nodes, func(t *Target) bool { return len(t.pods) > 0 }) {
 		return false, nil
 	}
-	classes := snapshot.Sorted(s.classes, func(a, b classCount) int { return trueFirst(elsewhere[a.podClass], elsewhere[b.podClass]) })
+	classes := snapshot.Sorted(s.classes, func(a, b classCount) int { return natural.TrueFirst(elsewhere[a.podClass], elsewhere[b.podClass]) })
 	order.wanted, order.unsuited = map[string]float64{}, map[*podClass]int{}
 	devices, limited := c.typicalDevices(), ctx
 	if limit := c.Settings.PodTimeLimit; limit > 0 { // After that, every selector counts as met.
@@ -202,7 +203,7 @@ func (s *scarcity) orderNodes(nodes []*Target) {
 // sortForNodes puts the pods first that can get no new node, and then those that the fewest nodes suit.
 func (s *scarcity) sortForNodes(pods []*PendingPod) {
 	s.sort(pods, func(a, b *podClass) int {
-		return cmp.Or(trueFirst(len(a.options) == 0, len(b.options) == 0), cmp.Compare(s.unsuited[b], s.unsuited[a]))
+		return cmp.Or(natural.TrueFirst(len(a.options) == 0, len(b.options) == 0), cmp.Compare(s.unsuited[b], s.unsuited[a]))
 	})
 }
 
@@ -241,14 +242,4 @@ func (s *scarcity) sort(pods []*PendingPod, need func(a, b *podClass) int) {
 		return cmp.Or(first, cmp.Compare(s.misses[b.class], s.misses[a.class]), need(a.class, b.class), priority,
 			cmp.Compare(b.class.value, a.class.value), cmp.Compare(a.class.Number, b.class.Number))
 	})
-}
-
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }

@@ -125,11 +125,6 @@ func (c *Cluster) Remove(p *Pod, h *Host) {
 	c.epoch++
 }
 
-// Concerns says whether it matters to other pods where a pod is.
-func (c *Cluster) Concerns(p *Pod) bool {
-	return len(p.anti) > 0 || len(c.selecting(&c.selected, p)) > 0
-}
-
 // MayShareHost says whether pods, alone on a new host, keep their anti-affinity and spread by hostname.
 func (c *Cluster) MayShareHost(pods []*Pod) bool {
 	for i, p := range pods {
