@@ -18,7 +18,7 @@ type preemptionOptions struct {
 }
 
 func (p *preemptionOptions) addFlags(flags *pflag.FlagSet) {
-	flags.BoolVar(&p.enabled, "preemption", false, "Evict pods of lower priority to free GPUs for a pending pod.")
+	flags.BoolVar(&p.enabled, "preemption", false, "Evict pods of lower priority to free GPUs for a pending pod. Experimental.")
 	flags.BoolVar(&p.DryRun, "preemption-dry-run", false, "Report in Events and metrics which pods --preemption would evict, without evicting them.")
 	flags.IntVar(&p.EvictionsPerMinute, "preemption-evictions-per-minute", 60, "Limit on the average number of evictions per minute. The same number of evictions may happen in one burst.")
 	flags.DurationVar(&p.Delay, "preemption-delay", time.Second, "How long a pod is unschedulable before pods are evicted for it.")

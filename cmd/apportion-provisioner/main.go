@@ -27,7 +27,7 @@ const defaultTypes = "/etc/apportion/types.yaml"
 func main() {
 	service.Program{
 		Name:  controller.Name,
-		Short: "Launch nodes for pods with claims for NVIDIA GPUs",
+		Short: "Launch nodes for pods with claims for NVIDIA GPUs (experimental)",
 		Long: `Plans nodes for the pods with claims that kube-scheduler cannot place, and has Karpenter
 launch them from the NodePools with the label apportion.dev/provision=true.
 

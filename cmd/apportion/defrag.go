@@ -36,7 +36,7 @@ func newDefragCommand(connect func(kubeconfig, context string) (*clients, error)
 	o := &defragOptions{planFlags: newPlanFlags(connect)}
 	cmd := &cobra.Command{
 		Use:   "defrag",
-		Short: "Move pods so that whole GPUs or large partitions become free",
+		Short: "Move pods so that whole GPUs or large partitions become free (experimental)",
 		Long: `Shows which pods to move so that whole GPUs, or else halves of partitioned GPUs, become
 free. To move a pod is to evict it, so that its controller makes a new one. Bare pods, the pods
 of DaemonSets and Jobs, and those that an annotation or a disruption budget protects stay. So

@@ -1,5 +1,16 @@
 # Default values of the Apportion chart. The comment above each value is also its description in
 # values.schema.json and README.md; a test checks that they match.
+#
+# Most installations set only some of these values:
+#
+#   image, imagePullSecrets    where the nodes pull Apportion from
+#   nodeSelector, tolerations  which nodes run the kubelet plugin
+#   resources                  the kubelet plugin's CPU and memory; other components have their own
+#   nvidiaDriverRoot           where the NVIDIA driver is, if it is not found
+#   sharing, partitions        how a GPU is divided
+#   exporter                   metrics and dashboards
+#   operator                   migration from the device plugin, and settings for each group of nodes
+#   fake                       simulated GPUs, to try Apportion without hardware
 
 # --- Image and common settings --------------------------------------------------------------------
 
@@ -587,7 +598,7 @@ operator:
   priorityClassName: ""
 
 # Preemption evicts lower-priority pods to make room for a pod that is waiting for a GPU; see
-# docs/guides/making-room.md.
+# docs/guides/making-room.md. Experimental.
 preemption:
   # Let the operator evict pods to make room for higher-priority pods. If operator.enabled is false,
   # the operator's pod runs only for preemption, and Helm still manages the DaemonSets.
@@ -639,7 +650,7 @@ newNodes:
   migMode: false
 
 # The provisioner, which has Karpenter launch nodes for pods with claims; see
-# docs/guides/provisioner.md.
+# docs/guides/provisioner.md. Experimental.
 provisioner:
   # Run the provisioner. It needs Karpenter.
   enabled: false
