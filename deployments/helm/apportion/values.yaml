@@ -99,6 +99,9 @@ deviceClasses:
     # no extended resource. ResourceQuotas on the GPU class do not count claims of this class; see
     # docs/guides/schedulers.md.
     enabled: false
+    # Let the share class, if it is enabled, also match Karpenter's model of a new node on AWS. Needs
+    # Kubernetes 1.36; see docs/guides/provisioner.md.
+    karpenter: false
 
 # GPUs that Apportion does not publish, given as UUIDs, PCI addresses or product names.
 excludeDevices: []
