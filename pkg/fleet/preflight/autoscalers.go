@@ -137,10 +137,16 @@ func (c *cluster) karpenter() []Finding {
 			openPools = append(openPools, ref("NodePool", pool))
 		}
 	}
+
+	// Either setting shows that the administrator has chosen Karpenter's own DRA support.
+	if slices.ContainsFunc(c.Pods, isKarpenterWithDRA) || c.sharesMatchKarpenter() {
+		return c.karpenterWithDRA(gpuPools, openPools)
+	}
+
 	const (
 		effect = " Karpenter waits for allocatable nvidia.com/gpu on a node that it has launched for such a pod. Without a device plugin the node is never initialized, and is not scaled down when empty. It remains until it expires, by default after 30 days."
-		remedy = "Install with provisioner.enabled=true, and either let only the provisioner launch nodes in these pools or give the pools a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
-			"Without the provisioner, keep the device plugin there, with the label " + keepNodes + " in the pool's template."
+		remedy = "On AWS, set up Karpenter's own DRA support. Or install with provisioner.enabled=true, and either let only the provisioner launch nodes in these pools or give the pools a limit of 0 on nvidia.com/gpu (docs/guides/provisioner.md). " +
+			"Otherwise, keep the device plugin there, with the label " + keepNodes + " in the pool's template."
 	)
 	return append(
 		found(c.blocksMigration(), gpuPools, "These pools launch nodes with GPUs."+effect, remedy),

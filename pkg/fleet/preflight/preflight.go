@@ -105,7 +105,7 @@ var checks = []check{
 	{name: GPUOperator, run: (*cluster).gpuOperator, needs: []Source{Nodes, ClusterPolicies}, about: (*cluster).hasGPUNodes},
 	{name: FewerPods, run: (*cluster).fewerPods, needs: []Source{Nodes, DeviceClasses, ResourceSlices}, about: (*cluster).hasDevicePlugin},
 	{name: SeveralReplicas, run: (*cluster).severalReplicas, needs: []Source{Nodes, Pods, ResourceSlices, DaemonSets, ConfigMaps}, about: (*cluster).hasDevicePlugin},
-	{name: Karpenter, run: (*cluster).karpenter, needs: []Source{Nodes, NodePools}, about: (*cluster).hasGPUNodes},
+	{name: Karpenter, run: (*cluster).karpenter, needs: []Source{Nodes, Pods, DeviceClasses, NodePools}, about: (*cluster).hasGPUNodes},
 	{name: ClusterAutoscaler, run: (*cluster).clusterAutoscaler, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices, AutoscalerStatus}, about: (*cluster).hasGPUNodes},
 	{name: Volcano, run: (*cluster).volcano, needs: []Source{Nodes, Pods}, about: (*cluster).hasGPUNodes},
 	{name: KAI, run: (*cluster).kai, needs: []Source{Nodes, Pods, DeviceClasses, ResourceSlices}, about: (*cluster).hasGPUNodes},

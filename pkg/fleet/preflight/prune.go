@@ -31,7 +31,7 @@ func pruneNode(node *corev1.Node) bool {
 func prunePod(pod *corev1.Pod) bool {
 	preemption := pod.Labels[reservation.OperatorLabel]
 	if len(largestRequests(pod)) == 0 && len(pod.Spec.ResourceClaims) == 0 && !wantsFraction(pod) && kaiVersion(pod) == "" && preemption == "" &&
-		!hasLimit(pod, gpurequest.IsHAMi) && !seesGPUsWithoutRequest(pod) {
+		!hasLimit(pod, gpurequest.IsHAMi) && !seesGPUsWithoutRequest(pod) && !isKarpenterWithDRA(*pod) {
 		return false
 	}
 	if !namesItsNode(pod) {
@@ -49,6 +49,9 @@ func prunePod(pod *corev1.Pod) bool {
 				if variable.Name == visibleDevices {
 					containers[i].Env = []corev1.EnvVar{variable}
 				}
+			}
+			if at := slices.IndexFunc(container.Env, func(v corev1.EnvVar) bool { return v.Name == awsGatesVariable }); at >= 0 {
+				containers[i].Env = append(containers[i].Env, container.Env[at])
 			}
 		}
 	}

@@ -162,6 +162,7 @@ func (r *reader) readBeforeInstall(ctx context.Context, namespace string) {
 	r.readAllocatedProfiles(ctx)
 	r.ok(LimitRanges, each(ctx, r.typed.CoreV1().LimitRanges("").List, metav1.ListOptions{}, keep(&r.LimitRanges, func(*corev1.LimitRange) bool { return true })))
 	r.Fleets = listCustom[fleet.GPUFleet](ctx, r, GPUFleets)
+	r.EC2NodeClasses = listCustom[metav1.PartialObjectMetadata](ctx, r, EC2NodeClasses)
 	if object, err := r.typed.CoreV1().Namespaces().Get(ctx, namespace, metav1.GetOptions{}); r.exists(Namespaces, err) {
 		r.Namespace = object
 	}

@@ -33,6 +33,7 @@ const (
 	GPUFleets        Source = "gpufleets.fleet.apportion.dev"
 	ClusterPolicies  Source = "clusterpolicies.nvidia.com"
 	NodePools        Source = "nodepools.karpenter.sh"
+	EC2NodeClasses   Source = "ec2nodeclasses.karpenter.k8s.aws"
 	ClusterQueues    Source = "clusterqueues.kueue.x-k8s.io"
 	ResourceFlavors  Source = "resourceflavors.kueue.x-k8s.io"
 )
@@ -74,6 +75,7 @@ type Snapshot struct {
 	Fleets          []fleet.GPUFleet
 	ClusterPolicies []ClusterPolicy
 	NodePools       []NodePool
+	EC2NodeClasses  []metav1.PartialObjectMetadata
 	ClusterQueues   []ClusterQueue
 	Flavors         []ResourceFlavor
 
@@ -147,6 +149,7 @@ type NodePool struct {
 			Spec              struct {
 				Requirements []corev1.NodeSelectorRequirement `json:"requirements"`
 				Taints       []corev1.Taint                   `json:"taints"`
+				NodeClassRef corev1.LocalObjectReference      `json:"nodeClassRef"`
 			} `json:"spec"`
 		} `json:"template"`
 		Limits corev1.ResourceList `json:"limits"`
