@@ -50,7 +50,7 @@ func CheckNeighbours(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators [
 		}
 		if moved[node.Name] && karpenterWaits(node.Labels) {
 			w[node.Name] = append(w[node.Name], "Karpenter: this node is not initialized. If Karpenter launched the node for nvidia.com/gpu, the node is never initialized, "+
-				"and is not scaled down when empty; set provisioner.enabled=true, or delete the node's NodeClaim once the node's pods have terminated")
+				"and is not scaled down when empty; follow docs/guides/provisioner.md, or delete the node's NodeClaim once the node's pods have terminated")
 		}
 	}
 	return w

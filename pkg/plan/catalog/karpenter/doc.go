@@ -23,10 +23,10 @@
 //   - list attributes are handed over, but matchAttribute never holds for them.
 //
 // Karpenter's allocator itself differs from kube-scheduler's in ways that no template can fix. It
-// refuses firstAvailable and distinctAttribute. A second share of a device that consumes counters
-// does not fit, so plan with one share per GPU or publish shareable GPUs without partitions. A
-// capacity request does not keep a claim off a device that is not shareable, and admin access takes
-// the device. pkg/plan/allocator has none of these differences.
+// refuses distinctAttribute, and before v1.15 also firstAvailable. A second share of a device that
+// consumes counters does not fit, so plan with one share per GPU or publish shareable GPUs without
+// partitions. A capacity request does not keep a claim off a device that is not shareable, and admin
+// access takes the device. pkg/plan/allocator has none of these differences.
 //
 // This package is a separate module so that nobody else needs Karpenter's dependencies. It knows
 // the types of both sides and nothing of GPUs, clouds or clusters.
