@@ -16,7 +16,7 @@ export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(SHARED
 # Fewer garbage collections in the compiler, the linker, the linters and the tests: a quarter less time.
 COLLECT_LESS := GOGC=400
 
-# The libraries of Kubernetes 1.38 need a newer Go, which the go command downloads.
+# The libraries of Kubernetes 1.38 and Karpenter 1.15 need a newer Go, which the go command downloads.
 GO_138 := GOTOOLCHAIN=go1.27.3 go
 
 BIN := bin
@@ -169,6 +169,12 @@ LONG_TIMEOUT := -timeout 2h
 test-scheduler: ## Compare the allocator with those of kube-scheduler 1.37 and 1.38 on CASES cases.
 	cd bench/kube138 && $(GO_138) build -o ../../$(BIN)/allocate-1.38 ./cmd/allocate
 	go test -count=1 $(LONG_TIMEOUT) -v -run '^Test.*AgainstKubeScheduler$$' ./pkg/plan/allocator/internal/solver -cases $(or $(CASES),200000) -allocator-1.38 "$(CURDIR)/$(BIN)/allocate-1.38"
+
+.PHONY: test-karpenter-aws
+test-karpenter-aws: ## Have Karpenter 1.15 launch nodes for claims itself, with its model of GPUs on AWS.
+	cd bench/karpenter115 && nice env $(GO_138) test -count=1 . && nice env $(GO_138) build -o $(abspath $(BIN))/karpenter-1.15 ./cmd/kwok
+	cd e2e && go test -vet=off -count=1 -timeout 20m -v -run '^TestKarpentersOwnDRA$$' ./suite/provisioner -karpenter-1.15 $(abspath $(BIN))/karpenter-1.15 \
+		-karpenter-1.15-source "$$($(GO_138) list -C ../bench/karpenter115 -m -f '{{.Dir}}' sigs.k8s.io/karpenter)"
 
 .PHONY: test-bruteforce
 test-bruteforce: ## Compare the allocator, the search for room and defrag with brute force, and run random tenants against preemption, on more cases than make test.

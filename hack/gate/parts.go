@@ -26,7 +26,7 @@ var longParts = []part{
 	{"upgrades", regexp.MustCompile(`/lifecycle`)},
 	{"migration", regexp.MustCompile(`/(draining|nvidiadra|operator|parity|preflight|replace)`)},
 	{"install", regexp.MustCompile(`/(install|platforms)|on kind|test-(portable|arm64)`)},
-	{"scheduling", regexp.MustCompile(`/(autoscaler|defrag|kueue|launches|order|preemption|provisioner)|test-(scheduler|bruteforce)`)},
+	{"scheduling", regexp.MustCompile(`/(autoscaler|defrag|kueue|launches|order|preemption|provisioner)|test-(scheduler|bruteforce|karpenter-aws)`)},
 	{"features", regexp.MustCompile(``)},
 }
 
