@@ -112,7 +112,7 @@ GPU-2                   0000:08:00.0   Healthy         -             -
 	if ok(t, "device", "clear", "0000:07:00.0", "--driver-name=gpus", in); driver.cleared != "0000:07:00.0" {
 		t.Errorf("cleared is %q", driver.cleared)
 	}
-	for _, want := range []string{"2 - - Hardware 1 Draining GPUUnhealthy", "Hardware: GPUUnhealthy: reset it Probe: DiskNotWritable: make room Draining:", "Waits for: team/old"} {
+	for _, want := range []string{"2 - - Hardware 1 Draining GPUUnhealthy", "Hardware: GPUUnhealthy: reset it Probe: DiskNotWritable: make room While GPUUnhealthy lasts", "Waits for: team/old"} {
 		wantDoctor(t, want, "--driver-name=gpus", in)
 	}
 	for _, bad := range []struct {

@@ -60,7 +60,7 @@ func TestForbiddenTemplatesAloneAreReported(t *testing.T) {
 	c := newCluster(t)
 	c.ClaimTemplates = nil
 	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver}, c.urgent)
-	if err != nil || !strings.Contains(strings.Join(answer.NotChecked, " "), "their templates") {
+	if err != nil || !strings.Contains(strings.Join(answer.NotChecked, " "), "may not list ResourceClaimTemplates") {
 		t.Errorf("got %+v and %v", answer, err)
 	}
 }
