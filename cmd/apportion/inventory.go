@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -145,6 +146,10 @@ func (o *inventoryOptions) run(cmd *cobra.Command) (err error) {
 // read reads the node once, through the NVML and sysfs that the flags name. A fake
 // machine names the node unless a flag does.
 func (o *inventoryOptions) read(ctx context.Context) (node inventory.Node, err error) {
+	if o.driverRoot, err = filepath.Abs(o.driverRoot); err != nil {
+		return node, fmt.Errorf("--driver-root: %w", err)
+	}
+
 	library := inventory.OpenLibrary(o.nvmlLibrary, o.driverRoot)
 	library.FindRoot = true
 	hardware := inventory.Options{Library: library, SysFS: inventory.SysFS(o.driverRoot)}
@@ -172,9 +177,9 @@ func statusWithoutPlugin(ctx context.Context, driverRoot string, why error, now 
 	if err != nil {
 		return fleet.GPUNodeStatus{}, err
 	}
-	status := doctor.WithoutPlugin(node, inventory.GPUsOnBus(inventory.SysFS(driverRoot)), why, now)
+	status := doctor.WithoutPlugin(node, inventory.GPUsOnBus(inventory.SysFS(o.driverRoot)), why, now)
 	// The Driver condition already says why there is none.
-	if found, err := (driverfiles.Search{Dir: driverRoot, Auto: true}).Find(); err == nil {
+	if found, err := (driverfiles.Search{Dir: o.driverRoot, Auto: true}).Find(); err == nil {
 		status.DriverRoot = found.Root
 	}
 	return status, nil

@@ -11,6 +11,9 @@ import (
 	"apportion.dev/apportion/internal/util/userfile"
 )
 
+// mostLines is many times the number of DCGM's fields.
+const mostLines = 10000
+
 // ParseCSV reads a list of fields as dcgm-exporter has them: lines of the form "name,
 // type, help", with comments after #. It returns the names of known fields and of others,
 // each once and in the order of the file. Types and help texts are not used: known fields
@@ -26,6 +29,9 @@ func ParseCSV(from io.Reader) (known, unknown []string, err error) {
 	number := 0
 	for line := range strings.Lines(string(file)) {
 		number++
+		if number > mostLines {
+			return nil, nil, fmt.Errorf("read the list of fields: it has more than %d lines; check that it is the right file", mostLines)
+		}
 		entries, err := parseLine(line)
 		if errors.Is(err, io.EOF) {
 			continue

@@ -83,3 +83,10 @@ func TestAListSavedElsewhereKeepsAllFields(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEndlessListOfFieldsIsRefused(t *testing.T) {
+	_, _, err := ParseCSV(strings.NewReader(strings.Repeat("DCGM_FI_DEV_GPU_UTIL, gauge, help\n", 10001)))
+	if err == nil || !strings.Contains(err.Error(), "more than 10000 lines") {
+		t.Errorf("the error is %v", err)
+	}
+}
