@@ -203,6 +203,13 @@ test-arm64-image: ## Build the image for arm64 and run its programs with qemu.
 test-portable: ## Check that the CLI compiles without cgo and Unix.
 	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/apportion
 
+# Reflection over methods, or a template package, makes the linker keep all methods, which adds 22 MB.
+.PHONY: test-size
+test-size: ## Check that the stripped CLI has at most 56 MB.
+	go build $(STRIPPED) -o $(BIN)/stripped/ ./cmd/apportion
+	@size=$$(wc -c < $(BIN)/stripped/apportion); echo "The CLI has $$size bytes."; [ $$size -le 56000000 ] || \
+		{ echo "That is too large. To find the cause, build with -ldflags=-dumpdep and search for ReflectMethod." >&2; exit 1; }
+
 .PHONY: test-nvidia
 test-nvidia: ## Test with real NVIDIA drivers, which it downloads from Debian. Needs root and make packages, but no GPU.
 	cd e2e && go test -vet=off -count=1 -timeout 60m -v ./nvidia

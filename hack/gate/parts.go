@@ -25,7 +25,7 @@ var longParts = []part{
 	{"node", regexp.MustCompile(`^e2e/(suite \d|cluster)`)},
 	{"upgrades", regexp.MustCompile(`/lifecycle`)},
 	{"migration", regexp.MustCompile(`/(draining|nvidiadra|operator|parity|preflight|replace)`)},
-	{"install", regexp.MustCompile(`/(install|platforms)|on kind|test-(portable|arm64)`)},
+	{"install", regexp.MustCompile(`/(install|platforms)|on kind|test-(portable|size|arm64)`)},
 	{"scheduling", regexp.MustCompile(`/(autoscaler|defrag|kueue|launches|order|preemption|provisioner)|test-(scheduler|bruteforce|karpenter-aws)`)},
 	{"features", regexp.MustCompile(``)},
 }

@@ -46,7 +46,7 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.alone = append(long.alone, target("test-unprivileged"))
 		long.computing, long.clusters = endToEnd(except(packages, "cluster"), "", parts)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
-		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-arm64"), target("test-arm64-image"),
+		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-size"), target("test-arm64"), target("test-arm64-image"),
 			target("test-nvml-errors"), target("test-karpenter"), target("test-build"), target("test-scheduler"), target("test-bruteforce"))
 		long.clusters = append(long.clusters, target("test-karpenter-aws"),
 			step{"demo on kind", "make demo DEMO_CLUSTER=kind; status=$?; make demo-down DEMO_CLUSTER=kind && exit $status"})
