@@ -9,7 +9,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	draapi "k8s.io/dynamic-resource-allocation/api"
 
-	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
 
@@ -117,12 +116,23 @@ func (p Pools) WithTemplates(templates ...*Template) Pools {
 func sortPools(pools []*pool) {
 	slices.SortStableFunc(pools, func(a, b *pool) int {
 		return cmp.Or(
-			natural.TrueFirst(b.late, a.late),
+			order(a.late, b.late),
 			cmp.Compare(a.id.driver.String(), b.id.driver.String()),
-			natural.TrueFirst(b.template, a.template),
+			order(a.template, b.template),
 			cmp.Compare(a.id.name.String(), b.id.name.String()),
 		)
 	})
+}
+
+// order sorts false before true.
+func order(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // Shape is equal for pools that differ only in the names of templates' pools, devices and
