@@ -79,14 +79,16 @@ var taintMeanings = [][2]string{
 	{"health=" + otherValues, "the device is unhealthy or on probation; see [GPU health](../guides/health.md#states)"},
 	{"driver-changing=", "the NVIDIA driver is [released or partly upgraded](../guides/driver-upgrades.md)"},
 	{"not-ready=CDISpecFailed", "a kernel module, device node or file that containers need is missing; see [the probe](driver.md#the-nodes-probe)"},
+	{"not-ready=CleanupFailed", "what an ended claim left on the GPU [cannot be removed](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
 	{"not-ready=ComputeProhibited", "the GPU has the compute mode `PROHIBITED`"},
 	{"not-ready=DiskNotWritable", "Apportion's kubelet plugin cannot record claims on the node's disk"},
+	{"not-ready=MPSNotAnswering", "the GPU has replicas under MPS, which has not answered for a minute"},
 	{"not-ready=NotProbed", "the kubelet plugin's first probe of the node hangs"},
-	{"not-ready=NVMLNotAnswering", "[a call to NVML hangs](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
+	{"not-ready=NVMLNotAnswering", "[calls to NVML hang or fail](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
 	{"not-ready=PartitionsRefused", "the NVIDIA driver [keeps refusing to create partitions](../guides/health.md#an-nvidia-driver-that-hangs-or-refuses)"},
 	{"not-ready=RebindFailed", "the GPU could not be [returned from VFIO](../guides/virtual-machines.md)"},
 	{"cordoned=", "the GPU is healthy, but is being drained; see [Cordoning GPUs](driver.md#cordoning-gpus)"},
-	{"missing=destroyed", "the partition was destroyed outside Apportion while a claim held it"},
+	{"missing=destroyed", "an on-demand partition was destroyed outside Apportion while a claim held it"},
 	{"missing=gone", "the device was replaced by another device [during a reboot](../guides/health.md#after-a-reboot)"},
 	{"device-plugin=active", "a device plugin may allocate the GPU; see [Migration](migration.md#the-fence)"},
 	{"device-plugin=held", "a pod holds the GPU, or a part of it, without a claim"},
@@ -114,7 +116,7 @@ func manualDevices(t *testing.T) []Device {
 	cordoned.Cordoned = []string{devices[0].Name.Whole().String()}
 	devices = append(devices, Build(n, cordoned).Devices...)
 	notReady := policy
-	for _, reason := range []string{"CDISpecFailed", "ComputeProhibited", "DiskNotWritable", "NotProbed", "NVMLNotAnswering", "RebindFailed"} {
+	for _, reason := range []string{"CDISpecFailed", "CleanupFailed", "ComputeProhibited", "DiskNotWritable", "MPSNotAnswering", "NotProbed", "NVMLNotAnswering", "RebindFailed"} {
 		notReady.NotReady = map[string]string{n.GPUs[0].UUID: reason}
 		devices = append(devices, Build(n, notReady).Devices...)
 	}
