@@ -43,6 +43,7 @@ func TestPartitionsComeAndGo(t *testing.T) {
 		n.checkContainerSees(whole, gpuUUID(0))
 		n.awaitMeasured(0)
 		n.unprepare(whole)
+		m.allowPartitions(0)
 		n.prepare(partitionName(0, "7g-80gb", 0))
 		n.awaitMeasured(0, 0)
 
