@@ -37,7 +37,7 @@ type reading struct {
 	handles map[string]nvml.Device
 	// lastHandles are those of the last reading, if the source has held its Init since.
 	lastHandles map[string]nvml.Device
-	// migFailed is true if profiles or partitions could not be read for an unknown reason.
+	// migFailed is true if profiles or partitions could not be read for a reason that NVML may only remember.
 	migFailed bool
 }
 
