@@ -8,6 +8,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
 
 	"apportion.dev/apportion/pkg/fleet/doctor"
 )
@@ -42,5 +43,17 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 		if err != nil || !says(o.neighbours[test.node], test.warning) || !says(o.problems, test.problem) {
 			t.Errorf("%s: the warnings are %q and the problems %q (%v)", name, o.neighbours, o.problems, err)
 		}
+	}
+}
+
+func TestDoctorReadsClaimsInPages(t *testing.T) {
+	api := fake.NewClientset()
+	var o doctorOptions
+	if err := o.checkLeftPods(t.Context(), &clients{typed: api}, nil, nil, []string{"birch"}); err != nil {
+		t.Fatal(err)
+	}
+
+	if list, ok := api.Actions()[0].(clienttesting.ListActionImpl); !ok || list.ListOptions.Limit == 0 {
+		t.Errorf("the request is %+v", api.Actions()[0])
 	}
 }
