@@ -317,3 +317,19 @@ func TestAdministratorMakesAndDestroysPartitions(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 }
+
+func TestASlowListingDoesNotTakeTheHandleOfANewPartition(t *testing.T) {
+	m, _, d := migGPU(t, "h100-sxm5-80gb")
+	before, ret := m.library.device(uuids(t, m)[0]).read("GetMigDeviceHandleByIndex")
+	if ret != nvml.SUCCESS {
+		t.Fatal(ret)
+	}
+	want, err := m.CreateMIG("0", "1g.10gb", 0)
+	must(t, err)
+	handle := succeed[nvml.Device](t)(d.GetMigDeviceHandleByIndex(0))
+
+	m.library.list(before)
+	if got, ret := handle.GetUUID(); got != want {
+		t.Errorf("the handle is that of %q (%v), want %s", got, ret, want)
+	}
+}

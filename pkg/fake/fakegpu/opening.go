@@ -13,12 +13,14 @@ type opening struct {
 	gpus map[string]nvml.Return
 	// indexes has each GPU's MIG devices as they were at the last listing. One without a UUID is a free index.
 	indexes map[string][]migView
+	// listedAt is the last event that each of those listings knew of.
+	listedAt map[string]uint64
 	// blocked has the GPUs on which the sample of a partition has failed.
 	blocked map[string]bool
 }
 
 func newOpening() *opening {
-	return &opening{gpus: map[string]nvml.Return{}, indexes: map[string][]migView{}, blocked: map[string]bool{}}
+	return &opening{gpus: map[string]nvml.Return{}, indexes: map[string][]migView{}, listedAt: map[string]uint64{}, blocked: map[string]bool{}}
 }
 
 // cachedCalls are answered without the kernel, once a GPU has been opened.
@@ -65,6 +67,12 @@ func (l *library) hasCached(v gpuView) bool {
 func (l *library) list(v gpuView) []migView {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	// Another thread may have listed a newer state since the caller read this one.
+	if v.state.LastEvent < l.opening.listedAt[v.uuid] {
+		return l.opening.indexes[v.uuid]
+	}
+	l.opening.listedAt[v.uuid] = v.state.LastEvent
 
 	indexes := slices.Clone(l.opening.indexes[v.uuid])
 	existing := v.migDevices()
