@@ -53,3 +53,10 @@ func TestTheExcerptHasTheMessageOfAnEarlySubtest(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestTheExcerptHasTheMessageBeforeALongLog(t *testing.T) {
+	output := "=== RUN   TestA\n    the reason\n" + strings.Repeat("    a log\n", 200) + "--- FAIL: TestA (2s)\n"
+	if got := excerpt(output); !strings.Contains(got, "the reason") {
+		t.Error(got)
+	}
+}

@@ -110,7 +110,7 @@ func logged(ctx context.Context, path string, argv []string) (time.Duration, err
 }
 
 // excerpt is what comes before and after each failed test, and the end of the output. It ends with what
-// failed subtests have said, which "go test -v" prints long before their verdicts.
+// failed tests have said first, which "go test -v" may print long before their verdicts.
 func excerpt(output string) string {
 	const around = 40
 	lines := strings.Split(strings.TrimSpace(output), "\n")
@@ -124,13 +124,16 @@ func excerpt(output string) string {
 
 	var said []string
 	failed := false
+	since := 0
 	for _, line := range lines {
 		if words := strings.Fields(line); len(words) == 3 && words[0] == "===" {
-			failed = strings.Contains(output, "    --- FAIL: "+words[2]+" ")
+			failed = strings.Contains(output, "--- FAIL: "+words[2]+" ")
+			since = 0
 		}
-		if failed && len(said) < 2*around {
+		if failed && since < around/2 && len(said) < 2*around {
 			said = append(said, line)
 		}
+		since++
 	}
 	return strings.Join(append(kept, said...), "\n")
 }
