@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -43,6 +44,8 @@ type doctorOptions struct {
 	problems []string
 	// schedulerCost follows the report of a large cluster.
 	schedulerCost string
+	// claims are nil until they have been read.
+	claims []resourceapi.ResourceClaim
 }
 
 func newDoctorCommand(s surroundings) *cobra.Command {

@@ -29,11 +29,11 @@ func (o *doctorOptions) checkAdmission(ctx context.Context, c *clients) (warning
 
 	// A list that fails is empty, so the others are still checked.
 	templates, templatesErr := api.ResourceClaimTemplates("").List(ctx, metav1.ListOptions{})
-	claims, claimsErr := api.ResourceClaims("").List(ctx, metav1.ListOptions{})
+	claims, claimsErr := o.allClaims(ctx, c)
 	quotas, quotasErr := c.typed.CoreV1().ResourceQuotas("").List(ctx, metav1.ListOptions{})
 	ranges, rangesErr := c.typed.CoreV1().LimitRanges("").List(ctx, metav1.ListOptions{})
 	warnings = slices.Concat(
-		installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims.Items)),
+		installation.Review(pointers(classes.Items), pointers(templates.Items), pointers(claims)),
 		installation.IneffectiveKeys(quotas.Items, ranges.Items))
 	for _, quota := range quotas.Items {
 		namespace := func() (*corev1.Namespace, error) {
@@ -41,7 +41,7 @@ func (o *doctorOptions) checkAdmission(ctx context.Context, c *clients) (warning
 		}
 		warnings = append(warnings, memoryquota.Warnings(installation, &quota, namespace)...)
 	}
-	o.neighbours.AddMissedLibraries(claims.Items, o.driver.Name)
+	o.neighbours.AddMissedLibraries(claims, o.driver.Name)
 
 	return warnings, errors.Join(templatesErr, claimsErr, quotasErr, rangesErr, o.checkWebhook(ctx, c, installation), o.checkPods(ctx, c, installation))
 }
@@ -63,19 +63,9 @@ func (o *doctorOptions) checkWebhook(ctx context.Context, c *clients, in *gpureq
 }
 
 func (o *doctorOptions) checkPods(ctx context.Context, c *clients, in *gpurequest.Installation) error {
-	options := metav1.ListOptions{FieldSelector: "status.phase!=Succeeded,status.phase!=Failed", Limit: 500}
-	for more := true; more; more = options.Continue != "" {
-		page, err := c.typed.CoreV1().Pods("").List(ctx, options)
-		if err != nil {
-			return err
+	return eachPod(ctx, c, "status.phase!=Succeeded,status.phase!=Failed", func(pod *corev1.Pod) {
+		if problem := in.Leftover(pod); problem != "" {
+			o.problems = append(o.problems, fmt.Sprintf("Pod %s/%s: %s", pod.Namespace, pod.Name, problem))
 		}
-
-		for _, pod := range page.Items {
-			if problem := in.Leftover(&pod); problem != "" {
-				o.problems = append(o.problems, fmt.Sprintf("Pod %s/%s: %s", pod.Namespace, pod.Name, problem))
-			}
-		}
-		options.Continue = page.Continue
-	}
-	return nil
+	})
 }

@@ -18,7 +18,6 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/fleet/doctor"
-	"apportion.dev/apportion/pkg/ownership/report"
 )
 
 // checkDriverName notes what a move from or to NVIDIA's DRA driver can break. It takes the driver's
@@ -50,12 +49,7 @@ func (o *doctorOptions) checkDriverName(ctx context.Context, c *clients, nodes [
 // checkLeftPods names the pods whose GPUs are from the DRA driver that their node no longer runs.
 // Unless only is empty, it has the one node to check.
 func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []fleet.GPUNode, plugins []corev1.Pod, only []string) error {
-	claims, err := report.ListAll(ctx, report.Page(c.typed.ResourceV1().ResourceClaims("").List), func(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
-		return &resourceapi.ResourceClaim{
-			ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace},
-			Status:     resourceapi.ResourceClaimStatus{Allocation: claim.Status.Allocation, ReservedFor: claim.Status.ReservedFor},
-		}
-	})
+	claims, err := o.allClaims(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -46,14 +46,25 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 	}
 }
 
-func TestDoctorReadsClaimsInPages(t *testing.T) {
+func TestDoctorReadsClaimsOnceAndInPages(t *testing.T) {
 	api := fake.NewClientset()
 	var o doctorOptions
-	if err := o.checkLeftPods(t.Context(), &clients{typed: api}, nil, nil, []string{"birch"}); err != nil {
-		t.Fatal(err)
+	for range 2 {
+		if _, err := o.allClaims(t.Context(), &clients{typed: api}); err != nil {
+			t.Fatal(err)
+		}
 	}
 
-	if list, ok := api.Actions()[0].(clienttesting.ListActionImpl); !ok || list.ListOptions.Limit == 0 {
-		t.Errorf("the request is %+v", api.Actions()[0])
+	if list, ok := api.Actions()[0].(clienttesting.ListActionImpl); !ok || list.ListOptions.Limit == 0 || len(api.Actions()) != 1 {
+		t.Errorf("the requests are %+v", api.Actions())
+	}
+}
+
+func TestDoctorNamesThePermissionThatAMemberLacks(t *testing.T) {
+	kubeconfig := kubeconfigFor(t, map[string]string{"/apis/fleet.apportion.dev/v1alpha1/gpunodes": ""})
+
+	code, said := asPlugin(t, "doctor", "--context", "gpus", "--kubeconfig", kubeconfig)
+	if code != 1 || !strings.Contains(said, "you may not list gpunodes.fleet.apportion.dev") || strings.Contains(said, "installed") {
+		t.Errorf("doctor ends with %d, and says: %s", code, said)
 	}
 }

@@ -3,9 +3,6 @@ package main
 import (
 	"context"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"apportion.dev/apportion/internal/util/kubebugs"
 )
 
@@ -17,20 +14,14 @@ func checkFinishedPods(ctx context.Context, c *clients) []string {
 		return []string{unchecked + err.Error()}
 	}
 
-	finished := kubebugs.FinishedPods{}
-	options := metav1.ListOptions{FieldSelector: kubebugs.FinishedSelector, Limit: 500}
-	for more := kubebugs.ClaimCache(server.GitVersion) > 0; more; more = options.Continue != "" {
-		page, err := c.typed.CoreV1().Pods(corev1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return []string{unchecked + err.Error()}
-		}
-
-		for i := range page.Items {
-			finished.Add(&page.Items[i])
-		}
-		options.Continue = page.Continue
+	if kubebugs.ClaimCache(server.GitVersion) == 0 {
+		return nil
 	}
 
+	finished := kubebugs.FinishedPods{}
+	if err := eachPod(ctx, c, kubebugs.FinishedSelector, finished.Add); err != nil {
+		return []string{unchecked + err.Error()}
+	}
 	if warning := finished.Warning(server.GitVersion); warning != "" {
 		return []string{warning + " " + kubebugs.FinishedRemedy}
 	}

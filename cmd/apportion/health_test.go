@@ -130,3 +130,11 @@ GPU-2                   0000:08:00.0   Healthy         -             -
 		}
 	}
 }
+
+func TestTheDriverRootMayBeARelativePath(t *testing.T) {
+	dir := t.TempDir()
+	ok(t, "fake", "create", "--machine", dir, "--node", "n", "--gpus", "t4:1")
+	t.Chdir(filepath.Join(dir, "root", "sys"))
+
+	wantDoctor(t, "below "+filepath.Join(dir, "root")+": ", "--driver-root=..", "--kubelet-plugins-directory-path="+dir)
+}
