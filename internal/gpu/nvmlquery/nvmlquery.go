@@ -4,6 +4,7 @@
 package nvmlquery
 
 import (
+	"errors"
 	"iter"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -24,6 +25,12 @@ func ConfirmsSilence(lib nvml.Interface, gpu nvml.Device) bool {
 
 	_, ret := gpu.GetComputeMode()
 	return ret == nvml.ERROR_UNKNOWN
+}
+
+// MayBeRemembered reports whether a failure is one that NVML may repeat from its cache until it is opened
+// again. Driver 535 does so with a GPU's MIG profiles.
+func MayBeRemembered(err error) bool {
+	return errors.Is(err, nvml.ERROR_UNKNOWN) || errors.Is(err, nvml.ERROR_MEMORY)
 }
 
 // MIGDevices yields the result of each index of a GPU's MIG devices that is not empty. most is the

@@ -71,7 +71,7 @@ func newActive(ctx context.Context, in inputs) (*active, error) {
 	a.hangs = newHangWatcher(in, c)
 	a.mps = &mpsWatcher{client: in.config.mpsClient, renewStatus: statuses.Add}
 	a.orphans = newOrphanCollector(in, c)
-	a.cleanups = &cleanupRetrier{view: in.view, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupLooks * in.look()}
+	a.cleanups = &cleanupRetrier{view: in.view, source: in.Source, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupLooks * in.look()}
 	a.channels = newChannels(in, c, channelSpecs)
 	a.reporter = &nodeReporter{
 		config: in.config, view: in.view, now: in.now, node: c.node, owners: c.owners, fence: c.fence.watcher, records: c.records,

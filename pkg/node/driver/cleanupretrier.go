@@ -10,7 +10,9 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/internal/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/prepare"
@@ -27,6 +29,7 @@ const (
 // are unprepared, so it does not ask again. It runs on a goroutine of its own.
 type cleanupRetrier struct {
 	view     *current.View
+	source   inventory.Source
 	finish   func(context.Context) error
 	toLoop   chan<- follow.Event
 	interval time.Duration
@@ -51,6 +54,11 @@ func (r *cleanupRetrier) run(ctx context.Context) {
 		}
 		if err != nil {
 			klog.FromContext(ctx).Error(err, "The devices of an ended claim could not be cleaned up; this is tried again")
+		}
+
+		// The source reads a GPU's profiles only rarely, so it may not have met this failure itself.
+		if source, ok := r.source.(interface{ SetReopenWanted(bool) }); ok {
+			source.SetReopenWanted(nvmlquery.MayBeRemembered(err))
 		}
 
 		var problem follow.Problem

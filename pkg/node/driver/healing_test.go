@@ -19,6 +19,7 @@ import (
 	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/prepare"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -92,6 +93,38 @@ func TestACleanupThatFailsAfterAHangIsReportedAndRepeated(t *testing.T) {
 	}
 }
 
+// reopenable is a source that notes the wish for a reopening.
+type reopenable struct {
+	inventory.Source
+	wanted atomic.Bool
+}
+
+func (r *reopenable) SetReopenWanted(wanted bool) { r.wanted.Store(wanted) }
+
+func TestNVMLIsOpenedAgainForACleanupWhoseFailureItMayRemember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		results := make(chan error, 1)
+		source := &reopenable{}
+		r := &cleanupRetrier{
+			view: current.New(follow.View{}), source: source, toLoop: make(chan follow.Event, 2), interval: 20 * time.Second,
+			finish: func(context.Context) error { return <-results },
+		}
+		go r.run(t.Context())
+
+		for _, test := range []struct {
+			code   nvml.Return
+			wanted bool
+		}{{nvml.ERROR_UNKNOWN, true}, {nvml.ERROR_IN_USE, false}, {nvml.ERROR_MEMORY, true}} {
+			results <- &prepare.UnfinishedError{GPUs: []string{"GPU-0"}, Err: fmt.Errorf("read the MIG profile: %w", test.code)}
+			time.Sleep(r.interval)
+			synctest.Wait()
+			if source.wanted.Load() != test.wanted {
+				t.Errorf("after %v, a reopening is wanted: %t", test.code, !test.wanted)
+			}
+		}
+	})
+}
+
 func TestNoCleanupIsTriedWithoutADriver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
@@ -160,6 +193,9 @@ func TestASharedLockWithholdsAllGPUsAtOnceAndLetsThePluginEnd(t *testing.T) {
 }
 
 func TestAHangWhileNVMLIsOpenedDoesNotKeepTheNodesLock(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the 45 seconds that the plugin gives its background work")
+	}
 	t.Parallel()
 	r := newHangingRig(t)
 	r.stop()
