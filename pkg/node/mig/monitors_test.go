@@ -104,3 +104,17 @@ func TestWhoKeepsAGPUFromItsFirstInstanceIsNamed(t *testing.T) {
 	_, err := New(lib).Ensure(t.Context(), inventory.Partition{GPU: uuids[0], Profile: "1g.10gb"})
 	wantError(t, err, "create the GPU instance", "stop what uses the GPU", "4711")
 }
+
+func TestOurOwnMonitoringIsNamedIfItDoesNotFollowAPause(t *testing.T) {
+	m, uuids := newMachine(t, "h100-sxm5-80gb")
+	lib, _, _ := installed(t, m)
+	must(t, m.SetClientsBlock(true))
+	exporter, err := fakegpu.Open(m.Dir())
+	must(t, err)
+	succeeded(t, exporter.NVML().Init())
+	held := lib.Release.Hold()
+	defer func() { must(t, held.Close()) }()
+
+	_, err = New(lib).Ensure(t.Context(), inventory.Partition{GPU: uuids[0], Profile: "1g.10gb"})
+	wantError(t, err, "the exporter of Apportion cannot close NVML")
+}
