@@ -99,6 +99,14 @@ func TestAFullAndBusyNode(t *testing.T) {
 	revision := r.deploy(t, previous, values...)
 	r.hold(t)
 
+	// One pod takes another's place. Without a request, the container runtime could not start it in time.
+	const workerCPU = "250m"
+	r.startWithCPU(t, "worker", nodeB, workerCPU)
+	replaceWorker := func(t *testing.T) {
+		r.stop(t, "worker")
+		r.startWithCPU(t, "worker", nodeB, workerCPU)
+	}
+
 	cpus := r.fill(t, nodeB)
 	for i := range 8 {
 		name := fmt.Sprint("best-effort-", i)
@@ -119,7 +127,7 @@ func TestAFullAndBusyNode(t *testing.T) {
 		r.useWeightsOfV2(t)
 		allBefore, promptBefore := r.prepares(t)
 		for range 7 {
-			r.serves(t, nodeB)
+			replaceWorker(t)
 		}
 
 		all, prompt := r.prepares(t)
@@ -132,7 +140,7 @@ func TestAFullAndBusyNode(t *testing.T) {
 
 	r.step(t, "with the weights of cgroup v1", func(t *testing.T) {
 		for began := time.Now(); time.Since(began) < 3*time.Minute; {
-			r.serves(t, nodeB)
+			replaceWorker(t)
 		}
 		r.noFalseHang(t, upgraded)
 	})

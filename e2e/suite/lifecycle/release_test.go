@@ -228,6 +228,14 @@ func (r *release) start(t *testing.T, name, node string) (uid types.UID) {
 	return r.awaitPod(t, name)
 }
 
+// startWithCPU is [release.start] with a CPU request.
+func (r *release) startWithCPU(t *testing.T, name, node, cpu string) (uid types.UID) {
+	t.Helper()
+	manifest := fmt.Sprintf(podWithClaim, name, node, cluster.BusyboxImage)
+	must(t, r.cluster.Apply(t.Context(), []byte(strings.Replace(manifest, "resources: {", "resources: {requests: {cpu: "+cpu+"}, ", 1))))
+	return r.awaitPod(t, name)
+}
+
 func (r *release) awaitPod(t *testing.T, name string) (uid types.UID) {
 	t.Helper()
 	eventually(t, "pod "+name+" runs", func(ctx context.Context) (bool, error) {

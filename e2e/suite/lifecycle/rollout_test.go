@@ -2,9 +2,7 @@ package lifecycle
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 
 	"apportion.dev/apportion/build/image"
-	"apportion.dev/apportion/e2e/cluster"
 )
 
 func TestRolloutWithDefaults(t *testing.T) {
@@ -101,8 +98,6 @@ func (r *release) fill(t *testing.T, name string) int {
 		free.Sub(resourcehelper.PodRequests(&pod, resourcehelper.PodResourcesOptions{})[corev1.ResourceCPU])
 	}
 
-	manifest := fmt.Sprintf(podWithClaim, "train", name, cluster.BusyboxImage)
-	must(t, r.cluster.Apply(t.Context(), []byte(strings.Replace(manifest, "resources: {", "resources: {requests: {cpu: "+free.String()+"}, ", 1))))
-	r.holders["train"] = r.awaitPod(t, "train")
+	r.holders["train"] = r.startWithCPU(t, "train", name, free.String())
 	return int(node.Status.Capacity.Cpu().Value())
 }
