@@ -19,6 +19,10 @@ import (
 // shortWait is the age below which work has not waited long enough to matter.
 const shortWait = 4 * time.Second
 
+// leastTurn is what each turn on a CPU costs of the allowance, at least. A call that hangs and polls uses
+// little CPU time, but on a busy node it is often runnable. Work that computes gets longer turns than this.
+const leastTurn = 500 * time.Microsecond
+
 // Group is work that may share locks. The zero value is ready for use.
 type Group struct {
 	mu sync.Mutex
@@ -33,10 +37,10 @@ type Work struct {
 	// added is a time of the kernel's clock, by which threads are scheduled.
 	added time.Duration
 
-	// thread is zero until the work begins. ranBefore is the thread's CPU time when it was first
+	// thread is zero until the work begins. before is what the thread had used when it was first
 	// examined, and zero until then. The group's lock guards both.
-	thread    int
-	ranBefore time.Duration
+	thread int
+	before usage
 }
 
 // Add announces work. The allowance is more CPU time than it needs, unless it spins.
@@ -88,28 +92,40 @@ func (w *Work) waits() bool {
 		return false
 	}
 	if w.thread == 0 {
-		return cpuTime("/proc/thread-self") > 0
+		return usageOf("/proc/thread-self").ran > 0
 	}
 
 	thread := fmt.Sprint("/proc/self/task/", w.thread)
-	ran := cpuTime(thread)
-	if w.ranBefore == 0 {
-		w.ranBefore = ran
+	used := usageOf(thread)
+	if w.before.ran == 0 {
+		w.before = used
 	}
 	// The state alone would not do: the NVIDIA driver spins while it waits for a GPU's firmware.
-	return ran > 0 && ran-w.ranBefore < w.allowance && isRunnable(thread)
+	return used.ran > 0 && used.since(w.before) < w.allowance && isRunnable(thread)
 }
 
-// cpuTime is 0 if the kernel does not say.
-func cpuTime(thread string) (ran time.Duration) {
+// usage is a thread's CPU time, and how often it got a CPU.
+type usage struct {
+	ran   time.Duration
+	turns int
+}
+
+func (u usage) since(before usage) time.Duration {
+	return max(u.ran-before.ran, time.Duration(u.turns-before.turns)*leastTurn)
+}
+
+// usageOf is zero if the kernel does not say.
+func usageOf(thread string) (u usage) {
 	data, err := os.ReadFile(thread + "/schedstat")
 	if err != nil {
-		return 0
+		return usage{}
 	}
-	if _, err := fmt.Sscan(string(data), &ran); err != nil {
-		return 0
+
+	var waited time.Duration
+	if _, err := fmt.Sscan(string(data), &u.ran, &waited, &u.turns); err != nil {
+		return usage{}
 	}
-	return ran
+	return u
 }
 
 func isRunnable(thread string) bool {

@@ -38,7 +38,7 @@ func await(t *testing.T, what string, waits func() bool, want bool) {
 
 // A thread that runs is runnable, just as one that waits for a CPU.
 func TestOnlyRunnableWorkWithinItsAllowanceWaits(t *testing.T) {
-	if cpuTime("/proc/self") == 0 {
+	if usageOf("/proc/self").ran == 0 {
 		t.Skip("this kernel gives no scheduling figures")
 	}
 
@@ -47,9 +47,9 @@ func TestOnlyRunnableWorkWithinItsAllowanceWaits(t *testing.T) {
 	await(t, "work that is blocked", blocked.Waits, false)
 
 	spinning := begin(t, &g, 10*time.Millisecond, true)
-	await(t, "work that spins", func() bool { return spinning.Waits() || spinning.ranBefore == 0 }, false)
+	await(t, "work that spins", func() bool { return spinning.Waits() || spinning.before.ran == 0 }, false)
 	await(t, "its allowance", func() bool {
-		return cpuTime(fmt.Sprint("/proc/self/task/", spinning.thread))-spinning.ranBefore < spinning.allowance
+		return usageOf(fmt.Sprint("/proc/self/task/", spinning.thread)).since(spinning.before) < spinning.allowance
 	}, false)
 
 	runnable := begin(t, &g, time.Hour, true)
@@ -57,4 +57,26 @@ func TestOnlyRunnableWorkWithinItsAllowanceWaits(t *testing.T) {
 	await(t, "the group", g.Waits, true)
 	await(t, "newer work that is blocked", begin(t, &g, time.Hour, false).Waits, true)
 	await(t, "older work beside it", func() bool { return blocked.Waits() || spinning.Waits() }, false)
+}
+
+func TestWorkThatPollsUsesUpItsAllowance(t *testing.T) {
+	if usageOf("/proc/self").ran == 0 {
+		t.Skip("this kernel gives no scheduling figures")
+	}
+
+	// The work is this test, which is runnable whenever it asks.
+	w := new(Group).Add(100 * time.Millisecond)
+	w.added -= shortWait
+	w.Begin()
+	defer w.End()
+	if !w.Waits() {
+		t.Fatal("it does not wait at first")
+	}
+
+	for range 250 {
+		time.Sleep(time.Millisecond)
+	}
+	if w.Waits() {
+		t.Error("it still waits for a CPU after 250 polls")
+	}
 }
