@@ -27,6 +27,9 @@ const (
 // every wait on its set, and one that fails to register leaves its set undefined
 // (nvmlDeviceRegisterEvents). So neither costs another GPU an event.
 type listener struct {
+	// ended is closed when Watch has to end. The sets are then freed while Watch still waits for a read
+	// that hangs, because both waits in a row would outlast a pod's grace period.
+	ended  <-chan struct{}
 	source *NVML
 	logger klog.Logger
 	// wake has a value after events.
@@ -147,9 +150,20 @@ func (l *listener) hear(e *ear, set nvml.EventSet) {
 
 		select {
 		case <-l.stopped:
-			stopped = true
+		case <-l.ended:
 		case <-time.After(time.Until(next)):
 		}
+		// After a slow fetch, the next one is due too, and select would choose at random.
+		stopped = isClosed(l.stopped) || isClosed(l.ended)
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

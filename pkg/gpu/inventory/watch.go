@@ -17,7 +17,7 @@ import (
 func (n *NVML) Watch(ctx context.Context, changed func(Node)) {
 	ticker := time.NewTicker(n.poll)
 	defer ticker.Stop()
-	events := &listener{source: n, logger: klog.FromContext(ctx), wake: make(chan struct{}, 1)}
+	events := &listener{source: n, ended: ctx.Done(), logger: klog.FromContext(ctx), wake: make(chan struct{}, 1)}
 	defer events.stop()
 	requests, ended := n.followRequests(ctx)
 	defer ended()
