@@ -69,6 +69,8 @@ func TestWorkThatPollsUsesUpItsAllowance(t *testing.T) {
 	w.added -= shortWait
 	w.Begin()
 	defer w.End()
+	// The kernel has no figures for a new thread until it first leaves its CPU.
+	time.Sleep(time.Millisecond)
 	if !w.Waits() {
 		t.Fatal("it does not wait at first")
 	}
