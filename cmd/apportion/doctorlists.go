@@ -6,35 +6,35 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"apportion.dev/apportion/pkg/ownership/report"
 )
 
-// doctorPage is the most objects that one request asks for.
-const doctorPage = 500
-
-// allClaims reads the cluster's claims once for all checks, which take only moments.
+// allClaims reads the cluster's claims once. All checks run within seconds, so they can share them.
 func (o *doctorOptions) allClaims(ctx context.Context, c *clients) ([]resourceapi.ResourceClaim, error) {
 	if o.claims != nil {
 		return o.claims, nil
 	}
 
-	claims := []resourceapi.ResourceClaim{}
-	options := metav1.ListOptions{Limit: doctorPage}
-	for more := true; more; more = options.Continue != "" {
-		page, err := c.typed.ResourceV1().ResourceClaims(corev1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return nil, err
-		}
-		claims = append(claims, page.Items...)
-		options.Continue = page.Continue
+	// No check reads the managed fields, which are much of a claim's size.
+	claims, err := report.ListAll(ctx, report.Page(c.typed.ResourceV1().ResourceClaims("").List), func(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
+		claim.ManagedFields = nil
+		return claim
+	})
+	if err != nil {
+		return nil, err
 	}
 
-	o.claims = claims
-	return claims, nil
+	o.claims = make([]resourceapi.ResourceClaim, len(claims))
+	for i, claim := range claims {
+		o.claims[i] = *claim
+	}
+	return o.claims, nil
 }
 
 // eachPod visits the cluster's pods that match a field selector, and keeps only one page of them.
 func eachPod(ctx context.Context, c *clients, selector string, visit func(*corev1.Pod)) error {
-	options := metav1.ListOptions{FieldSelector: selector, Limit: doctorPage}
+	options := metav1.ListOptions{FieldSelector: selector, Limit: 500}
 	for more := true; more; more = options.Continue != "" {
 		page, err := c.typed.CoreV1().Pods(corev1.NamespaceAll).List(ctx, options)
 		if err != nil {
