@@ -458,3 +458,12 @@ func TestTheStaleCapacityOfAMigratedNodeBlocksNothing(t *testing.T) {
 	s.Nodes[0].Labels[fleet.LabelDevicePlugin] = "false"
 	wantFindings(t, Check(s, o).Blockers())
 }
+
+func TestOnlyANoExecuteTaintRemovesADevicePlugin(t *testing.T) {
+	for effect, stays := range map[corev1.TaintEffect]bool{corev1.TaintEffectNoSchedule: true, corev1.TaintEffectNoExecute: false} {
+		node := &corev1.Node{Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: "maintenance", Effect: effect}}}}
+		if runsOn(&appsv1.DaemonSet{})(node) != stays {
+			t.Errorf("with %s, the device plugin stays: %t", effect, !stays)
+		}
+	}
+}

@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/version"
+
+	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
 )
 
 func TestTheSchedulersCostBeforeTheInstallation(t *testing.T) {
@@ -87,6 +90,34 @@ func TestTheAdviceNamesTheProfilesInUse(t *testing.T) {
 	} {
 		if got := (&cluster{Snapshot: snapshot}).profileAdvice(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestSharingCountsAsUnusedOnlyIfPodsAndClaimsWereRead(t *testing.T) {
+	for unread, want := range map[Source]schedulercost.Sharing{
+		NodePools:      schedulercost.SharingUnused,
+		Pods:           schedulercost.SharingUnknown,
+		ResourceClaims: schedulercost.SharingUnknown,
+	} {
+		c := &cluster{Snapshot: Snapshot{Unread: map[Source]string{unread: "forbidden"}}}
+		if got := c.sharing(); got != want {
+			t.Errorf("without %s, sharing is %d, want %d", unread, got, want)
+		}
+	}
+}
+
+func TestAnInstallationKeepsItsOrderOfDevices(t *testing.T) {
+	const (
+		gpu       = `{"name": "gpu-4f3a1b2c"}`
+		partition = `{"name": "gpu-4f3a1b2c-mig-1g-10gb-0"}`
+	)
+	for devices, want := range map[string]bool{gpu + "," + partition: true, partition + "," + gpu: false, gpu: false} {
+		s, o := named(t, "clean and installed")
+		s.published.Add(new(decode[resourceapi.ResourceSlice](t, []byte(`{"spec": {"nodeName": "a", "devices": [`+devices+`]}}`))))
+
+		if got := fmt.Sprint(Check(s, o).Values["partitions"]); strings.Contains(got, "wholeGPUsFirst:true") != want {
+			t.Errorf("with %s, the values for partitions are %s", devices, got)
 		}
 	}
 }

@@ -62,6 +62,8 @@ func TestPodsThatUseAGPUWithoutARequestAreNamed(t *testing.T) {
 - {kind: Pod, metadata: {name: chat}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{}]}}
 - {kind: Pod, metadata: {name: video}, spec: {nodeName: a, containers: [{env: [{name: NVIDIA_VISIBLE_DEVICES, value: all}]}]}}
 - {kind: Pod, metadata: {name: blind}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{env: [{name: NVIDIA_VISIBLE_DEVICES, value: void}]}]}}
+- {kind: Node, metadata: {name: without-gpus}}
+- {kind: Pod, metadata: {name: elsewhere}, spec: {nodeName: without-gpus, runtimeClassName: nvidia, containers: [{}]}}
 - {kind: Pod, metadata: {name: metrics}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{image: nvidia/dcgm-exporter}]}}
 - {kind: Pod, metadata: {name: renamed}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{resources: {limits: {nvidia.com/vgpu: 1}}}]}}
 - {kind: Pod, metadata: {name: speech}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{resources: {limits: {nvidia.com/gpu: 1}}}]}}`,
@@ -73,6 +75,7 @@ func TestSharingUnderNVIDIAsDRADriverIsNamed(t *testing.T) {
 		wantSaid(t, NVIDIADRADriver, `
 - {kind: ResourceSlice, spec: {driver: gpu.nvidia.com, nodeName: a, devices: [{name: gpu-0}]}}
 - {kind: Pod, metadata: {name: chat}, spec: {nodeName: a, resourceClaims: [{name: gpu}]}}
-- {kind: DaemonSet, spec: {template: {spec: {volumes: [{hostPath: {path: /plugins_registry}}], containers: [{name: gpus, env: [{name: CONSUMABLE_SHARES, value: "`+value+`"}]}]}}}}`, want)
+- {kind: Pod, metadata: {name: idle}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{}]}}
+- {kind: DaemonSet, spec: {template: {spec: {volumes: [{hostPath: {path: /plugins_registry}}], containers: [{name: gpus, env: [{name: CONSUMABLE_SHARES, value: "`+value+`"}]}]}}}}`, want, "!Pod idle")
 	}
 }

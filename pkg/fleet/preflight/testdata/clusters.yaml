@@ -437,6 +437,12 @@ clusters:
       - &kaiPod {<<: *pod, spec: {<<: *podSpec, schedulerName: kai-scheduler}}
       - {<<: *kai, spec: {containers: [{name: main, image: "example.com/kai-scheduler/scheduler:v0.17.0"}]}}
     want: ["Blocker kai: Pod default/train", "Warning kai: Pod default/train"]
+  - name: KAI of an unknown version
+    objects: [*node, *plugin, *kaiPod]
+    want: ["Blocker kai: Pod default/train", "Warning kai: Pod default/train"]
+  - name: KAI on a node where Apportion publishes GPUs
+    objects: [*node, *plugin, *class, *slice, *kaiPod]
+    want: ["Blocker kai: Pod default/train", "Warning kai: Pod default/train"]
   - name: KAI 0.18
     objects:
       - *node
@@ -473,6 +479,8 @@ clusters:
   - name: a quota on claims
     objects: [*node, *plugin, *pod, {<<: *quota, spec: {hard: {count/resourceclaims.resource.k8s.io: 0}}}]
     want: ["MigrationBlocker quotas: ResourceQuota default/team: allows 0, needs 1"]
+  - name: an exceeded quota on claims without GPU pods
+    objects: [*node, *plugin, {<<: *quota, spec: {hard: {count/resourceclaims.resource.k8s.io: 0}}, status: {used: {count/resourceclaims.resource.k8s.io: 1}}}]
   - name: a quota on GPUs
     objects: [*node, *plugin, *pod, {<<: *quota, spec: {hard: {requests.nvidia.com/gpu: 4, count/resourceclaims.resource.k8s.io: 1}}}]
     want: ["Warning quotas: ResourceQuota default/team"]
