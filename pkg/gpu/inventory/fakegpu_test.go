@@ -193,3 +193,25 @@ func BenchmarkSnapshot16(b *testing.B) {
 		}
 	}
 }
+
+// See "Enable MIG Mode" in NVIDIA's MIG User Guide.
+func TestOnlyAmpereNeedsAResetToChangeItsMIGMode(t *testing.T) {
+	for product, want := range map[string]bool{"a100-sxm4-40gb": true, "a30": true, "h100-sxm5-80gb": false} {
+		_, n := machine(t, product)
+		if got := read(t, n).GPUs[0].MIG.ModeNeedsReset; got != want {
+			t.Errorf("%s needs a reset: %t", product, got)
+		}
+	}
+}
+
+func TestADriverWithOneHalfIsAbsentRatherThanMismatched(t *testing.T) {
+	for halves, want := range map[inventory.DriverHalves]inventory.DriverState{
+		{Library: "580.95.05"}:                       inventory.DriverAbsent,
+		{Module: "580.95.05"}:                        inventory.DriverAbsent,
+		{Library: "580.105.08", Module: "580.95.05"}: inventory.DriverLibraryNewer,
+	} {
+		if got := halves.State(); got != want {
+			t.Errorf("%+v is %s, want %s", halves, got, want)
+		}
+	}
+}

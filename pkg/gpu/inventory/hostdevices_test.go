@@ -1,10 +1,11 @@
-//go:build linux
+//go:build linux && cgo
 
 package inventory
 
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -31,5 +32,10 @@ func TestOnlyItsOwnDeviceNodeShowsAHostDevice(t *testing.T) {
 		if got, _ := kind.Find([]string{container, node}); got != want {
 			t.Errorf("%s is in %q, want %q", kind, got, want)
 		}
+	}
+
+	got := hostDevicesBeside(OpenLibrary("", node), node)
+	if slices.Sort(got); !slices.Equal(got, []HostDevice{"GDS", "IMEX"}) {
+		t.Errorf("beside the node's driver are %v, want GDS and IMEX", got)
 	}
 }

@@ -70,6 +70,12 @@ func TestNVLink(t *testing.T) {
 			nil,
 			NVLink{Peers: []string{"0000:3b:00.0", "0000:5e:00.0"}},
 		},
+		{
+			"the first link is down",
+			[]link{{off, nvml.NVLINK_DEVICE_TYPE_GPU, "00000000:5E:00.0"}, {on, nvml.NVLINK_DEVICE_TYPE_GPU, "00000000:3B:00.0"}},
+			nil,
+			NVLink{Peers: []string{"0000:3b:00.0"}},
+		},
 		{"switch", []link{{on, nvml.NVLINK_DEVICE_TYPE_SWITCH, ""}, {on, nvml.NVLINK_DEVICE_TYPE_SWITCH, ""}}, nil, NVLink{Switch: true}},
 		{"processor", []link{{on, nvml.NVLINK_DEVICE_TYPE_IBMNPU, "00000004:00:00.0"}}, nil, NVLink{}},
 		{"itself", []link{{on, nvml.NVLINK_DEVICE_TYPE_GPU, "00000000:07:00.0"}}, nil, NVLink{}},

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"github.com/google/go-cmp/cmp"
 
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
@@ -31,5 +32,19 @@ func TestProcessMemoryIsMissingRatherThanWrong(t *testing.T) {
 	must(t, m.LoseGPUWith("0", "gpu-is-lost"))
 	if got, err := n.ProcessMemory(uuid); !errors.Is(err, nvml.ERROR_GPU_IS_LOST) {
 		t.Errorf("got %v, %v of a lost GPU", got, err)
+	}
+}
+
+func TestOnlyGPUsWithProcessesAreListed(t *testing.T) {
+	m, n := machine(t, "t4", "t4")
+	must(t, m.UpdateLoad("1", func(l *fakegpu.Load) error {
+		l.Processes = []fakegpu.Process{{PID: 7, MemoryBytes: 1 << 30}}
+		return nil
+	}))
+	gpus := read(t, n).GPUs
+
+	got := n.Processes([]string{gpus[0].UUID, gpus[1].UUID})
+	if diff := cmp.Diff(map[string][]int{gpus[1].UUID: {7}}, got); diff != "" {
+		t.Errorf("processes (-want +got):\n%s", diff)
 	}
 }
