@@ -154,6 +154,18 @@ func TestTheCommandsForOneMachineGiveAPodAGPU(t *testing.T) {
 	must(t, shell.Run())
 
 	wantPodsWithAGPU(t, c)
+	wantCommitInImage(t, c)
+}
+
+func wantCommitInImage(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	commit := strings.TrimSpace(run(t, repository, nil, "git", "describe", "--always"))
+
+	version, err := c.RunKubectl(t.Context(), nil, "exec", "--namespace", cluster.DriverNamespace, pluginPod(t, c), "--", "apportion", "--version")
+	must(t, err)
+	if !strings.Contains(string(version), "(commit "+commit) {
+		t.Errorf("the image's version is %q, want the commit %s", version, commit)
+	}
 }
 
 func wantPodsWithAGPU(t *testing.T, c *cluster.Cluster) {
@@ -221,6 +233,7 @@ func install(t *testing.T, page string) {
 	}
 
 	wantPodsWithAGPU(t, c)
+	wantCommitInImage(t, c)
 
 	// Time slices and MPS run the fake driver's shell scripts in the image.
 	said := kubectl(t, "exec", "--namespace", cluster.DriverNamespace, pluginPod(t, c), "--", "sh", "-c", "mkfifo /dev/shm/fifo && cat /etc/os-release")
