@@ -127,3 +127,35 @@ func TestWhileAnyGPUIsLostNoneIsFoundByUUIDOrSerial(t *testing.T) {
 		t.Errorf("by UUID once it is back: %v, want %v", again, healthy)
 	}
 }
+
+func TestAFailureToOpenAGPUIsRememberedUntilTheLastShutdown(t *testing.T) {
+	m := newMachine(t, "h100-sxm5-80gb")
+	must(t, m.LoseGPUWith("0", "unknown"))
+	lib := initialised(t, m)
+	open := func() nvml.Return {
+		_, ret := lib.DeviceGetHandleByIndex(0)
+		return ret
+	}
+	wantReturn(t, "the silent GPU", open(), nvml.ERROR_UNKNOWN)
+
+	must(t, m.RestoreGPU("0"))
+	wantSuccess(t, lib.Init())
+	wantReturn(t, "after a second Init", open(), nvml.ERROR_UNKNOWN)
+
+	wantSuccess(t, lib.Shutdown())
+	wantSuccess(t, lib.Shutdown())
+	wantSuccess(t, lib.Init())
+	wantReturn(t, "after the last Shutdown", open(), nvml.SUCCESS)
+}
+
+func TestOnDriver535OnlyALostGPUSeemsToLackProfiles(t *testing.T) {
+	m, _, _ := partitioned(t)
+	must(t, m.SetDriverVersion("535.261.03"))
+	d := gpuAt(t, initialised(t, m), 0)
+	_, ret := d.GetMemoryInfo()
+	wantReturn(t, "the memory of a healthy GPU", ret, nvml.SUCCESS)
+
+	must(t, m.LoseGPU("0"))
+	_, ret = d.GetGpuInstanceProfileInfo(nvml.GPU_INSTANCE_PROFILE_1_SLICE)
+	wantReturn(t, "a profile of a lost GPU", ret, nvml.ERROR_NOT_SUPPORTED)
+}

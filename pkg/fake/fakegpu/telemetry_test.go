@@ -448,3 +448,37 @@ func TestAProgramSeesTheDevicesWhoseNodesItHas(t *testing.T) {
 	node("nvidia1")
 	wantVisible(small, plain)
 }
+
+// Half of the way from 70 W to 700 W is 385 W.
+func TestALoadWithoutProcessesDrawsPowerInMIGMode(t *testing.T) {
+	m, _, _ := partitioned(t)
+	must(t, m.SetLoad("0", Load{GPUPercent: 50}))
+
+	if got := succeed[uint32](t)(gpuAt(t, initialised(t, m), 0).GetPowerUsage()); got != 385_000 {
+		t.Errorf("%d mW", got)
+	}
+}
+
+// The figures are those of NVIDIA's data sheet and of nvidia-smi -q.
+func TestTheReadingsOfAHealthyH100(t *testing.T) {
+	d := gpuAt(t, initialised(t, newMachine(t, "h100-sxm5-80gb")), 0)
+	ecc, _, ret := d.GetEccMode()
+	wantSuccess(t, ret)
+
+	for name, reading := range map[string]struct{ got, want uint64 }{
+		"bits of the memory bus":    {uint64(succeed[uint32](t)(d.GetMemoryBusWidth())), 5120},
+		"milliwatts of power limit": {uint64(succeed[uint32](t)(d.GetPowerManagementLimit())), 700_000},
+		"bytes of BAR1":             {succeed[nvml.BAR1Memory](t)(d.GetBAR1MemoryInfo()).Bar1Total, 128 * gib},
+		"ECC mode":                  {uint64(ecc), uint64(nvml.FEATURE_ENABLED)},
+	} {
+		if reading.got != reading.want {
+			t.Errorf("%s: %d, want %d", name, reading.got, reading.want)
+		}
+	}
+	if succeed[nvml.UnrepairableMemoryStatus_v1](t)(d.GetUnrepairableMemoryFlag_v1()).BUnrepairableMemory != 0 {
+		t.Error("its memory is unrepairable")
+	}
+	if cpus := succeed[[]uint](t)(d.GetCpuAffinityWithinScope(64, nvml.AFFINITY_SCOPE_NODE)); len(cpus) == 0 || cpus[0] != math.MaxUint {
+		t.Errorf("its CPUs are %b, want the 64 of the first NUMA node", cpus)
+	}
+}
