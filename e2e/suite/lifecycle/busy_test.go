@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -59,27 +60,48 @@ func (r *release) noFalseHang(t *testing.T, since time.Time) {
 	}
 }
 
-var prepareBucket = regexp.MustCompile(`(?m)^dra_grpc_operations_duration_seconds_bucket\{.*NodePrepareResources.*le="([^"]+)"\} (\d+)$`)
+var prepareSum = regexp.MustCompile(`(?m)^dra_grpc_operations_duration_seconds_sum\{.*NodePrepareResources.*\} (\S+)$`)
 
-// prepares counts the calls of node-b's kubelet, and those of them that took less than a second.
-func (r *release) prepares(t *testing.T) (all, prompt int) {
+// timeInPrepare is how long node-b's kubelet has waited for all its calls of Prepare.
+func (r *release) timeInPrepare(t *testing.T) (sum time.Duration) {
 	metrics := r.kubectl(t, "get", "--raw", "/api/v1/nodes/"+nodeB+"/proxy/metrics")
-	byBound := map[float64]int{}
-	for _, match := range prepareBucket.FindAllStringSubmatch(metrics, -1) {
-		bound, err := strconv.ParseFloat(match[1], 64)
+	for _, match := range prepareSum.FindAllStringSubmatch(metrics, -1) {
+		seconds, err := strconv.ParseFloat(match[1], 64)
 		must(t, err)
-		count, err := strconv.Atoi(match[2])
-		must(t, err)
-		byBound[bound] += count
+		sum += time.Duration(seconds * float64(time.Second))
+	}
+	return sum
+}
+
+// wantMedianPrepare starts several pods on node-b, one with each call of start.
+func (r *release) wantMedianPrepare(t *testing.T, limit time.Duration, start func(*testing.T)) {
+	t.Helper()
+	var took []time.Duration
+	for before := r.timeInPrepare(t); len(took) < 7; {
+		start(t)
+		after := r.timeInPrepare(t)
+		took = append(took, (after - before).Round(time.Millisecond))
+		before = after
 	}
 
-	for bound, count := range byBound {
-		all = max(all, count)
-		if bound <= 1 {
-			prompt = max(prompt, count)
-		}
+	slices.Sort(took)
+	t.Log("Prepare took", took)
+	if median := took[len(took)/2]; median == 0 || median >= limit {
+		t.Errorf("the median is %s, want less than %s", median, limit)
 	}
-	return all, prompt
+}
+
+// stopAndAwaitPartitions stops a pod on node-b, and waits until the partitions of its GPU are offered again.
+func (r *release) stopAndAwaitPartitions(t *testing.T, pod string) {
+	t.Helper()
+	claim := r.kubectl(t, "get", "pod", pod, "--output=jsonpath={.status.resourceClaimStatuses[0].resourceClaimName}")
+	gpu := r.kubectl(t, "get", "resourceclaim", claim, "--output=jsonpath={.status.allocation.devices.results[0].device}")
+
+	r.stop(t, pod)
+	eventually(t, "the partitions of "+gpu+" are offered", func(context.Context) (bool, error) {
+		devices := r.kubectl(t, "get", "resourceslices", "--field-selector=spec.nodeName="+nodeB, "--output=jsonpath={..devices[*].name}")
+		return strings.Contains(devices, gpu+"-mig-"), nil
+	})
 }
 
 func (r *release) taintsOfB(t *testing.T) string {
@@ -127,16 +149,12 @@ func TestAFullAndBusyNode(t *testing.T) {
 
 	r.step(t, "with the weights of cgroup v2", func(t *testing.T) {
 		r.useWeightsOfV2(t)
-		allBefore, promptBefore := r.prepares(t)
-		for range 7 {
-			replaceWorker(t)
-		}
-
-		all, prompt := r.prepares(t)
-		t.Logf("%d of %d calls of Prepare took less than a second", prompt-promptBefore, all-allBefore)
-		if all == allBefore || 2*(prompt-promptBefore) <= all-allBefore {
-			t.Error("the median is not below a second")
-		}
+		r.wantMedianPrepare(t, time.Second, func(t *testing.T) {
+			r.stopAndAwaitPartitions(t, "worker")
+			r.startWithCPU(t, "worker", nodeB, workerCPU)
+		})
+		// Here Prepare shares the plugin's CPU time with the rewriting of the ResourceSlices.
+		r.wantMedianPrepare(t, 3*time.Second, replaceWorker)
 		r.noFalseHang(t, upgraded)
 	})
 
