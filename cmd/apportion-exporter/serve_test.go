@@ -305,6 +305,10 @@ func selfSigned(t *testing.T) (certificate, key string, roots *x509.CertPool) {
 }
 
 func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the 20 seconds after which a call counts as hanging")
+	}
+
 	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4", "t4"}})
 	if err == nil {
 		err = errors.Join(m.Stall("0", "", fakegpu.Forever), m.Stall("", "nvmlEventSetFree", fakegpu.Forever))

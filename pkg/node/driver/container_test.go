@@ -151,6 +151,10 @@ func TestAContainerDoesNotGetTheLimitOfAnother(t *testing.T) {
 			}
 		}
 	}
+
+	if testing.Short() {
+		return // The hook waits for the daemon for over 40 seconds.
+	}
 	r.stopMPS()
 	if got := r.limitsOf(specs, true, use{"pair", "helper"}); !strings.Contains(got, "refused: the GPU's MPS daemon is not running") {
 		t.Errorf("a container that restarts while the daemon is away has %s", got)

@@ -54,6 +54,10 @@ func (s *scene) wantLost() []resourceapi.Device {
 func TestAGPUThatIsLostWhenTheDriverStartsStaysPublishedAndUnhealthy(t *testing.T) {
 	for _, code := range fakegpu.LossCodes() {
 		t.Run(code, func(t *testing.T) {
+			if code == "unknown" && testing.Short() {
+				t.Skip("it waits for the 20 seconds after which a silent GPU counts as lost")
+			}
+
 			t.Parallel()
 			s := sickScene(t)
 			partition := faulty + "-mig-3g-40gb-4"
