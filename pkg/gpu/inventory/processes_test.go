@@ -1,6 +1,10 @@
 package inventory
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+)
 
 // The versions are those of NVIDIA/go-nvml, issue 75.
 func TestProcessesAreNotReadFromALibraryThatWouldOverrunTheBuffer(t *testing.T) {
@@ -22,7 +26,9 @@ func TestProcessesAreNotReadFromALibraryThatWouldOverrunTheBuffer(t *testing.T) 
 		lib := newFakeLibrary()
 		lib.driver = test.driver
 		lib.missing = test.missing
-		lib.Init()
+		if ret := lib.Init(); ret != nvml.SUCCESS {
+			t.Fatal(ret)
+		}
 
 		if read := len(NewSymbols(lib).ProcessLists()) > 0; read != test.read {
 			t.Errorf("on %s without %v, processes are read: %t", test.driver, test.missing, read)
