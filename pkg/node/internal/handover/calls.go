@@ -23,6 +23,12 @@ import (
 // says when a driver that is starting has begun to listen.
 const forwardAgain = 200 * time.Millisecond
 
+// Drain waits sendWait for an answer to be sent, and repeats that at most mostSendWaits times.
+const (
+	sendWait      = 100 * time.Millisecond
+	mostSendWaits = 20
+)
+
 // Intercept lets a call from the kubelet, with all that the helper library does for it, finish
 // before the driver ends, and refuses new ones from then on. A call that comes before this driver
 // is active goes to the one that is; if that is starting or ending, the call waits for it or for
@@ -45,6 +51,9 @@ func (h *Handover) Intercept(ctx context.Context, request any, info *grpc.UnaryS
 		return nil, status.Error(codes.Unavailable, "the plugin is stopping; the kubelet asks again when it is back")
 	}
 	defer h.calls.RUnlock()
+	if isAboutClaims(request) {
+		defer func() { h.answered.Store(new(time.Now())) }()
+	}
 
 	// The helper's own RegistrationStatus races with the kubelet's call.
 	if result, ok := request.(*registerapi.RegistrationStatus); ok {
@@ -54,7 +63,22 @@ func (h *Handover) Intercept(ctx context.Context, request any, info *grpc.UnaryS
 }
 
 // Drain waits for the kubelet's calls that are under way, and refuses all later ones.
-func (h *Handover) Drain() { h.calls.Lock() }
+//
+// gRPC sends an answer after Intercept has returned, and the helper library closes its connections
+// without waiting for that. No event says that an answer has left, so Drain gives the last one time.
+// It takes calls meanwhile, because a refusal would fail their pods' start too.
+func (h *Handover) Drain() {
+	h.calls.Lock()
+	for range mostSendWaits {
+		if last := h.answered.Load(); last == nil || time.Since(*last) >= sendWait {
+			return
+		}
+
+		h.calls.Unlock()
+		time.Sleep(sendWait)
+		h.calls.Lock()
+	}
+}
 
 // isAboutClaims is false for the registration, and for the liveness probe's call without claims.
 func isAboutClaims(request any) bool {

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 )
@@ -96,5 +98,54 @@ func TestACallWaitsForAnOldDriverThatIsStillStarting(t *testing.T) {
 	response, err := h.Intercept(ctx, request, &grpc.UnaryServerInfo{FullMethod: drapb.DRAPlugin_NodeUnprepareResources_FullMethodName}, nil)
 	if err != nil || !strings.Contains(fmt.Sprint(response), "answered") {
 		t.Errorf("the answer is %v, %v", response, err)
+	}
+}
+
+// lastCall is a plugin that begins to end during a call.
+type lastCall struct {
+	drapb.UnimplementedDRAPluginServer
+	handover *Handover
+	server   *grpc.Server
+}
+
+func (p *lastCall) NodePrepareResources(context.Context, *drapb.NodePrepareResourcesRequest) (*drapb.NodePrepareResourcesResponse, error) {
+	go func() {
+		p.handover.Drain()
+		p.server.Stop() // As the helper library does.
+	}()
+
+	// This fails once Drain waits for the call.
+	for p.handover.calls.TryRLock() {
+		p.handover.calls.RUnlock()
+	}
+	return &drapb.NodePrepareResourcesResponse{}, nil
+}
+
+func TestTheKubeletGetsTheLastAnswerBeforeTheSocketCloses(t *testing.T) {
+	call := func() error {
+		h := New(Options{})
+		close(h.active)
+		server := grpc.NewServer(grpc.UnaryInterceptor(h.Intercept))
+		drapb.RegisterDRAPluginServer(server, &lastCall{handover: h, server: server})
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		served := make(chan error, 1)
+		go func() { served <- server.Serve(listener) }()
+
+		conn, err := grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			return err
+		}
+		_, err = drapb.NewDRAPluginClient(conn).NodePrepareResources(t.Context(), &drapb.NodePrepareResourcesRequest{Claims: []*drapb.Claim{{}}})
+		server.Stop()
+		return errors.Join(err, conn.Close(), <-served)
+	}
+
+	for range 20 {
+		if err := call(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -42,6 +42,8 @@ type Handover struct {
 	// calls is held for reading by each call from the kubelet, and for writing once the plugin
 	// takes no more.
 	calls sync.RWMutex
+	// answered is when the last call about claims ended, and nil before the first.
+	answered atomic.Pointer[time.Time]
 	// active is closed when this plugin prepares claims itself.
 	active chan struct{}
 	// ready is true while the plugin stands by to take over, and while it serves.
