@@ -459,7 +459,8 @@ func TestALoadWithoutProcessesDrawsPowerInMIGMode(t *testing.T) {
 	}
 }
 
-// The figures are those of NVIDIA's data sheet and of nvidia-smi -q.
+// The bus and the power limit are those of pkg/gpu/products/data/h100-sxm5-80gb.yaml. The BAR1 of 80 GB is
+// assumed to be the next power of two.
 func TestTheReadingsOfAHealthyH100(t *testing.T) {
 	d := gpuAt(t, initialised(t, newMachine(t, "h100-sxm5-80gb")), 0)
 	ecc, _, ret := d.GetEccMode()

@@ -65,8 +65,8 @@ func (h *Handover) Intercept(ctx context.Context, request any, info *grpc.UnaryS
 // Drain waits for the kubelet's calls that are under way, and refuses all later ones.
 //
 // gRPC sends an answer after Intercept has returned, and the helper library closes its connections
-// without waiting for that. No event says that an answer has left, so Drain gives the last one time.
-// It takes calls meanwhile, because a refusal would fail their pods' start too.
+// without waiting for that. No event says that an answer has been sent, so Drain pauses after the last
+// call. It accepts new calls during the pause, because refusing one would delay its pod's start.
 func (h *Handover) Drain() {
 	h.calls.Lock()
 	for range mostSendWaits {
