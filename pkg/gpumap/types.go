@@ -32,7 +32,7 @@ type Map struct {
 	Totals  Totals    `json:"totals"`
 	// Usage has an entry for each GPU with metrics, keyed by UUID.
 	Usage map[string]Usage `json:"usage,omitzero"`
-	// History is the last hour, the oldest first.
+	// History is the last hour, with a sample for every ten seconds, the oldest first.
 	History []Sample `json:"history,omitzero"`
 }
 

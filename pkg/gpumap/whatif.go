@@ -25,7 +25,8 @@ type WhatIf struct {
 	Plan     *simulate.Plan `json:"plan"`
 	Summary  string         `json:"summary"`
 	Warnings []string       `json:"warnings,omitempty"`
-	// Overall sums up the whole plan where Summary is only about the pasted pods. Pasted then says where those go.
+	// Overall sums up the whole plan where Summary is only about the pasted pods. Pasted then says where those go,
+	// as "NAMESPACE/POD on NODE" or "NAMESPACE/POD on a new INSTANCE-TYPE".
 	Overall string   `json:"overall,omitempty"`
 	Pasted  []string `json:"pasted,omitempty"`
 	// Taken is what pods would get on existing GPUs, by "node/gpu".
