@@ -6,6 +6,7 @@
 package mpshook
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -22,6 +23,10 @@ import (
 
 // Program is the name of the hook.
 const Program = "apportion-mps-hook"
+
+// Quitting is the name of a directory that exists beside the control socket of a daemon that was told
+// to quit. Such a daemon takes no new clients, and can need seconds to end.
+const Quitting = "quitting"
 
 // Hook belongs to a CDI device that sets MPS's variables.
 type Hook struct {
@@ -154,5 +159,13 @@ func (h Hook) checkDaemon() error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
 		return errNoDaemon
 	}
-	return err
+	if err != nil {
+		return err
+	}
+
+	_, err = os.Lstat(filepath.Join(filepath.Dir(h.Control), Quitting))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, errNoDaemon)
 }

@@ -98,8 +98,11 @@ func TestMPSControlSpeaksTheDaemonsProtocol(t *testing.T) {
 				t.Errorf("quit says %q, and the daemon ends with %v", out, err)
 			}
 			left, err := os.ReadDir(c.dir + "/pipe")
-			if err != nil || len(left) > 0 {
-				t.Errorf("the daemon left %v, %v", left, err)
+			if err != nil || len(left) != 1 || left[0].Name() != "control" {
+				t.Errorf("the daemon left %v, %v; the real one leaves its control socket", left, err)
+			}
+			if out, err := c.ask("get_server_list\n"); err == nil || !strings.Contains(out, "Cannot find MPS control daemon") {
+				t.Errorf("after the daemon's end it says %q, %v", out, err)
 			}
 		})
 	}

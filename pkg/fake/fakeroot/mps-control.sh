@@ -21,8 +21,9 @@ note() {
 	echo "[Control $$] $*"
 }
 
+# The real daemon leaves "control" behind, even when it is told to quit.
 finish() {
-	rm -f "$pipe/control" "$pipe/control_lock" "$pipe/reply" "$pipe/nvidia-cuda-mps-control.pid"
+	rm -f "$pipe/control_lock" "$pipe/reply" "$pipe/nvidia-cuda-mps-control.pid"
 	note "Exit with status $status"
 	exit "$status"
 }

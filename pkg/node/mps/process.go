@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+	"golang.org/x/sys/unix"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/node/mpshook"
 	"apportion.dev/apportion/pkg/node/driverroot"
 )
 
@@ -123,11 +125,32 @@ func (l launcher) start(logger klog.Logger, option string) (*process, error) {
 	}
 	go func() {
 		defer close(p.ended)
+		if err := p.removeSocketAtExit(); err != nil {
+			logger.Error(err, "Containers may start without MPS until the daemon is back")
+		}
 		p.err = cmd.Wait()
 		p.output.flush()
 	}()
 	return p, nil
 }
+
+// removeSocketAtExit waits until the daemon has exited, and removes its control socket. It does not
+// use cmd.Wait, which also waits for the servers that still have the daemon's output open.
+func (p *process) removeSocketAtExit() error {
+	for {
+		err := unix.Waitid(unix.P_PID, p.cmd.Process.Pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
+		if err == nil {
+			return p.removeSocket()
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return fmt.Errorf("wait for the MPS daemon: %w", err)
+		}
+	}
+}
+
+// removeSocket makes new containers wait for the next daemon. Their hook looks for the control
+// socket, which NVIDIA's daemon leaves behind however it ends.
+func (l launcher) removeSocket() error { return os.RemoveAll(ControlSocket(l.Dir, l.gpu)) }
 
 // errExited is in the error of a daemon that ended by itself, and not by a signal.
 var errExited = errors.New("the MPS daemon ended")
@@ -172,6 +195,11 @@ func (p *process) answers(ctx context.Context, watch *fsnotify.Watcher) error {
 // quit asks the daemon to end, or else ends it by force. It returns when the daemon has
 // ended.
 func (p *process) quit() error {
+	// The command needs the control socket, so that cannot be removed yet.
+	if err := os.Mkdir(filepath.Join(p.folder().sub(pipeFolder), mpshook.Quitting), 0o700); err != nil {
+		p.output.logger.Error(err, "Containers may start without MPS while the daemon quits")
+	}
+
 	_, err := p.tell(context.Background(), fmt.Sprintf("quit -t %d", quitSeconds))
 	// The command also fails when the daemon has quit, if one of its servers had failed.
 	patience := quitTimeout

@@ -119,7 +119,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.removeUnused(kept); err != nil {
+	if err := s.removeLeftovers(kept); err != nil {
 		return err
 	}
 	listener, err := listen(s.Socket())
@@ -140,16 +140,21 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // lockName is the file whose lock keeps a second supervisor out of the folder.
 const lockName = "lock"
 
-// removeUnused removes the folders of GPUs without users, left behind by a killed process.
-func (s *Supervisor) removeUnused(kept users) error {
+// removeLeftovers removes what a killed process left behind: the folders of GPUs without users, and
+// the control sockets of the others, which containers would trust as soon as a supervisor listens.
+func (s *Supervisor) removeLeftovers(kept users) error {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return fmt.Errorf("MPS directory: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {
-		if e.IsDir() && gpufacts.IsUUID(e.Name()) && len(kept[e.Name()]) == 0 {
-			errs = append(errs, s.launcher(e.Name()).folder().remove())
+		switch gpu := e.Name(); {
+		case !e.IsDir() || !gpufacts.IsUUID(gpu):
+		case len(kept[gpu]) == 0:
+			errs = append(errs, s.launcher(gpu).folder().remove())
+		default:
+			errs = append(errs, s.launcher(gpu).removeSocket())
 		}
 	}
 	return errors.Join(errs...)
