@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"runtime"
 	"slices"
 	"syscall"
 
@@ -45,8 +46,12 @@ func (s Spec) Apply(cmd *exec.Cmd) error {
 	return err
 }
 
+// Only a process's first thread has the signal for its parent's death, and exec keeps only the thread
+// that calls it. Locking in init is the one way to keep the main goroutine on the first thread.
+func init() { runtime.LockOSThread() }
+
 // Enter turns this process, which must be alone in its mount namespace, into the program of a [Spec].
-// It returns only if that fails.
+// The main goroutine must call it. It returns only if that fails.
 func Enter(description string) error {
 	var s Spec
 	if err := json.Unmarshal([]byte(description), &s); err != nil {

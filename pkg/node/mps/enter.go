@@ -16,6 +16,6 @@ func room(root, folder string, argv []string) mountns.Spec {
 }
 
 // Enter turns this process, which must be alone in its mount namespace, into the
-// program that the JSON from a [Supervisor] describes. It returns only if that
-// fails.
+// program that the JSON from a [Supervisor] describes. The main goroutine must call it.
+// It returns only if that fails.
 func Enter(description string) error { return mountns.Enter(description) }
