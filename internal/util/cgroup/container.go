@@ -53,7 +53,9 @@ var containerCgroup = regexp.MustCompile(`^(?:(.*)[-:])?([0-9a-f]{64})(?:\.scope
 func containerOfPath(path string) string {
 	parts := strings.Split(path, "/")
 	kubelet := slices.IndexFunc(parts, func(part string) bool { return strings.Contains(part, "kubepods") })
-	for _, part := range parts[kubelet+1:] {
+
+	// With mixed drivers, one part names both the kubelet's slice and the container.
+	for _, part := range parts[max(kubelet, 0):] {
 		if name := containerCgroup.FindStringSubmatch(part); name != nil && !strings.Contains(name[1], "conmon") {
 			return name[2]
 		}

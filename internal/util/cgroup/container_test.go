@@ -21,7 +21,7 @@ func TestContainersAreFoundByCgroups(t *testing.T) {
 		{"version 2, seen from another cgroup namespace", "0::/../../pod2d1ba1a5/cri-containerd-" + id + ".scope\n", id},
 		{"version 1, systemd", "12:devices:" + pod + "cri-containerd-" + id + ".scope\n1:name=systemd:" + pod + "cri-containerd-" + id + ".scope\n0::/\n", id},
 		{"version 1, cgroupfs, some hierarchies at the root", "3:misc:/\n2:memory:/kubepods/besteffort/podx/" + id + "\n", id},
-		{"mixed up drivers", "0::/kubepods/podx/kubepods-podx.slice:cri-containerd:" + id + "\n", id},
+		{"a kubelet on systemd and containerd on cgroupfs", "0::/system.slice/containerd.service/kubepods-podx.slice:cri-containerd:" + id + "\n", id},
 		{"a container in a container", "0::" + pod + "cri-containerd-" + id + ".scope/docker/" + other + "\n", id},
 		{"a node that is a container", "0::/docker/" + other + "/kubelet/kubepods/podx/" + id + "\n", id},
 		{"a cgroup parent of its own", "0::/kubelet.slice/kubelet-kubepods.slice/kubelet-kubepods-podx.slice/cri-containerd-" + id + ".scope\n", id},
