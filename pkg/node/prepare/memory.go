@@ -152,12 +152,13 @@ func sizeEnv(shares []Device) []string {
 	bytes := largest.ShareBytes()
 	fraction := func(part, total int64) float64 { return float64(part*10_000/total) / 10_000 }
 
-	// Programs multiply this by the total that CUDA reports, and need more memory besides.
-	utilization := fraction(bytes/10*9, largest.TotalBytes)
+	// Programs multiply the utilization by the total that CUDA reports, and need more memory besides.
+	total := largest.TotalBytes
 	if bytes > 0 && !slices.ContainsFunc(shares, Device.seesWholeDevice) {
-		headroom := min(max(bytes/10, contextBytes), bytes/2)
-		utilization = fraction(bytes-headroom, largest.CeilingBytes())
+		total = largest.CeilingBytes()
 	}
+	headroom := min(max(bytes/10, contextBytes), bytes/2)
+	utilization := fraction(bytes-headroom, total)
 
 	return []string{
 		fmt.Sprintf("APPORTION_GPU_MEMORY_BYTES=%d", bytes),

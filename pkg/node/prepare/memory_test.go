@@ -28,8 +28,8 @@ func TestTheBudgetOfVLLMFitsItsShare(t *testing.T) {
 				share           Device
 				total, headroom int64
 			}{
-				"none":    {Device{NotLimited: "old"}, gpu, size / 10},
-				"MPS":     {Device{NotLimited: "old", MPS: &MPS{PinnedBytes: size * mebibyte}}, gpu, size / 10},
+				"none":    {Device{NotLimited: "old"}, gpu, max(size/10, 1024)},
+				"MPS":     {Device{NotLimited: "old", MPS: &MPS{PinnedBytes: size * mebibyte}}, gpu, max(size/10, 1024)},
 				"NVML":    {Device{MemoryLimit: &MemoryLimit{}, MPS: &MPS{}}, size, max(size/10, 1024)},
 				"library": {Device{NotLimited: "old", MemoryLibrary: "hash"}, size, max(size/10, 1024)},
 			} {
