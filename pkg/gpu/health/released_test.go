@@ -1,6 +1,7 @@
 package health
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -16,6 +17,40 @@ func TestAReleasedRecordLoadsWhole(t *testing.T) {
 	samples.Whole(t, sample, record)
 	if !record.Causes[0].Unloaded || record.Causes[1].Unloaded {
 		t.Errorf("only the first cause is an unloaded driver, got %+v", record.Causes)
+	}
+}
+
+func TestReleasedRecordsKeepTheirStates(t *testing.T) {
+	for _, test := range []struct {
+		file, state string
+		unusable    bool
+	}{
+		// The NVIDIA driver asks for a reset after Xid 95. After Xid 140, only the Xid catalog does.
+		{"health-xid-95.json", "ResetRequired", true},
+		{"health-xid-140.json", "ResetRequired", false},
+		{"health-lost.json", "Lost", true},
+		{"health-probation.json", "Probation", false},
+		{"health-failed.json", "Failed", true},
+	} {
+		t.Run(test.file, func(t *testing.T) {
+			sample := samples.Read(t, "2a0c06d/"+test.file)
+			record, err := Decode(sample)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			// Only Encode writes the version and the GPU's facts.
+			written, err := Encode(record)
+			if err != nil {
+				t.Fatal(err)
+			}
+			samples.Whole(t, sample, json.RawMessage(written))
+
+			status := record.Status()
+			if status.Action.State() != test.state || status.Unusable != test.unusable {
+				t.Errorf("got the state %s, unusable: %t; want %s, unusable: %t", status.Action.State(), status.Unusable, test.state, test.unusable)
+			}
+		})
 	}
 }
 

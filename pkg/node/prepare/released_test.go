@@ -39,6 +39,17 @@ func TestReleasedRecordsOfVFIOAndMPSLoadWhole(t *testing.T) {
 	}
 }
 
+func TestAReleasedRecordOfAShareUnderMPSLoadsWhole(t *testing.T) {
+	sample := samples.Read(t, "2a0c06d/mps-share-claim.json")
+	record, err := decodeRecord("mps", Prepared, sample)
+	must(t, err)
+	samples.Whole(t, sample, record)
+
+	if device := record.Devices[0]; device.Limit() != MPSLimit || device.ShareBytes() != 4<<30 {
+		t.Errorf("got %+v, want a share of 4Gi that MPS limits", device)
+	}
+}
+
 func TestAReleasedRecordThatMissedTheLibraryLoadsWhole(t *testing.T) {
 	sample := samples.Read(t, "e74c5e7/missed-library-claim.json")
 	record, err := decodeRecord("missed", Prepared, sample)

@@ -47,3 +47,35 @@ func TestReleasedSlicesWithFreeGPUsAreRestored(t *testing.T) {
 		t.Errorf("%d devices became %d, assumed: %t", before, after, assumed)
 	}
 }
+
+// The sample is an RTX PRO 6000 with a claim on a 4g.96gb, for which all its other partitions are withdrawn.
+func TestThePartitionsOfAReleasedRTXPRO6000AreRestored(t *testing.T) {
+	var sample struct {
+		Slices []*resourceapi.ResourceSlice `json:"slices"`
+		Claims []*resourceapi.ResourceClaim `json:"claims"`
+	}
+	data := samples.Read(t, "2a0c06d/rtx-pro-6000-slices.json")
+	if err := json.Unmarshal(data, &sample); err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, data, sample)
+
+	full, assumed := New(sample.Claims).Restore(sample.Slices)
+	got := map[string]int{}
+	for _, slice := range full {
+		for _, device := range slice.Spec.Devices {
+			if profile := device.Attributes["profile"].StringValue; profile != nil {
+				got[*profile]++
+			}
+		}
+	}
+
+	want := map[string]int{
+		"1g.24gb": 4, "1g.24gb-me": 4, "1g.24gb+gfx": 4, "1g.24gb+me": 4, "1g.24gb+me.all": 4,
+		"2g.48gb": 2, "2g.48gb-me": 2, "2g.48gb+gfx": 2, "2g.48gb+me.all": 2,
+		"4g.96gb": 1, "4g.96gb+gfx": 1,
+	}
+	if assumed || !maps.Equal(got, want) {
+		t.Errorf("got %v, assumed: %t; want %v as the node listed them", got, assumed, want)
+	}
+}
