@@ -164,6 +164,15 @@ type container struct {
 
 func newContainer(t *testing.T, d driver, spec *specs.Spec, apportion string) container {
 	t.Helper()
+	c := containerWithoutDevices(t, d, apportion)
+	for _, edits := range []*specs.ContainerEdits{&spec.ContainerEdits, &spec.Devices[0].ContainerEdits} {
+		noError(t, (&cdiapi.ContainerEdits{ContainerEdits: edits}).Apply(&c.config))
+	}
+	return c
+}
+
+func containerWithoutDevices(t *testing.T, d driver, apportion string) container {
+	t.Helper()
 	c := container{bundle: t.TempDir()}
 	run(t, "runc", "spec", "--bundle", c.bundle)
 	data, err := os.ReadFile(filepath.Join(c.bundle, "config.json"))
@@ -171,9 +180,6 @@ func newContainer(t *testing.T, d driver, spec *specs.Spec, apportion string) co
 	noError(t, json.Unmarshal(data, &c.config))
 	c.config.Process.Terminal, c.config.Root.Readonly = false, false
 	c.config.Mounts = append(c.config.Mounts, oci.Mount{Source: apportion, Destination: "/usr/bin/apportion", Options: []string{"bind", "ro"}})
-	for _, edits := range []*specs.ContainerEdits{&spec.ContainerEdits, &spec.Devices[0].ContainerEdits} {
-		noError(t, (&cdiapi.ContainerEdits{ContainerEdits: edits}).Apply(&c.config))
-	}
 	run(t, "cp", "-a", d.System, filepath.Join(c.bundle, c.config.Root.Path))
 	return c
 }
@@ -181,13 +187,19 @@ func newContainer(t *testing.T, d driver, spec *specs.Spec, apportion string) co
 // output runs a command in the container. That it fails, or that a hook does, shows in its output.
 func (c container) output(t *testing.T, command ...string) string {
 	t.Helper()
-	c.config.Process.Args = command
-	data, err := json.Marshal(c.config)
-	noError(t, err)
-	putFile(t, filepath.Join(c.bundle, "config.json"), string(data))
-	output, err := exec.CommandContext(t.Context(), "runc", "run", "--bundle", c.bundle, "apportion-"+rand.Text()).CombinedOutput()
+	output, err := c.command(t, "apportion-"+rand.Text(), command...).CombinedOutput()
 	if len(output) == 0 {
 		noError(t, err)
 	}
 	return string(output)
+}
+
+// command returns runc's command for the container.
+func (c container) command(t *testing.T, id string, command ...string) *exec.Cmd {
+	t.Helper()
+	c.config.Process.Args = command
+	data, err := json.Marshal(c.config)
+	noError(t, err)
+	putFile(t, filepath.Join(c.bundle, "config.json"), string(data))
+	return exec.CommandContext(t.Context(), "runc", "run", "--bundle", c.bundle, id)
 }

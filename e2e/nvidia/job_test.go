@@ -35,14 +35,8 @@ func (n *node) checkContainerSees(claim *resourceapi.ResourceClaim, want ...stri
 	noError(n.t, json.Unmarshal(data, spec))
 
 	c := newContainer(n.t, n.driver, spec, buildProgram(n.t, "apportion"))
-	c.config.Process.User = oci.User{UID: 65534, GID: 65534}
-	// The container needs the double, with its part of /proc and /sys. The double knows processes by their IDs.
-	c.config.Process.Env = append(c.config.Process.Env, daemonEnvironment()...)
-	c.config.Linux.Namespaces = slices.DeleteFunc(c.config.Linux.Namespaces, func(ns oci.LinuxNamespace) bool { return ns.Type == oci.PIDNamespace })
-	c.config.Mounts = slices.DeleteFunc(c.config.Mounts, func(m oci.Mount) bool { return m.Type == "proc" || m.Type == "sysfs" || m.Type == "cgroup" })
-	for _, dir := range []string{"/proc", "/sys", "/run/double"} {
-		c.config.Mounts = append(c.config.Mounts, oci.Mount{Source: dir, Destination: dir, Type: "bind", Options: []string{"rbind"}})
-	}
+	c.config.Process.User = oci.User{UID: nobody, GID: nobody}
+	addDouble(&c.config, c.bundle)
 
 	output := c.output(n.t, "nvidia-smi", "-L")
 	if got := uuidPattern.FindAllString(output, -1); !slices.Equal(got, want) {

@@ -1,6 +1,7 @@
 package nvidia
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,10 @@ type setup struct {
 	short bool
 	// upgrade provides [machine.other].
 	upgrade bool
+	// mps provides the programs for [machine.startPluginWithMPS].
+	mps bool
+	// deadline replaces [usualDeadline].
+	deadline time.Duration
 }
 
 // machine is a host with a real NVIDIA driver over the double of its kernel module.
@@ -58,10 +63,14 @@ func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 				if needs.upgrade {
 					buildDouble(t, other)
 				}
-				for _, name := range []string{"apportion", "apportion-kubelet-plugin", "apportion-exporter", "nvidia-cdi-hook"} {
+				programs := []string{"apportion", "apportion-kubelet-plugin", "apportion-exporter", "nvidia-cdi-hook"}
+				if needs.mps {
+					programs = append(programs, "apportion-mps", "apportion-mps-hook", "apportion-cdi-hook")
+				}
+				for _, name := range programs {
 					buildProgram(t, name)
 				}
-				runIsolated(t, s, func(d driver) []string {
+				runIsolated(t, s, cmp.Or(needs.deadline, usualDeadline), func(d driver) []string {
 					return []string{"double/machine.sh", "boot", d.Root, d.doubleDir(), d.Version, fmt.Sprint(needs.gpus)}
 				})
 			})

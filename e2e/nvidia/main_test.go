@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"apportion.dev/apportion/build/image"
 )
@@ -60,6 +61,10 @@ type driver struct {
 }
 
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "runc" {
+		fmt.Fprintln(os.Stderr, execRuncWithDouble(os.Args[1:]))
+		os.Exit(1)
+	}
 	if isolated() {
 		os.Exit(m.Run())
 	}
@@ -132,15 +137,18 @@ func forEachDriver(t *testing.T, test func(*testing.T, driver)) {
 	skipUnlessPossible(t)
 	for _, s := range suites {
 		if !isolated() {
-			t.Run(s.name, func(t *testing.T) { runIsolated(t, s, nil) })
+			t.Run(s.name, func(t *testing.T) { runIsolated(t, s, usualDeadline, nil) })
 		} else if s.name == os.Getenv(suiteVariable) {
 			t.Run(s.name, func(t *testing.T) { test(t, driverIn(t, s, os.Getenv(rootVariable))) })
 		}
 	}
 }
 
+// usualDeadline ends a test in which one of NVIDIA's libraries hangs.
+const usualDeadline = 10 * time.Minute
+
 // runIsolated runs a test in its namespaces. A wrapper returns a command that goes before the test's own.
-func runIsolated(t *testing.T, s suite, wrapper func(driver) []string) {
+func runIsolated(t *testing.T, s suite, deadline time.Duration, wrapper func(driver) []string) {
 	unpack(t, s)
 	// Not t.TempDir: its name is too long for the path of a socket, and only root may enter it.
 	dir, err := os.MkdirTemp("", "nvidia-")
@@ -163,7 +171,7 @@ func runIsolated(t *testing.T, s suite, wrapper func(driver) []string) {
 		t.Fatal(err)
 	}
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	command := []string{self, "-test.v", "-test.timeout=30m", "-test.short=" + strconv.FormatBool(testing.Short()), "-test.run", only}
+	command := []string{self, "-test.v", "-test.timeout=" + deadline.String(), "-test.short=" + strconv.FormatBool(testing.Short()), "-test.run", only}
 	if wrapper != nil {
 		command = append(wrapper(d), command...)
 	}

@@ -40,6 +40,8 @@ type node struct {
 	plugin        *standalone.Plugin
 	exporter      *child.Process
 	exporterFlags []string
+	// mps is apportion-mps, if the test has started it.
+	mps *child.Process
 
 	// invariants are checked all the time while the test waits.
 	invariants []func()
@@ -98,6 +100,9 @@ func (n *node) stop() {
 	}
 	if n.t.Failed() {
 		n.t.Logf("The plugin has logged%s\nThe exporter has logged%s", n.plugin.LogTail(), child.Tail(exporterLog, 40))
+	}
+	if n.mps != nil {
+		n.stopMPS()
 	}
 
 	if n.exporter != nil {

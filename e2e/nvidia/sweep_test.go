@@ -84,7 +84,7 @@ func TestEachControlFails(t *testing.T) {
 	} {
 		for duration, once := range map[string]bool{"once": true, "for good": false} {
 			t.Run(duration+" while "+test.name, func(t *testing.T) {
-				overDouble(t, setup{gpus: 2 * sweepWidth}, func(t *testing.T, m *machine) {
+				overDouble(t, setup{gpus: 2 * sweepWidth, deadline: 30 * time.Minute}, func(t *testing.T, m *machine) {
 					t.Logf("%s=%d", seedVariable, seed)
 					s := startSweep(m, test.idle)
 					if once {

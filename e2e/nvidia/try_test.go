@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"tags.cncf.io/container-device-interface/specs-go"
 
 	trycontainer "apportion.dev/apportion/internal/try/container"
@@ -29,6 +30,55 @@ func TestTryRealReportsTheMissingGPU(t *testing.T) {
 			if !strings.Contains(words, want) {
 				t.Errorf("the report lacks %q (%v):\n%s", want, err, report)
 			}
+		}
+	})
+}
+
+// No kernel executes over the double, so the rows that judge a kernel's result must fail.
+func TestTryRealFailsOnlyOnTheKernelsResult(t *testing.T) {
+	try := program(t, "apportion-try")
+	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
+		// The command passes no LD_PRELOAD to its programs, and makes its own containers.
+		self, err := os.Executable()
+		noError(t, err)
+		run(t, "cp", "-a", "/etc", "/run/etc")
+		putFile(t, "/run/etc/ld.so.preload", os.Getenv("LD_PRELOAD"))
+		run(t, "mount", "-n", "--bind", "/run/etc", "/etc")
+		dir := t.TempDir()
+		noError(t, os.Symlink(self, filepath.Join(dir, "runc")))
+
+		cmd := exec.CommandContext(t.Context(), try, "--real", "--driver-root", m.Root)
+		cmd.Dir = dir
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
+		want := map[string]string{
+			"NVIDIA driver": "pass", "GPU": "pass", "nvidia-smi": "pass", "kubelet plugin": "pass",
+			"two shares: CUDA": "not run", "two shares: NVML": "not run",
+		}
+		claims := []string{"whole GPU", "share"}
+		if m.Branch >= 550 { // Older drivers cannot turn the MIG mode on for a claim.
+			cmd.Args = append(cmd.Args, "--partition")
+			claims = append(claims, "partition")
+		}
+		for _, claim := range claims {
+			want[claim+": prepare"] = "pass"
+			want[claim+": CDI spec"] = "pass"
+			want[claim+": CUDA"] = "FAIL"
+			want[claim+": exporter"] = "pass"
+			want[claim+": release"] = "pass"
+		}
+		delete(want, "share: release") // It stays for the map.
+
+		output, err := cmd.CombinedOutput()
+		got := map[string]string{}
+		for _, row := range regexp.MustCompile(`(?m)^(pass|FAIL|not run) +(.{22})`).FindAllStringSubmatch(string(output), -1) {
+			got[strings.TrimSpace(row[2])] = row[1]
+		}
+		if diff := cmp.Diff(want, got); diff != "" || cmd.ProcessState.ExitCode() != 1 {
+			t.Errorf("got %v, want the status 1; rows (-want +got):\n%s\n%s", err, diff, output)
+		}
+		const message = "in the container: the kernel's results are wrong or missing"
+		if got := strings.Count(strings.Join(strings.Fields(string(output)), " "), message); got != len(claims) {
+			t.Errorf("%d rows say %q, want %d:\n%s", got, message, len(claims), output)
 		}
 	})
 }
