@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,6 +84,22 @@ func processesOf(t *testing.T, program string) (pids []int) {
 	return pids
 }
 
+// awaitDaemon returns the process ID of the daemon that follows some earlier ones.
+func (n *node) awaitDaemon(earlier int) int {
+	n.t.Helper()
+	var started [][]string
+	n.await("the next MPS daemon", func() bool {
+		log, err := os.ReadFile(mpsLog)
+		noError(n.t, err)
+		started = regexp.MustCompile(`"MPS daemon is ready".* pid=(\d+)`).FindAllStringSubmatch(string(log), -1)
+		return len(started) > earlier
+	})
+
+	pid, err := strconv.Atoi(started[earlier][1])
+	noError(n.t, err)
+	return pid
+}
+
 var quarterOfCompute = amounts{"memory": "4Gi", "computePercent": "25"}
 
 // quarterOf is what [quarterOfCompute] gets. MPS rounds a quarter of 132 multiprocessors down to whole pairs.
@@ -147,17 +164,10 @@ func TestNoContainerStartsWithoutItsMPSLimits(t *testing.T) {
 	for name, outage := range map[string]func(*node) func(){
 		"the daemon crashes": func(n *node) func() {
 			// The supervisor starts the daemon again after a delay, which grows with each crash.
-			for range 4 {
-				var daemons []int
-				n.await("a daemon", func() bool {
-					text, _ := os.ReadFile(n.mpsPath(gpuUUID(0), "pipe", "nvidia-cuda-mps-control.pid")) // It comes and goes.
-					daemons = slices.DeleteFunc(processesOf(n.t, "nvidia-cuda-mps-control"), func(pid int) bool {
-						return strconv.Itoa(pid) != strings.TrimSpace(string(text))
-					})
-					return len(daemons) > 0
-				})
-				noError(n.t, syscall.Kill(daemons[0], syscall.SIGKILL))
-				n.await("the daemon's end", func() bool { return !slices.Contains(processesOf(n.t, "nvidia-cuda-mps-control"), daemons[0]) })
+			for crashes := range 4 {
+				daemon := n.awaitDaemon(crashes)
+				noError(n.t, syscall.Kill(daemon, syscall.SIGKILL))
+				n.await("the daemon's end", func() bool { return !slices.Contains(processesOf(n.t, "nvidia-cuda-mps-control"), daemon) })
 			}
 			return func() {}
 		},

@@ -55,15 +55,18 @@ func TestTryRealFailsOnlyOnTheKernelsResult(t *testing.T) {
 			"two shares: CUDA": "not run", "two shares: NVML": "not run",
 		}
 		claims := []string{"whole GPU", "share"}
-		if m.Branch >= 550 { // Older drivers cannot turn the MIG mode on for a claim.
+		// Driver 535 cannot turn the MIG mode on for a claim, and reads no temperature or load from the double.
+		exporter := "not run"
+		if m.Branch > 535 {
 			cmd.Args = append(cmd.Args, "--partition")
 			claims = append(claims, "partition")
+			exporter = "pass"
 		}
 		for _, claim := range claims {
 			want[claim+": prepare"] = "pass"
 			want[claim+": CDI spec"] = "pass"
 			want[claim+": CUDA"] = "FAIL"
-			want[claim+": exporter"] = "pass"
+			want[claim+": exporter"] = exporter
 			want[claim+": release"] = "pass"
 		}
 		delete(want, "share: release") // It stays for the map.
