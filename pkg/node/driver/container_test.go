@@ -20,6 +20,7 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 
 	"apportion.dev/apportion/internal/node/mpshook"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
 // request is a share of a GPU. It has MPS with a percentage, or by its config.
@@ -40,15 +41,21 @@ type containerRig struct {
 	gpus     []resourceapi.Device
 	prepared map[string][]*drapb.Device
 	stopMPS  func()
+	// annotations are those of the claims that are prepared next.
+	annotations map[string]string
 }
 
-func newContainerRig(t *testing.T) *containerRig {
+// newContainerRig has two H100s unless other products are named.
+func newContainerRig(t *testing.T, products ...string) *containerRig {
 	t.Helper()
-	r := &containerRig{rig: newStoppedRig(t, nil, "h100-sxm5-80gb", "h100-sxm5-80gb"), prepared: map[string][]*drapb.Device{}}
+	if products == nil {
+		products = []string{"h100-sxm5-80gb", "h100-sxm5-80gb"}
+	}
+	r := &containerRig{rig: newStoppedRig(t, nil, products...), prepared: map[string][]*drapb.Device{}}
 	r.config.MPSDeployed, r.config.Policy.NoPartitions = true, true
 	r.stopMPS = r.runMPS()
 	r.start()
-	r.gpus = r.published(2)
+	r.gpus = r.published(len(products))
 	return r
 }
 
@@ -70,7 +77,7 @@ func (r *containerRig) prepareRequests(uid string, requests ...request) *drapb.C
 			devices.Config = append(devices.Config, config)
 		}
 	}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: uid, UID: types.UID(uid)}}
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: uid, UID: types.UID(uid), Annotations: r.annotations}}
 	claim.Status.Allocation = &resourceapi.AllocationResult{Devices: devices}
 	if _, err := r.client.ResourceV1().ResourceClaims("team").Create(r.t.Context(), claim, metav1.CreateOptions{}); err != nil {
 		r.t.Fatal(err)
@@ -233,7 +240,7 @@ func (r *containerRig) wantReasonsForNoMPS(claims map[string][]request) {
 			r.t.Fatal(err)
 		}
 		for i, q := range requests {
-			all := conditions(r.config, record, record.Devices[i])
+			all := conditions(r.config, record, record.Devices[i], &devicemodel.Model{})
 			last := all[len(all)-1]
 			if said := *last.Type == "MPS" && *last.Status == metav1.ConditionFalse; said != (q.wantsMPS() && !hasOneGPU(requests)) {
 				r.t.Errorf("request %s of %+v has the condition %s=%s", q.name, requests, *last.Type, *last.Status)

@@ -10,6 +10,7 @@ import (
 	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/generation"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/ownership"
@@ -54,7 +55,7 @@ func statusDevices(c Config, record *prepare.Record, model *devicemodel.Model) [
 		status := resourceapply.AllocatedDeviceStatus().
 			WithDriver(c.DriverName).WithPool(device.Pool).WithDevice(device.Device).
 			WithData(runtime.RawExtension{Raw: raw}).
-			WithConditions(conditions(c, record, device)...)
+			WithConditions(conditions(c, record, device, model)...)
 		status.WithConditions(hostDeviceConditions(record, device, model)...)
 		if device.ShareID != nil {
 			status.WithShareID(string(*device.ShareID))
@@ -68,10 +69,19 @@ func statusDevices(c Config, record *prepare.Record, model *devicemodel.Model) [
 const singleUserMPS = "serves one user at a time: CUDA waits without an error until the GPU's MPS clients with another user ID have ended. " +
 	"Give these pods the same runAsUser, or use NVIDIA driver 555 or newer with the chart's mps.multiUser"
 
+// mpsBeforeVolta says what MPS lacks on such a GPU.
+const mpsBeforeVolta = "on a GPU older than Volta, MPS does not limit compute, serves one user ID at a time, and puts all its clients in one address space"
+
+// hasMPSBeforeVolta goes by the model and not by the record, which an older release may have written.
+func hasMPSBeforeVolta(device prepare.Device, model *devicemodel.Model) bool {
+	published, _ := model.Device(device.Device)
+	return device.MPS != nil && generation.BeforeVolta(published.API)
+}
+
 // conditions are Ready, MemoryEnforced (whether NVML limits a share's memory, or else what does) and
 // MPS (whether a share gets its part of the compute by MPS). The last two are left out where they
 // do not apply.
-func conditions(c Config, record *prepare.Record, device prepare.Device) []*metaapply.ConditionApplyConfiguration {
+func conditions(c Config, record *prepare.Record, device prepare.Device, model *devicemodel.Model) []*metaapply.ConditionApplyConfiguration {
 	condition := func(kind string, status metav1.ConditionStatus, reason, message string) *metaapply.ConditionApplyConfiguration {
 		return metaapply.Condition().WithType(kind).WithStatus(status).WithReason(reason).WithMessage(message).
 			WithLastTransitionTime(metav1.NewTime(record.Since))
@@ -99,6 +109,8 @@ func conditions(c Config, record *prepare.Record, device prepare.Device) []*meta
 		out = append(out, condition("MemoryEnforced", metav1.ConditionFalse, "NoLimit", "Nothing limits or watches the memory: "+device.Unlimited))
 	}
 	switch {
+	case hasMPSBeforeVolta(device, model):
+		out = append(out, condition("MPS", metav1.ConditionTrue, "Running", "The containers use the GPU's MPS daemon, but "+mpsBeforeVolta))
 	case device.MPS != nil && device.MPS.SingleUser:
 		out = append(out, condition("MPS", metav1.ConditionTrue, "Running", "The containers use the GPU's MPS daemon, which "+singleUserMPS))
 	case device.MPS != nil:

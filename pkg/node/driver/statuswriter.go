@@ -93,6 +93,7 @@ func (w statusWriter) write(ctx context.Context, uid types.UID) bool {
 	switch {
 	case err == nil:
 		w.warnOfUnbackedShares(ctx, record, w.view.Load().Model)
+		w.warnOfMPSBeforeVolta(record, w.view.Load().Model)
 	case apierrors.IsNotFound(err), apierrors.IsConflict(err):
 		// The claim is gone, or there is a new one of the same name.
 		logger.V(3).Info("Status of a claim that is gone was not written", "reason", err)
@@ -115,6 +116,15 @@ func (w statusWriter) markEndedMPS(record *prepare.Record, statuses []*resourcea
 				c.WithStatus(metav1.ConditionFalse).WithReason("DaemonEnded").WithLastTransitionTime(metav1.Now()).
 					WithMessage("The GPU's MPS daemon has ended; see the container mps of the plugin's pod")
 			}
+		}
+	}
+}
+
+// warnOfMPSBeforeVolta is not left to Prepare, which the kubelet does not call again for a running pod.
+func (w statusWriter) warnOfMPSBeforeVolta(record *prepare.Record, model *devicemodel.Model) {
+	for _, device := range record.Devices {
+		if hasMPSBeforeVolta(device, model) {
+			w.events.claim(record.Claim, corev1.EventTypeWarning, "ComputeNotEnforced", "Device %s runs under MPS, but %s", device.Device, mpsBeforeVolta)
 		}
 	}
 }

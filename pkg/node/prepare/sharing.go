@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 
 	configapi "apportion.dev/apportion/api/resource"
 	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/generation"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/mps"
@@ -47,10 +49,20 @@ func (p *Preparer) applyConfig(d *Device, claim *resourceapi.ResourceClaim, resu
 	if target := d.planned.target; needsLimit(d, a) && d.ShareBytes() > 0 {
 		d.TotalBytes = target.MemoryBytes + target.HeldBackBytes
 	}
+
+	configuredMPS := settings.MPS != nil || d.isMPSReplica()
 	if p.MPSLimitsShares && settings.MPS == nil && d.NotLimited != "" && d.Placement == nil {
 		settings.MPS = &v1alpha1.MPSSettings{Enforcement: v1alpha1.EnforcementPreferred}
 	}
-	return wantMPS(d, settings.MPS, a)
+	if err := wantMPS(d, settings.MPS, a); err != nil {
+		return err
+	}
+
+	// There MPS costs isolation and limits no compute, so only those who ask for MPS itself get it.
+	if d.MPS != nil && !configuredMPS && generation.BeforeVolta(d.planned.target.API) {
+		return d.withoutMPS(errors.New("on a GPU older than Volta, MPS cannot limit compute, and its clients would share one address space"))
+	}
+	return nil
 }
 
 // wantMPS sets the MPS settings that the device should get; reserving a percentage of compute also
@@ -116,6 +128,19 @@ func byContainer(claim *resourceapi.ResourceClaim, devices []Device) [][]*Device
 		groups[index[container]] = append(groups[index[container]], &devices[i])
 	}
 	return groups
+}
+
+// containersRequest matches the name of a request in a claim for a pod's limits.
+var containersRequest = regexp.MustCompile(`^(container-\d+)-request-\d+(/|$)`)
+
+// containerOf names the group of [byContainer] that a device is in. A record lacks its claim's
+// annotations, so such a claim is known by the names of all its requests.
+func (r *Record) containerOf(d Device) string {
+	if slices.ContainsFunc(r.Devices, func(other Device) bool { return !containersRequest.MatchString(other.Request) }) {
+		return ""
+	}
+	container, _, _ := strings.Cut(d.Request, "-request-")
+	return container
 }
 
 // oneMPS denies MPS to a container with several GPUs: a CUDA process uses one daemon, and sees only

@@ -353,3 +353,39 @@ func TestAGPUIsNotOvercommittedWhileTheNodeIsReadAgain(t *testing.T) {
 		t.Errorf("the device was looked up %d times", asked)
 	}
 }
+
+func TestBeforeVoltaOnlyThoseWhoAskForMPSItselfGetIt(t *testing.T) {
+	withPercent := func() *resourceapi.ResourceClaim { return claim("1", withCompute(share("gpu-a", "s", "1Gi"), "25")) }
+	for _, test := range []struct {
+		name                  string
+		claim                 *resourceapi.ResourceClaim
+		replicas, limitShares bool
+		wantBeforeVolta       bool
+	}{
+		{name: "a percentage", claim: withPercent()},
+		{name: "mps.limitShares", claim: claim("1", share("gpu-a", "s", "1Gi")), limitShares: true},
+		{name: "a replica", claim: claim("1", taking("gpu", "gpu-a", mpsReplica)), replicas: true, wantBeforeVolta: true},
+		{name: "the claim's config", claim: configured(withPercent(), config(fromClaim, "GPUConfig", `"sharing":{"mps":{}}`)), wantBeforeVolta: true},
+		{name: "the class's config", claim: configured(withPercent(), config(fromClass, "GPUConfig", `"sharing":{"mps":{"enforcement":"Required"}}`)), wantBeforeVolta: true},
+	} {
+		// A GPU whose compute capability cannot be read has 0.0.0.
+		for capability, beforeVolta := range map[string]bool{"6.1.0": true, "7.0.0": false, "10.0.0": false, "0.0.0": false} {
+			t.Run(test.name+" on "+capability, func(t *testing.T) {
+				n := newNode(t, t.TempDir())
+				n.MPSLimitsShares = test.limitShares
+				if test.replicas {
+					withReplicas(n, 4, devicemodel.StrategyMPS, false)
+				}
+				n.change("gpu-a", func(d *devicemodel.Device) {
+					d.API.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"cudaComputeCapability": {VersionValue: &capability}}
+				})
+
+				got := n.mustPrepare(t, test.claim)[0]
+				want := !beforeVolta || test.wantBeforeVolta
+				if got.hasMPS() != want || (len(n.mps.list()) > 0) != want || strings.Contains(got.NoMPS, "Volta") == want {
+					t.Errorf("MPS is %+v (%q) with the users %q; want MPS: %t", got.MPS, got.NoMPS, n.mps.list(), want)
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,19 @@
+// Package generation tells the generations of GPUs apart, by the attributes of published devices.
+package generation
+
+import (
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/version"
+	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+)
+
+// volta is the major compute capability of that generation.
+const volta = 7
+
+// BeforeVolta says whether a device is known to be older than Volta.
+func BeforeVolta(device resourceapi.Device) bool {
+	capability, err := version.ParseGeneric(ptr.Deref(device.Attributes[devicemodel.AttributeCUDAComputeCapability].VersionValue, ""))
+	return err == nil && capability.Major() > 0 && capability.Major() < volta
+}
