@@ -62,6 +62,11 @@ type Device struct {
 	Edits specs.ContainerEdits
 	// Host are other devices of the node that a container gets, as far as the node has them.
 	Host []HostDevice
+	// MPS says that a container with the device is a client of an MPS daemon.
+	MPS bool
+	// Container is the same for the devices that one container may have together. It is empty if
+	// that may be all of the claim's.
+	Container string
 }
 
 // Writer writes and removes claims' specs. Its methods may be called

@@ -203,7 +203,9 @@ func (p *Preparer) specDevices(r *Record) (out []cdi.Device, err error) {
 				return nil, err
 			}
 		}
-		out = append(out, cdi.Device{Name: name, GPU: d.visible(), Parent: d.GPU, Edits: edits, Host: r.hostDevicesInSpec(d)})
+		out = append(out, cdi.Device{
+			Name: name, GPU: d.visible(), Parent: d.GPU, Edits: edits, Host: r.hostDevicesInSpec(d), MPS: d.hasMPS(), Container: r.containerOf(d),
+		})
 	}
 	return append(out, p.mpsSpecDevices(r)...), nil
 }
