@@ -39,8 +39,8 @@ func stampOf(path string) (folderStamp, error) {
 	return folderStamp{device: uint64(stat.Dev), inode: stat.Ino, changed: stat.Ctim}, nil
 }
 
-// foldersOf returns the folders, as this process sees them, that the edits refer to; asked is when
-// the search for the edits began. Folders in known are left out.
+// foldersOf returns the folders and device nodes, as this process sees them, that the edits refer to;
+// asked is when the search for the edits began. Folders in known are left out.
 func foldersOf(edits *specs.ContainerEdits, asked time.Time, known folders) (folders, error) {
 	var paths []string
 	for _, m := range edits.Mounts {
@@ -48,10 +48,17 @@ func foldersOf(edits *specs.ContainerEdits, asked time.Time, known folders) (fol
 			paths = append(paths, m.HostPath)
 		}
 	}
-	for _, d := range edits.DeviceNodes {
-		paths = append(paths, cmp.Or(d.HostPath, d.Path))
-	}
+
 	found := folders{}
+	for _, d := range edits.DeviceNodes {
+		node := cmp.Or(d.HostPath, d.Path)
+		paths = append(paths, node)
+		// The edits have a node's mode and group, whose change does not show in its folder.
+		if err := found.add(node, asked); err != nil {
+			return nil, err
+		}
+	}
+
 	for _, path := range paths {
 		folder := filepath.Dir(path)
 		_, isKnown := known[folder]

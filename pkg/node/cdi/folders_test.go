@@ -3,9 +3,13 @@ package cdi
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/utils/ptr"
+	"tags.cncf.io/container-device-interface/specs-go"
 )
 
 // With HZ=100 the kernel's clock for files moves every 10 ms, so two changes that close can have the same time.
@@ -48,5 +52,29 @@ func TestARemovedFileIsNoticedAndLeavesTheNextSpec(t *testing.T) {
 		if _, after := f.writeDevices(t, devices); !strings.Contains(before, name) || strings.Contains(after, filepath.Base(name)) {
 			t.Errorf("after the removal of %s, the spec is %s", name, after)
 		}
+	}
+}
+
+// udev sets a node's mode and group after the kernel has created it.
+func TestTheNextSpecHasADeviceNodesNewModeAndGroup(t *testing.T) {
+	skipWithoutMknod(t)
+	f := newFixture(t)
+	f.setExtras(t, "graphics")
+	f.settle(t)
+	for !f.known.Load().gpus[f.gpus[0]].folders.unchanged() {
+		f.write(t, f.gpus[0])
+	}
+
+	const render = "/dev/dri/renderD131"
+	must(t, os.Chown(filepath.Join(f.machine.DriverRoot(), render), 0, 109))
+	must(t, os.Chmod(filepath.Join(f.machine.DriverRoot(), render), 0o660))
+
+	spec, rendered := f.write(t, f.gpus[0])
+	edits := spec.Devices[0].ContainerEdits
+	changed := func(n *specs.DeviceNode) bool {
+		return n.Path == render && n.FileMode.Perm() == 0o660 && ptr.Deref(n.GID, 0) == 109
+	}
+	if !slices.ContainsFunc(edits.DeviceNodes, changed) || !slices.Contains(edits.AdditionalGIDs, 109) {
+		t.Errorf("the spec is %s", rendered)
 	}
 }

@@ -41,11 +41,14 @@ func (i *installation) partition(ctx context.Context, gpu, uuid string) (*part, 
 	if err != nil {
 		return nil, fmt.Errorf("MIG device %s: %w", uuid, err)
 	}
-	edits := specs.ContainerEdits{
-		DeviceNodes:    []*specs.DeviceNode{parent.part.edits.DeviceNodes[parent.node]},
-		AdditionalGIDs: parent.part.edits.AdditionalGIDs,
+
+	own := parent.part.edits.DeviceNodes[parent.node]
+	edits := specs.ContainerEdits{DeviceNodes: []*specs.DeviceNode{own}}
+	if own.GID != nil && slices.Contains(parent.part.edits.AdditionalGIDs, *own.GID) {
+		edits.AdditionalGIDs = []uint32{*own.GID}
 	}
-	// The other nodes and the hooks of a GPU are for graphics.
+
+	// The other nodes of a GPU, their groups and its hooks are for graphics.
 	if len(parent.part.edits.DeviceNodes) > 1 {
 		graphics, err := i.hasGraphics(place.handle)
 		if err != nil {
@@ -53,6 +56,7 @@ func (i *installation) partition(ctx context.Context, gpu, uuid string) (*part, 
 		}
 		if graphics {
 			edits.DeviceNodes, edits.Hooks = slices.Clone(parent.part.edits.DeviceNodes), parent.part.edits.Hooks
+			edits.AdditionalGIDs = parent.part.edits.AdditionalGIDs
 		}
 	}
 	edits.DeviceNodes = append(edits.DeviceNodes, nodes...)

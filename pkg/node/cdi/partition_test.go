@@ -122,6 +122,10 @@ func TestOnlyPartitionsWithGraphicsHaveTheGPUsGraphics(t *testing.T) {
 		edits := before.part.edits
 		edits.DeviceNodes = append(slices.Clone(edits.DeviceNodes[before.node:before.node+1]), render)
 		edits.Hooks = []*specs.Hook{links}
+		own := *edits.DeviceNodes[0]
+		own.GID = new(uint32(27))
+		edits.DeviceNodes[0] = &own
+		edits.AdditionalGIDs = []uint32{27, 109}
 		answer.part, answer.node, answer.folders = &part{edits: edits}, 0, nil
 		known.gpus[f.gpus[0]] = &answer
 		got, err := known.partition(t.Context(), "", partition)
@@ -130,6 +134,9 @@ func TestOnlyPartitionsWithGraphicsHaveTheGPUsGraphics(t *testing.T) {
 		}
 		if slices.Contains(got.edits.DeviceNodes, render) != want || slices.Contains(got.edits.Hooks, links) != want {
 			t.Errorf("%s: nodes %v, %d hooks", profile, nodePaths(got.edits), len(got.edits.Hooks))
+		}
+		if groups := got.edits.AdditionalGIDs; !slices.Contains(groups, 27) || slices.Contains(groups, 109) != want {
+			t.Errorf("%s: the groups are %v; 27 has the GPU's node, and 109 the render node", profile, groups)
 		}
 		if len(ownNodes(got.edits)) != 3 || len(answer.part.edits.DeviceNodes) != 2 {
 			t.Errorf("%s: nodes %v, those of the GPU %v", profile, ownNodes(got.edits), nodePaths(answer.part.edits))
