@@ -42,6 +42,7 @@ const (
 	errIllegalAddress      result = 700
 	errDriverMismatch      result = 803
 	errMPSConnection       result = 805
+	errMPSMaxClients       result = 808
 	errUnknown             result = 999
 
 	attributeMultiprocessors = 16
@@ -188,6 +189,10 @@ func startCUDA(dev string) error {
 	}
 	if len(found) == 0 {
 		return errNoDevice
+	}
+	// With libcuda 550, one partition hides the other partitions and all whole GPUs.
+	if i := slices.IndexFunc(found, func(d fakegpu.CUDADevice) bool { return strings.HasPrefix(d.UUID, "MIG-") }); i >= 0 {
+		found = found[i : i+1]
 	}
 	cuda.machine, cuda.version, cuda.mps = m, summary.CUDAVersion, mps
 	for _, d := range found {

@@ -49,6 +49,10 @@ func inContext(call func(*cudaContext) error) C.int {
 
 // newContext creates a context whose memory is charged to this process's cgroup.
 func newContext(d *cudaDevice) (*cudaContext, error) {
+	if err := cuda.mps.checkRoom(cuda.machine, d.UUID); err != nil {
+		return nil, err
+	}
+
 	own, err := cgroup.Of(os.DirFS("/"), "self")
 	if err != nil {
 		return nil, err

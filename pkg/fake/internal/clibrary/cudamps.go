@@ -40,6 +40,33 @@ func connectMPS(m *fakegpu.Machine) (*mpsClient, error) {
 	return c, nil
 }
 
+// maxMPSClients is how many processes the MPS server of driver 555 serves on a GPU.
+const maxMPSClients = 48
+
+// checkRoom fails if the MPS server of a GPU takes no more clients.
+func (c *mpsClient) checkRoom(m *fakegpu.Machine, uuid string) error {
+	if c == nil {
+		return nil
+	}
+	summary, err := m.Summary()
+	if err != nil {
+		return err
+	}
+
+	clients := 0
+	for _, gpu := range summary.GPUs {
+		for _, process := range gpu.Load.Processes {
+			if gpu.UUID == uuid && process.MPSServer != 0 {
+				clients++
+			}
+		}
+	}
+	if clients >= maxMPSClients {
+		return errMPSMaxClients
+	}
+	return nil
+}
+
 // multiprocessors is how many of a device's the client finds: its percentage, rounded down to
 // pairs. That is 18 of an L4's 58 at 33% (Google's guide to MPS on GKE), and 4 of a T4's 40
 // (k8s-device-plugin issue 679).

@@ -216,6 +216,48 @@ func TestCUDAShowsAPartition(t *testing.T) {
 	}
 }
 
+func TestAPartitionHidesTheOtherDevicesFromCUDA(t *testing.T) {
+	m := newMachine(t, "h100-sxm5-80gb", "h100-sxm5-80gb")
+	for start := range 2 {
+		_, err := m.CreateMIG("1", "1g.10gb", start)
+		must(t, err)
+	}
+	gpus := gpusOf(t, m)
+	if r := runCUDA(t, m, cudaRun{}); len(r.Devices) != 1 || !r.Devices[0].Is(gpus[1].MIG[0].UUID) {
+		t.Errorf("got %+v, %v; want only the first partition", r.Devices, r.Error)
+	}
+
+	t.Setenv("CUDA_VISIBLE_DEVICES", gpus[0].UUID)
+	if r := runCUDA(t, m, cudaRun{}); len(r.Devices) != 1 || !r.Devices[0].Is(gpus[0].UUID) {
+		t.Errorf("got %+v, %v; want the GPU that was named", r.Devices, r.Error)
+	}
+}
+
+func TestMPSRefusesThe49thClient(t *testing.T) {
+	m := newMachine(t, "h100-sxm5-80gb")
+	t.Cleanup(withMPS(t, 10))
+	_, err := m.ConnectMPS(os.Getenv)
+	must(t, err)
+	addClient := func() {
+		allocator, err := m.NewAllocator("0", t.TempDir())
+		must(t, err)
+		t.Cleanup(func() { must(t, allocator.Close()) })
+		must(t, allocator.Allocate(mib))
+	}
+
+	for range 47 {
+		addClient()
+	}
+	if r := runCUDA(t, m, cudaRun{}); r.Error != nil {
+		t.Errorf("the 48th client got %v", r.Error)
+	}
+
+	addClient()
+	if r := runCUDA(t, m, cudaRun{}); r.Error == nil || r.Error.Code != 808 {
+		t.Errorf("the 49th client got %v, want error 808", r.Error)
+	}
+}
+
 // The figures are those of Google's guide to MPS on GKE.
 func TestAnMPSClientSeesItsPart(t *testing.T) {
 	m := newMachine(t, "l4")
