@@ -29,7 +29,7 @@ func (o *doctorOptions) checkMPS(ctx context.Context, c *clients) error {
 
 		// A later pod of the same name has started its containers after the Event.
 		for _, name := range gpuContainersSince(pod, event.LastTimestamp.Time) {
-			line := fmt.Sprintf("MPSDaemonEnded: container %s of pod %s/%s has lost its MPS daemon and cannot use its GPU; restart the pod", name, pod.Namespace, pod.Name)
+			line := fmt.Sprintf("MPSDaemonEnded: container %s of pod %s/%s has lost its MPS daemon, so its work on the GPU has failed or runs without limits; restart the pod", name, pod.Namespace, pod.Name)
 			if lines := o.neighbours[pod.Spec.NodeName]; !slices.Contains(lines, line) {
 				o.neighbours[pod.Spec.NodeName] = append(lines, line)
 			}
