@@ -24,13 +24,12 @@ type eventSet struct {
 	types map[string]uint64
 	// last is the sequence number of the last event that was looked at.
 	last uint64
+	// joined is true once the set uses the library's bell.
+	joined bool
 }
 
-func newEventSet(l *library, last uint64) (*eventSet, error) {
-	if err := l.changes.Join(l.machine.store.path()); err != nil {
-		return nil, err
-	}
-	return &eventSet{lib: l, freed: make(chan struct{}), types: map[string]uint64{}, last: last}, nil
+func newEventSet(l *library, last uint64) *eventSet {
+	return &eventSet{lib: l, freed: make(chan struct{}), types: map[string]uint64{}, last: last}
 }
 
 func (v gpuView) GetSupportedEventTypes() uint64 {
@@ -95,6 +94,14 @@ func (s *eventSet) Wait(timeoutMilliseconds uint32) (nvml.EventData, nvml.Return
 		return nvml.EventData{}, ret
 	}
 
+	// A set that never waits needs no inotify, which would stop the clock of testing/synctest.
+	if timeoutMilliseconds == 0 {
+		return s.next()
+	}
+	if ret := s.join(); ret != nvml.SUCCESS {
+		return nvml.EventData{}, ret
+	}
+
 	timeout := time.NewTimer(time.Duration(timeoutMilliseconds) * time.Millisecond)
 	defer timeout.Stop()
 	recheck := time.NewTicker(recheckPeriod)
@@ -115,6 +122,23 @@ func (s *eventSet) Wait(timeoutMilliseconds uint32) (nvml.EventData, nvml.Return
 	}
 }
 
+// join has the bell ring for the set, until it is freed.
+func (s *eventSet) join() nvml.Return {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.freed:
+		return nvml.ERROR_UNINITIALIZED
+	default:
+	}
+
+	if !s.joined && s.lib.changes.Join(s.lib.machine.store.path()) != nil {
+		return nvml.ERROR_UNKNOWN
+	}
+	s.joined = true
+	return nvml.SUCCESS
+}
+
 // Free ends the set and every Wait on it.
 func (s *eventSet) Free() nvml.Return {
 	// The set is also freed if the machine is gone, so that nothing watches its folder.
@@ -128,7 +152,7 @@ func (s *eventSet) Free() nvml.Return {
 	default:
 	}
 	close(s.freed)
-	if err := s.lib.changes.Leave(); err != nil {
+	if s.joined && s.lib.changes.Leave() != nil {
 		return nvml.ERROR_UNKNOWN
 	}
 	return nvml.SUCCESS

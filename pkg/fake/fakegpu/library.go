@@ -71,6 +71,7 @@ func (l *library) InitWithFlags(flags uint32) nvml.Return {
 	}
 	if l.users == 0 {
 		l.opening = newOpening()
+		l.opening.leaveOut(st)
 	}
 	l.users++
 	return nvml.SUCCESS
@@ -127,6 +128,7 @@ func (l *library) readFor(uuid, symbol string) (*state, nvml.Return) {
 func (l *library) check(symbol string, st *state, err error) (*state, nvml.Return) {
 	l.mu.Lock()
 	users := l.users
+	leftOut := l.opening.leftOut
 	l.mu.Unlock()
 	if users == 0 {
 		return nil, nvml.ERROR_UNINITIALIZED
@@ -140,7 +142,7 @@ func (l *library) check(symbol string, st *state, err error) (*state, nvml.Retur
 		l.noteMissingCall(symbol)
 		return nil, nvml.ERROR_FUNCTION_NOT_FOUND
 	}
-	return st, nvml.SUCCESS
+	return st.without(leftOut), nvml.SUCCESS
 }
 
 // SystemGetDriverVersion gives, for example, "580.95.05".
@@ -265,9 +267,5 @@ func (l *library) EventSetCreate() (nvml.EventSet, nvml.Return) {
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
-	set, err := newEventSet(l, st.LastEvent)
-	if err != nil {
-		return nil, nvml.ERROR_UNKNOWN
-	}
-	return set, ret
+	return newEventSet(l, st.LastEvent), ret
 }

@@ -51,10 +51,27 @@ func (m *Machine) LoseGPUWith(id, code string) error {
 	})
 }
 
+// leftOut is the LossCode of [Machine.LeaveOutGPU].
+const leftOut = "left-out"
+
+// LeaveOutGPU makes a GPU fail to start, as after "RmInitAdapter failed" in the kernel's log. It stays
+// bound to the kernel module, but a process that initializes NVML from now on does not count it until its
+// last shutdown. For other processes, its firmware is silent. [Machine.RestoreGPU] ends that.
+func (m *Machine) LeaveOutGPU(id string) error {
+	return m.changeGPU(id, func(v gpuView) error {
+		v.Lost = true
+		v.LossCode = leftOut
+		return nil
+	})
+}
+
 // loss is what calls on a lost GPU return.
 func (g *gpu) loss() nvml.Return {
 	if code, ok := lossCodes[g.LossCode]; ok {
 		return code
+	}
+	if g.LossCode == leftOut {
+		return nvml.ERROR_UNKNOWN
 	}
 	return nvml.ERROR_GPU_IS_LOST
 }

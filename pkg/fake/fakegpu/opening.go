@@ -17,10 +17,35 @@ type opening struct {
 	listedAt map[string]uint64
 	// blocked has the GPUs on which the sample of a partition has failed.
 	blocked map[string]bool
+	// leftOut are the UUIDs of the GPUs that failed to start when the library was initialized.
+	leftOut []string
 }
 
 func newOpening() *opening {
 	return &opening{gpus: map[string]nvml.Return{}, indexes: map[string][]migView{}, listedAt: map[string]uint64{}, blocked: map[string]bool{}}
+}
+
+// leaveOut notes the GPUs that the opening does not list.
+func (o *opening) leaveOut(st *state) {
+	for _, v := range st.present() {
+		if v.LossCode == leftOut {
+			o.leftOut = append(o.leftOut, v.uuid)
+		}
+	}
+}
+
+// without is the machine as an opening sees it that has left out some GPUs.
+func (s *state) without(uuids []string) *state {
+	if len(uuids) == 0 {
+		return s
+	}
+
+	seen := *s
+	seen.views = slices.DeleteFunc(slices.Clone(s.present()), func(v gpuView) bool { return slices.Contains(uuids, v.uuid) })
+	for i := range seen.views {
+		seen.views[i].state = &seen
+	}
+	return &seen
 }
 
 // cachedCalls are answered without the kernel, once a GPU has been opened.

@@ -32,6 +32,8 @@ type Node struct {
 	// Unlisted are the PCI addresses of GPUs that the kernel driver has and NVML leaves out, until three
 	// readings in a row have shown that. One failed call while NVML is opened has that effect.
 	Unlisted []string `json:"-"`
+	// LeftOut are those addresses afterwards. The kernel could not start such a GPU, or a container hides it.
+	LeftOut []string `json:"-"`
 	// PCI are the GPUs on the bus. They are read only with [Options.Passthrough].
 	PCI []PCIDevice `json:"pci,omitempty"`
 	// HostDevices are those that the node has, in the order of [HostDevices].

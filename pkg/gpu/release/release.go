@@ -18,11 +18,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fsnotify/fsnotify"
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/internal/util/dirwatch"
 )
 
 // Default is how long the driver is given back if nobody says otherwise: an upgrade drains the
@@ -135,15 +135,13 @@ func (f Folder) Follow(ctx context.Context, changed func()) {
 		return
 	}
 	logger := klog.FromContext(ctx)
-	watcher, err := fsnotify.NewWatcher()
-	if err == nil {
-		defer watcher.Close()
-		err = watcher.Add(string(f))
-	}
+	watcher, err := dirwatch.Start(ctx, string(f))
 	if err != nil {
 		logger.Error(err, "Requests for the NVIDIA driver are not noticed at once", "folder", f)
 		return
 	}
+	defer watcher.Close() //nolint:errcheck // Nothing is lost if a watch does not close.
+
 	for {
 		changed()
 		var over <-chan time.Time

@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
@@ -20,7 +21,6 @@ type hardwareLoop struct {
 	source    inventory.Source
 	preparer  *prepare.Preparer
 	records   claimRecords
-	publisher *publisher
 	fence     *fencing
 	loans     loans
 	health    healthStore
@@ -31,6 +31,9 @@ type hardwareLoop struct {
 	// These have other parts look again, and do not block.
 	ownersChanged, claimsChanged, probeAgain func()
 	now                                      func() time.Time
+	// publish runs on a goroutine of publishing, and returns when the slices are written.
+	publish    func(context.Context, []devicemodel.Slice) error
+	publishing *sync.WaitGroup
 
 	// found takes what the source finds, and happened takes the events of all other parts.
 	found    chan inventory.Node
@@ -55,7 +58,7 @@ const rereadPatience = 5 * time.Second
 
 func newHardwareLoop(in inputs, c core, probeAgain func()) *hardwareLoop {
 	return &hardwareLoop{
-		source: in.Source, publisher: in.publisher, view: in.view, now: in.now,
+		source: in.Source, publish: in.publisher.publish, publishing: &in.publisher.running, view: in.view, now: in.now,
 		preparer: c.preparer, records: c.records, fence: c.fence, loans: c.loans, statuses: c.statuses, events: c.events,
 		health:        healthStore{dir: in.config.healthDir()},
 		problems:      problemReporter{owners: c.owners.Snapshot, events: c.events, metrics: in.Metrics},
@@ -146,8 +149,8 @@ func (l *hardwareLoop) handle(ctx context.Context, event follow.Event) *follow.E
 				l.due = time.After(effect.At.Sub(l.now()))
 			}
 		case follow.Publish:
-			l.publisher.running.Go(func() {
-				send[follow.Event](ctx, l.happened, follow.Published{Err: l.publisher.publish(ctx, effect.Slices)})
+			l.publishing.Go(func() {
+				send[follow.Event](ctx, l.happened, follow.Published{Err: l.publish(ctx, effect.Slices)})
 			})
 		case follow.Reconcile:
 			if err := l.preparer.Reconcile(ctx); err != nil {
