@@ -3,6 +3,7 @@
 package doctor
 
 import (
+	"slices"
 	"time"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -16,6 +17,8 @@ import (
 // WithoutPlugin is the status of a node whose plugin does not answer, as far as the hardware tells.
 // onBus is the number of NVIDIA GPUs on its PCI bus.
 func WithoutPlugin(node inventory.Node, onBus int, why error, now time.Time) fleet.GPUNodeStatus {
+	// There is only one reading, so no later one confirms that NVML leaves a GPU out.
+	node.LeftOut = slices.Concat(node.LeftOut, node.Unlisted)
 	return gpunode.Status(gpunode.Facts{
 		View:   follow.View{Node: node, Health: health.StepAll(nil, node, health.Setting{}, now), Model: devicemodel.Build(node, devicemodel.Policy{})},
 		OnBus:  onBus,

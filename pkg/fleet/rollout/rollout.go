@@ -227,9 +227,15 @@ func (n *Node) works() bool {
 	})
 }
 
+// hasNoGPUs is also true for a node that reports its last GPU as gone, so that nothing waits for that node.
 func (n *Node) hasNoGPUs() bool {
 	hardware := meta.FindStatusCondition(n.Status.Conditions, fleet.StageHardware)
-	return hardware != nil && hardware.Reason == string(fleet.NoGPUs)
+	if hardware == nil {
+		return false
+	}
+
+	listsNone := n.Status.GPUs == 0 && meta.IsStatusConditionTrue(n.Status.Conditions, fleet.StageDriver)
+	return hardware.Reason == string(fleet.NoGPUs) || (listsNone && hardware.Reason == string(fleet.GPUUnhealthy))
 }
 
 // seemsEmpty says whether the plugin has confirmed that it knows of no blocker, with or without a claim.

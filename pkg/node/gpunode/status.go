@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/fence"
@@ -63,7 +64,8 @@ func Status(f Facts) fleet.GPUNodeStatus {
 		if gpu.ProductName != "" && !slices.Contains(products, gpu.ProductName) {
 			products = append(products, gpu.ProductName)
 		}
-		if f.problemOf(gpu).Reason == "" {
+		// A fault of an excluded GPU must not lower the count, which a driver upgrade waits for.
+		if f.excludes(gpu) || f.problemOf(gpu).Reason == "" {
 			s.HealthyGPUs++
 		}
 	}
@@ -106,21 +108,33 @@ func (f Facts) problemOf(gpu inventory.GPU) Problem {
 	return Problem{}
 }
 
+// excludes reports whether the administrator has excluded a GPU.
+func (f Facts) excludes(gpu inventory.GPU) bool {
+	return slices.ContainsFunc(f.Model.Skipped, func(s devicemodel.Skipped) bool {
+		return s.ByPolicy && s.UUID == gpu.UUID && s.PCIBusID == gpu.PCIBusID
+	})
+}
+
 // hardware is the worst problem of a GPU that the administrator has not excluded.
 func (f Facts) hardware() Problem {
-	if len(f.Node.GPUs) == 0 && f.OnBus == 0 {
-		return Problem{fleet.NoGPUs, "the node has no NVIDIA GPU on its PCI bus"}
-	}
 	var milder Problem
-	excluded := map[string]bool{}
 	for _, s := range f.Model.Skipped {
-		if excluded[s.PCIBusID] = s.ByPolicy; !s.ByPolicy {
-			milder = Problem{fleet.GPUNotOffered, fmt.Sprintf("GPU %s: %s", cmp.Or(s.UUID, "at "+s.PCIBusID), s.Reason)}
+		if s.ByPolicy {
+			continue
+		}
+		milder = Problem{fleet.GPUNotOffered, fmt.Sprintf("GPU %s: %s", cmp.Or(s.UUID, "at "+s.PCIBusID), s.Reason)}
+		// The next loop does not see a GPU that has only its record.
+		if f.Health[s.UUID].Status().Action.IsUnhealthy() {
+			milder.Reason = fleet.GPUUnhealthy
 		}
 	}
+	if len(f.Node.GPUs) == 0 && f.OnBus == 0 {
+		return cmp.Or(milder, Problem{fleet.NoGPUs, "the node has no NVIDIA GPU on its PCI bus"})
+	}
+
 	for _, gpu := range f.Node.GPUs {
 		switch problem := f.problemOf(gpu); {
-		case excluded[gpu.PCIBusID]:
+		case f.excludes(gpu):
 		case gpu.NotAnswering && gpu.UUID != "" && !f.Health[gpu.UUID].Status().Action.IsUnhealthy(): // It is the driver's problem.
 		case problem.Reason == fleet.GPUUnhealthy:
 			return problem

@@ -53,7 +53,7 @@ func (c Condition) Run(ctx context.Context) {
 	}
 }
 
-// conditionOf is the condition without its times. It is false while a GPU needs a reset, a
+// conditionOf is the condition without its times. It is false while a GPU that is not excluded needs a reset, a
 // reboot or a replacement. A hang alone makes it unknown, because false gets the whole node replaced.
 func conditionOf(v *current.Version) corev1.NodeCondition {
 	condition := corev1.NodeCondition{Type: hardwareReady, Status: corev1.ConditionTrue, Reason: "GPUsReady", Message: "No GPU needs a reset, a reboot or a replacement"}
@@ -67,7 +67,8 @@ func conditionOf(v *current.Version) corev1.NodeCondition {
 	}
 	worst, broken := health.None, []string{}
 	for _, record := range v.HealthRecords() {
-		if s := record.Status(); s.Action.NeedsRepair() {
+		excluded := slices.ContainsFunc(v.Model.Skipped, func(s devicemodel.Skipped) bool { return s.ByPolicy && s.UUID == record.GPU })
+		if s := record.Status(); s.Action.NeedsRepair() && !excluded {
 			worst = health.Worse(worst, s.Action)
 			broken = append(broken, "GPU "+record.GPU+": "+s.String())
 		}
