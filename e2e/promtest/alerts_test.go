@@ -68,6 +68,47 @@ func TestTheAlertsOfALostGPUStayUntilItIsBack(t *testing.T) {
 	}
 }
 
+// After a reset and "apportion device clear", the exporter still reported the Xid, and the alert never ended.
+func TestTheXidAlertEndsWhenThePluginCallsTheGPUHealthy(t *testing.T) {
+	nodes := []struct {
+		name, state, action string
+		unhealthyPartitions int
+		fires               bool
+	}{
+		{name: "repaired", state: "Healthy"},
+		{name: "broken", state: "ResetRequired", action: "reset", fires: true},
+		{name: "broken-partition", state: "Healthy", unhealthyPartitions: 1, fires: true},
+		{name: "no-plugin", fires: true},
+	}
+
+	at := time.Now().Add(-time.Minute)
+	cluster := &scraped{}
+	add := func(format string, values ...any) {
+		fmt.Fprintf(&cluster.text, format+" %d\n", append(values, at.UnixMilli())...)
+	}
+	for _, n := range nodes {
+		add(`DCGM_FI_DEV_XID_ERRORS{instance="%s:9400",Hostname="%[1]s",gpu="0",UUID="GPU-%[1]s",pci_bus_id="00000000:1B:00.0",device="nvidia0",modelName="H100",err_code="46"} %[2]d`, n.name, 46)
+		if n.state != "" {
+			add(`apportion_device_health{instance="%s:8080",node="%[1]s",uuid="GPU-%[1]s",state=%[2]q,action=%q} 1`, n.name, n.state, n.action)
+			add(`apportion_devices{instance="%s:8080",node="%[1]s",type="mig",state="unhealthy"} %[2]d`, n.name, n.unhealthyPartitions)
+		}
+	}
+
+	firing, err := store(t, []*scraped{cluster}).Query(t.Context(), expressionsOfAlerts(t)["ApportionGPUXid"], at.Add(time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	xids := map[string]float64{}
+	for _, series := range firing {
+		xids[series.Labels["Hostname"]] = series.Samples[0].Value
+	}
+	for _, n := range nodes {
+		if (xids[n.name] == 46) != n.fires {
+			t.Errorf("%s: the alert has the value %v, want that it fires: %t", n.name, xids[n.name], n.fires)
+		}
+	}
+}
+
 func TestAPlannedUpgradeOfTheNVIDIADriverRaisesNoAlert(t *testing.T) {
 	for problem, fires := range map[string]bool{"released": false, "the NVIDIA kernel driver is not loaded": true} {
 		at := time.Now().Add(-time.Minute)

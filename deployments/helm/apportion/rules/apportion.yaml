@@ -115,7 +115,13 @@ groups:
             {{ $labels.node }} for the cause and the remedy.
       # Not by owner: another owner is no other error.
       - alert: ApportionGPUXid
-        expr: max by (Hostname, gpu, UUID, pci_bus_id, modelName) (DCGM_FI_DEV_XID_ERRORS) > 0
+        # The exporter misses some repairs and does not know ignoreXIDs, so the kubelet plugin decides.
+        # A GPU is Healthy even if one of its partitions is not, and only the node's total shows that.
+        expr: >-
+          max by (Hostname, gpu, UUID, pci_bus_id, modelName) (DCGM_FI_DEV_XID_ERRORS) > 0
+          unless on (UUID) (
+          label_replace(apportion_device_health{state="Healthy"}, "UUID", "$1", "uuid", "(.+)")
+          unless on (instance) apportion_devices{type="mig", state="unhealthy"} > 0)
         labels:
           severity: warning
         annotations:
@@ -123,7 +129,7 @@ groups:
           description: >-
             {{ $labels.modelName }} {{ $labels.UUID }} at {{ $labels.pci_bus_id }} has had an
             error that is not an application's own, which NVIDIA's list of Xid errors explains.
-            The alert ends when the GPU is reset.
+            The alert ends when the GPU is reset, or when apportion health shows it as Healthy.
       - alert: ApportionGPUMemoryDefect
         expr: max by (Hostname, gpu, UUID, pci_bus_id, modelName) (DCGM_FI_DEV_ROW_REMAP_FAILURE) > 0
         labels:
