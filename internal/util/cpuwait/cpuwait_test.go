@@ -4,7 +4,9 @@ package cpuwait
 
 import (
 	"fmt"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -81,4 +83,24 @@ func TestWorkThatPollsUsesUpItsAllowance(t *testing.T) {
 	if w.Waits() {
 		t.Error("it still waits for a CPU after 250 polls")
 	}
+}
+
+func TestAProcessThatHasStoodStillDoesNotTakeThatForAHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The whole process stands still for ten minutes, at the first of twelve checks.
+		freeze := sync.OnceFunc(func() { time.Sleep(10 * time.Minute) })
+		waits := func() bool {
+			freeze()
+			return false
+		}
+
+		for _, test := range []struct {
+			takes time.Duration
+			ok    bool
+		}{{10*time.Minute + 30*time.Second, true}, {59 * time.Second, true}, {61 * time.Second, false}} {
+			if _, ok := Await(time.After(test.takes), 5*time.Second, waits, func(checks int) bool { return checks >= 12 }); ok != test.ok {
+				t.Errorf("work of %s is in time: %t", test.takes, ok)
+			}
+		}
+	})
 }
