@@ -6,6 +6,7 @@ package recovery
 import (
 	"slices"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/prepare"
@@ -14,7 +15,7 @@ import (
 // Successor names the device that has taken the place of one that a claim held before the reboot. It is
 // empty if the held one is there, or may yet appear.
 func Successor(held prepare.Device, node inventory.Node, model *devicemodel.Model) string {
-	if device, known := model.Device(held.Device); known && !device.Missing || node.Problem != "" || node.Changing != "" {
+	if device, known := model.Device(held.Device); (known && !device.Missing) || !driverstate.Usable(node) {
 		return ""
 	}
 

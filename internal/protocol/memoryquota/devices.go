@@ -11,8 +11,9 @@ import (
 const claimCount = "count/resourceclaims.resource.k8s.io"
 
 // DeviceQuotas are the quotas of a namespace as Kubernetes itself enforces them, after the webhook.
-// What they are about to refuse needs neither a charge nor a wake. A wrong guess exceeds no quota,
-// because a claim is checked again when it is allocated.
+// If they are going to refuse a claim, Apportion need not count its memory, nor have it tried again
+// when memory becomes free. If that prediction is wrong, no quota is exceeded, because a claim is
+// checked again when it is allocated.
 type DeviceQuotas struct {
 	// Installation is nil in a namespace without a quota on memory, where nothing is predicted.
 	Installation *gpurequest.Installation

@@ -18,6 +18,7 @@ import (
 
 	"apportion.dev/apportion/internal/gpu/driverfiles"
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+	"apportion.dev/apportion/internal/gpu/nvmluse"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/mig"
 )
@@ -89,14 +90,10 @@ func withNVML[T any](ctx context.Context, h *Host, use func() (T, error)) (T, er
 	var result, none T
 	done := make(chan error, 1)
 	go func() {
-		if ret := h.lib.Init(); ret != nvml.SUCCESS {
-			done <- inventory.InitError(h.lib, ret)
-			return
-		}
-		var err error
-		result, err = use()
-		if ret := h.lib.Shutdown(); ret != nvml.SUCCESS {
-			err = errors.Join(err, fmt.Errorf("shut NVML down: %w", ret))
+		end, err := nvmluse.Open(h.lib)
+		if err == nil {
+			result, err = use()
+			end()
 		}
 		done <- err
 	}()

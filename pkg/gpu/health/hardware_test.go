@@ -3,6 +3,7 @@ package health_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"apportion.dev/apportion/pkg/fake/fakegpu"
@@ -20,6 +21,8 @@ type node struct {
 	boot    string
 	// xids are those that were raised: only Watch listens for them.
 	xids []inventory.XID
+	// virtual has the time pass for the source too. The test must run under synctest.
+	virtual bool
 }
 
 func newNode(t *testing.T, driver string) *node {
@@ -50,6 +53,9 @@ func (n *node) raise(code int) {
 // after reads the GPU after some time, and checks what it needs.
 func (n *node) after(d time.Duration, want health.Action) health.Record {
 	n.t.Helper()
+	if n.virtual {
+		time.Sleep(d)
+	}
 	read, err := n.source.Snapshot(n.t.Context())
 	n.must(err)
 	n.now, read.GPUs[0].XIDs = n.now.Add(d), n.xids
@@ -72,23 +78,27 @@ func TestThreeFailedReadsDoNotCondemnAGPU(t *testing.T) {
 }
 
 func TestUnknownErrorsAfterABootGetThreeReadingsToo(t *testing.T) {
-	n := newNode(t, "580.95.05")
-	n.must(n.LoseGPUWith("0", "unknown"))
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "580.95.05")
+		n.virtual = true
+		n.must(n.LoseGPUWith("0", "unknown"))
 
-	// The GPU is healthy before the first of these boots, and lost before the second.
-	for _, meanwhile := range []health.Action{health.Unknown, health.Probation} {
-		n.boot += " and another"
-		n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
-		n.after(time.Hour, meanwhile)
-		n.after(time.Second, meanwhile)
-		n.after(time.Second, meanwhile)
-		n.after(20*time.Second, health.Lost)
+		// The GPU is healthy before the first of these boots, and lost before the second.
+		for _, meanwhile := range []health.Action{health.Unknown, health.Probation} {
+			n.boot += " and another"
+			n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
+			n.after(time.Hour, meanwhile)
+			n.after(time.Second, meanwhile)
+			n.after(time.Second, meanwhile)
+			n.after(10*time.Second, meanwhile)
+			n.after(10*time.Second, health.Lost)
 
-		// A restart of the plugin cures nothing.
-		n.must(n.source.Close())
-		n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
-		n.after(time.Second, health.Lost)
-	}
+			// A restart of the plugin cures nothing.
+			n.must(n.source.Close())
+			n.source = inventory.NewNVML(inventory.Options{Library: n.NVML(), SysFS: n.SysFS()})
+			n.after(time.Second, health.Lost)
+		}
+	})
 }
 
 func TestAFailedReadCuresNothing(t *testing.T) {
@@ -101,11 +111,17 @@ func TestAFailedReadCuresNothing(t *testing.T) {
 	n.after(10*time.Second, health.Reset)
 }
 
-func TestThreeLossesCondemnAGPU(t *testing.T) {
+func TestThreeLossesCondemnAGPUUnlessItWasOnlySilent(t *testing.T) {
 	for _, code := range fakegpu.LossCodes() {
-		t.Run(code, func(t *testing.T) {
+		third := health.Replace
+		if code == "unknown" {
+			third = health.Probation
+		}
+
+		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t, "580.95.05")
-			for _, then := range []health.Action{health.Probation, health.Probation, health.Replace} {
+			n.virtual = true
+			for _, then := range []health.Action{health.Probation, health.Probation, third} {
 				n.must(n.LoseGPUWith("0", code))
 				if code == "unknown" {
 					// The source sees no further change, so the record has to ask for a reading.
@@ -128,6 +144,28 @@ func TestThreeLossesCondemnAGPU(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestASilentGPUThatNVMLWantedResetIsLostOnlyAfterThreeFailures(t *testing.T) {
+	setting := health.Setting{BootID: "boot-1"}
+	now := time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)
+	var record health.Record
+
+	for _, step := range []struct {
+		gpu  inventory.GPU
+		want health.Action
+	}{
+		{inventory.GPU{}, health.None},
+		{inventory.GPU{Problem: "it needs a reset", NeedsReset: true}, health.Reset},
+		{inventory.GPU{Problem: "it is silent", Unconfirmed: true, Retrying: true}, health.Reset},
+		{inventory.GPU{Problem: "it is silent", Unconfirmed: true}, health.Lost},
+	} {
+		now = now.Add(time.Minute)
+		record = health.Step(record, health.Facts{GPU: &step.gpu, Setting: setting}, now)
+		if got := record.Status().Action; got != step.want {
+			t.Errorf("%+v needs %q, want %q", step.gpu, got, step.want)
+		}
 	}
 }
 

@@ -55,6 +55,9 @@ type Cause struct {
 	// Unloaded is true if the kernel driver was unloaded at some time while the NVIDIA driver
 	// could not be read. Loading it again resets the GPU.
 	Unloaded bool `json:"unloaded,omitempty"`
+	// Silent is true if the GPU counts as lost only because NVML gets no answer from it, or leaves it out.
+	// Its return is then no reset.
+	Silent bool `json:"silent,omitempty"`
 	// First and Last are when it was reported since it went wrong, and Count how often.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -203,7 +206,7 @@ func (r Record) Differs(saved Record) bool {
 	for i, c := range r.Causes {
 		s := saved.Causes[i]
 		if c.Name != s.Name || c.Action != s.Action || c.Reason != s.Reason || !c.First.Equal(s.First) || c.Last.Sub(s.Last) >= time.Minute ||
-			c.Waived != s.Waived || c.Unloaded != s.Unloaded || len(c.Resets) != len(s.Resets) || !c.Heard.First.Equal(s.Heard.First) {
+			c.Waived != s.Waived || c.Unloaded != s.Unloaded || c.Silent != s.Silent || len(c.Resets) != len(s.Resets) || !c.Heard.First.Equal(s.Heard.First) {
 			return true
 		}
 	}

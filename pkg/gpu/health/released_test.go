@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
 func TestAReleasedRecordLoadsWhole(t *testing.T) {
@@ -67,5 +69,20 @@ func TestVersionedRecordsAreNotMatchedByText(t *testing.T) {
 func TestANewerRecordIsRefused(t *testing.T) {
 	if _, err := Decode([]byte(`{"version": 2, "gpu": "GPU-1"}`)); err == nil || !strings.Contains(err.Error(), "newer release") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A release that rolls back decodes a record as this one does, but does not know the field "silent".
+func TestASilentGPUHasTheSameStateWithoutItsField(t *testing.T) {
+	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1", Problem: "it is silent", Unconfirmed: true}, Setting: Setting{BootID: "boot-1"}}
+	record := Step(Step(Record{}, f, start), f, start.Add(time.Minute))
+	data, err := Encode(record)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	older, err := Decode([]byte(strings.Replace(string(data), `"silent"`, `"unknownField"`, 1)))
+	if err != nil || !record.Causes[0].Silent || older.Causes[0].Silent || older.Status() != record.Status() || older.Status().Action != Lost {
+		t.Errorf("%s gives %+v, %v", data, older, err)
 	}
 }

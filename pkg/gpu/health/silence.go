@@ -16,6 +16,8 @@ func (r Record) problem(f Facts, now time.Time) finding {
 		return finding{causeProblem, None, ""}
 	case gpu.NeedsReset:
 		return finding{causeProblem, Reset, gpu.Problem}
+	case gpu.Retrying && actionIn(r.Causes, causeProblem) == Reset:
+		return finding{causeProblem, Reset, gpu.Problem} // NVML's last word stands until the GPU is lost.
 	case r.mayAnswerAgain(f, now):
 		return finding{causeProblem, Unknown, gpu.Problem}
 	}
@@ -48,6 +50,28 @@ func (r Record) failedJustNow(f Facts, now time.Time) bool {
 	return slices.ContainsFunc(r.Causes, func(c Cause) bool {
 		return c.isPassing() && c.BootID == f.BootID && !now.Before(c.First) && now.Sub(c.First) < lostAfter
 	})
+}
+
+// noteSilence sets [Cause.Silent] after the findings were taken. A loss that NVML or the kernel has
+// reported stays one, even if the GPU is only silent afterwards.
+func (r *Record) noteSilence(f Facts, before []Cause) {
+	for i := range r.Causes {
+		c := &r.Causes[i]
+		switch {
+		case c.Action != Lost:
+			c.Silent = false
+		case f.DriverProblem != "": // Nothing was learned.
+		case c.Name == causeAbsent:
+			c.Silent = slices.Contains(f.leftOut, r.PCIBusID) && !slices.ContainsFunc(before, Cause.endsWithReset)
+		case c.Name == causeProblem && f.GPU != nil:
+			c.Silent = f.GPU.Unconfirmed && !slices.ContainsFunc(before, Cause.endsWithReset)
+		}
+	}
+}
+
+// endsWithReset says whether a GPU that answers again after this cause must have been reset.
+func (c Cause) endsWithReset() bool {
+	return (c.Name == causeAbsent || c.Name == causeProblem) && c.Action != None && !c.isPassing() && !c.Silent
 }
 
 // isPassing says whether the cause is a GPU that does not answer, but does not count as lost yet.

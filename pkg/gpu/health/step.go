@@ -19,6 +19,8 @@ type Facts struct {
 	DriverProblem, DriverVersion string
 	// DriverUnloaded is true if DriverProblem comes with a kernel driver that is not loaded.
 	DriverUnloaded bool
+	// leftOut are the PCI addresses that the kernel module has and NVML does not list.
+	leftOut []string
 	Setting
 }
 
@@ -51,6 +53,7 @@ const (
 // that is gone stays until another GPU takes its place.
 func StepAll(records map[string]Record, node inventory.Node, setting Setting, now time.Time) map[string]Record {
 	f := Facts{DriverProblem: node.Problem, DriverUnloaded: node.DriverUnloaded, DriverVersion: node.DriverVersion.Raw, Setting: setting}
+	f.leftOut = slices.Concat(node.Unlisted, node.LeftOut)
 	next := map[string]Record{}
 	taken := map[string]bool{}
 	for i := range node.GPUs {
@@ -85,6 +88,10 @@ func Step(r Record, f Facts, now time.Time) Record {
 		return r
 	}
 	if f.GPU == nil && f.DriverProblem == "" && r.failedJustNow(f, now) {
+		// Time still passes, or the record would ask for one reading after another.
+		r.Causes = slices.Clone(r.Causes)
+		r.expire(false, now)
+		r.tryOut(nil, now)
 		return r
 	}
 	if r.Lent {
@@ -104,6 +111,7 @@ func Step(r Record, f Facts, now time.Time) Record {
 		r.take(finding, f.BootID, now)
 	}
 	r.cause(causeDriver).Unloaded = unloaded
+	r.noteSilence(f, before)
 	if f.GPU != nil {
 		if reset {
 			r.endXIDs()
@@ -129,7 +137,7 @@ func Step(r Record, f Facts, now time.Time) Record {
 func wallClock(t time.Time) time.Time { return t.Round(0).UTC() }
 
 // wasReset says whether a GPU has been reset since the last reading in which it answered: the
-// machine or the driver was restarted, it was away, or its memory was repaired.
+// machine or the driver was restarted, it was off the bus or unbound, or its memory was repaired.
 func (r Record) wasReset(f Facts) bool {
 	if f.GPU == nil || f.GPU.Problem != "" || r.BootID == "" {
 		return false
@@ -137,8 +145,8 @@ func (r Record) wasReset(f Facts) bool {
 	pending := f.GPU.Condition.RepairPending
 	otherDriver := r.DriverVersion != f.DriverVersion && r.DriverVersion != "" && f.DriverVersion != ""
 	return r.BootID != f.BootID || otherDriver || slices.ContainsFunc(r.Causes, func(c Cause) bool {
-		return c.isUnloadedDriver() || c.Action != None && !c.isPassing() && (c.Name == causeAbsent || c.Name == causeProblem ||
-			c.Name == causePending && pending != nil && !*pending)
+		repaired := c.Name == causePending && c.Action != None && pending != nil && !*pending
+		return c.isUnloadedDriver() || c.endsWithReset() || repaired
 	})
 }
 
@@ -362,7 +370,10 @@ func (r *Record) afterCure(before []Cause, now time.Time) {
 		return
 	}
 	r.Trial = &Trial{Since: now, Last: now}
-	if !was.isReset() {
+
+	// A GPU that was only silent has not needed a reset.
+	before = slices.DeleteFunc(slices.Clone(before), func(c Cause) bool { return c.Silent })
+	if !worst(before).isReset() {
 		return
 	}
 	// An error that was reported is the cause, even where it only explained what the driver

@@ -32,8 +32,8 @@ type listener struct {
 	ended  <-chan struct{}
 	source *NVML
 	logger klog.Logger
-	// wake has a value after events.
-	wake chan struct{}
+	// wake has a value after events, and began when listening to a GPU has begun since its last reading.
+	wake, began chan struct{}
 
 	// stopped ends all waits when it is closed. It is nil while nothing is listened to.
 	stopped chan struct{}
@@ -52,25 +52,20 @@ type ear struct {
 	worked bool
 }
 
-// follow listens to the GPUs of a reading. It says whether it has just started listening to one
-// of them, in which case nobody was woken for anything that happened to that GPU since the
-// reading. Where there are no events to wait for, only polling finds changes.
-func (l *listener) follow(node Node, polled bool) (anew bool) {
-	// Other files on the disk are no reason to stop: pods go on with the old module, perhaps for weeks.
-	if node.Problem != "" || (node.Changing != "" && !node.VersionsDiffer) || len(node.GPUs) == 0 {
-		// Whoever has initialised the library keeps it from finding another driver, and the
-		// driver from being changed: its GPUs are taken from it first.
-		l.stop()
-		return false
-	}
-	if l.stopped == nil {
-		if !NewSymbols(l.source.lib).Has(EventSymbols...) || !l.source.hold() {
+func (l *listener) listens() bool { return l.stopped != nil }
+
+// follow listens to some GPUs. It says whether it has just started listening to one of them, in which
+// case nobody was woken for anything that happened to that GPU before. Where there are no events to wait
+// for, only polling finds changes. The source must hold its lock and its Init.
+func (l *listener) follow(gpus []GPU, polled bool) (anew bool) {
+	if !l.listens() {
+		if !NewSymbols(l.source.lib).Has(EventSymbols...) {
 			return false
 		}
 		l.stopped, l.ears = make(chan struct{}), map[string]*ear{}
 	}
-	for i := range node.GPUs {
-		gpu := &node.GPUs[i]
+	for i := range gpus {
+		gpu := &gpus[i]
 		// Each call of a registration would take seconds on a GPU whose firmware is silent.
 		if gpu.UUID == "" || gpu.Problem == problemSilent {
 			continue
@@ -209,10 +204,12 @@ func (n *NVML) noteXID(logger klog.Logger, e *ear, event nvml.EventData, instanc
 }
 
 // notify wakes whoever waits for events.
-func (l *listener) notify() {
+func (l *listener) notify() { signal(l.wake) }
+
+func signal(c chan<- struct{}) {
 	select {
-	case l.wake <- struct{}{}:
-	default: // one is waiting already
+	case c <- struct{}{}:
+	default: // One is waiting already.
 	}
 }
 
@@ -224,23 +221,4 @@ func (l *listener) stop() {
 	close(l.stopped)
 	l.waiting.Wait()
 	l.stopped = nil
-	l.source.release(l.logger)
-}
-
-// hold is the listener's own Init: the library must stay while it waits.
-func (n *NVML) hold() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.listening = n.lib.Init() == nvml.SUCCESS
-	return n.listening
-}
-
-// release gives back what hold took.
-func (n *NVML) release(logger klog.Logger) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.listening = false
-	if ret := n.lib.Shutdown(); ret != nvml.SUCCESS && ret != nvml.ERROR_UNINITIALIZED {
-		logger.V(2).Info("NVML did not shut down", "reason", ret.Error())
-	}
 }

@@ -48,6 +48,12 @@ func (n *NVML) recall(read []GPU) []GPU {
 		}
 		gpus = append(gpus, gpu)
 	}
+
+	// Another GPU may have the index of one that is missing.
+	for _, gpu := range n.missing(gpus) {
+		gpu.Index = -1
+		n.known[gpu.PCIBusID] = gpu
+	}
 	for _, gpu := range gpus {
 		if gpu.PCIBusID != "" && gpu.UUID != "" {
 			n.known[gpu.PCIBusID] = gpu

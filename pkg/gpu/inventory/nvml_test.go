@@ -182,7 +182,7 @@ func TestOldLibraryLacksFunctions(t *testing.T) {
 	if diff := cmp.Diff(want, snapshot(t, n)); diff != "" {
 		t.Errorf("node (-want +got):\n%s", diff)
 	}
-	if l := (&listener{source: n}); l.follow(want, true) {
+	if l := (&listener{source: n}); l.follow(want.GPUs, true) {
 		t.Error("listens to events of a library that has none")
 	}
 }

@@ -30,7 +30,7 @@ type Node struct {
 	// GPUs are sorted by PCI address; those without one come last, by UUID.
 	GPUs []GPU `json:"gpus"`
 	// Unlisted are the PCI addresses of GPUs that the kernel driver has and NVML leaves out, until three
-	// readings in a row have shown that. One failed call while NVML is opened has that effect.
+	// of its initializations in a row have shown that. One failed call while NVML is opened has that effect.
 	Unlisted []string `json:"-"`
 	// LeftOut are those addresses afterwards. The kernel could not start such a GPU, or a container hides it.
 	LeftOut []string `json:"-"`
@@ -142,8 +142,8 @@ type GPU struct {
 	// Unconfirmed is true if Problem is only that a call failed, with a code that does not say what
 	// is wrong with the GPU, such as a timeout. The next call may succeed.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
-	// Retrying is true for an unconfirmed problem until three readings in a row have shown that the GPU
-	// cannot be opened, or that its firmware does not answer.
+	// Retrying is true for an unconfirmed problem until NVML has three times in a row, a poll apart,
+	// failed to open the GPU or to reach its firmware.
 	Retrying bool `json:"retrying,omitempty"`
 	// NotAnswering is true if Problem is that a read of the GPU hangs. Its other facts are the last
 	// ones that were read.

@@ -14,6 +14,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -41,7 +42,7 @@ func Of(node inventory.Node, model *devicemodel.Model, last map[string]string, o
 			byProduct[gpu.ProductName] = append(byProduct[gpu.ProductName], gpu)
 		}
 	}
-	if node.Problem != "" || node.Changing != "" || byProduct[""] != nil && len(last) > 0 {
+	if !driverstate.Usable(node) || (byProduct[""] != nil && len(last) > 0) {
 		return maps.Clone(last)
 	}
 	delete(byProduct, "")

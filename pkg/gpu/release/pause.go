@@ -21,7 +21,7 @@ const maxPause = 10 * time.Second
 // Pause asks the programs that only watch the GPUs to close NVML for a moment, because an open
 // client may block a change of MIG. Unlike a [Request], it keeps nobody from opening NVML, and
 // does not change what the node offers. [Free] says when they have let go. The pause ends with
-// [Folder.Resume], or after ten seconds.
+// [Folder.Resume], or ten seconds after the last call of Pause.
 func (f Folder) Pause() error {
 	if err := atomicfile.WriteVolatile(f.pauseFile(), nil, 0o644); err != nil {
 		return fmt.Errorf("pause monitoring: %w", err)
@@ -61,16 +61,15 @@ func (f Folder) pauseLeft() time.Duration {
 
 // AwaitResume returns when the pause is over, at once if there is none, or when ctx ends.
 func (f Folder) AwaitResume(ctx context.Context) {
-	left := f.pauseLeft()
-	if left <= 0 {
-		return
+	// The pause may have been renewed meanwhile.
+	for left := f.pauseLeft(); left > 0 && ctx.Err() == nil; left = f.pauseLeft() {
+		waiting, cancel := context.WithTimeout(ctx, left)
+		f.Follow(waiting, func() {
+			if !f.Paused() {
+				cancel()
+			}
+		})
+		<-waiting.Done() // Follow returns early if it cannot watch the folder.
+		cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, left)
-	defer cancel()
-	f.Follow(ctx, func() {
-		if !f.Paused() {
-			cancel()
-		}
-	})
-	<-ctx.Done() // Follow returns early if it cannot watch the folder.
 }

@@ -71,7 +71,7 @@ func newActive(ctx context.Context, in inputs) (*active, error) {
 	a.hangs = newHangWatcher(in, c)
 	a.mps = &mpsWatcher{client: in.config.mpsClient, renewStatus: statuses.Add}
 	a.orphans = newOrphanCollector(in, c)
-	a.cleanups = &cleanupRetrier{view: in.view, source: in.Source, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupLooks * in.look()}
+	a.cleanups = newCleanupRetrier(in, c)
 	a.channels = newChannels(in, c, channelSpecs)
 	a.reporter = &nodeReporter{
 		config: in.config, view: in.view, now: in.now, node: c.node, owners: c.owners, fence: c.fence.watcher, records: c.records,
@@ -102,6 +102,7 @@ func (a *active) repair(ctx context.Context) error {
 	})
 	// The use needs the model. Nothing is published before the gates are known.
 	a.loop.handle(ctx, a.use.withUse(claims))
+	a.loop.handle(ctx, a.cleanups.atStart(ctx))
 
 	prepared, err := a.records()
 	if err == nil {
@@ -199,10 +200,10 @@ func waitAtMost(limit time.Duration, groups ...*sync.WaitGroup) {
 	}
 }
 
-// look is the time between two examinations of a call to NVML. Other waits for NVML are multiples of it.
-func (in inputs) look() time.Duration {
+// check is the time between two checks of a call to NVML. Other waits for NVML are multiples of it.
+func (in inputs) check() time.Duration {
 	if in.Calls == nil {
-		return nvmlcalls.LookInterval
+		return nvmlcalls.CheckInterval
 	}
-	return cmp.Or(in.Calls.Look, nvmlcalls.LookInterval)
+	return cmp.Or(in.Calls.Check, nvmlcalls.CheckInterval)
 }

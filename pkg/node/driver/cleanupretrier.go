@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
+	"maps"
+	"slices"
 	"time"
 
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/internal/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
@@ -19,8 +22,8 @@ import (
 )
 
 const (
-	// cleanupLooks make the 20 seconds between two attempts.
-	cleanupLooks = 4
+	// cleanupChecks make the 20 seconds between two attempts.
+	cleanupChecks = 4
 	// cleanupAttempts is how many attempts in a row must fail on a GPU before it is withheld.
 	cleanupAttempts = 3
 )
@@ -33,61 +36,121 @@ type cleanupRetrier struct {
 	finish   func(context.Context) error
 	toLoop   chan<- follow.Event
 	interval time.Duration
+
+	// failures counts the failed attempts in a row, by GPU. It is nil before the first attempt.
+	failures map[string]int
+	reported follow.Problem
+}
+
+func newCleanupRetrier(in inputs, c core) *cleanupRetrier {
+	return &cleanupRetrier{
+		view: in.view, source: in.Source, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupChecks * in.check(),
+		reported: follow.Problem{Reason: fleet.CleanupFailed},
+	}
+}
+
+// atStart makes an attempt before anything is published. If it takes longer than a check of a call, it counts
+// as failed until [cleanupRetrier.run] knows better.
+func (r *cleanupRetrier) atStart(ctx context.Context) follow.Problem {
+	if driverstate.Usable(r.view.Load().Node) {
+		ctx, cancel := context.WithTimeout(ctx, r.interval/cleanupChecks)
+		defer cancel()
+		r.reported = r.attempt(ctx)
+	}
+	return r.reported
 }
 
 func (r *cleanupRetrier) run(ctx context.Context) {
-	var failures map[string]int
-	reported := follow.Problem{Reason: fleet.CleanupFailed}
-	for {
+	for r.awaitDriver(ctx) {
+		problem := r.attempt(ctx)
+		if ctx.Err() == nil && (problem.Message != r.reported.Message || !slices.Equal(problem.GPUs, r.reported.GPUs)) {
+			r.reported = problem
+			send[follow.Event](ctx, r.toLoop, problem)
+		}
+
 		select {
 		case <-ctx.Done():
-			return
 		case <-time.After(r.interval):
-		}
-		if !hasDriver(r.view.Load().Node) {
-			continue
-		}
-
-		err := r.finish(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			klog.FromContext(ctx).Error(err, "The devices of an ended claim could not be cleaned up; this is tried again")
-		}
-
-		// The source reads a GPU's profiles only rarely, so it may not have met this failure itself.
-		if source, ok := r.source.(interface{ SetReopenWanted(bool) }); ok {
-			source.SetReopenWanted(nvmlquery.MayBeRemembered(err))
-		}
-
-		var problem follow.Problem
-		problem, failures = cleanupProblem(err, failures)
-		if !reflect.DeepEqual(problem, reported) {
-			reported = problem
-			send[follow.Event](ctx, r.toLoop, problem)
 		}
 	}
 }
 
-// cleanupProblem takes the result of an attempt, and counts the failures in a row by GPU.
-func cleanupProblem(err error, before map[string]int) (follow.Problem, map[string]int) {
-	problem := follow.Problem{Reason: fleet.CleanupFailed}
-	failures := map[string]int{}
-	unfinished, failed := errors.AsType[*prepare.UnfinishedError](err)
-	if !failed {
-		return problem, failures
+// awaitDriver returns false if ctx ends before the NVIDIA driver can be used.
+func (r *cleanupRetrier) awaitDriver(ctx context.Context) bool {
+	for ctx.Err() == nil {
+		seen := r.view.Load()
+		if driverstate.Usable(seen.Node) {
+			return true
+		}
+
+		select {
+		case <-ctx.Done():
+		case <-seen.Replaced():
+		}
+	}
+	return false
+}
+
+// attempt cleans up once, and says which GPUs are to be withheld.
+func (r *cleanupRetrier) attempt(ctx context.Context) follow.Problem {
+	view := r.view.Load().View
+	err := r.finish(ctx)
+	if err != nil && ctx.Err() == nil {
+		klog.FromContext(ctx).Error(err, "The devices of an ended claim could not be cleaned up; this is tried again")
 	}
 
-	for _, gpu := range unfinished.GPUs {
-		failures[gpu] = before[gpu] + 1
-		if failures[gpu] >= cleanupAttempts {
+	// The source reads a GPU's profiles only rarely, so it may not have met this failure itself. And it
+	// does not know which GPUs an earlier process has seen.
+	if source, ok := r.source.(interface{ SetReopenWanted(bool) }); ok {
+		source.SetReopenWanted(nvmlquery.MayBeRemembered(err) || lacksRecordedGPU(view))
+	}
+
+	r.failures = countCleanupFailures(r.failures, err, view.Model)
+	problem := follow.Problem{Reason: fleet.CleanupFailed}
+	for _, gpu := range slices.Sorted(maps.Keys(r.failures)) {
+		if r.failures[gpu] >= cleanupAttempts {
 			problem.GPUs = append(problem.GPUs, gpu)
 		}
 	}
-	if len(problem.GPUs) > 0 {
+
+	switch {
+	case len(problem.GPUs) == 0:
+	case err == nil:
+		problem.Message = r.reported.Message
+	default:
 		problem.Message = fmt.Sprintf("the devices of an ended claim cannot be cleaned up, so new claims do not get their GPU. The kubelet plugin keeps trying; "+
 			"if this lasts, %s. The error was: %v", nodeproblem.Remedy(problem.Reason), err)
 	}
-	return problem, failures
+	return problem
+}
+
+// countCleanupFailures adds the result of an attempt. The first failure of a process counts as confirmed,
+// because the last process has failed too. No attempt is made on a GPU that hangs, so its count stays.
+func countCleanupFailures(before map[string]int, err error, model *devicemodel.Model) map[string]int {
+	failures := map[string]int{}
+	for gpu, count := range before {
+		if slices.ContainsFunc(model.DevicesOf(gpu), devicemodel.Device.Hangs) {
+			failures[gpu] = count
+		}
+	}
+
+	if unfinished, failed := errors.AsType[*prepare.UnfinishedError](err); failed {
+		for _, gpu := range unfinished.GPUs {
+			failures[gpu] = before[gpu] + 1
+			if before == nil {
+				failures[gpu] = cleanupAttempts
+			}
+		}
+	}
+	return failures
+}
+
+// lacksRecordedGPU says whether NVML leaves out a GPU that it has listed before, so no container hides it.
+func lacksRecordedGPU(view follow.View) bool {
+	for _, record := range view.Health {
+		if slices.Contains(view.Node.LeftOut, record.PCIBusID) {
+			return true
+		}
+	}
+	return false
 }

@@ -50,7 +50,7 @@ func TestEachFaultOfTheMatrixIsOneLineOfTheGPUNode(t *testing.T) {
 			}
 			s.config.Probe = true
 			if f.name == "NVML hangs" {
-				s.hangLookInterval = 100 * time.Millisecond
+				s.hangCheckInterval = 100 * time.Millisecond
 			}
 			if f.before != nil {
 				f.before(s)

@@ -18,16 +18,16 @@ import (
 // hardwareLoop turns events into the node's state and slices: it gives them to [follow.Step], and
 // carries out the effects. It runs on the goroutine of [Driver.Run], and is the only writer of the view.
 type hardwareLoop struct {
-	source    inventory.Source
-	preparer  *prepare.Preparer
-	records   claimRecords
-	fence     *fencing
-	loans     loans
-	health    healthStore
-	problems  problemReporter
-	statuses  statusQueue
-	events    *eventRecorder
-	view      *current.View
+	source   inventory.Source
+	preparer *prepare.Preparer
+	records  claimRecords
+	fence    *fencing
+	loans    loans
+	health   healthStore
+	problems problemReporter
+	statuses statusQueue
+	events   *eventRecorder
+	view     *current.View
 	// These have other parts look again, and do not block.
 	ownersChanged, claimsChanged, probeAgain func()
 	now                                      func() time.Time
@@ -98,10 +98,8 @@ func (l *hardwareLoop) next(ctx context.Context) follow.Event {
 		happened := l.happened
 		fenceChanged := l.fence.changed
 		due := l.due
-		if l.reread != nil {
-			found = nil
-		}
 		if l.late != nil {
+			found = nil
 			happened = nil
 			fenceChanged = nil
 			due = nil
@@ -117,7 +115,9 @@ func (l *hardwareLoop) next(ctx context.Context) follow.Event {
 			l.late = nil
 			return reading
 		case node := <-found:
-			return follow.Found{Node: node, Held: l.readHeld(ctx), Lent: l.loans.lent(ctx)}
+			// An Xid must not wait for a reading that is slow. That one may be older, so another follows it.
+			l.readTwice = l.reread != nil
+			return follow.Found{Node: l.newest(node), Held: l.readHeld(ctx), Lent: l.loans.lent(ctx)}
 		case <-fenceChanged:
 			return follow.FenceChanged{State: l.fence.watcher.State()}
 		case <-due:
@@ -126,6 +126,14 @@ func (l *hardwareLoop) next(ctx context.Context) follow.Event {
 			return event
 		}
 	}
+}
+
+// newest keeps a node that has waited for the loop from undoing a later reading.
+func (l *hardwareLoop) newest(found inventory.Node) inventory.Node {
+	if source, ok := l.source.(interface{ Newest() inventory.Node }); ok {
+		return source.Newest()
+	}
+	return found
 }
 
 // handle takes one step and carries out its effects. It returns the effect that ends the driver.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -81,7 +82,7 @@ func (w *partitionWatcher) run(ctx context.Context) {
 	for {
 		view := w.view.Load()
 		// A driver that is released or unloaded may come back with other settings.
-		if view.Node.DriverVersion.Raw != driver || !hasDriver(view.Node) {
+		if view.Node.DriverVersion.Raw != driver || !driverstate.Usable(view.Node) {
 			w.forget()
 		}
 		driver = view.Node.DriverVersion.Raw

@@ -17,7 +17,7 @@
 //     publication at a time is under way. When it is over, the latest devices are published if
 //     they have changed since.
 //   - The answer to [ReadAgain] is the next reading: nodes that the source finds before it
-//     are taken over after it, so that no older reading undoes them. Other events come first only
+//     are taken over after it, as the source's newest reading. Other events come first only
 //     if NVML is slow or hangs.
 //   - Every reading is taken over in the same way, whatever asked for it. If it shows
 //     another NVIDIA driver, the prepared claims are repaired.
@@ -34,6 +34,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -99,7 +100,7 @@ type View struct {
 
 // CanProbe says whether there are devices, and an NVIDIA driver to try them with.
 func (v View) CanProbe() bool {
-	return v.Node.Problem == "" && v.Node.Changing == "" && len(v.Model.Devices) > 0
+	return driverstate.Usable(v.Node) && len(v.Model.Devices) > 0
 }
 
 // ErrReplaced ends a driver that is to be started again.
@@ -214,7 +215,7 @@ func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, ro
 		return s.end(ErrReplaced)
 	}
 	before, after := s.view.Node.DriverVersion.Raw, node.DriverVersion.Raw
-	back := s.view.Node.Changing != "" && node.Changing == "" || slices.ContainsFunc(node.GPUs, s.view.answersAgain)
+	back := (driverstate.Changing(s.view.Node) && !driverstate.Changing(node)) || slices.ContainsFunc(node.GPUs, s.view.answersAgain)
 	moved := slices.ContainsFunc(node.GPUs, s.view.movedTo) || node.DriverRoot != "" && node.DriverRoot != s.view.Node.DriverRoot
 	hostDevicesChanged := !slices.Equal(node.HostDevices, s.view.Node.HostDevices)
 	s, show := s.show(node, s.examine(s.view.Health, node, now), owned)
@@ -231,14 +232,11 @@ func (s State) takeOver(node inventory.Node, owned partitions, now time.Time, ro
 // examine assesses the health of the GPUs in a reading. While the driver is being changed, a
 // reading repeats the previous one and says nothing new, unless only the versions differ.
 func (s State) examine(known map[string]health.Record, node inventory.Node, now time.Time) map[string]health.Record {
-	if repeats(node) {
+	if driverstate.Repeated(node) {
 		return known
 	}
 	return health.StepAll(known, health.Recall(known, node), s.judge, now)
 }
-
-// repeats reports whether a reading only repeats the last one in which NVML could be used.
-func repeats(node inventory.Node) bool { return node.Changing != "" && !node.VersionsDiffer }
 
 // movedTo says whether a GPU has a device node that it did not have before. One that was taken from
 // the driver and given back may have another GPU's former node.
@@ -250,7 +248,7 @@ func (v View) movedTo(gpu inventory.GPU) bool {
 
 // show builds the devices of a node.
 func (s State) show(node inventory.Node, records map[string]health.Record, owned partitions) (State, Effect) {
-	if s.hung.All && len(node.GPUs) == 0 && node.Changing != "" {
+	if s.hung.All && driverstate.GPUsUnknown(node) {
 		// NVML has hung since the start, and the previous plugin's devices must not stay on offer.
 		node.GPUs = health.Recorded(records)
 	}
@@ -292,7 +290,7 @@ const (
 // cannot use until all slices are written.
 func (s State) publish(effects []Effect, room roomTiming) (State, []Effect) {
 	node := s.view.Node
-	unknown := len(node.GPUs) == 0 && node.Changing != "" && node.Problem == ""
+	unknown := driverstate.GPUsUnknown(node) && node.Problem == ""
 	if s.gates == nil || s.awaitFence || s.awaitCordon || s.awaitProbe && s.view.CanProbe() || s.publishing || unknown {
 		return s, effects
 	}

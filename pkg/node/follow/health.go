@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -23,7 +24,7 @@ func (s State) keepHealth(effects []Effect) (State, []Effect) {
 			save.Records[uuid] = record
 		}
 		// No reading changes the health while the driver is being changed.
-		if at := record.Due(); !at.IsZero() && !repeats(s.view.Node) && (due.IsZero() || at.Before(due)) {
+		if at := record.Due(); !at.IsZero() && !driverstate.Repeated(s.view.Node) && (due.IsZero() || at.Before(due)) {
 			due = at
 		}
 	}
@@ -54,7 +55,7 @@ func (v View) answersAgain(gpu inventory.GPU) bool {
 // missesGPUIn says whether a reading lacks a GPU of the view. That needs a second reading: this one may
 // be older than the view, or NVML may have renumbered its GPUs while it was made.
 func (v View) missesGPUIn(node inventory.Node) bool {
-	return node.Problem == "" && node.Changing == "" && slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
+	return driverstate.Usable(node) && slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
 		return !slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == before.UUID || gpu.PCIBusID == before.PCIBusID })
 	})
 }

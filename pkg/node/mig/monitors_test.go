@@ -59,6 +59,16 @@ func TestMonitoringThatDoesNotLetGoIsNamed(t *testing.T) {
 			t.Errorf("%s: %v after %d attempts, %d of them in a pause; want 4 and 3", name, err, *attempts, *paused)
 		}
 	}
+
+	// Each pause costs the other GPUs their Xids, so after three in a row there is none for a while.
+	*paused = 0
+	for range 4 {
+		wantError(t, manager.Remove(t.Context(), p), "monitoring")
+	}
+	if *paused != 2*3 {
+		t.Errorf("four more removals have made %d attempts in a pause, want three in each of the first two", *paused)
+	}
+
 	if left, err := os.ReadDir(string(lib.Release)); err != nil || len(left) > 0 {
 		t.Errorf("left in the release directory: %v, %v", left, err)
 	}

@@ -2,10 +2,13 @@ package nodewriter
 
 import (
 	"context"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/internal/protocol/fillorder"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
@@ -16,13 +19,14 @@ const fillOrderManager = "apportion-fill-order"
 func (l Labels) applyFillOrder(ctx context.Context, node *corev1.Node, v follow.View) error {
 	gpus := len(v.Node.GPUs)
 	for _, skipped := range v.Model.Skipped {
-		if skipped.ByPolicy {
+		listed := slices.ContainsFunc(v.Node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == skipped.UUID })
+		if skipped.ByPolicy && listed {
 			gpus--
 		}
 	}
 
 	_, numbered := node.Labels[fillorder.Label]
-	if numbered || gpus < 1 || v.Node.Problem != "" || v.Node.Changing != "" {
+	if numbered || gpus < 1 || !driverstate.Usable(v.Node) {
 		return nil
 	}
 	return l.applyAs(ctx, fillOrderManager, node, map[string]string{fillorder.Label: fillorder.Of(node.Name, gpus)})

@@ -31,6 +31,7 @@ func TestANodeGetsItsNumberOnce(t *testing.T) {
 	}{
 		"two GPUs":                  {facts: two, want: "2"},
 		"one of them is excluded":   {facts: two, skipped: []devicemodel.Skipped{{ByPolicy: true}}, want: "1"},
+		"an excluded GPU is gone":   {facts: two, skipped: []devicemodel.Skipped{{UUID: "GPU-gone", ByPolicy: true}}, want: "2"},
 		"no GPUs":                   {},
 		"an unreadable driver":      {facts: inventory.Node{GPUs: two.GPUs, Problem: "not loaded"}},
 		"an administrator's number": {facts: two, stored: "15", seen: "15", want: "15"},
