@@ -182,6 +182,10 @@ test-bruteforce: ## Compare the allocator, the search for room and defrag with b
 	go test -count=1 $(LONG_TIMEOUT) -v ./pkg/plan/internal/bruteforce -clusters 2000 -traces 20 -small-traces 200
 	go test -count=1 $(LONG_TIMEOUT) -v -run RandomTenants ./pkg/plan/preempt/controller -runs 500
 
+.PHONY: test-histories
+test-histories: ## Check the promises about a GPU's health on CASES random histories of overlapping faults.
+	go test -vet=off -count=1 $(LONG_TIMEOUT) -v -run '^TestThePromisesHold' ./pkg/node/driver -histories $(or $(CASES),5000)
+
 .PHONY: test-nvml-errors
 test-nvml-errors: ## Have each NVML call of the inventory and the exporter fail with each error code.
 	go test -count=1 -run '^Test(EveryCall|NoCode)' ./pkg/metrics/gpumetrics -all-codes

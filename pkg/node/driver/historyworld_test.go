@@ -1,0 +1,293 @@
+package driver
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+	"github.com/fsnotify/fsnotify"
+	"github.com/go-logr/logr"
+	"k8s.io/client-go/tools/record"
+	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+	"apportion.dev/apportion/internal/util/dirwatch"
+	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/gpu/release"
+	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/node/internal/current"
+	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/ownership"
+)
+
+const historyDriver = "615.71.09"
+
+// historyNode is a fake machine, on which histories run one after the other.
+type historyNode struct {
+	t       *testing.T
+	machine *fakegpu.Machine
+	uuids   []string
+	config  Config
+}
+
+func newHistoryNode(t *testing.T) *historyNode {
+	// The health records are synced to their disk, which would take most of the time.
+	dir, err := os.MkdirTemp("/dev/shm", "histories-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+
+	n := &historyNode{t: t, config: Config{DriverName: "gpu.apportion.dev", NodeName: "node-a", BootID: "boot-1", PluginsDir: dir, CDIRoot: filepath.Join(dir, "cdi")}}
+	n.machine, err = fakegpu.Create(filepath.Join(dir, "machine"), fakegpu.Spec{Node: "node-a", DriverVersion: historyDriver, GPUs: slices.Repeat([]string{"l4"}, historyGPUs)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	summary, err := n.machine.Summary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, gpu := range summary.GPUs {
+		n.uuids = append(n.uuids, gpu.UUID)
+	}
+	return n
+}
+
+// historyWorld is the node during one history.
+type historyWorld struct {
+	*historyNode
+	t     *testing.T
+	began time.Time
+	// releaseEvents stands for inotify on the directory of releases.
+	releaseEvents chan fsnotify.Event
+
+	// mu guards the rest, and the plugin's [observedNVML]. It is never held while time passes.
+	mu       sync.Mutex
+	faults   []incident
+	lastEdge time.Time
+	// changed is closed when a fault begins or ends.
+	changed chan struct{}
+	// plugin is nil while none runs.
+	plugin             *historyPlugin
+	gpus               [historyGPUs]gpuTruth
+	readingsThisSecond int
+	verdict
+}
+
+func newHistoryWorld(t *testing.T, n *historyNode) *historyWorld {
+	w := &historyWorld{historyNode: n, t: t, began: time.Now(), releaseEvents: make(chan fsnotify.Event, 1), changed: make(chan struct{})}
+	w.must(os.MkdirAll(string(n.config.Release()), 0o755))
+	return w
+}
+
+func (w *historyWorld) must(err error) {
+	if err != nil {
+		w.t.Error(err)
+	}
+}
+
+func (w *historyWorld) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *historyWorld) has(kind mishap, gpu int) bool {
+	return slices.ContainsFunc(w.faults, func(i incident) bool { return i.kind == kind && i.gpu == gpu })
+}
+
+// end leaves the machine as it was before the history.
+func (w *historyWorld) end() {
+	if w.plugin != nil {
+		w.killPlugin()
+	}
+	for _, i := range slices.Clone(w.faults) {
+		if i.kind != pluginDown {
+			w.apply(i, false)
+		}
+	}
+	w.must(os.RemoveAll(w.config.Dir()))
+}
+
+// apply begins or ends a fault.
+func (w *historyWorld) apply(i incident, begins bool) {
+	var active bool
+	w.locked(func() {
+		if begins {
+			w.faults = append(w.faults, i)
+			w.note("begins: %s", i)
+		} else {
+			w.faults = slices.DeleteFunc(w.faults, func(other incident) bool { return other == i })
+			w.note("ends: %s", i)
+		}
+		if i.gpu != wholeNode {
+			w.applyToGPU(i, begins)
+		}
+
+		active = w.has(i.kind, i.gpu)
+		w.lastEdge = time.Now()
+		close(w.changed)
+		w.changed = make(chan struct{})
+	})
+
+	switch p := w.plugin; {
+	case i.kind == pluginDown && active && p != nil:
+		w.killPlugin()
+	case i.kind == pluginDown && !active:
+		w.startPlugin()
+	case i.kind == otherModule:
+		version := map[bool]string{true: "580.95.05", false: historyDriver}[active]
+		w.must(os.WriteFile(filepath.Join(w.machine.DriverRoot(), "sys/module/nvidia/version"), []byte(version+"\n"), 0o644))
+	case i.kind == driverAskedFor:
+		w.setRelease(active)
+	case i.kind == longPrepare && begins && p != nil:
+		p.running.Go(func() { p.keepOpen(i.length) })
+	}
+}
+
+func (w *historyWorld) setRelease(active bool) {
+	if active {
+		w.must(w.config.Release().Ask(release.Request{Until: time.Now().Add(time.Hour)}))
+	} else {
+		w.must(w.config.Release().End())
+	}
+
+	select {
+	case w.releaseEvents <- fsnotify.Event{}:
+	default: // One is waiting already.
+	}
+}
+
+func (w *historyWorld) applyToGPU(i incident, begins bool) {
+	uuid := w.uuids[i.gpu]
+	switch {
+	case i.kind == xid140:
+		if begins && !w.has(offTheBus, i.gpu) {
+			w.must(w.machine.RaiseXID(uuid, 140))
+		}
+	case w.has(offTheBus, i.gpu):
+		w.must(w.machine.LoseGPU(uuid))
+	case w.has(notStarting, i.gpu):
+		w.must(w.machine.LeaveOutGPU(uuid))
+	case w.has(silentFirmware, i.gpu):
+		w.must(w.machine.LoseGPUWith(uuid, "unknown"))
+	default:
+		w.must(w.machine.RestoreGPU(uuid))
+	}
+
+	if i.kind == offTheBus && begins {
+		w.gpus[i.gpu].falls++
+		w.gpus[i.gpu].needsReset = false
+	}
+}
+
+// historyPlugin is one run of the kubelet plugin, with the parts that decide about a GPU's health.
+type historyPlugin struct {
+	*observedNVML
+	library *inventory.Library
+	source  *inventory.NVML
+	cancel  func()
+	running sync.WaitGroup
+}
+
+func (w *historyWorld) startPlugin() {
+	machine, err := fakegpu.Open(w.machine.Dir())
+	w.must(err)
+	p := &historyPlugin{observedNVML: newObservedNVML(w, machine.NVML()), library: inventory.OpenLibrary("", machine.DriverRoot())}
+	p.library.Load = func(string) (nvml.Interface, error) { return p.observedNVML, nil }
+	p.library.Release = w.config.Release()
+	calls := nvmlcalls.Track(p.library)
+	p.source = inventory.NewNVML(inventory.Options{Library: p.library, SysFS: machine.SysFS()})
+
+	ctx, cancel := context.WithCancel(dirwatch.WithEvents(klog.NewContext(w.t.Context(), logr.Discard()), w.releaseEvents))
+	p.cancel = cancel
+	w.locked(func() { w.plugin = p })
+	p.running.Go(func() { w.must(p.run(ctx, calls)) })
+}
+
+// killPlugin also ends what only that process knew.
+func (w *historyWorld) killPlugin() {
+	p := w.plugin
+	w.locked(func() { w.plugin = nil })
+	p.cancel()
+	close(p.killed)
+	p.running.Wait()
+	w.must(p.source.Close())
+
+	w.locked(func() {
+		for i := range w.gpus {
+			w.gpus[i].failures = nil
+			// The manual says that an Xid is lost if the plugin stops before it has recorded it.
+			w.gpus[i].heard = false
+		}
+	})
+}
+
+// keepOpen does to NVML what a Prepare does.
+func (p *historyPlugin) keepOpen(length time.Duration) {
+	if p.library.Init() != nvml.SUCCESS {
+		return
+	}
+	p.sleep(length)
+	if ret := p.library.Shutdown(); ret != nvml.SUCCESS {
+		p.w.must(ret)
+	}
+}
+
+// run starts the parts as [active] does, on a node without claims.
+func (p *historyPlugin) run(ctx context.Context, calls *nvmlcalls.Tracker) error {
+	w := p.w
+	specs, err := w.config.newSpecs(w.config.DriverName, p.library)
+	if err != nil {
+		return err
+	}
+	preparer, err := prepare.New(prepare.Options{Dir: w.config.Dir(), Specs: specs, Compute: w.config.mpsClient()})
+	if err != nil {
+		return err
+	}
+	defer preparer.Close()
+
+	in := inputs{
+		Providers: Providers{Source: p.source, Library: p.library, Calls: calls, Metrics: NewMetrics()},
+		config:    w.config, publisher: &publisher{}, view: current.New(w.config.firstState().View()), now: time.Now,
+	}
+	c := core{
+		events: &eventRecorder{recorder: &record.FakeRecorder{}}, toLoop: make(chan follow.Event), fence: &fencing{}, holders: &holders{},
+		preparer: preparer, records: preparer.Prepared, loans: loans{preparer: preparer},
+	}
+	loop := newHardwareLoop(in, c, func() {})
+	defer loop.readings.Wait()
+	loop.problems.owners = func() ownership.Snapshot { return ownership.Snapshot{} }
+	loop.ownersChanged = func() { p.tell(func() { w.shown(in.view.Load().View) }) }
+	loop.publishing = &p.running
+	loop.publish = func(_ context.Context, slices []devicemodel.Slice) error {
+		p.tell(func() { w.published(slices) })
+		return nil
+	}
+
+	node, err := readFirst(ctx, p.source, &p.running)
+	if err != nil {
+		return nil //nolint:nilerr // The plugin was killed.
+	}
+	loop.handle(ctx, follow.Started{Node: node, Health: loop.health.read(ctx)})
+	loop.handle(ctx, follow.GatesLearned{Gates: follow.Gates{Partitions: true, Shares: true, Taints: true}})
+
+	for _, work := range []worker{loop.watchSource, newHangWatcher(in, c).run, newCleanupRetrier(in, c).run} {
+		p.running.Go(func() { work(ctx) })
+	}
+	if err := loop.run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
