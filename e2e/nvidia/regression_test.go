@@ -193,7 +193,7 @@ func TestAPartitionIsPreparedWhileAnotherGPUHangs(t *testing.T) {
 		m.allowPartitions(3)
 		n := m.startPlugin()
 		m.inject(fault{gpu: 0, command: everyCall, delay: untilRepaired})
-		n.awaitTaints("not-ready=NVMLNotAnswering", "", "", "")
+		n.awaitTaints(notAnswering, "", "", "")
 
 		n.forbidTaint(anyTaint, 1, 2, 3)
 		n.prepare(partitionName(3, "1g-10gb", 0))

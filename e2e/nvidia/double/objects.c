@@ -129,10 +129,15 @@ NV_STATUS duplicate(NVOS55_PARAMETERS *p) {
 	return keep(&o, place(&o, p->hClient, p->hParent, &p->hObject));
 }
 
-// Freeing can hang, but it succeeds also on a GPU that is lost.
+// The module asks the firmware when it frees one of these.
+static bool has_part_in_firmware(struct object *o) {
+	return o->class == NV01_DEVICE_0 || o->class == NV20_SUBDEVICE_0 || o->class == NV01_EVENT || o->class == NV01_EVENT_OS_EVENT;
+}
+
+// Freeing can be slow or hang, but it succeeds also on a GPU that is lost.
 NV_STATUS free_handle(NVOS00_PARAMETERS *p) {
 	struct object *o = find_object(p->hRoot, p->hObjectOld);
-	meet_faults(o ? o->gpu : NONE, OTHER_CALL, false);
+	meet_faults(o ? o->gpu : NONE, OTHER_CALL, o && has_part_in_firmware(o));
 
 	o = find_object(p->hRoot, p->hObjectOld);
 	if (!o)
