@@ -763,6 +763,15 @@ func (h device) GetGpuOperationMode() (r0 nvml.GpuOperationMode, r1 nvml.GpuOper
 	return v0, v1, code
 }
 
+func (h device) GetGpuUptime_v1() (r0 nvml.GpuUptime_v1, ret nvml.Return) {
+	var v0 nvml.GpuUptime_v1
+	code := h.read("GetGpuUptime_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuUptime_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
 func (h device) GetGraphicsRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Return) {
 	var v0 []nvml.ProcessInfo
 	code := h.read("GetGraphicsRunningProcesses", func() (ret nvml.Return) { v0, ret = h.Device.GetGraphicsRunningProcesses(); return ret })
@@ -1131,6 +1140,15 @@ func (h device) GetNvLinkErrorCounter(a0 int, a1 nvml.NvLinkErrorCounter) (r0 ui
 	return v0, code
 }
 
+func (h device) GetNvLinkInfo_v3() (r0 nvml.NvLinkInfo_v3, ret nvml.Return) {
+	var v0 nvml.NvLinkInfo_v3
+	code := h.read("GetNvLinkInfo_v3", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkInfo_v3(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
 func (h device) GetNvLinkRemoteDeviceType(a0 int) (r0 nvml.IntNvLinkDeviceType, ret nvml.Return) {
 	var v0 nvml.IntNvLinkDeviceType
 	code := h.read("GetNvLinkRemoteDeviceType", func() (ret nvml.Return) { v0, ret = h.Device.GetNvLinkRemoteDeviceType(a0); return ret })
@@ -1198,6 +1216,24 @@ func (h device) GetNvLinkVersion(a0 int) (r0 uint32, ret nvml.Return) {
 func (h device) GetNvlinkBwMode() (r0 nvml.NvlinkGetBwMode, ret nvml.Return) {
 	var v0 nvml.NvlinkGetBwMode
 	code := h.read("GetNvlinkBwMode", func() (ret nvml.Return) { v0, ret = h.Device.GetNvlinkBwMode(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
+func (h device) GetNvlinkNvlePrivateInfo_v1() (r0 nvml.NvlinkNvlePrivateInfo_v1, ret nvml.Return) {
+	var v0 nvml.NvlinkNvlePrivateInfo_v1
+	code := h.read("GetNvlinkNvlePrivateInfo_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetNvlinkNvlePrivateInfo_v1(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
+func (h device) GetNvlinkRemapTableInfo_v1() (r0 nvml.NvlinkGetRemapTableInfo_v1, ret nvml.Return) {
+	var v0 nvml.NvlinkGetRemapTableInfo_v1
+	code := h.read("GetNvlinkRemapTableInfo_v1", func() (ret nvml.Return) { v0, ret = h.Device.GetNvlinkRemapTableInfo_v1(); return ret })
 	if code == inventory.NoAnswer {
 		return r0, code
 	}
@@ -1558,24 +1594,22 @@ func (h device) GetSupportedEventTypes() (r0 uint64, ret nvml.Return) {
 	return v0, code
 }
 
-func (h device) GetSupportedGraphicsClocks(a0 int) (r0 int, r1 uint32, ret nvml.Return) {
-	var v0 int
-	var v1 uint32
-	code := h.read("GetSupportedGraphicsClocks", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetSupportedGraphicsClocks(a0); return ret })
+func (h device) GetSupportedGraphicsClocks(a0 int) (r0 []uint32, ret nvml.Return) {
+	var v0 []uint32
+	code := h.read("GetSupportedGraphicsClocks", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedGraphicsClocks(a0); return ret })
 	if code == inventory.NoAnswer {
-		return r0, r1, code
+		return r0, code
 	}
-	return v0, v1, code
+	return v0, code
 }
 
-func (h device) GetSupportedMemoryClocks() (r0 int, r1 uint32, ret nvml.Return) {
-	var v0 int
-	var v1 uint32
-	code := h.read("GetSupportedMemoryClocks", func() (ret nvml.Return) { v0, v1, ret = h.Device.GetSupportedMemoryClocks(); return ret })
+func (h device) GetSupportedMemoryClocks() (r0 []uint32, ret nvml.Return) {
+	var v0 []uint32
+	code := h.read("GetSupportedMemoryClocks", func() (ret nvml.Return) { v0, ret = h.Device.GetSupportedMemoryClocks(); return ret })
 	if code == inventory.NoAnswer {
-		return r0, r1, code
+		return r0, code
 	}
-	return v0, v1, code
+	return v0, code
 }
 
 func (h device) GetSupportedPerformanceStates() (r0 []nvml.Pstates, ret nvml.Return) {
@@ -1738,6 +1772,11 @@ func (h device) IsMigDeviceHandle() (r0 bool, ret nvml.Return) {
 		return r0, code
 	}
 	return v0, code
+}
+
+func (h device) LockNvlinkRemapTable_v1(a0 *nvml.NvlinkLockRemapTable_v1) (ret nvml.Return) {
+	defer h.end(h.begin("LockNvlinkRemapTable_v1"), &ret)
+	return h.Device.LockNvlinkRemapTable_v1(a0)
 }
 
 func (h device) OnSameBoard(a0 nvml.Device) (r0 int, ret nvml.Return) {
@@ -1940,6 +1979,11 @@ func (h device) SetNvlinkBwModeAsync_v1(a0 *nvml.NvlinkSetBwModeAsync_v1) (ret n
 	return h.Device.SetNvlinkBwModeAsync_v1(a0)
 }
 
+func (h device) SetNvlinkNvleReady_v1(a0 *nvml.NvlinkSetNvleReady_v1) (ret nvml.Return) {
+	defer h.end(h.begin("SetNvlinkNvleReady_v1"), &ret)
+	return h.Device.SetNvlinkNvleReady_v1(a0)
+}
+
 func (h device) SetPersistenceMode(a0 nvml.EnableState) (ret nvml.Return) {
 	defer h.end(h.begin("SetPersistenceMode"), &ret)
 	return h.Device.SetPersistenceMode(a0)
@@ -1968,6 +2012,11 @@ func (h device) SetTemperatureThreshold(a0 nvml.TemperatureThresholds, a1 int) (
 func (h device) SetVirtualizationMode(a0 nvml.GpuVirtualizationMode) (ret nvml.Return) {
 	defer h.end(h.begin("SetVirtualizationMode"), &ret)
 	return h.Device.SetVirtualizationMode(a0)
+}
+
+func (h device) SetupNvlinkNvleEncryptionKey_v1(a0 *nvml.NvlinkSetupNvleEncryptionKey_v1) (ret nvml.Return) {
+	defer h.end(h.begin("SetupNvlinkNvleEncryptionKey_v1"), &ret)
+	return h.Device.SetupNvlinkNvleEncryptionKey_v1(a0)
 }
 
 func (h device) ValidateInforom() (ret nvml.Return) {
@@ -2230,6 +2279,15 @@ func (h library) SystemGetConfComputeKeyRotationThresholdInfo() (r0 nvml.ConfCom
 func (h library) SystemGetConfComputeSettings() (r0 nvml.SystemConfComputeSettings, ret nvml.Return) {
 	var v0 nvml.SystemConfComputeSettings
 	code := h.read("SystemGetConfComputeSettings", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeSettings(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
+func (h library) SystemGetConfComputeSettings_v2() (r0 nvml.SystemConfComputeSettings_v2, ret nvml.Return) {
+	var v0 nvml.SystemConfComputeSettings_v2
+	code := h.read("SystemGetConfComputeSettings_v2", func() (ret nvml.Return) { v0, ret = h.Interface.SystemGetConfComputeSettings_v2(); return ret })
 	if code == inventory.NoAnswer {
 		return r0, code
 	}

@@ -427,6 +427,11 @@ func (Device) GetGpuOperationMode() (r0 nvml.GpuOperationMode, r1 nvml.GpuOperat
 	return
 }
 
+func (Device) GetGpuUptime_v1() (r0 nvml.GpuUptime_v1, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
 func (Device) GetGraphicsRunningProcesses() (r0 []nvml.ProcessInfo, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
@@ -595,6 +600,11 @@ func (Device) GetNvLinkErrorCounter(a0 int, a1 nvml.NvLinkErrorCounter) (r0 uint
 
 func (Device) GetNvLinkInfo() (r0 nvml.NvLinkInfoHandler) { return }
 
+func (Device) GetNvLinkInfo_v3() (r0 nvml.NvLinkInfo_v3, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
 func (Device) GetNvLinkRemoteDeviceType(a0 int) (r0 nvml.IntNvLinkDeviceType, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
@@ -631,6 +641,16 @@ func (Device) GetNvLinkVersion(a0 int) (r0 uint32, ret nvml.Return) {
 }
 
 func (Device) GetNvlinkBwMode() (r0 nvml.NvlinkGetBwMode, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
+func (Device) GetNvlinkNvlePrivateInfo_v1() (r0 nvml.NvlinkNvlePrivateInfo_v1, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
+func (Device) GetNvlinkRemapTableInfo_v1() (r0 nvml.NvlinkGetRemapTableInfo_v1, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
 }
@@ -820,12 +840,12 @@ func (Device) GetSupportedEventTypes() (r0 uint64, ret nvml.Return) {
 	return
 }
 
-func (Device) GetSupportedGraphicsClocks(a0 int) (r0 int, r1 uint32, ret nvml.Return) {
+func (Device) GetSupportedGraphicsClocks(a0 int) (r0 []uint32, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
 }
 
-func (Device) GetSupportedMemoryClocks() (r0 int, r1 uint32, ret nvml.Return) {
+func (Device) GetSupportedMemoryClocks() (r0 []uint32, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
 }
@@ -1004,6 +1024,11 @@ func (Device) GpmSetStreamingEnabled(a0 uint32) (ret nvml.Return) {
 }
 
 func (Device) IsMigDeviceHandle() (r0 bool, ret nvml.Return) { ret = nvml.ERROR_NOT_SUPPORTED; return }
+
+func (Device) LockNvlinkRemapTable_v1(a0 *nvml.NvlinkLockRemapTable_v1) (ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
 
 func (Device) OnSameBoard(a0 nvml.Device) (r0 int, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
@@ -1186,6 +1211,11 @@ func (Device) SetNvlinkBwModeAsync_v1(a0 *nvml.NvlinkSetBwModeAsync_v1) (ret nvm
 	return
 }
 
+func (Device) SetNvlinkNvleReady_v1(a0 *nvml.NvlinkSetNvleReady_v1) (ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
 func (Device) SetPersistenceMode(a0 nvml.EnableState) (ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
@@ -1232,6 +1262,11 @@ func (Device) SetVgpuSchedulerState_v2(a0 *nvml.VgpuSchedulerState_v2) (ret nvml
 }
 
 func (Device) SetVirtualizationMode(a0 nvml.GpuVirtualizationMode) (ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
+func (Device) SetupNvlinkNvleEncryptionKey_v1(a0 *nvml.NvlinkSetupNvleEncryptionKey_v1) (ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
 }
@@ -2158,6 +2193,14 @@ func (Interface) DeviceGetGpuOperationMode(a0 nvml.Device) (r0 nvml.GpuOperation
 	return a0.GetGpuOperationMode()
 }
 
+func (Interface) DeviceGetGpuUptime_v1(a0 nvml.Device) (r0 nvml.GpuUptime_v1, ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.GetGpuUptime_v1()
+}
+
 func (Interface) DeviceGetGraphicsRunningProcesses(a0 nvml.Device) (r0 []nvml.ProcessInfo, ret nvml.Return) {
 	if a0 == nil {
 		ret = nvml.ERROR_INVALID_ARGUMENT
@@ -2513,6 +2556,14 @@ func (Interface) DeviceGetNvLinkErrorCounter(a0 nvml.Device, a1 int, a2 nvml.NvL
 
 func (Interface) DeviceGetNvLinkInfo(a0 nvml.Device) (r0 nvml.NvLinkInfoHandler) { return }
 
+func (Interface) DeviceGetNvLinkInfo_v3(a0 nvml.Device) (r0 nvml.NvLinkInfo_v3, ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.GetNvLinkInfo_v3()
+}
+
 func (Interface) DeviceGetNvLinkRemoteDeviceType(a0 nvml.Device, a1 int) (r0 nvml.IntNvLinkDeviceType, ret nvml.Return) {
 	if a0 == nil {
 		ret = nvml.ERROR_INVALID_ARGUMENT
@@ -2575,6 +2626,22 @@ func (Interface) DeviceGetNvlinkBwMode(a0 nvml.Device) (r0 nvml.NvlinkGetBwMode,
 		return
 	}
 	return a0.GetNvlinkBwMode()
+}
+
+func (Interface) DeviceGetNvlinkNvlePrivateInfo_v1(a0 nvml.Device) (r0 nvml.NvlinkNvlePrivateInfo_v1, ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.GetNvlinkNvlePrivateInfo_v1()
+}
+
+func (Interface) DeviceGetNvlinkRemapTableInfo_v1(a0 nvml.Device) (r0 nvml.NvlinkGetRemapTableInfo_v1, ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.GetNvlinkRemapTableInfo_v1()
 }
 
 func (Interface) DeviceGetNvlinkSupportedBwModes(a0 nvml.Device) (r0 nvml.NvlinkSupportedBwModes, ret nvml.Return) {
@@ -2897,7 +2964,7 @@ func (Interface) DeviceGetSupportedEventTypes(a0 nvml.Device) (r0 uint64, ret nv
 	return a0.GetSupportedEventTypes()
 }
 
-func (Interface) DeviceGetSupportedGraphicsClocks(a0 nvml.Device, a1 int) (r0 int, r1 uint32, ret nvml.Return) {
+func (Interface) DeviceGetSupportedGraphicsClocks(a0 nvml.Device, a1 int) (r0 []uint32, ret nvml.Return) {
 	if a0 == nil {
 		ret = nvml.ERROR_INVALID_ARGUMENT
 		return
@@ -2905,7 +2972,7 @@ func (Interface) DeviceGetSupportedGraphicsClocks(a0 nvml.Device, a1 int) (r0 in
 	return a0.GetSupportedGraphicsClocks(a1)
 }
 
-func (Interface) DeviceGetSupportedMemoryClocks(a0 nvml.Device) (r0 int, r1 uint32, ret nvml.Return) {
+func (Interface) DeviceGetSupportedMemoryClocks(a0 nvml.Device) (r0 []uint32, ret nvml.Return) {
 	if a0 == nil {
 		ret = nvml.ERROR_INVALID_ARGUMENT
 		return
@@ -3161,6 +3228,14 @@ func (Interface) DeviceIsMigDeviceHandle(a0 nvml.Device) (r0 bool, ret nvml.Retu
 		return
 	}
 	return a0.IsMigDeviceHandle()
+}
+
+func (Interface) DeviceLockNvlinkRemapTable_v1(a0 nvml.Device, a1 *nvml.NvlinkLockRemapTable_v1) (ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.LockNvlinkRemapTable_v1(a1)
 }
 
 func (Interface) DeviceModifyDrainState(a0 *nvml.PciInfo, a1 nvml.EnableState) (ret nvml.Return) {
@@ -3511,6 +3586,14 @@ func (Interface) DeviceSetNvlinkBwModeAsync_v1(a0 nvml.Device, a1 *nvml.NvlinkSe
 	return a0.SetNvlinkBwModeAsync_v1(a1)
 }
 
+func (Interface) DeviceSetNvlinkNvleReady_v1(a0 nvml.Device, a1 *nvml.NvlinkSetNvleReady_v1) (ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.SetNvlinkNvleReady_v1(a1)
+}
+
 func (Interface) DeviceSetPersistenceMode(a0 nvml.Device, a1 nvml.EnableState) (ret nvml.Return) {
 	if a0 == nil {
 		ret = nvml.ERROR_INVALID_ARGUMENT
@@ -3589,6 +3672,14 @@ func (Interface) DeviceSetVirtualizationMode(a0 nvml.Device, a1 nvml.GpuVirtuali
 		return
 	}
 	return a0.SetVirtualizationMode(a1)
+}
+
+func (Interface) DeviceSetupNvlinkNvleEncryptionKey_v1(a0 nvml.Device, a1 *nvml.NvlinkSetupNvleEncryptionKey_v1) (ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.SetupNvlinkNvleEncryptionKey_v1(a1)
 }
 
 func (Interface) DeviceValidateInforom(a0 nvml.Device) (ret nvml.Return) {
@@ -4019,6 +4110,11 @@ func (Interface) SystemGetConfComputeSettings() (r0 nvml.SystemConfComputeSettin
 	return
 }
 
+func (Interface) SystemGetConfComputeSettings_v2() (r0 nvml.SystemConfComputeSettings_v2, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
 func (Interface) SystemGetConfComputeState() (r0 nvml.ConfComputeSystemState, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
@@ -4424,6 +4520,7 @@ var Functions = []string{
 	"nvmlDeviceGetGpuInstances",
 	"nvmlDeviceGetGpuMaxPcieLinkGeneration",
 	"nvmlDeviceGetGpuOperationMode",
+	"nvmlDeviceGetGpuUptime_v1",
 	"nvmlDeviceGetGraphicsRunningProcesses",
 	"nvmlDeviceGetGridLicensableFeatures",
 	"nvmlDeviceGetGspFirmwareMode",
@@ -4471,6 +4568,7 @@ var Functions = []string{
 	"nvmlDeviceGetNvLinkCapability",
 	"nvmlDeviceGetNvLinkErrorCounter",
 	"nvmlDeviceGetNvLinkInfo",
+	"nvmlDeviceGetNvLinkInfo_v3",
 	"nvmlDeviceGetNvLinkRemoteDeviceType",
 	"nvmlDeviceGetNvLinkRemotePciInfo",
 	"nvmlDeviceGetNvLinkState",
@@ -4479,6 +4577,8 @@ var Functions = []string{
 	"nvmlDeviceGetNvLinkUtilizationCounter",
 	"nvmlDeviceGetNvLinkVersion",
 	"nvmlDeviceGetNvlinkBwMode",
+	"nvmlDeviceGetNvlinkNvlePrivateInfo_v1",
+	"nvmlDeviceGetNvlinkRemapTableInfo_v1",
 	"nvmlDeviceGetNvlinkSupportedBwModes",
 	"nvmlDeviceGetOfaUtilization",
 	"nvmlDeviceGetP2PStatus",
@@ -4553,6 +4653,7 @@ var Functions = []string{
 	"nvmlDeviceGetViolationStatus",
 	"nvmlDeviceGetVirtualizationMode",
 	"nvmlDeviceIsMigDeviceHandle",
+	"nvmlDeviceLockNvlinkRemapTable_v1",
 	"nvmlDeviceModifyDrainState",
 	"nvmlDeviceOnSameBoard",
 	"nvmlDevicePerfMetricsGetSamples_v1",
@@ -4598,6 +4699,7 @@ var Functions = []string{
 	"nvmlDeviceSetNvLinkUtilizationControl",
 	"nvmlDeviceSetNvlinkBwMode",
 	"nvmlDeviceSetNvlinkBwModeAsync_v1",
+	"nvmlDeviceSetNvlinkNvleReady_v1",
 	"nvmlDeviceSetPersistenceMode",
 	"nvmlDeviceSetPowerManagementLimit",
 	"nvmlDeviceSetPowerManagementLimit_v2",
@@ -4608,6 +4710,7 @@ var Functions = []string{
 	"nvmlDeviceSetVgpuSchedulerState",
 	"nvmlDeviceSetVgpuSchedulerState_v2",
 	"nvmlDeviceSetVirtualizationMode",
+	"nvmlDeviceSetupNvlinkNvleEncryptionKey_v1",
 	"nvmlDeviceValidateInforom",
 	"nvmlDeviceVgpuForceGspUnload",
 	"nvmlDeviceWorkloadPowerProfileClearRequestedProfiles",
@@ -4674,6 +4777,7 @@ var Functions = []string{
 	"nvmlSystemGetConfComputeGpusReadyState",
 	"nvmlSystemGetConfComputeKeyRotationThresholdInfo",
 	"nvmlSystemGetConfComputeSettings",
+	"nvmlSystemGetConfComputeSettings_v2",
 	"nvmlSystemGetConfComputeState",
 	"nvmlSystemGetCudaDriverVersion",
 	"nvmlSystemGetCudaDriverVersion_v2",
