@@ -52,3 +52,36 @@ func TestSimulateFollowsTheVersionOfKubernetes(t *testing.T) {
 		}
 	}
 }
+
+// tracedJob is a pod whose claim for admin access to all GPUs comes before its claim for one GPU.
+const tracedJob = `
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaimTemplate
+metadata: {name: observe}
+spec: {spec: {devices: {requests: [{name: all, exactly: {deviceClassName: gpu.apportion.dev, allocationMode: All, adminAccess: true}}]}}}
+---
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaimTemplate
+metadata: {name: one-gpu}
+spec: {spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev}}]}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: traced-job}
+spec:
+  containers: [{name: c, image: i}]
+  resourceClaims: [{name: observe, resourceClaimTemplateName: observe}, {name: work, resourceClaimTemplateName: one-gpu}]
+`
+
+// A g6.xlarge has one GPU, so both claims must get the same one.
+func TestAdminAccessDoesNotKeepAPodFromItsOwnGPU(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pod.yaml")
+	if err := os.WriteFile(file, []byte(tracedJob), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	status, stdout, stderr := call(t, "simulate", "-f", file, "--instance-types", "g6.xlarge", "--kubernetes-version", "1.37.4", "--no-shares", "--no-partitions")
+	if status != 0 || !strings.Contains(stdout, "0 not placed") {
+		t.Errorf("status %d, want the pod to be placed:\n%s%s", status, stdout, stderr)
+	}
+}

@@ -250,8 +250,8 @@ func (c *compiler) constraint(api resourceapi.DeviceConstraint) error {
 }
 
 // findTwins finds requests that ask the same, so that it does not matter which of them
-// gets which devices. With admin access it can matter: a later request cannot take a
-// device that an earlier one watches, but it can watch one that an earlier one takes.
+// gets which devices. With admin access it can matter: admin access may have a device that
+// an earlier request holds, but before 1.38 it consumes capacity that a later one needs.
 func (c *Claims) findTwins() {
 	if c.admin {
 		return
