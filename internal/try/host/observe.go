@@ -8,6 +8,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -29,7 +30,7 @@ func (h *Host) FreeBytes(ctx context.Context, uuid string) (uint64, error) {
 // SupportsReadings is false only if NVML says that it supports neither a GPU's temperature nor its utilization.
 func (h *Host) SupportsReadings(ctx context.Context, uuid string) (bool, error) {
 	return withDevice(ctx, h, uuid, func(device nvml.Device) (bool, error) {
-		_, temperature := device.GetTemperature(nvml.TEMPERATURE_GPU)
+		_, temperature := nvmlquery.Temperature(inventory.NewSymbols(h.lib), device)
 		_, utilization := device.GetUtilizationRates()
 		return temperature != nvml.ERROR_NOT_SUPPORTED || utilization != nvml.ERROR_NOT_SUPPORTED, nil
 	})

@@ -8,6 +8,8 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/google/uuid"
+
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 )
 
 // condition reads what the driver says of the GPU's health.
@@ -77,10 +79,10 @@ func onlyYes(answer *bool) *bool {
 
 // fabric reads how far the GPU's registration with the NVSwitch fabric has come.
 func (g *gpuReading) fabric() {
-	if g.pass.forMetrics || !g.pass.symbols.Has("nvmlDeviceGetGpuFabricInfo") {
+	if g.pass.forMetrics {
 		return
 	}
-	info, ret := g.dev.GetGpuFabricInfo()
+	info, ret := nvmlquery.FabricInfo(g.pass.symbols, g.dev)
 	if !g.ok("fabric", ret) || info.State == nvml.GPU_FABRIC_STATE_NOT_SUPPORTED {
 		return
 	}

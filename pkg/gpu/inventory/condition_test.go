@@ -78,6 +78,46 @@ func TestConditionIsWhatTheDriverSays(t *testing.T) {
 	}
 }
 
+func TestTheFabricOutlivesItsOldFunction(t *testing.T) {
+	const (
+		old       = "nvmlDeviceGetGpuFabricInfo"
+		successor = "nvmlDeviceGetGpuFabricInfo_v4"
+		cluster   = "01000000-0000-0000-0000-000000000000"
+	)
+	// The two functions disagree here, so the clique shows which was called.
+	dev := plainGPU(uuid0, "00000000:07:00.0")
+	dev.GetGpuFabricInfoFunc = func() (nvml.GpuFabricInfo, nvml.Return) {
+		return nvml.GpuFabricInfo{ClusterUuid: [16]uint8{1}, State: nvml.GPU_FABRIC_STATE_COMPLETED, CliqueId: 3}, nvml.SUCCESS
+	}
+
+	for name, test := range map[string]struct {
+		missing []string
+		status  nvml.Return
+		want    Condition
+	}{
+		"both functions":      {want: Condition{FabricReady: ptr(true), FabricClique: cluster + ".3"}},
+		"only the successor":  {missing: []string{old}, want: Condition{FabricReady: ptr(true), FabricClique: cluster + ".7"}},
+		"a fabric that fails": {missing: []string{old}, status: nvml.ERROR_TIMEOUT, want: Condition{FabricReady: ptr(false), FabricFailed: true}},
+		"neither function":    {missing: []string{old, successor}},
+	} {
+		dev.GetGpuFabricInfo_v4Func = func() (nvml.GpuFabricInfo_v4, nvml.Return) {
+			return nvml.GpuFabricInfo_v4{
+				ClusterUuid: [16]uint8{1}, State: nvml.GPU_FABRIC_STATE_COMPLETED, Status: uint32(test.status), NumCliques: 2,
+				Cliques: [64]nvml.GpuFabricClique_v1{
+					{Type: nvml.GPU_FABRIC_CLIQUE_TYPE_UNICAST_POINTER, Id: 7}, {Type: nvml.GPU_FABRIC_CLIQUE_TYPE_MULTICAST_POINTER, Id: 9},
+				},
+			}, nvml.SUCCESS
+		}
+		lib := newFakeLibrary(dev)
+		lib.missing = test.missing
+
+		got := snapshot(t, NewNVML(Options{Library: lib, SysFS: sysFS("0000:07:00.0")})).GPUs[0].Condition
+		if diff := cmp.Diff(test.want, got); diff != "" {
+			t.Errorf("%s: condition (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
 // The call succeeds although only one of the values could be read.
 func TestAValueThatCannotBeReadIsAbsentAndNotZero(t *testing.T) {
 	dev := plainGPU(uuid0, "00000000:07:00.0")

@@ -173,7 +173,7 @@ func TestOldLibraryLacksFunctions(t *testing.T) {
 		"nvmlDeviceGetArchitecture", "nvmlDeviceGetMigMode", "nvmlDeviceGetNvLinkState",
 		"nvmlSystemGetCudaDriverVersion", "nvmlDeviceGetMemoryInfo_v2", "nvmlDeviceGetAddressingMode", "nvmlEventSetCreate",
 		"nvmlDeviceGetFieldValues", "nvmlDeviceGetRemappedRows", "nvmlDeviceGetRetiredPagesPendingStatus",
-		"nvmlDeviceGetRepairStatus", "nvmlDeviceGetUnrepairableMemoryFlag_v1", "nvmlDeviceGetGpuFabricInfo",
+		"nvmlDeviceGetRepairStatus", "nvmlDeviceGetUnrepairableMemoryFlag_v1", "nvmlDeviceGetGpuFabricInfo", "nvmlDeviceGetGpuFabricInfo_v4",
 	}
 	n := NewNVML(Options{Library: lib, SysFS: sysFS("0000:07:00.0")})
 	gpu := wantPlain(0, uuid0, "0000:07:00.0")

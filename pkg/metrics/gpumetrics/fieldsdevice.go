@@ -2,6 +2,8 @@ package gpumetrics
 
 import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/internal/gpu/nvmlquery"
 )
 
 func clockFields() []field {
@@ -96,13 +98,13 @@ const symbolEnergy = "nvmlDeviceGetTotalEnergyConsumption"
 const highestTemperature = 200
 
 func temperature() source {
-	return call("nvmlDeviceGetTemperature", func(d nvml.Device) (uint32, nvml.Return) {
-		celsius, ret := d.GetTemperature(nvml.TEMPERATURE_GPU)
+	return source{symbols: []string{"nvmlDeviceGetTemperature|nvmlDeviceGetTemperatureV"}, number: func(r *reading) (float64, nvml.Return) {
+		celsius, ret := nvmlquery.Temperature(r.reader.symbols, r.dev)
 		if ret == nvml.SUCCESS && celsius > highestTemperature {
 			ret = nvml.ERROR_NO_DATA
 		}
-		return celsius, ret
-	})
+		return float64(celsius), ret
+	}}
 }
 
 func memoryTemperature() source {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/google/go-cmp/cmp"
 
+	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -20,9 +22,18 @@ import (
 // library that lacks most functions. A call of one of those would end the process, so it is
 // done in another process.
 func TestOldLibraryDoesNotAbort(t *testing.T) {
+	readInAnotherProcess(t, "-USUCCESSORS", "GetTemperature")
+}
+
+func TestTheTemperatureOutlivesItsOldFunction(t *testing.T) {
+	readInAnotherProcess(t, "-DSUCCESSORS", "GetTemperatureV")
+}
+
+// readInAnotherProcess compiles the library with a flag, and expects the tracker to see a call.
+func readInAnotherProcess(t *testing.T, flag, call string) {
 	const variable = "APPORTION_TEST_NVML_LIBRARY"
 	if path := os.Getenv(variable); path != "" {
-		readOldLibrary(t, path)
+		readOldLibrary(t, path, call)
 		return
 	}
 	compiler, err := exec.LookPath("cc")
@@ -30,7 +41,7 @@ func TestOldLibraryDoesNotAbort(t *testing.T) {
 		t.Skip("no C compiler")
 	}
 	path := filepath.Join(t.TempDir(), "libnvidia-ml.so.1")
-	if out, err := exec.CommandContext(t.Context(), compiler, "-shared", "-fPIC", "-o", path, "testdata/oldnvml.c").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), compiler, flag, "-shared", "-fPIC", "-o", path, "testdata/oldnvml.c").CombinedOutput(); err != nil {
 		t.Fatalf("compiling the library: %v\n%s", err, out)
 	}
 	again := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
@@ -40,8 +51,9 @@ func TestOldLibraryDoesNotAbort(t *testing.T) {
 	}
 }
 
-func readOldLibrary(t *testing.T, path string) {
+func readOldLibrary(t *testing.T, path, call string) {
 	library := inventory.OpenLibrary(path, "")
+	tracker := nvmlcalls.Track(library)
 	node := inventoryOfOldLibrary(t, library)
 	// The library does not know partitions.
 	node.GPUs[0].MIG = inventory.MIG{Enabled: new(true), Instances: []inventory.MIGInstance{{ID: 7, UUID: mig0}}}
@@ -60,6 +72,9 @@ func readOldLibrary(t *testing.T, path string) {
 			"DCGM_FI_DRIVER_VERSION": words("390.157"), "DCGM_FI_NVML_VERSION": words("9.390.157"),
 			"DCGM_FI_DEV_NAME": words("Tesla K80"), "DCGM_FI_DEV_BRAND": words("Tesla"),
 		})
+	}
+	if results := tracker.Results(); !slices.Contains(results, nvmlcalls.Result{Name: call, Code: nvml.SUCCESS}) {
+		t.Errorf("%s is not among the tracked calls %v", call, results)
 	}
 	if err := r.Close(); err != nil {
 		t.Error(err)

@@ -1,5 +1,6 @@
 /* An NVML library with one GPU, which has only the functions of the oldest drivers: no
- * MIG, NVLink, events or CUDA version. */
+ * MIG, NVLink, events or CUDA version. With SUCCESSORS, it reports the temperature as a
+ * driver does from which the old function was removed. */
 #include <string.h>
 
 typedef struct { char legacy[16]; unsigned domain, bus, device, id, subsystem; char busId[32]; } pciInfo;
@@ -19,5 +20,10 @@ int nvmlDeviceGetPciInfo_v2(void *d, pciInfo *info) { strcpy(info->legacy, "0000
 int nvmlDeviceGetMinorNumber(void *d, unsigned *minor) { *minor = 3; return 0; }
 int nvmlDeviceGetBrand(void *d, int *brand) { *brand = 2; return 0; }
 int nvmlDeviceGetCudaComputeCapability(void *d, int *major, int *minor) { *major = 3; *minor = 7; return 0; }
+#ifdef SUCCESSORS
+typedef struct { unsigned version, sensor; int celsius; } temperature;
+int nvmlDeviceGetTemperatureV(void *d, temperature *t) { t->celsius = 41; return t->sensor ? 2 : 0; }
+#else
 int nvmlDeviceGetTemperature(void *d, int sensor, unsigned *celsius) { *celsius = 41; return 0; }
+#endif
 int nvmlDeviceGetMemoryInfo(void *d, memory *m) { m->total = 11441ULL << 20; m->used = 441ULL << 20; m->free = 11000ULL << 20; return 0; }
