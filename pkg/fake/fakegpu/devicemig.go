@@ -174,7 +174,7 @@ func (v gpuView) profile(index int) (*products.Profile, nvml.Return) {
 		return nil, nvml.ERROR_INVALID_ARGUMENT
 	}
 	p, ok := v.product.Profile(func(p *products.Profile) bool { return p.Index == index })
-	if !ok || v.hidesProfiles() {
+	if !ok || v.hidesProfiles() || (v.backedByMIG() && p.ID != v.Instances[0].Profile) {
 		return nil, nvml.ERROR_NOT_SUPPORTED
 	}
 	return p, nvml.SUCCESS
@@ -211,6 +211,9 @@ func (v gpuView) GetGpuInstancePossiblePlacements(info *nvml.GpuInstanceProfileI
 	p, ret := v.namedProfile(info)
 	if ret != nvml.SUCCESS {
 		return nil, ret
+	}
+	if v.backedByMIG() {
+		return []nvml.GpuInstancePlacement{{Start: uint32(emptyPlace.Start)}}, ret
 	}
 	var places []nvml.GpuInstancePlacement
 	for _, start := range p.Placements.Starts {

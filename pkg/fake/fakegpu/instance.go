@@ -93,9 +93,12 @@ func (v gpuView) instanceView(id int) (instanceView, nvml.Return) {
 
 // GetInfo answers from the handle, even if the instance or its GPU is gone.
 func (h gpuInstanceHandle) GetInfo() (nvml.GpuInstanceInfo, nvml.Return) {
-	_, ret := h.device.lib.readFor(h.device.uuid, "nvmlGpuInstanceGetInfo")
+	st, ret := h.device.lib.readFor(h.device.uuid, "nvmlGpuInstanceGetInfo")
 	if ret != nvml.SUCCESS {
 		return nvml.GpuInstanceInfo{}, ret
+	}
+	if v, ok := st.byUUID(h.device.uuid); ok && v.backedByMIG() {
+		h.placement = emptyPlace
 	}
 	return nvml.GpuInstanceInfo{
 		Device: h.device, Id: uint32(h.id), ProfileId: uint32(h.profile),

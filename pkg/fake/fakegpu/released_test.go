@@ -30,4 +30,13 @@ func TestAReleasedRTXPRO6000KeepsItsPartitions(t *testing.T) {
 	if got := loaded.present()[0].summary(0).MIG; !slices.Equal(got, want) {
 		t.Errorf("got the partitions %+v, want %+v", got, want)
 	}
+
+	// The first quarter is free, and the second is not.
+	gpu := loaded.clone().present()[0]
+	if _, err := gpu.createMIG("1g.24gb", 0); err != nil {
+		t.Error(err)
+	}
+	if _, err := gpu.createMIG("1g.24gb", -1); err == nil {
+		t.Error("a partition was created on a full GPU")
+	}
 }

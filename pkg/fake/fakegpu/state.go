@@ -12,6 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/fake/fakeroot"
 	"apportion.dev/apportion/pkg/fake/internal/chassis"
 	"apportion.dev/apportion/pkg/fake/migrules"
+	"apportion.dev/apportion/pkg/gpu/products"
 )
 
 // stateFormat is the version of the state file.
@@ -94,6 +95,8 @@ type gpu struct {
 	MIGPending bool                `json:"migPending,omitempty"`
 	Instances  []migrules.Instance `json:"instances,omitempty"`
 	Load       Load                `json:"load,omitzero"`
+	// MIG replaces the product's.
+	MIG *products.MIG `json:"mig,omitempty"`
 	// Functions are how its PCI functions are bound, if Rebound says that a write has changed that.
 	// GroupMinor is the number of its IOMMU group's device node.
 	Rebound    bool                 `json:"rebound,omitempty"`
@@ -165,6 +168,7 @@ func (g *gpu) unshare() {
 	for i := range g.Allocations {
 		g.Allocations[i].Cgroups = slices.Clone(g.Allocations[i].Cgroups)
 	}
+	g.MIG = cloneShape(g.MIG)
 	g.Instances = slices.Clone(g.Instances)
 	for i := range g.Instances {
 		g.Instances[i].Compute = slices.Clone(g.Instances[i].Compute)
@@ -184,6 +188,7 @@ func parseState(data []byte, dir string) (*state, error) {
 		if _, err := LookupProduct(s.GPUs[i].Product); err != nil {
 			return nil, fmt.Errorf("GPU in slot %d: %w", s.GPUs[i].Slot, err)
 		}
+		s.GPUs[i].keepFourSlices()
 	}
 	return s, nil
 }
@@ -201,7 +206,7 @@ type gpuView struct {
 
 func (s *state) viewOf(g *gpu) gpuView {
 	return gpuView{
-		gpu: g, state: s, slot: chassis.At(s.Bays, g.Slot), product: knownProduct(g.Product),
+		gpu: g, state: s, slot: chassis.At(s.Bays, g.Slot), product: g.shapedProduct(),
 		uuid: chassis.GPUUUID(s.Node, g.Slot, g.Product),
 	}
 }

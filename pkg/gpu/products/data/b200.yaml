@@ -1,7 +1,7 @@
 # NVML facts of the NVIDIA B200.
 # The memory sizes of the MIG profiles from 3g.90gb on follow the proportions seen on
 # H100; the sizes that NVML reports of them on B200 were not at hand. That of 1g.23gb
-# differs between drivers.
+# differs between drivers, and is from the later of two published outputs.
 name: b200
 productName: NVIDIA B200
 brand: Nvidia
@@ -24,7 +24,7 @@ mig:
     index: 0
     id: 19
     slices: 1
-    memoryMiB: 22528
+    memoryMiB: 20992
     multiprocessors: 18
     engines: {copy: 2, decoder: 1, encoder: 0, jpeg: 1, ofa: 0}
     maxInstances: 7
@@ -33,7 +33,7 @@ mig:
     index: 7
     id: 20
     slices: 1
-    memoryMiB: 22528
+    memoryMiB: 20992
     multiprocessors: 18
     engines: {copy: 2, decoder: 1, encoder: 0, jpeg: 1, ofa: 1}
     maxInstances: 1
