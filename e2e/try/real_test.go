@@ -52,6 +52,7 @@ cp apportion apportion-try apportion-kubelet-plugin apportion-exporter nvidia-cd
 		{"no usable temporary directory", []string{geForce}, noTemporaryDirectory},
 		{"private names", []string{h100}, privateNames},
 		{"a partition", []string{"a100-sxm4-40gb", h100, h100}, partition},
+		{"a partition of twelve memory slices", []string{"rtx-pro-6000-96gb"}, smallestPartition},
 		{"Ctrl-C during a partition", []string{h100}, interruptedPartition},
 		{"the plugin dies during a partition", []string{h100}, pluginDies},
 		{"somebody adds a partition", []string{h100}, foreignPartition},
@@ -157,6 +158,10 @@ func refusals(t *testing.T, m *machine) {
 
 	shell(t, `touch "$1/dev/dxg"; "$2/apportion" inventory --driver-root "$1" 2>&1 | grep WSL2`, m.DriverRoot(), m.programs)
 	wantLines(t, m.run(t, m.command(t), 1), refusal("WSL2"))
+}
+
+func smallestPartition(t *testing.T, m *machine) {
+	wantLines(t, m.run(t, m.partitionCommand(t, ""), 0), `^pass partition: CUDA in the container`, `^20 passed, 0 failed, 0 not run`)
 }
 
 func partition(t *testing.T, m *machine) {

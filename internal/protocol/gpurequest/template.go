@@ -27,7 +27,7 @@ const (
 	// exclusiveSelector leaves out GPUs with replicas, of which a request without amounts would get only one.
 	exclusiveSelector = `device.attributes[%[1]q].type == "gpu" && device.attributes[%[1]q].?replicas.orValue(0) == 0 && ` +
 		`!device.capacity[%[1]q].?memory.orValue(quantity("%[2]s")).isLessThan(quantity("%[2]s"))`
-	// partitionSelector goes by the size in the profile's name. A product's smallest has one memory slice.
+	// partitionSelector goes by the size in the profile's name. On every GPU, the smallest has a memorySlices of 1.
 	partitionSelector = `cel.bind(a, device.attributes[%q], cel.bind(gb, int(a.profile.find("[0-9]+gb").find("[0-9]+")), ` +
 		`gb >= %d && (gb < %d || a.?memorySlices.orValue(0) == 1) && a.?replicas.orValue(0) == 0))`
 )

@@ -22,7 +22,7 @@ const (
 	AttributeUUID = "uuid"
 	// AttributeParentUUID is the UUID of the GPU on which a partition lies.
 	AttributeParentUUID = "parentUUID"
-	// AttributeMemorySlices is how many of its GPU's memory slices a partition takes.
+	// AttributeMemorySlices is a partition's part of its GPU's memory, as a multiple of the smallest partition's.
 	AttributeMemorySlices = "memorySlices"
 	// AttributeProfile is the MIG profile of a partition, as NVML writes it.
 	AttributeProfile               = "profile"

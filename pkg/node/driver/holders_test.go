@@ -46,6 +46,16 @@ func (scheduler) List() ([]*resourceapi.DeviceClass, error) { return nil, nil }
 // is no room.
 func (s scheduler) try(published []devicemodel.Slice, uid, gpu, profile string) *resourceapi.ResourceClaim {
 	s.t.Helper()
+	selector := fmt.Sprintf(`a.type == "gpu" && a.uuid == %q`, gpu)
+	if profile != "" {
+		selector = fmt.Sprintf(`a.type == "mig" && a.parentUUID == %q && a.profile == %q`, gpu, profile)
+	}
+	return s.trySelector(published, uid, selector)
+}
+
+// trySelector is try for a selector, in which "a" stands for the attributes.
+func (s scheduler) trySelector(published []devicemodel.Slice, uid, selector string) *resourceapi.ResourceClaim {
+	s.t.Helper()
 	state := structured.AllocatedState{
 		AllocatedDevices: sets.New[structured.DeviceID](), AllocatedSharedDeviceIDs: sets.New[structured.SharedDeviceID](),
 		AggregatedCapacity: structured.NewConsumedCapacityCollection(),
@@ -75,10 +85,6 @@ func (s scheduler) try(published []devicemodel.Slice, uid, gpu, profile string) 
 	allocator, err := structured.NewAllocator(s.t.Context(), features, state, s, objects, celCache)
 	if err != nil {
 		s.t.Fatal(err)
-	}
-	selector := fmt.Sprintf(`a.type == "gpu" && a.uuid == %q`, gpu)
-	if profile != "" {
-		selector = fmt.Sprintf(`a.type == "mig" && a.parentUUID == %q && a.profile == %q`, gpu, profile)
 	}
 	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "claim-" + uid, UID: types.UID(uid)}}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
