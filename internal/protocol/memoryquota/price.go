@@ -3,6 +3,8 @@
 package memoryquota
 
 import (
+	"regexp"
+	"strconv"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -18,7 +20,7 @@ const (
 	mostBytes = 1 << 44
 	// mostHard does the same for a quota.
 	mostHard = 1 << 60
-	// mostSlices is the number of memory slices of the GPUs that have the most.
+	// mostSlices says that no GPU's smallest partition has less than an eighth of its memory.
 	mostSlices = 8
 )
 
@@ -55,11 +57,26 @@ func (p prices) of(claim *resourceapi.ResourceClaim) (sum cost) {
 
 	for _, result := range claim.Status.Allocation.Devices.Results {
 		if result.Driver == p.installation.Class.Name && !ptr.Deref(result.AdminAccess, false) {
-			// A device that is not shared is given whole, however little memory the claim asks for.
-			sum = sum.plus(1, p.ofDevice(result.ConsumedCapacity, requestOf(claim, result.Request)))
+			sum = sum.plus(1, p.ofResult(claim, result))
 		}
 	}
 	return sum
+}
+
+// partitionName finds the size of the profile in the name of a partition's device.
+var partitionName = regexp.MustCompile(`-mig-\d+g-(\d+)gb-`)
+
+func (p prices) ofResult(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) cost {
+	// A device that is not shared is given whole, however little memory the claim asks for.
+	price := p.ofDevice(result.ConsumedCapacity, requestOf(claim, result.Request))
+
+	// A request by size may have got a GPU's smallest partition, which can be half of the GPU.
+	if match := partitionName.FindStringSubmatch(result.Device); match != nil && price.bySize {
+		if gibibytes, err := strconv.ParseInt(match[1], 10, 16); err == nil {
+			return cost{bytes: gibibytes << 30}
+		}
+	}
+	return price
 }
 
 func (p prices) ofRequests(claim *resourceapi.ResourceClaim) (sum cost) {
