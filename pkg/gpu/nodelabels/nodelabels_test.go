@@ -127,6 +127,15 @@ func TestPartitionsThatAnAdministratorMade(t *testing.T) {
 	wantAmong(t, of(read(t, "h100-sxm5-80gb"), labels), "mig.strategy= mig-1g.10gb.count=")
 }
 
+// The labels are those of GPU Feature Discovery 0.20 with the strategy "mixed".
+func TestAPartOfAPartitionIsNotLabelledAsAllOfIt(t *testing.T) {
+	node := read(t, "h100-sxm5-80gb", "3g.40gb")
+	node.GPUs[0].MIG.Instances[0].Part = inventory.MIGPart{Slices: 1, Multiprocessors: 16}
+
+	wantAmong(t, of(node, nil), `mig-1c.3g.40gb.count=1 mig-1c.3g.40gb.multiprocessors=16 mig-1c.3g.40gb.slices.ci=1
+		mig-1c.3g.40gb.slices.gi=3 mig-1c.3g.40gb.product=NVIDIA-H100-80GB-HBM3-MIG-1c.3g.40gb mig-3g.40gb.count=`)
+}
+
 func TestSeveralProducts(t *testing.T) {
 	node := read(t, "l4 t4 t4")
 	labels := of(node, nil)

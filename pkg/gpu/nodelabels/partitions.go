@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -16,7 +18,9 @@ type partitionKind struct {
 	device  devicemodel.Device
 	product string
 	profile inventory.MIGProfile
-	count   int
+	// computeSlices are fewer than the profile's if an administrator has divided the GPU instance.
+	computeSlices int
+	count         int
 }
 
 // partitions describes the partitions that an administrator made, as GFD's strategy "mixed" does, and
@@ -41,8 +45,11 @@ func (l labeler) partitions(node inventory.Node, model *devicemodel.Model) {
 			p := gpu.MIG.Profiles[i]
 			onGPU[p.Name]++
 			if onGPU[p.Name] <= p.MaxInstances {
-				name := strings.ReplaceAll(p.Name, "+", ".")
-				kinds[name] = partitionKind{device: d, product: gpu.ProductName + "-MIG-" + name, profile: p, count: kinds[name].count + 1}
+				kind := partitionKind{device: d, profile: p, computeSlices: p.Slices}.asPublished(gpu)
+				name := strings.ReplaceAll(kind.profile.Name, "+", ".")
+				kind.product = gpu.ProductName + "-MIG-" + name
+				kind.count = kinds[name].count + 1
+				kinds[name] = kind
 			}
 		}
 	}
@@ -60,12 +67,25 @@ func (l labeler) partitions(node inventory.Node, model *devicemodel.Model) {
 	}
 }
 
+// asPublished has the name and multiprocessors of the device, if that is only a part of its GPU instance.
+func (k partitionKind) asPublished(gpu inventory.GPU) partitionKind {
+	for _, instance := range gpu.MIG.Instances {
+		if instance.UUID == k.device.MIGDevice && instance.Part.Slices > 0 {
+			multiprocessors := k.device.API.Capacity[devicemodel.CapacityMultiprocessors].Value
+			k.profile.Name = ptr.Deref(k.device.API.Attributes[devicemodel.AttributeProfile].StringValue, k.profile.Name)
+			k.profile.Multiprocessors = int(multiprocessors.Value())
+			k.computeSlices = instance.Part.Slices
+		}
+	}
+	return k
+}
+
 // partition describes a kind of partitions as the resource of a name.
 func (l labeler) partition(resource string, kind partitionKind) {
 	l.resource(resource, kind.product, kind.count, kind.device)
 	p := kind.profile
 	for name, value := range map[string]any{
-		"memory": p.MemoryMiB, "multiprocessors": p.Multiprocessors, "slices.gi": p.Slices, "slices.ci": p.Slices,
+		"memory": p.MemoryMiB, "multiprocessors": p.Multiprocessors, "slices.gi": p.Slices, "slices.ci": kind.computeSlices,
 		"engines.copy": p.CopyEngines, "engines.decoder": p.Decoders, "engines.encoder": p.Encoders,
 		"engines.jpeg": p.JPEGEngines, "engines.ofa": p.OFAEngines,
 	} {
