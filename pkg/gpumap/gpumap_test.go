@@ -143,6 +143,14 @@ func TestAPlannedShareLiesBehindThoseThatAreThere(t *testing.T) {
 	}}}, gpumap.WhatIfOf(driver, busy(t, busynodes.Way{}), plan, gpumap.Everything).Taken)
 }
 
+func TestAFullyUsedHalfOfAnRTXPRO6000IsHalfOfItsUtilization(t *testing.T) {
+	half := &model.Sample{Value: 1, Metric: model.Metric{
+		model.MetricNameLabel: "DCGM_FI_PROF_GR_ENGINE_ACTIVE", "UUID": "a", "GPU_I_ID": "1", "GPU_I_PROFILE": "2g.48gb",
+		"modelName": "NVIDIA RTX PRO 6000 Blackwell Server Edition",
+	}}
+	same(t, map[string]gpumap.Usage{"a": {Utilization: new(0.5)}}, gpumap.UsageOf(model.Vector{half}))
+}
+
 func TestUsageOfGPUsAndOfPartitions(t *testing.T) {
 	sample := func(name, uuid, profile model.LabelValue, value float64) *model.Sample {
 		return &model.Sample{Value: model.SampleValue(value), Metric: model.Metric{"__name__": "DCGM_FI_" + name, "UUID": uuid, "GPU_I_ID": profile, "GPU_I_PROFILE": profile}}

@@ -1,11 +1,14 @@
 package gpumap
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
 
 	"github.com/prometheus/common/model"
+
+	"apportion.dev/apportion/pkg/gpu/products"
 )
 
 // The metrics that usage is read from. Apportion's exporter and dcgm-exporter both have them.
@@ -14,13 +17,28 @@ const (
 	engineActive   = "DCGM_FI_PROF_GR_ENGINE_ACTIVE"
 	memoryUsed     = "DCGM_FI_DEV_FB_USED"
 
-	// UsageQuery gets them from Prometheus.
-	UsageQuery = `max by (__name__, UUID, GPU_I_ID, GPU_I_PROFILE) ({__name__=~"` + gpuUtilization + "|" + engineActive + "|" + memoryUsed + `"})`
+	usageSeries = `({__name__=~"` + gpuUtilization + "|" + engineActive + "|" + memoryUsed + `"})`
+
+	// UsageQueryWithModels gets them from Prometheus.
+	UsageQueryWithModels = `max by (__name__, UUID, GPU_I_ID, GPU_I_PROFILE, modelName) ` + usageSeries
+	// UsageQuery omits the GPUs' models, so every GPU counts as having seven compute slices.
+	//
+	// Deprecated: Use [UsageQueryWithModels].
+	UsageQuery = `max by (__name__, UUID, GPU_I_ID, GPU_I_PROFILE) ` + usageSeries
 )
 
-// computeSlices is the number of compute slices on most GPUs with MIG. On those with four, such as
-// the A30, the utilization of partitions comes out too low.
-const computeSlices = 7
+// computeSlicesOf is the number of a product's compute slices. It assumes the usual seven for one whose
+// MIG profiles the catalog lacks.
+func computeSlicesOf(productName model.LabelValue) (most int) {
+	for _, product := range products.All() {
+		if product.ProductName == string(productName) && product.MIG != nil {
+			for _, profile := range product.MIG.Profiles {
+				most = max(most, profile.Slices)
+			}
+		}
+	}
+	return cmp.Or(most, 7)
+}
 
 // UsageOf groups samples by the UUIDs of their GPUs. For a GPU without series of its own, it adds
 // up the series of its partitions.
@@ -38,7 +56,7 @@ func UsageOf(samples model.Vector) map[string]Usage {
 			into, key.instance = summed, ""
 			prefix, _, _ := strings.Cut(string(s.Metric["GPU_I_PROFILE"]), "g.")
 			if slices, err := strconv.Atoi(prefix); err == nil && key.name == engineActive {
-				value *= float64(slices) / computeSlices
+				value *= float64(slices) / float64(computeSlicesOf(s.Metric["modelName"]))
 			}
 		}
 		if into[key] != nil {
