@@ -220,6 +220,9 @@ func TestThePromisesHoldInKnownHistories(t *testing.T) {
 		"an Xid comes while a slow reading waits for another": {
 			{silentFirmware, 1, 69200 * ms, 60 * s, 6 * s}, {xid140, 2, 102400 * ms, 0, 0},
 		},
+		"a GPU stalls between its reading and its registration": {
+			{driverAskedFor, wholeNode, 28100 * ms, 47900 * ms, 0}, {silentFirmware, 2, 69700 * ms, 134300 * ms, 45 * s}, {silentFirmware, 0, 115200 * ms, 14600 * ms, 45 * s},
+		},
 		"a GPU hangs at a start": {{hangingGPU, 0, 1700 * ms, 145 * s, 0}, restart(83 * s)},
 	} {
 		if v := n.play(history); len(v.broken) > 0 {

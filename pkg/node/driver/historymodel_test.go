@@ -59,6 +59,10 @@ type gpuTruth struct {
 
 func (g *gpuTruth) offered() bool { return g.taints == "" }
 
+func (g *gpuTruth) notReady() bool { return strings.Contains(g.taints, "not-ready=") }
+
+func (g *gpuTruth) onProbation() bool { return strings.Contains(g.taints, "health=probation") }
+
 func (w *historyWorld) note(format string, args ...any) {
 	w.log = append(w.log, fmt.Sprintf("%7.1f ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
 }
@@ -173,7 +177,7 @@ func (w *historyWorld) isWaiting() bool {
 func (w *historyWorld) checkListening(gpu int) {
 	g := &w.gpus[gpu]
 	p := w.plugin
-	impossible := p == nil || p.closing > 0 || w.has(driverAskedFor, wholeNode) || (w.has(otherModule, wholeNode) && !p.open)
+	impossible := p == nil || p.closing > 0 || p.registering > 0 || w.has(driverAskedFor, wholeNode) || (w.has(otherModule, wholeNode) && !p.open)
 	if impossible || !w.canServe(gpu) || g.waits > 0 || p.listensTo(gpu) {
 		g.readings = 0
 		g.deaf = 0
@@ -184,7 +188,7 @@ func (w *historyWorld) checkListening(gpu int) {
 	if g.readings > 1 || !w.isWaiting() {
 		g.deaf += time.Second
 	}
-	if g.deaf > nextPoll || (g.readings > 1 && g.deaf > atOnce) {
+	if g.deaf > nextPoll || (g.readings > 1 && g.deaf > atOnce && !g.notReady() && !g.onProbation()) {
 		w.breaks(gpu, "nobody listens to a working GPU")
 	}
 }

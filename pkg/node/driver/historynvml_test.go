@@ -18,6 +18,8 @@ type observedNVML struct {
 	open bool
 	// closing counts the calls that are freeing an event set or shutting NVML down.
 	closing int
+	// registering counts the calls that are adding a GPU to an event set.
+	registering int
 	// listed are the GPUs of this opening by index, and opened has the first result of opening each.
 	listed []int
 	opened map[int]nvml.Return
@@ -298,7 +300,10 @@ func (d observedDevice) GetUUID() (string, nvml.Return) {
 
 func (d observedDevice) RegisterEvents(types uint64, to nvml.EventSet) nvml.Return {
 	set := to.(*observedSet)
+	d.o.w.locked(func() { d.o.registering++ })
 	ret := d.o.ask(d.gpu, func() nvml.Return { return d.Device.RegisterEvents(types, set.EventSet) })
+	d.o.w.locked(func() { d.o.registering-- })
+
 	if ret == nvml.SUCCESS {
 		d.o.w.locked(func() {
 			set.gpu = d.gpu
@@ -358,7 +363,7 @@ func (o *observedNVML) noteEndOfListening() {
 		g := &o.w.gpus[gpu]
 		o.failed[gpu] = len(g.failures) > 0
 		// An opening after a release is not the plugin's own reopening, however soon it follows.
-		o.worked[gpu] = o.listensTo(gpu) && !o.failed[gpu] && !g.saidLost && !o.w.has(driverAskedFor, wholeNode)
+		o.worked[gpu] = o.listensTo(gpu) && !o.failed[gpu] && !g.saidLost && !g.notReady() && !o.w.has(driverAskedFor, wholeNode)
 		// The closing of NVML is the beginning of a reading, which has yet to call NVML.
 		g.readingsToWithhold = max(g.readingsToWithhold, 1)
 	}

@@ -228,6 +228,7 @@ func (w *historyWorld) killPlugin() {
 	w.locked(func() {
 		for i := range w.gpus {
 			w.gpus[i].failures = nil
+			w.gpus[i].wronglyOffered = 0
 			// The manual says that an Xid is lost if the plugin stops before it has recorded it.
 			w.gpus[i].heard = false
 		}
