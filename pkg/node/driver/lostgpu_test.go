@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -109,10 +110,26 @@ func TestALostGPUIsNamedFromTheRecordOfARelease(t *testing.T) {
 	}
 }
 
+// awaitSilent waits until the plugin takes so many GPUs for silent, and not yet for lost.
+func (s *scene) awaitSilent(want int) {
+	s.t.Helper()
+	s.eventually(fmt.Sprintf("%d GPUs are silent", want), func() bool {
+		silent := map[string]bool{}
+		for _, d := range s.driver.view.Load().Model.Devices {
+			if d.Hangs() {
+				silent[d.GPUUUID] = true
+			}
+		}
+		return len(silent) == want
+	})
+}
+
 func TestClaimsWithATimeSliceOrMPSEndOnAGPUThatCannotBeOpened(t *testing.T) {
-	for _, code := range fakegpu.LossCodes() {
-		t.Run(code, func(t *testing.T) {
+	const noticedFirst = ", noticed first"
+	for _, name := range append(fakegpu.LossCodes(), "unknown"+noticedFirst) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			code, noticed := strings.CutSuffix(name, noticedFirst)
 			s := sickScene(t, (*scene).serveMPS)
 			sliced, limited := s.claimOf("sliced", faulty, "10Gi"), s.claimOf("limited", neighbour, "10Gi", "50")
 			claims := s.client.ResourceV1().ResourceClaims("team")
@@ -130,10 +147,16 @@ func TestClaimsWithATimeSliceOrMPSEndOnAGPUThatCannotBeOpened(t *testing.T) {
 			s.must(s.ask(limited))
 			s.must(s.machine.LoseGPUWith("0", code))
 			s.must(s.machine.LoseGPUWith("1", code))
+			if noticed {
+				s.awaitSilent(2)
+			}
 			s.must(s.takeBack(sliced))
 			s.must(s.takeBack(limited))
 			if code == "unknown" {
-				// Silent firmware would hold up the pod, so once that is noticed, the cleanup follows later.
+				// Silent firmware would hold up the pod, so the cleanup may wait until the GPUs count as lost.
+				s.awaitSilent(2)
+				s.skipped.Add(int64(time.Minute))
+				s.awaitSilent(0)
 				s.must(s.active().preparer.Finish(t.Context()))
 			}
 			left, err := filepath.Glob(filepath.Join(s.config.Dir(), "claims", "*.json"))
