@@ -24,6 +24,7 @@ const container = `terminationGracePeriodSeconds: 1, containers: [{name: main, i
 func TestTeams(t *testing.T) {
 	r := start(t, "h100-sxm5-80gb:1")
 	r.Install("{memoryQuota: {enabled: true, largestGPU: 80Gi}, requests: {counts: all}, preemption: {enabled: true, dryRun: false}, fillOrder: {enabled: true}, webhook: {replicas: 2}}")
+	r.Step("explain names the quota that is full", fullQuotaOnDevices)
 	r.Step("nobody is evicted for a GPU that the quota refuses", noUselessEviction)
 	r.Step("a restored Deployment, and a member's questions", restoreAndMembers)
 	r.Step("a Job of 500 pods", largeJob)
@@ -45,6 +46,28 @@ func bothQuotas(r shell.Rig) {
 	}
 	r.Do("kubectl delete pods --all -n optics --wait=false")
 	awaitUse(r, "optics", "0")
+}
+
+// fullQuotaOnDevices leaves room for two more pods in the quota on memory, and for none in the one on devices.
+func fullQuotaOnDevices(r shell.Rig) {
+	setQuota(r, "maps", "12Gi")
+	r.Do("kubectl create quota devices -n maps --hard=gpu.apportion.dev.deviceclass.resource.k8s.io/devices=1")
+	r.Await(`devices +0 `, "kubectl describe quota devices -n maps")
+	createPods(r, "maps", "first", 1, "limits: {"+share+"4Gi}", "")
+	awaitRunning(r, "maps", 1)
+	createPods(r, "maps", "tiles", 5, "limits: {"+share+"4Gi}", "")
+	awaitUse(r, "maps", "4Gi")
+
+	for i := range 5 {
+		answer := r.Await(`(?s).*ResourceQuota\s+devices\s+allows\s+1\s.*with\s+1\s+used.*`, fmt.Sprint("apportion explain -n maps tiles-", i))
+		if strings.Contains(answer, "12Gi") {
+			r.Errorf("the quota on memory is blamed: %s", answer)
+		}
+	}
+
+	// The running pod goes last, or another one would take its place.
+	r.Do("kubectl delete pods -n maps --field-selector=status.phase=Pending")
+	r.Do("kubectl delete pod -n maps first-0")
 }
 
 func noUselessEviction(r shell.Rig) {

@@ -29,7 +29,7 @@ func Make(ctx context.Context, in *Input, options Options) (*Plan, error) {
 	// Each round leaves out at least one more pod, so the rounds end.
 	heldBack := map[types.NamespacedName]string{}
 	for {
-		s, err := snapshot.Read(ctx, in, options)
+		s, err := snapshot.Read(ctx, in, options, snapshot.InOrder)
 		if err != nil {
 			return nil, err
 		}

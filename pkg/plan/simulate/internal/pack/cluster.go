@@ -32,9 +32,10 @@ type Cluster struct {
 	Empty *Planner
 }
 
-// New reads an input. An error means that it is wrong as a whole, or that the context has ended.
+// New reads an input, in which no pending pod counts against the quota of another. An error means that
+// the input is wrong as a whole, or that the context has ended.
 func New(ctx context.Context, in *model.Input, settings model.Options) (*Cluster, error) {
-	s, err := snapshot.Read(ctx, in, settings)
+	s, err := snapshot.Read(ctx, in, settings, snapshot.EachAlone)
 	if err != nil {
 		return nil, err
 	}

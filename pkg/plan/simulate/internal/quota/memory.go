@@ -44,11 +44,15 @@ func MemoryOf(in *model.Input) Memory {
 	return memory
 }
 
-// Admit charges the claims that a pod has yet to get, unless a quota would refuse one of its claims.
-func (m Memory) Admit(namespace string, claims []*resourceapi.ResourceClaim) error {
-	missing := slices.DeleteFunc(slices.Clone(claims), func(claim *resourceapi.ResourceClaim) bool { return !podclaims.Simulated(claim) })
+// missing returns the claims that are yet to be created.
+func missing(claims []*resourceapi.ResourceClaim) []*resourceapi.ResourceClaim {
+	return slices.DeleteFunc(slices.Clone(claims), func(claim *resourceapi.ResourceClaim) bool { return !podclaims.Simulated(claim) })
+}
+
+// Check fails if a quota would refuse one of a pod's claims.
+func (m Memory) Check(namespace string, claims []*resourceapi.ResourceClaim) error {
 	for _, account := range m[namespace] {
-		err := account.CheckCopies(missing)
+		err := account.CheckCopies(missing(claims))
 		for _, claim := range claims {
 			if claim.Status.Allocation == nil {
 				err = cmp.Or(err, account.Check(claim))
@@ -58,13 +62,16 @@ func (m Memory) Admit(namespace string, claims []*resourceapi.ResourceClaim) err
 			return err
 		}
 	}
+	return nil
+}
 
+// Charge counts the claims that a pod has yet to get.
+func (m Memory) Charge(namespace string, claims []*resourceapi.ResourceClaim) {
 	for _, account := range m[namespace] {
-		for _, claim := range missing {
+		for _, claim := range missing(claims) {
 			account.Charge(claim)
 		}
 	}
-	return nil
 }
 
 // MemoryAgainstReplacements names, by the UIDs of pods, a quota on memory that might refuse the pod's

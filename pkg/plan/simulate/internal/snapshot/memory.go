@@ -12,22 +12,27 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
 )
 
-// holdBackOverMemory gives a problem to each pending pod that a quota on GPU memory would refuse after
-// the pods before it, so that no node is launched and no pod evicted for it. Pods from files are not counted.
-func (s *Snapshot) holdBackOverMemory() {
-	memory := quota.MemoryOf(s.Input)
-	s.memory = memory
+// holdBackOverMemory gives a problem to each pending pod that the quotas of a namespace with a quota on GPU
+// memory would refuse, so that no node is launched and no pod evicted for it. Pods from files are not counted.
+func (s *Snapshot) holdBackOverMemory(pending PendingPods) {
+	s.memory = quota.MemoryOf(s.Input)
 	s.overMemory = map[types.NamespacedName]string{}
 	for _, p := range s.Pending {
-		if memory[p.Name.Namespace] == nil || p.Problem != "" || p.Pod.CreationTimestamp.IsZero() {
+		namespace := p.Name.Namespace
+		if s.memory[namespace] == nil || p.Problem != "" || p.Pod.CreationTimestamp.IsZero() {
 			continue
 		}
 
+		// As in the webhook, memory is checked first, and a claim that a quota on devices refuses takes none.
 		claims, _ := p.ClaimsOn(nil, s.Claims)
-		if err := memory.Admit(p.Name.Namespace, claims); err != nil {
+		if err := s.memory.Check(namespace, claims); err != nil {
 			p.Problem = Brief("it " + memoryquota.Predicament(err))
-			s.overMemory[p.Name] = p.Problem
+		} else if refusal := s.overQuota(p, nil); refusal != "" {
+			p.Problem = Brief("it is held back by its quota: " + refusal)
+		} else if pending == InOrder {
+			s.memory.Charge(namespace, claims)
 		}
+		s.overMemory[p.Name] = p.Problem
 	}
 }
 

@@ -56,7 +56,7 @@ type Snapshot struct {
 	hardware       map[hardwareKey]*Hardware
 	// departing are the pods whose resources count as free.
 	departing map[types.UID]bool
-	// overMemory has the refusal for each pending pod that a quota on GPU memory holds back.
+	// overMemory has the refusal for each pending pod that holdBackOverMemory holds back.
 	overMemory map[types.NamespacedName]string
 	memory     quota.Memory
 	stopwatch  stopwatch
@@ -65,8 +65,17 @@ type Snapshot struct {
 	Warnings []string
 }
 
+// PendingPods says whether pending pods count against the quota on GPU memory of those after them.
+type PendingPods int
+
+// With InOrder they count, and with EachAlone only the stored claims do.
+const (
+	InOrder PendingPods = iota
+	EachAlone
+)
+
 // Read reads an input. An error means that it is wrong as a whole, or that the context has ended.
-func Read(ctx context.Context, in *model.Input, settings model.Options) (_ *Snapshot, err error) {
+func Read(ctx context.Context, in *model.Input, settings model.Options, pending PendingPods) (_ *Snapshot, err error) {
 	if err := in.Validate(); err != nil {
 		return nil, err
 	}
@@ -108,7 +117,7 @@ func Read(ctx context.Context, in *model.Input, settings model.Options) (_ *Snap
 		}
 		s.Pending = append(s.Pending, s.NewPod(pod))
 	}
-	s.holdBackOverMemory()
+	s.holdBackOverMemory(pending)
 	s.readDaemonSets()
 	if err := s.NewDaemonPlacer().addToNodes(ctx); err != nil {
 		return nil, err

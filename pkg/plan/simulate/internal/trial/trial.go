@@ -96,7 +96,7 @@ type Mark struct{ changes, last int }
 func New(ctx context.Context, in *model.Input, options TrialOptions) (*Trial, error) {
 	existing := *in
 	existing.InstanceTypes, existing.Nominations = nil, nil
-	c, err := snapshot.Read(ctx, &existing, model.Options{KeepTerminating: true, Cache: options.Cache})
+	c, err := snapshot.Read(ctx, &existing, model.Options{KeepTerminating: true, Cache: options.Cache}, snapshot.InOrder)
 	if err != nil {
 		return nil, err
 	}
