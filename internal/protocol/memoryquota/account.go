@@ -204,6 +204,9 @@ func (a *Account) refusal(requested cost, used int64, onlyAllocated bool) error 
 	price := ""
 	if requested.bySize {
 		price = "; a partition that is requested by size counts as the largest that it may get"
+		if requested.bytes > a.hard {
+			price += ", but a claim that selects one profile counts only as that profile's size, such as 10Gi for 1g.10gb"
+		}
 	}
 	if requested.estimated && a.prices.unsized > 0 {
 		price += fmt.Sprintf("; a device of unknown size counts as %s, which an administrator can change with the quota's annotation %s", quantity(a.prices.unsized), UnsizedAnnotation)

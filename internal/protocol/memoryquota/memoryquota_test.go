@@ -257,7 +257,9 @@ func TestARequestAboveTheWholeQuotaIsNotToldToWait(t *testing.T) {
 	for limit, want := range map[string]string{
 		"gpu-memory: 16Gi":       `^waits for GPU memory: .*largest holders`,
 		"gpu-memory: 17Gi":       `^can never fit its quota: .*limited: 16Gi; the request exceeds the whole quota[^;]*$`,
-		"partition-memory: 10Gi": `^can never fit .*=19Gi.*whole quota.*counts as the largest that it may get$`,
+		"partition-memory: 10Gi": `^can never fit .*=19Gi.*whole quota.*counts as the largest that it may get, but a claim that selects one profile counts only as that profile's size`,
+		"partition-memory: 9Gi":  `^can never fit .*=17Gi.*selects one profile.*10Gi for 1g.10gb$`,
+		"partition-memory: 8Gi":  `^waits for GPU memory: .*=15Gi.*counts as the largest that it may get$`,
 	} {
 		n.with(func(a *Account) {
 			if got := Predicament(a.Check(fromLimit(t, "new", limit))); !regexp.MustCompile(want).MatchString(got) {
