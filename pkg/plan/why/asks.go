@@ -41,6 +41,11 @@ type Choice struct {
 	Capacity    map[resourceapi.QualifiedName]resource.Quantity `json:"capacity,omitempty"`
 	Constraints []diagnosis.Constraint                          `json:"constraints,omitempty"`
 	AdminAccess bool                                            `json:"adminAccess,omitempty"`
+
+	// shareable says that all the devices that it selects in the cluster allow several allocations.
+	shareable bool
+	// partitionSize is the size in bytes with which it requests a partition in limits, or else 0.
+	partitionSize int64
 }
 
 // Further types of a [Choice]: one that selects both, and one whose class selects no device anywhere.
@@ -76,6 +81,13 @@ func asksOf(requests []diagnosis.Request) (asks []Ask) {
 
 func choiceOf(a diagnosis.Alternative) Choice {
 	c := Choice{Count: a.Count, Class: a.Class, Capacity: a.Capacity, Constraints: a.Constraints, AdminAccess: a.AdminAccess}
+	for _, selector := range a.Selectors {
+		_, amount, _ := strings.Cut(gpurequest.PartitionAmount(selector), ": ")
+		if size, err := resource.ParseQuantity(amount); err == nil {
+			c.partitionSize = size.Value()
+		}
+	}
+
 	selected := modelsWith(a, allocator.Matches, allocator.TooSmall)
 	refused := modelsWith(a, allocator.NotSelected, allocator.SelectorError)
 	if len(selected) == 0 {
@@ -129,8 +141,9 @@ func (c *Choice) classify(models []diagnosis.Model) {
 	default:
 		c.Type = models[0].Type
 	}
+	c.shareable = !slices.ContainsFunc(models, func(m diagnosis.Model) bool { return m.InCluster && !m.Shareable })
 	switch _, memory := c.memory(); {
-	case memory && shareable:
+	case memory && shareable && !c.AdminAccess:
 		c.Part = Share
 	case !replicas[true]:
 		c.Part = Whole

@@ -140,6 +140,8 @@ func (c Choice) things() string {
 	}
 	memory, _ := c.memory()
 	switch {
+	case c.AdminAccess:
+		return count + " " + noun
 	case c.Part == Share:
 		return fmt.Sprintf("%s %s share%s of %s", count, memory.String(), s, of)
 	case c.Part == Replica:
@@ -158,6 +160,7 @@ func (c Choice) amountsText() string {
 	for _, name := range slices.Sorted(maps.Keys(c.Capacity)) {
 		amount := c.Capacity[name]
 		switch short := unqualified(string(name)); {
+		case c.AdminAccess && amount.IsZero():
 		case c.isOther():
 			texts = append(texts, short+" "+amount.String())
 		case short == devicemodel.CapacityMemory && c.Part == Share:

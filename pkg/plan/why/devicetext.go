@@ -18,7 +18,8 @@ func (a *Answer) devicesText(g Group, who subject) string {
 	gpus := !slices.ContainsFunc(choices, Choice.isOther)
 	switch {
 	case a.lostToReplicas(g) != "":
-		return who.has(productsText(d) + ", which are divided into replicas (sharing.replicas). That turns off " + a.lostToReplicas(g))
+		which := byNumber(len(d.States), ", which", ", some of which")
+		return who.has(productsText(d) + which + " are divided into replicas (sharing.replicas). That turns off " + a.lostToReplicas(g))
 	case g.Cause == diagnosis.NoDevices && gpus:
 		return who.has("no GPUs")
 	case g.Cause == diagnosis.NoDevices:
@@ -41,22 +42,32 @@ func (a *Answer) devicesText(g Group, who subject) string {
 
 // lostToReplicas names what the pod asks for, if the group's GPUs do not offer that because of their replicas.
 func (a *Answer) lostToReplicas(g Group) string {
-	if g.Cause != diagnosis.NoMatch {
+	if g.Cause != diagnosis.NoMatch || a.allChoices(g.Devices, func(c Choice) bool { return c.exceeds(g.Devices) }) {
 		return ""
 	}
 
-	isShare := func(c Choice) bool { return slices.ContainsFunc(c.Selectors, gpurequest.IsShareSelector) }
 	// The type is unknown if no node and no instance type offers a partition.
 	isPartition := func(c Choice) bool {
 		return c.Type == diagnosis.Partition || slices.ContainsFunc(c.Selectors, func(s string) bool { return gpurequest.PartitionAmount(s) != "" })
 	}
 	switch d := g.Devices; {
-	case d.Replicas && a.allChoices(d, isShare):
+	case d.Replicas && a.allChoices(d, Choice.isShareInLimits):
 		return "shares by memory"
 	case d.ReplicasOnMIG && d.States[diagnosis.OnlyWhole] > 0 && a.allChoices(d, isPartition):
 		return "on-demand partitions"
 	}
 	return ""
+}
+
+func (c Choice) isShareInLimits() bool {
+	return slices.ContainsFunc(c.Selectors, gpurequest.IsShareSelector)
+}
+
+// exceeds reports whether it is known to need more memory than the largest of the GPUs has.
+func (c Choice) exceeds(d *diagnosis.Devices) bool {
+	memory, _ := c.memory()
+	// A profile's name rounds its size up to whole GiB.
+	return d.Memory > 0 && max(memory.Value(), c.partitionSize-(1<<30)) > d.Memory
 }
 
 func productsText(d *diagnosis.Devices) string {
@@ -77,10 +88,9 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 		what = "devices of class " + c.Class
 	}
 	only := func(state diagnosis.State) bool { return len(d.States) == 1 && d.States[state] > 0 }
-	memory, asked := c.memory()
 	partitions := !slices.ContainsFunc(choices, func(c Choice) bool { return c.Type != diagnosis.Partition })
 	switch {
-	case only(diagnosis.TooSmall) && asked && d.Memory > 0 && memory.CmpInt64(d.Memory) > 0:
+	case (only(diagnosis.TooSmall) || c.isShareInLimits() || d.ReplicasOnMIG) && c.exceeds(d):
 		return what + ", which are too small: they give " + requestText(d.Memory) + " at most"
 	case only(diagnosis.TooSmall):
 		return what + ", which cannot give the amounts that it asks for"
@@ -94,7 +104,7 @@ func mismatchText(d *diagnosis.Devices, choices []Choice) string {
 		return what + ", which are offered only as partitions"
 	case only(diagnosis.NotSelected) && partitions:
 		return what + ", which have no partition that it selects"
-	case only(diagnosis.NotSelected) && slices.ContainsFunc(c.Selectors, gpurequest.IsShareSelector):
+	case only(diagnosis.NotSelected) && c.isShareInLimits():
 		return what + ", which are not shared by memory: request nvidia.com/gpu. A GPU with unified memory needs the chart value sharing.unifiedMemory"
 	case d.States[diagnosis.NotSelected] > 0 && d.States[diagnosis.TooSmall] == 0:
 		return what + ", which it does not select"

@@ -8,7 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	resourceapi "k8s.io/api/resource/v1"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/room"
 )
@@ -51,6 +55,7 @@ func (a *Answer) help() []Sentence {
 		{Kind: HelpChange, Text: a.rolloutText()},
 		{Kind: HelpChange, Text: a.repairText()},
 		{Kind: HelpChange, Text: a.withoutClaimText()},
+		{Kind: HelpChange, Text: a.adminAccessText()},
 		{Kind: HelpMove, Room: found.Move, Text: a.moveText(found.Move)},
 		{Kind: HelpEvict, Room: found.Evict, Text: a.evictText(found.Evict)},
 		{Kind: HelpChange, Text: a.changeText()},
@@ -292,7 +297,11 @@ func (a *Answer) repairText() string {
 	for _, reason := range nodeproblem.Reasons() {
 		var nodes []string
 		for _, g := range a.Nodes.Groups {
-			if g.Devices != nil && slices.Contains(g.Devices.NotReady, string(reason)) {
+			if g.Devices == nil {
+				continue
+			}
+			unhealthy := reason == fleet.GPUUnhealthy && g.Devices.States[diagnosis.Unhealthy] > 0
+			if unhealthy || slices.Contains(g.Devices.NotReady, string(reason)) {
 				nodes = append(nodes, g.Names...)
 			}
 		}
@@ -329,11 +338,64 @@ func (a *Answer) smallerText() string {
 
 func (a *Answer) blockedByReplicas(g Group) bool { return a.lostToReplicas(g) != "" }
 
+// replicaResource is the name of the replicas that are in the pod's way, empty if none are.
+func (a *Answer) replicaResource() string {
+	groups := a.groupsInTheWay()
+	switch i := slices.IndexFunc(groups, a.blockedByReplicas); {
+	case i < 0:
+		return ""
+	case groups[i].Devices.Renamed:
+		return devicemodel.ResourceSharedGPU
+	}
+	return devicemodel.ResourceGPU
+}
+
 func (a *Answer) replicasText() string {
-	if !slices.ContainsFunc(a.groupsInTheWay(), a.blockedByReplicas) {
+	name := a.replicaResource()
+	if name == "" {
 		return ""
 	}
-	return "Request a replica with nvidia.com/gpu instead, or turn off replicas on some nodes: see docs/guides/replicas.md."
+	return "Request a replica with " + name + " instead, or turn off replicas on some nodes: see docs/guides/replicas.md."
+}
+
+// capacitiesToZero are those that a request for admin access must set to 0 to get GPUs that are in use.
+// There are none if that would not be enough, as for a GPU that is partitioned or is not shared.
+func (a *Answer) capacitiesToZero() []resourceapi.QualifiedName {
+	if len(a.Asks) != 1 || len(a.Asks[0].OneOf) != 1 {
+		return nil
+	}
+	c := a.Asks[0].OneOf[0]
+	enough := slices.ContainsFunc(a.Nodes.Groups, func(g Group) bool {
+		if g.Cause != diagnosis.InUse || g.Shortage != nil {
+			return false
+		}
+		states := g.Devices.States
+		return states[diagnosis.Free]+states[diagnosis.HeldWhole]+states[diagnosis.Shared]+states[diagnosis.NoShareLeft] >= g.Devices.Wanted
+	})
+	if !enough || !c.AdminAccess || c.Type != diagnosis.GPU || !c.shareable || len(c.Constraints) > 0 {
+		return nil
+	}
+
+	// A GPU that is held whole may have no share left either.
+	needed := []resourceapi.QualifiedName{devicemodel.CapacityMemory, devicemodel.CapacityShares}
+	if c.Part != Whole { // A replica may come with a part of the compute.
+		needed = append(needed, devicemodel.CapacityComputePercent)
+	}
+	return slices.DeleteFunc(needed, func(name resourceapi.QualifiedName) bool {
+		amount, stated := c.Capacity[name]
+		return stated && amount.IsZero()
+	})
+}
+
+func (a *Answer) adminAccessText() string {
+	var lines []string
+	for _, name := range a.capacitiesToZero() {
+		lines = append(lines, "`"+string(name)+`: "0"`+"`")
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+	return "Set " + list(lines, "and") + " in the request's capacity.requests. Before Kubernetes 1.38, kube-scheduler counts admin access like any other request."
 }
 
 func (a *Answer) newNodeText() string {

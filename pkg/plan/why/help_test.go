@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -124,6 +126,14 @@ func TestWhatWouldHelp(t *testing.T) {
 		{name: "a node that is not ready", cluster: func(c *cluster) {
 			c.node("a", l4, "free").Spec.Taints = noSchedule(corev1.TaintNodeNotReady, "")
 			c.asks(whole(1))
+		}},
+		{name: "unhealthy GPUs", cluster: func(c *cluster) {
+			c.node("a", l4, "free")
+			c.taint("a", 0, driver+"/health", "reset")
+			c.asks(whole(1))
+		}, want: []string{
+			"Repair a: run `apportion health` in the pod of the node's kubelet plugin.",
+			"Neither moving nor evicting pods would help: it would not fit even on an empty node.",
 		}},
 		{name: "a cordon", cluster: func(c *cluster) {
 			c.node("a", l4, "free").Spec.Unschedulable = true
@@ -287,5 +297,37 @@ func TestOnlyAPodThatLacksGPUsIsToldWhoHoldsThem(t *testing.T) {
 			t.Errorf("for devices of the type %q, the help is %q", answer.Nodes.Groups[0].Devices.Type, help)
 		}
 		answer.Nodes.Groups[0].Devices.Type = ""
+	}
+}
+
+func TestAMonitorIsToldToRequestNoMemory(t *testing.T) {
+	s := scene{pools: []pool{{node: "a", product: l4, gpus: 2, holders: []plantest.Requests{plantest.GPUs(1)}}}, request: adminAccess(0)}
+	const want = "Set `memory: \"0\"` and `shares: \"0\"` in the request's capacity.requests. Before Kubernetes 1.38, kube-scheduler counts admin access like any other request."
+	if help := textsOf(s.build(t).explain(why.Options{}).Text().Help); !slices.Contains(help, want) {
+		t.Errorf("the help is %q", help)
+	}
+
+	s.request = withAmount(s.request, "memory", 0)
+	if asks := s.build(t).diagnose().Text().Asks; !s.fits(t, "a") || !strings.HasPrefix(asks, "It asks for all of a node's GPUs for admin access.") {
+		t.Errorf("with the advice, it must fit and ask for no share: %s", asks)
+	}
+}
+
+func TestReplicasAreBlamedOnlyOnGPUsThatAreLargeEnough(t *testing.T) {
+	replicas := devicemodel.SharingPolicy{Replicas: 4}
+	for _, test := range []struct {
+		pools   []pool
+		memory  int
+		want    string
+		advised bool
+	}{
+		{[]pool{{"a", h100, 1, devicemodel.SharingPolicy{}, nil}, {"b", l4, 1, replicas, nil}}, 100, "b has L4 GPUs, which are too small: they give 23034Mi at most.", false},
+		{[]pool{{"a", h100, 1, devicemodel.SharingPolicy{}, nil}, {"a", l4, 1, replicas, nil}}, 100, "GPUs, which are too small: they give 81559Mi at most.", false},
+		{[]pool{{"a", h100, 1, replicas, nil}, {"a", l4, 1, devicemodel.SharingPolicy{}, nil}}, 40, "GPUs, some of which are divided into replicas", true},
+	} {
+		a := scene{pools: test.pools, request: inLimits(t, gpurequest.ShareMemory, test.memory)}.build(t).explain(why.Options{})
+		if text := fmt.Sprint(a.Text()); !strings.Contains(text, test.want) || strings.Contains(text, "replica") != test.advised {
+			t.Errorf("want %q in %s", test.want, text)
+		}
 	}
 }

@@ -124,3 +124,72 @@ func TestTheDevicesOfEarlierPodsCountAgainstTheQuota(t *testing.T) {
 		t.Errorf("want one new node, but the plan is %+v, %v", plan, err)
 	}
 }
+
+// underBothQuotas has one running pod with 4Gi, and five waiting ones whose claims do not exist yet. Each
+// of those requests 4Gi, or else nvidia.com/gpu, which counts as 24Gi.
+func underBothQuotas(t *testing.T, memory, devices, each int) *simulate.Input {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", Product: l4, GPUs: 2})
+	c.AddPod(plantest.Pod{Name: "running", Node: "a", Wants: plantest.Share("4Gi")})
+	for i := range 5 {
+		pod := plantest.Pod{Name: fmt.Sprint("waiting-", i), ExtendedGPUs: 1}
+		if each == 4 {
+			pod = plantest.Pod{Name: pod.Name, Wants: plantest.Share("4Gi")}
+		}
+		c.AddPod(pod)
+	}
+
+	in := withMemoryQuota(c.Input(), fmt.Sprint(memory, "Gi"), "true")
+	in.Claims = in.Claims[:1]
+	for _, pod := range in.Pods[1:] {
+		pod.Status.ResourceClaimStatuses = nil
+	}
+
+	const key = driver + corev1.ResourceClaimsPerClass
+	in.Quotas = append(in.Quotas, &corev1.ResourceQuota{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "gpus"},
+		Status: corev1.ResourceQuotaStatus{
+			Hard: corev1.ResourceList{corev1.ResourceName(key): resource.MustParse(fmt.Sprint(devices))},
+			Used: corev1.ResourceList{corev1.ResourceName(key): resource.MustParse("1")},
+		},
+	})
+	return in
+}
+
+// checkNamedQuotas is a part of TestAdviceWorks.
+func checkNamedQuotas(t *testing.T) {
+	for _, test := range []struct{ memory, devices, each int }{
+		{12, 1, 4}, {12, 2, 4}, {12, 9, 4}, {4, 1, 4}, {7, 9, 4}, {60, 1, 24}, {60, 9, 24}, {27, 9, 24},
+	} {
+		want := "fits on a."
+		switch {
+		case 4+test.each > test.memory:
+			want = fmt.Sprintf("exceeded quota: q, requested: limits.apportion.dev/gpu-memory=%dGi, used: 4Gi, limited: %dGi", test.each, test.memory)
+		case test.devices == 1:
+			want = "ResourceQuota gpus allows 1 of gpu.apportion.dev.deviceclass.resource.k8s.io/devices, with 1 used and 1 more needed"
+		}
+
+		in := underBothQuotas(t, test.memory, test.devices, test.each)
+		for _, pod := range in.Pods[1:] {
+			_, answer, err := why.Explain(t.Context(), in, why.Options{}, pod)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if text := fmt.Sprint(answer.Text()); !strings.Contains(text, want) {
+				t.Errorf("%+v: want %q in %s", test, want, text)
+			}
+		}
+	}
+}
+
+func TestAPlanChargesNoMemoryForPodsThatAQuotaOnDevicesRefuses(t *testing.T) {
+	plan, err := simulate.Make(t.Context(), underBothQuotas(t, 12, 1, 4), simulate.Options{})
+	if err != nil || len(plan.NotPlaced) != 5 {
+		t.Fatalf("want five pods without a place, but the plan is %+v, %v", plan, err)
+	}
+	for _, pod := range plan.NotPlaced {
+		if !strings.Contains(pod.Reason, "ResourceQuota gpus") {
+			t.Errorf("%s: %s", pod.Name, pod.Reason)
+		}
+	}
+}
