@@ -36,7 +36,8 @@ func main() {
 	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
 	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
 	onlyIdleCPU := flag.Bool("idle-cpu", false, "only measure the CPU time of the idle daemons")
-	beside := flag.String("beside", "", "a directory with the programs of another release, whose idle CPU time is measured in the same run")
+	onlyPodCPU := flag.Bool("pod-cpu", false, "only measure the CPU time of a pod's life")
+	beside := flag.String("beside", "", "a directory with the programs of another release, whose CPU time for a pod and when idle is measured in the same run")
 	flag.Parse()
 	programs := slices.DeleteFunc([]string{filepath.Dir(*plugin), *beside}, func(dir string) bool { return dir == "" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,8 +47,14 @@ func main() {
 		err = orders(ctx, *plugin, *dir)
 	case *onlyIdleCPU && *plugin != "":
 		err = idleCPU(ctx, *dir, programs...)
+	case *onlyPodCPU && *plugin != "":
+		err = podCPU(ctx, *dir, programs...)
 	default:
-		if err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle); err == nil {
+		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
+		if err == nil {
+			err = podCPU(ctx, *dir, programs...)
+		}
+		if err == nil {
 			err = idleCPU(ctx, *dir, programs...)
 		}
 	}
