@@ -286,7 +286,7 @@ soak: ## Run random claims and faults for 30 minutes, against a model. Needs roo
 # The daemons are measured with the collector as on a node, also under make e2e-long.
 .PHONY: bench
 bench: export GOGC = 100
-bench: fake-library ## Measure prepare and unprepare of the real plugin, idle CPU, ownership and scrapes. BESIDE=DIR compares idle CPU with other programs.
+bench: fake-library ## Measure prepare and unprepare of the real plugin, the CPU time of a pod and of an idle node, ownership and scrapes. BESIDE=DIR compares CPU times with other programs.
 	go build -ldflags "-s -w" -o $(BIN)/stripped/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
 	cp $(FAKE_LIBRARY) $(BIN)/stripped/
 	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/stripped/apportion-kubelet-plugin --beside "$(abspath $(BESIDE))"
