@@ -60,8 +60,9 @@ this node, or reads the hardware if the plugin does not answer, and needs no API
 On a large cluster, it also reports how MIG partitions slow kube-scheduler, and what to set.
 
 The exit status is 3 if a node with GPUs is not ready, a pod is stuck, an update of the plugin
-has halted, the webhook is down or has missed a pod, a DeviceClass is missing, or a node runs
-two drivers of one name, or NVIDIA's DRA driver beside pods that have Apportion's GPUs.`,
+has halted, one of Apportion's DaemonSets cannot create its pods, the webhook is down or has
+missed a pod, a DeviceClass is missing, or a node runs two drivers of one name, or NVIDIA's
+DRA driver beside pods that have Apportion's GPUs.`,
 		Example: `# All nodes
 apportion doctor
 # For a script
@@ -181,8 +182,15 @@ func (o *doctorOptions) readCluster(cmd *cobra.Command, args []string) ([]fleet.
 			warnings = append(warnings, "Whether pods have lost their MPS daemon was not checked: "+err.Error())
 		}
 	}
+	// A refusal does not count against a single node, unless it can explain why that node has no GPUNode.
+	if len(args) == 0 || len(gpuNodes) == 0 {
+		if err := o.checkRefusedPods(cmd.Context(), c); err != nil {
+			warnings = append(warnings, "Whether Apportion's DaemonSets can create their pods was not checked: "+err.Error())
+		}
+	}
 	if len(gpuNodes) == 0 && len(o.problems) == 0 {
-		return nil, errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
+		notFound := errors.New("no GPUNode was found; check that the plugin's DaemonSet has pods (kubectl describe daemonset), or use --local on the node")
+		return nil, errors.Join(notFound, warn(cmd.ErrOrStderr(), warnings))
 	}
 	if len(args) == 0 {
 		slips, err := o.checkAdmission(cmd.Context(), c)

@@ -232,6 +232,8 @@ func TestUpdatesKeepPodsRunning(t *testing.T) {
 		})
 	}
 
+	t.Run("doctor reports refused pods", r.refusedPods)
+
 	t.Run("updates keep the webhook's replicas apart", func(t *testing.T) {
 		r.deploy(t, current, "webhook.replicas=2")
 		for range 10 {
