@@ -87,6 +87,8 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 			}
 		case "ResourceQuota":
 			s.Quotas = append(s.Quotas, decode[corev1.ResourceQuota](t, data))
+		case "LimitRange":
+			s.LimitRanges = append(s.LimitRanges, decode[corev1.LimitRange](t, data))
 		case "DeviceClass":
 			s.Classes = append(s.Classes, decode[resourceapi.DeviceClass](t, data))
 		case "ResourceSlice":

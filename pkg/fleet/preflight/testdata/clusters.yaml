@@ -481,6 +481,17 @@ clusters:
     want: ["MigrationBlocker quotas: ResourceQuota default/team: allows 0, needs 1"]
   - name: an exceeded quota on claims without GPU pods
     objects: [*node, *plugin, {<<: *quota, spec: {hard: {count/resourceclaims.resource.k8s.io: 0}}, status: {used: {count/resourceclaims.resource.k8s.io: 1}}}]
+  - name: minimums that refuse the plugin's pods
+    namespace: gpu-system
+    objects:
+      - {kind: LimitRange, metadata: {name: house-rules, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 10m, memory: 16Mi}}]}}
+      - {kind: LimitRange, metadata: {name: cpu, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
+      - {kind: LimitRange, metadata: {name: pods, namespace: gpu-system}, spec: {limits: [{type: Pod, min: {memory: 16Mi}}]}}
+      - {kind: LimitRange, metadata: {name: harmless, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 0}}, {type: PersistentVolumeClaim, min: {storage: 1Gi}}]}}
+      - {kind: LimitRange, metadata: {name: elsewhere, namespace: default}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
+      - *node
+      - *plugin
+    want: ["Warning quota-keys: LimitRange gpu-system/cpu, LimitRange gpu-system/house-rules, LimitRange gpu-system/pods"]
   - name: a quota on GPUs
     objects: [*node, *plugin, *pod, {<<: *quota, spec: {hard: {requests.nvidia.com/gpu: 4, count/resourceclaims.resource.k8s.io: 1}}}]
     want: ["Warning quotas: ResourceQuota default/team"]
