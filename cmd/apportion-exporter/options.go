@@ -52,6 +52,8 @@ type options struct {
 	fields []string
 	// openLibrary finds NVML; tests put a fake machine behind it.
 	openLibrary func(path, driverRoot string) *inventory.Library
+	// hangCheckInterval is zero, except in tests that shorten the wait for a call that hangs.
+	hangCheckInterval time.Duration
 	// listening is told where the program listens, once it does; tests wait for it.
 	listening func(net.Addr)
 }
@@ -165,7 +167,7 @@ func (o *options) Run(ctx context.Context) (err error) {
 	library := o.openLibrary(o.nvmlLibrary, o.driver.Root)
 	library.Release = release.In(o.driver.Folder())
 	library.FindRoot = o.driver.FindRoot
-	nvmlcalls.Track(library)
+	nvmlcalls.Track(library).Check = o.hangCheckInterval
 
 	reader, err := gpumetrics.NewReader(library, o.fields)
 	if err != nil {

@@ -305,10 +305,6 @@ func selfSigned(t *testing.T) (certificate, key string, roots *x509.CertPool) {
 }
 
 func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for the 20 seconds after which a call counts as hanging")
-	}
-
 	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4", "t4"}})
 	if err == nil {
 		err = errors.Join(m.Stall("0", "", fakegpu.Forever), m.Stall("", "nvmlEventSetFree", fakegpu.Forever))
@@ -316,7 +312,15 @@ func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := start(t, optionsFor(m))
+
+	o := optionsFor(m)
+	gracePeriod := 30 * time.Second
+	if testing.Short() {
+		// Once a read hangs, the exporter waits one check for its event sets, instead of four.
+		o.hangCheckInterval = 2 * time.Second
+		gracePeriod = 7 * time.Second
+	}
+	p := start(t, o)
 	defer func() {
 		if err := m.EndStalls(""); err != nil {
 			t.Error(err)
@@ -334,7 +338,7 @@ func TestAGPUThatHangsStopsNeitherTheOthersMetricsNorTheShutdown(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(gracePeriod):
 		t.Error("the exporter outlasts its grace period")
 	}
 }
