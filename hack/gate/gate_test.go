@@ -26,6 +26,22 @@ func TestAFailureIsShownAndEndsNoOtherStep(t *testing.T) {
 	}
 }
 
+func TestAStepThatRanNoTestHasNotPassed(t *testing.T) {
+	prints := func(name, output string) step { return step{name, "printf -- '" + output + "' # go test -v"} }
+
+	var out strings.Builder
+	r := &runner{logs: t.TempDir(), out: &out}
+	err := r.all(t.Context(), gate{computing: []step{
+		prints("unchosen", `testing: warning: no tests to run\nPASS\n`),
+		prints("skipped", `--- SKIP: TestA (0s)\n--- PASS: TestB (0s)\n    --- SKIP: TestB/x (0s)\nPASS\n`),
+		prints("partly", `--- PASS: TestB (0s)\n    --- SKIP: TestB/x (0s)\n    --- PASS: TestB/y (0s)\nPASS\n`),
+	}}, 1)
+
+	if err != nil || !strings.HasSuffix(out.String(), "\n2 ran no test: unchosen, skipped\n1 passed, 0 failed\n") {
+		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
+
 func TestNothingRunsAfterAFirstStepHasFailed(t *testing.T) {
 	var out strings.Builder
 	r := &runner{logs: t.TempDir(), out: &out}

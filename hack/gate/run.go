@@ -34,6 +34,24 @@ type result struct {
 	output                 string
 }
 
+// passedTest matches a verdict of "go test -v".
+var passedTest = regexp.MustCompile(`(?m)^ *--- PASS: (\S+)`)
+
+// ranNoTest is true if "go test" succeeded because it skipped all tests, or chose none.
+func (r result) ranNoTest() bool {
+	if r.err != nil || !strings.Contains(r.command, "go test ") {
+		return false
+	}
+
+	for _, match := range passedTest.FindAllStringSubmatch(r.output, -1) {
+		// A test also passes if it only skips its subtests. Those that pass have verdicts of their own.
+		if !strings.Contains(r.output, "--- SKIP: "+match[1]+"/") {
+			return false
+		}
+	}
+	return true
+}
+
 // all runs every step also after a failure, unless that was one of the first steps.
 func (r *runner) all(ctx context.Context, g gate, lanes int) error {
 	if err := errors.Join(os.RemoveAll(r.logs), os.MkdirAll(r.logs, 0o755)); err != nil {
@@ -83,9 +101,12 @@ func (r *runner) run(ctx context.Context, s step, wrapper ...string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.results = append(r.results, res)
-	if res.err == nil {
+	switch {
+	case res.ranNoTest():
+		fmt.Fprintf(r.out, "none  %s (%.0f s): it ran no test\n", s.name, res.took.Seconds())
+	case res.err == nil:
 		fmt.Fprintf(r.out, "ok    %s (%.0f s)\n", s.name, res.took.Seconds())
-	} else {
+	default:
 		fmt.Fprintf(r.out, "FAIL  %s (%.0f s): %v\n$ %s\n%s\nAll of it is in %s.\n", s.name, res.took.Seconds(), res.err, s.command, excerpt(res.output), path)
 	}
 	return res.err == nil
@@ -145,7 +166,7 @@ var slowPackage = regexp.MustCompile(`(?m)^(?:ok  |FAIL)\tapportion.dev/apportio
 func (r *runner) report(budget time.Duration) error {
 	slices.SortStableFunc(r.results, func(a, b result) int { return cmp.Compare(a.start, b.start) })
 	fmt.Fprintf(r.out, "\n%-44s %8s %8s %8s\n", "STEP", "START", "SECONDS", "CPU")
-	var failed []string
+	var failed, empty []string
 	for _, res := range r.results {
 		fmt.Fprintf(r.out, "%-44s %8.0f %8.0f %8.0f\n", res.name, res.start.Seconds(), res.took.Seconds(), res.processor.Seconds())
 		for _, match := range slowPackage.FindAllStringSubmatch(res.output, -1) {
@@ -156,13 +177,19 @@ func (r *runner) report(budget time.Duration) error {
 		if res.err != nil {
 			failed = append(failed, res.name)
 		}
+		if res.ranNoTest() {
+			empty = append(empty, res.name)
+		}
 	}
 	took, verdict := time.Since(r.started), "within"
 	if took > budget {
 		verdict = "OVER"
 	}
 	fmt.Fprintf(r.out, "\nThat took %.1f minutes, %s the %.0f for two cores and a warm cache. CPU leaves out the clusters' own programs.\n", took.Minutes(), verdict, budget.Minutes())
-	fmt.Fprintf(r.out, "%d passed, %d failed\n", len(r.results)-len(failed), len(failed))
+	if len(empty) > 0 {
+		fmt.Fprintf(r.out, "%d ran no test: %s\n", len(empty), strings.Join(empty, ", "))
+	}
+	fmt.Fprintf(r.out, "%d passed, %d failed\n", len(r.results)-len(failed)-len(empty), len(failed))
 	if len(failed) > 0 {
 		return fmt.Errorf("these failed: %s", strings.Join(failed, ", "))
 	}
