@@ -37,7 +37,9 @@ func newDefragCommand(connect func(kubeconfig, context string) (*clients, error)
 	cmd := &cobra.Command{
 		Use:   "defrag",
 		Short: "Move pods so that whole GPUs or large partitions become free (experimental)",
-		Long: `Shows which pods to move so that whole GPUs, or else halves of partitioned GPUs, become
+		Long: `This command is experimental.
+
+Shows which pods to move so that whole GPUs, or else halves of partitioned GPUs, become
 free. To move a pod is to evict it, so that its controller makes a new one. Bare pods, the pods
 of DaemonSets and Jobs, and those that an annotation or a disruption budget protects stay. So
 does a pod whose replacement a quota would refuse, or would differ from it.

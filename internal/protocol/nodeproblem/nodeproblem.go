@@ -91,7 +91,7 @@ var table = map[fleet.Reason]Definition{
 	},
 	fleet.PartitionsRefused: {
 		Summary:   "the NVIDIA driver refuses to create partitions",
-		Remedy:    "stop DCGM, NVSM or other monitors that hold the GPU, turn off the memory mode CDMM on GH200 and GB200, or set `partitions.enabled: false` for such nodes",
+		Remedy:    "stop DCGM, NVSM or other monitors that hold the GPU, turn off the memory mode CDMM on GH200, GB200 and GB300, or set `partitions.enabled: false` for such nodes",
 		StopsPods: true, Withholds: Partitions,
 	},
 	fleet.CleanupFailed: {

@@ -34,6 +34,17 @@ func TestEachReasonOfAGPUNodeIsDefined(t *testing.T) {
 	}
 }
 
+func TestTroubleshootingHasAFixForEachReason(t *testing.T) {
+	page := read(t, "docs/troubleshooting.md")
+	for _, reason := range Reasons() {
+		// The reason is in a table, and the next cell is the last one and has a sentence.
+		row := regexp.MustCompile("(?m)^\\|.*`" + string(reason) + "`[^|\\n]*\\| [^|\\n]{15,}\\. \\|$")
+		if !row.MatchString(page) {
+			t.Errorf("docs/troubleshooting.md has no row with %s and its fix", reason)
+		}
+	}
+}
+
 func TestWhatStopsNewPodsWithholdsTheirDevices(t *testing.T) {
 	manual := read(t, "docs/reference/operator.md")
 	for _, reason := range Reasons() {

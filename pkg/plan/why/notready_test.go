@@ -52,7 +52,7 @@ func TestAnNVIDIADriverThatHangsOrRefusesIsNamedWithItsRemedy(t *testing.T) {
 			c.asks(partitions(1, "1g.10gb"))
 		}, []string{
 			"a has 2 GPUs, both with an NVIDIA driver that refuses to create partitions.",
-			"Repair a: stop DCGM, NVSM or other monitors that hold the GPU, turn off the memory mode CDMM on GH200 and GB200, or set `partitions.enabled: false` for such nodes.", noEviction,
+			"Repair a: stop DCGM, NVSM or other monitors that hold the GPU, turn off the memory mode CDMM on GH200, GB200 and GB300, or set `partitions.enabled: false` for such nodes.", noEviction,
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
