@@ -165,6 +165,12 @@ func TestAGPUGoesThroughAllItsForms(t *testing.T) {
 	if now := pluginPod(t, n); now.UID != before.UID || restarts(now) != restarts(before) {
 		t.Error("the plugin was restarted meanwhile")
 	}
+
+	// The kubelet retries a failed Prepare, so a pod that runs may still have had one. After a
+	// failure, the namespace's cleanup prints all Events of the pods.
+	for _, event := range s.failedPrepares() {
+		t.Errorf("pod %s had the Event %s: %s", event.InvolvedObject.Name, event.Reason, event.Message)
+	}
 }
 
 // tainted are the devices of a node that have a taint of ours, with its key.

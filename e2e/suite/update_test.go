@@ -62,10 +62,9 @@ func TestTenUpdatesOfTheDriverFailNoPrepareAndWithdrawNoSlice(t *testing.T) {
 	}
 	stop()
 
-	failed, err := client.CoreV1().Events(s.name).List(t.Context(), metav1.ListOptions{FieldSelector: "reason=" + failedPrepare})
-	must(t, err)
-	t.Logf("%d pods ran through 10 updates, with %d failed Prepares", pods.Load(), len(failed.Items))
-	for _, e := range failed.Items {
+	failed := s.failedPrepares()
+	t.Logf("%d pods ran through 10 updates, with %d failed Prepares", pods.Load(), len(failed))
+	for _, e := range failed {
 		t.Error(e.Message)
 	}
 	if after := kubectl(t, sliceUIDs); after != before {

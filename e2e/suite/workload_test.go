@@ -197,6 +197,14 @@ func (s *space) wantEvent(podName, reason string, texts ...string) {
 // did not prepare.
 const failedPrepare = "FailedPrepareDynamicResources"
 
+// failedPrepares returns the Events of failed Prepares in the namespace, including those of deleted pods.
+func (s *space) failedPrepares() []corev1.Event {
+	s.t.Helper()
+	events, err := client.CoreV1().Events(s.name).List(s.t.Context(), metav1.ListOptions{FieldSelector: "reason=" + failedPrepare})
+	must(s.t, err)
+	return events.Items
+}
+
 // statusOf waits until the status of a pod's claim has all its devices, and returns
 // them in the order of the claim's allocation.
 func (s *space) statusOf(podName string) []resourceapi.AllocatedDeviceStatus {
