@@ -19,6 +19,7 @@ func TestLifecycle(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
+	// This test is about the rig and not about Apportion, so it ignores E2E_KUBERNETES.
 	options := Options{
 		Dir: "/var/lib/apportion-lifecycle",
 		Log: os.Stderr,

@@ -36,6 +36,7 @@ import (
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -70,9 +71,7 @@ type Rig struct {
 // Must ends the test on an error.
 func (r Rig) Must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	shell.Must(r.T, err)
 }
 
 // Kubectl runs kubectl, which must succeed, and returns its output.
@@ -119,9 +118,7 @@ func NewWith(t *testing.T, options Options) Rig {
 	var err error
 	r.dir, err = os.MkdirTemp("", "pr-") // short, as a cluster's folder must be
 	r.Must(err)
-	r.Central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: r.dir, Log: os.Stderr})
-	r.Must(err)
-	t.Cleanup(func() { r.Must(r.Central.Stop()) })
+	r.Central = shell.StartCentral(t, r.dir)
 	if options.Program != "" {
 		r.provisioner = filepath.Join(r.dir, "apportion-provisioner")
 		r.goTool("build", "-C", root, "-buildvcs=false", "-tags="+image.BuildTag, "-ldflags=-s -w", "-o", r.provisioner, options.Program)

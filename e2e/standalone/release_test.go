@@ -16,18 +16,15 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/internal/try/standalone"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 // oldScheduler asks the allocator of 1.36.1 for whole GPUs of a node on which a partition is held.
+// The test is about that release, so it ignores E2E_KUBERNETES.
 type oldScheduler struct {
 	program string
 	plugin  *standalone.Plugin

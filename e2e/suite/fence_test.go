@@ -14,15 +14,11 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 // wantFence waits until the devices of exactly these GPUs have the fence's taint, with the value.
 func wantFence(t *testing.T, n *cluster.Node, value string, fenced ...fakegpu.GPUSummary) {

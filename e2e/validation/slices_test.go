@@ -1,5 +1,6 @@
 // Package validation holds the published devices against the API server's own
-// code: what it would accept, and that it would store all of it.
+// code: what it would accept, and that it would store all of it. That code is
+// compiled in, so E2E_KUBERNETES has no effect.
 package validation
 
 import (

@@ -4,6 +4,7 @@ package shell
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -64,6 +65,41 @@ func StartWith(t *testing.T, options cluster.Options) Rig {
 	return r
 }
 
+// StartCentral starts a control plane without nodes in an empty directory, with the release of
+// Kubernetes in E2E_KUBERNETES. The end of the test stops it and removes the directory.
+func StartCentral(t testing.TB, dir string, apiServerFlags ...string) *cluster.Central {
+	t.Helper()
+	options := cluster.OptionsForTests("", os.Stderr)
+	options.Dir = dir
+
+	central, err := cluster.StartCentral(t.Context(), options, apiServerFlags...)
+	Must(t, err)
+	t.Cleanup(func() { Must(t, central.Stop()) })
+	return central
+}
+
+// Must ends the test if there is an error.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// KubectlRunner is a [cluster.Cluster] or a [cluster.Central].
+type KubectlRunner interface {
+	RunKubectl(ctx context.Context, input []byte, arguments ...string) ([]byte, error)
+}
+
+// Kubectl runs kubectl with input on its standard input, and returns its standard output. It ends the
+// test if kubectl fails. It uses the test's context, so it cannot run in that test's cleanup.
+func Kubectl(t testing.TB, c KubectlRunner, input string, arguments ...string) string {
+	t.Helper()
+	output, err := c.RunKubectl(t.Context(), []byte(input), arguments...)
+	Must(t, err)
+	return string(output)
+}
+
 // Step runs a subtest.
 func (r Rig) Step(name string, step func(Rig)) {
 	r.Run(name, func(t *testing.T) { step(Rig{t, r.Cluster, r.Client, r.Patience}) })
@@ -79,9 +115,7 @@ func (r Rig) Install(text string) {
 
 func (r Rig) Must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r.T, err)
 }
 
 func (r Rig) Machine(node string) *fakegpu.Machine {

@@ -25,18 +25,14 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/defrag"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 type demo struct {
 	*cluster.Cluster
@@ -51,15 +47,13 @@ func start(t *testing.T) *demo {
 	d := &demo{kubeconfig: filepath.Join(t.TempDir(), "kubeconfig")}
 	d.program, err = cluster.Program(t.Context(), "apportion")
 	must(t, err)
-	d.Cluster, err = cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-defrag", Nodes: cluster.DemoNodes, Log: os.Stderr})
-	must(t, err)
-	t.Cleanup(func() { must(t, d.Down(context.WithoutCancel(t.Context()))) })
+	s := shell.Start(t, "defrag", cluster.DemoNodes...)
+	d.Cluster = s.Cluster
+	d.client = s.Client
 	must(t, d.InstallDriver(t.Context(), map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}}))
 	must(t, d.ApplyDemo(t.Context(), filepath.Join(repository, "demo")))
 	// The demo leaves too few GPUs free for a replacement to go astray, and no space beside its partitions.
 	d.kubectl(t, "delete pods one-gpu linked-gpus mig-by-size")
-	d.client, err = d.Client()
-	must(t, err)
 
 	guide, err := os.ReadFile(filepath.Join(repository, "docs/guides/making-room.md"))
 	must(t, err)

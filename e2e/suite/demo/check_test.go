@@ -2,7 +2,6 @@
 package demo
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,15 +16,11 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func run(t *testing.T, dir string, argv ...string) (string, error) {
 	t.Helper()
@@ -38,19 +33,12 @@ func run(t *testing.T, dir string, argv ...string) (string, error) {
 
 // TestTheCheckPassesBesideTheDemosPods installs with Helm, so that "helm test" has a release.
 func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make e2e-long runs it")
-	}
 	repository, err := image.FindRepository()
 	must(t, err)
-	c, err := cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-demo", Nodes: cluster.DemoNodes, Log: os.Stderr})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
+	c := shell.Start(t, "demo", cluster.DemoNodes...).Cluster
 	kubectl := func(t *testing.T, command string) string {
 		t.Helper()
-		output, err := c.RunKubectl(t.Context(), nil, strings.Fields("--namespace "+cluster.DriverNamespace+" "+command)...)
-		must(t, err)
-		return string(output)
+		return shell.Kubectl(t, c, "", strings.Fields("--namespace "+cluster.DriverNamespace+" "+command)...)
 	}
 	helm, err := c.HelmProgram(t.Context())
 	must(t, err)

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -128,17 +128,10 @@ type rig struct {
 
 func start(t *testing.T) *rig {
 	t.Helper()
-	r := &rig{t: t}
-	options := cluster.Options{Dir: "/var/lib/apportion-draining", Log: os.Stderr, Nodes: []cluster.NodeSpec{{Name: nodeName, FakeGPUs: "t4:5"}}}
-	t.Cleanup(func() { r.must(cluster.Down(context.WithoutCancel(t.Context()), options.Dir, os.Stderr)) })
-	var err error
-	r.cluster, err = cluster.Up(t.Context(), options)
-	r.must(err)
-	r.node = r.cluster.Node(nodeName)
+	s := shell.Start(t, "draining", cluster.NodeSpec{Name: nodeName, FakeGPUs: "t4:5"})
+	r := &rig{t: t, cluster: s.Cluster, node: s.Cluster.Node(nodeName), client: s.Client}
 	t.Cleanup(r.describeFailure)
 	r.must(r.cluster.InstallDriver(t.Context(), nil))
-	r.client, err = r.cluster.Client()
-	r.must(err)
 	return r
 }
 
@@ -157,9 +150,7 @@ func (r *rig) describeFailure() {
 
 func (r *rig) must(err error) {
 	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	shell.Must(r.t, err)
 }
 
 func (r *rig) wait(what string, f func(context.Context) (bool, error)) {
@@ -171,9 +162,7 @@ func (r *rig) wait(what string, f func(context.Context) (bool, error)) {
 // kubectl splits its arguments at spaces.
 func (r *rig) kubectl(words ...string) string {
 	r.t.Helper()
-	output, err := r.cluster.RunKubectl(r.t.Context(), nil, strings.Fields(strings.Join(words, " "))...)
-	r.must(err)
-	return string(output)
+	return shell.Kubectl(r.t, r.cluster, "", strings.Fields(strings.Join(words, " "))...)
 }
 
 // class serves a resource with whole GPUs.

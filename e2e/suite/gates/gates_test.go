@@ -5,7 +5,6 @@ package gates
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,11 +13,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 )
 
 const (
@@ -99,43 +98,18 @@ type rig struct {
 
 func start(t *testing.T, featureGates map[string]bool) *rig {
 	t.Helper()
-	options := cluster.Options{
-		Dir: "/var/lib/apportion-gates", Log: os.Stderr, FeatureGates: featureGates,
-		Nodes: []cluster.NodeSpec{{Name: nodeName, FakeGPUs: fmt.Sprintf("h100-sxm5-80gb:%d", gpus)}},
-	}
-	t.Cleanup(func() {
-		if err := cluster.Down(context.Background(), options.Dir, os.Stderr); err != nil {
-			t.Error(err)
-		}
-	})
-	c, err := cluster.Up(t.Context(), options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.InstallDriver(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	config, err := c.RESTConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
-	client, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &rig{t: t, cluster: c, client: client}
+	options := cluster.OptionsForTests("gates", t.Output())
+	options.FeatureGates = featureGates
+	options.Nodes = []cluster.NodeSpec{{Name: nodeName, FakeGPUs: fmt.Sprintf("h100-sxm5-80gb:%d", gpus)}}
+
+	s := shell.StartWith(t, options)
+	s.Must(s.Cluster.InstallDriver(t.Context(), nil))
+	return &rig{t: t, cluster: s.Cluster, client: s.Client}
 }
 
 func (r *rig) wait(what string, f func(context.Context) (bool, error)) {
 	r.t.Helper()
-	var last error
-	err := wait.PollUntilContextTimeout(r.t.Context(), 200*time.Millisecond, patience, true, func(ctx context.Context) (done bool, _ error) {
-		done, last = f(ctx)
-		return done, nil
-	})
-	if err != nil {
-		r.t.Fatalf("%s: %v (last: %v)", what, err, last)
-	}
+	shell.Must(r.t, cluster.Within(r.t.Context(), patience, what, f))
 }
 
 func (r *rig) wantEventAboutNode(text string) {

@@ -24,6 +24,7 @@ import (
 
 	"apportion.dev/apportion/e2e/browser"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -46,16 +47,12 @@ type rig struct {
 
 func (r rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	shell.Must(r.T, err)
 }
 
 func (r rig) kubectl(input string, arguments ...string) string {
 	r.Helper()
-	output, err := r.cluster.RunKubectl(r.Context(), []byte(input), arguments...)
-	r.must(err)
-	return strings.TrimSpace(string(output))
+	return strings.TrimSpace(shell.Kubectl(r.T, r.cluster, input, arguments...))
 }
 
 // apportion runs the program on the cluster. Status 3 is for pods without a place.
@@ -105,13 +102,11 @@ func newRig(t *testing.T) (r rig) {
 	var err error
 	r.axe, err = browser.FetchAxe(ctx, dir)
 	r.must(err)
-	r.cluster, err = cluster.Up(ctx, cluster.Options{Dir: "/var/lib/apportion-e2e-map", Nodes: cluster.DemoNodes, Log: os.Stderr})
-	r.must(err)
-	t.Cleanup(func() { r.must(r.cluster.Down(ctx)) })
+	s := shell.StartEvenIfShort(t, "map", cluster.DemoNodes...)
+	r.cluster = s.Cluster
+	r.client = s.Client
 	r.must(r.cluster.InstallDriver(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}, "map": map[string]any{"enabled": true}}))
 	r.must(r.cluster.ApplyDemo(ctx, root+"/demo"))
-	r.client, err = r.cluster.Client()
-	r.must(err)
 	r.server, err = browser.StartMap(ctx, dir, "--kubeconfig="+r.cluster.Kubeconfig(), types)
 	r.must(err)
 	t.Cleanup(func() { r.must(r.server.Stop(os.Interrupt)) })

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -35,12 +36,7 @@ type rig struct {
 	client kubernetes.Interface
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 // config has the fields of hostDevices.
 func config(kind, fields string) resourceapi.DeviceConfiguration {
@@ -52,10 +48,8 @@ func config(kind, fields string) resourceapi.DeviceConfiguration {
 // start installs a chart whose class for nvidia.com/gpu uses GDRCopy, and whose class for
 // partitions allows IMEX. The class "open" allows all, and "closed" has no config.
 func start(t *testing.T) rig {
-	c, err := cluster.Up(t.Context(), cluster.Options{
-		Dir: "/var/lib/apportion-e2e-host", Log: t.Output(), Nodes: []cluster.NodeSpec{{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"}},
-	})
-	must(t, err)
+	s := shell.Start(t, "host", cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"})
+	c := s.Cluster
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
 		if t.Failed() {
@@ -64,26 +58,23 @@ func start(t *testing.T) rig {
 				t.Log(string(output), err)
 			}
 		}
-		must(t, c.Down(ctx))
 	})
 	var values map[string]any
 	must(t, json.Unmarshal(fmt.Appendf(nil, `{"deviceClasses":{"gpu":{"config":%s},"mig":{"config":%s}}}`,
 		config("GPUConfig", `"use":["GDRCopy"]`).Opaque.Parameters.Raw, config("MIGConfig", `"allowed":["IMEX"]`).Opaque.Parameters.Raw), &values))
 	must(t, c.InstallDriver(t.Context(), values))
-	client, err := c.Client()
-	must(t, err)
 	for name, configs := range map[string][]resourceapi.DeviceClassConfiguration{
 		"open":   {{DeviceConfiguration: config("GPUConfig", `"allowed":["GDRCopy","GDS","MOFED","IMEX"],"imexChannel":7`)}},
 		"closed": nil,
 	} {
 		selector := workload.All(fmt.Sprintf("device.driver == %q", workload.Driver), workload.Is("type", "gpu"))
-		_, err := client.ResourceV1().DeviceClasses().Create(t.Context(), &resourceapi.DeviceClass{
+		_, err := s.Client.ResourceV1().DeviceClasses().Create(t.Context(), &resourceapi.DeviceClass{
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec:       resourceapi.DeviceClassSpec{Config: configs, Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: selector}}}},
 		}, metav1.CreateOptions{})
 		must(t, err)
 	}
-	return rig{c, client}
+	return rig{c, s.Client}
 }
 
 // share asks for a share of a class, with a config if there are fields.

@@ -9,8 +9,11 @@ import (
 	"testing"
 
 	"apportion.dev/apportion/build/release"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/internal/testing/moduleproxy"
 )
+
+var must = shell.Must
 
 // run returns what a command prints in dir, with env added to the test's environment.
 func run(t *testing.T, dir string, env []string, argv ...string) string {

@@ -27,13 +27,6 @@ import (
 
 const repository = "../../.."
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // installCommands are a page's commands for a registry, with the README's value for a cluster without GPUs.
 func installCommands(t *testing.T, page, prefix string) string {
 	t.Helper()

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/e2e/chart"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -25,12 +26,7 @@ const (
 	shareClass = "share." + workload.Driver
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 // documented returns the block of the manual whose first line names the file.
 func documented(t *testing.T, file string) []byte {

@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/internal/webhook"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/internal/util/child"
@@ -51,14 +52,11 @@ func start(t *testing.T) rig {
 	dir, err := os.MkdirTemp("/tmp", "kueue") // The path of t.TempDir is too long for a cluster.
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
-	options := cluster.Options{Dir: dir, Log: os.Stderr}
-	central, err := cluster.StartCentral(t.Context(), options)
-	must(t, err)
+	central := shell.StartCentral(t, dir)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(child.Tail(filepath.Join(options.Dir, "kueue.log"), 30))
+			t.Log(child.Tail(filepath.Join(dir, "kueue.log"), 30))
 		}
-		must(t, central.Stop())
 	})
 	r := rig{T: t, central: central, installed: render(t, documented(t, "change.yaml"))}
 	r.model = devicemodel.Build(h100s(t, 2), r.installed.policy)
@@ -67,7 +65,7 @@ func start(t *testing.T) rig {
 	must(t, central.StartScheduler(t.Context()))
 	must(t, central.StartControllers("job-controller", "deployment-controller", "replicaset-controller", "resourceclaim-controller"))
 	webhook.Start(t, central, string(documented(t, "change.yaml"))+"\nrequests: {counts: labeled}")
-	must(t, central.StartKueue(t.Context(), options, documented(t, "kueue-configuration.yaml")))
+	must(t, central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, documented(t, "kueue-configuration.yaml")))
 
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: nodeName}}
 	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}

@@ -22,6 +22,7 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 )
 
 const (
@@ -47,12 +48,7 @@ type release struct {
 	pods    int
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func eventually(t *testing.T, what string, f func(context.Context) (bool, error)) {
 	t.Helper()
@@ -150,9 +146,7 @@ func (r *release) rollback(t *testing.T, revision, tag string) {
 
 func (r *release) kubectl(t *testing.T, arguments ...string) string {
 	t.Helper()
-	output, err := r.cluster.RunKubectl(t.Context(), nil, arguments...)
-	must(t, err)
-	return strings.TrimSpace(string(output))
+	return strings.TrimSpace(shell.Kubectl(t, r.cluster, "", arguments...))
 }
 
 // awaitOutput waits until kubectl prints a text.

@@ -16,25 +16,14 @@ import (
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/page"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func TestTheTasks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cluster; make e2e-long runs it")
-	}
-	options := cluster.OptionsForTests("manual", t.Output())
-	options.Nodes = []cluster.NodeSpec{{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:2"}}
-	c, err := cluster.Up(t.Context(), options)
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
+	c := shell.Start(t, "manual", cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:2"}).Cluster
 	must(t, c.InstallDriver(t.Context(), nil))
 	must(t, c.LoadImage(t.Context(), standIn(t)))
 	cli, err := cluster.Program(t.Context(), "apportion")

@@ -32,6 +32,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/node/gpunode"
 )
@@ -78,9 +79,7 @@ func newRig(t testing.TB, nodes int) *rig {
 	r := &rig{TB: t}
 	dir, err := os.MkdirTemp("", "op-") // short, as a cluster's folder must be
 	r.must(err)
-	r.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Log: os.Stderr})
-	r.must(err)
-	t.Cleanup(func() { r.must(r.central.Stop()) })
+	r.central = shell.StartCentral(t, dir)
 	r.client = kubernetes.NewForConfigOrDie(r.central.Config)
 	r.gpuNodes, err = gpunode.NewClient(r.central.Config)
 	r.must(err)

@@ -4,7 +4,6 @@ package order
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 )
 
 const anyDevice = `
@@ -81,28 +81,9 @@ type rig struct {
 
 func start(t *testing.T, values map[string]any, nodes ...cluster.NodeSpec) *rig {
 	t.Helper()
-	options := cluster.Options{Dir: "/var/lib/apportion-order", Log: os.Stderr, Nodes: nodes}
-	t.Cleanup(func() {
-		if err := cluster.Down(context.Background(), options.Dir, os.Stderr); err != nil {
-			t.Error(err)
-		}
-	})
-	c, err := cluster.Up(t.Context(), options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.InstallDriver(t.Context(), values); err != nil {
-		t.Fatal(err)
-	}
-	config, err := c.RESTConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
-	client, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &rig{t: t, cluster: c, client: client}
+	s := shell.Start(t, "order", nodes...)
+	s.Must(s.Cluster.InstallDriver(t.Context(), values))
+	return &rig{t: t, cluster: s.Cluster, client: s.Client}
 }
 
 func (r *rig) kubectl(input string, arguments ...string) string {

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +23,7 @@ import (
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -143,34 +143,25 @@ type rig struct {
 
 func start(t *testing.T) *rig {
 	t.Helper()
-	r := &rig{t: t}
-	options := cluster.Options{
-		Dir: "/var/lib/apportion-e2e-overrun", Log: os.Stderr, Nodes: []cluster.NodeSpec{{Name: nodeName, FakeGPUs: "h100-sxm5-80gb:2"}},
-	}
+	s := shell.Start(t, "overrun", cluster.NodeSpec{Name: nodeName, FakeGPUs: "h100-sxm5-80gb:2"})
+	r := &rig{t: t, cluster: s.Cluster, client: s.Client}
 	t.Cleanup(func() {
-		if t.Failed() && r.cluster != nil {
+		if t.Failed() {
 			r.logTrouble()
 		}
-		r.must(cluster.Down(context.Background(), options.Dir, os.Stderr))
 	})
-	var err error
-	r.cluster, err = cluster.Up(t.Context(), options)
-	r.must(err)
+
 	r.must(r.cluster.InstallDriver(t.Context(), map[string]any{
 		"fake": map[string]any{"driverVersion": "580.95.05"}, "operator": map[string]any{"enabled": true},
 		"exporter": map[string]any{"enabled": false}, "webhook": map[string]any{"enabled": false},
 	}))
 	r.must(r.cluster.Apply(t.Context(), []byte(administration)))
-	r.client, err = r.cluster.Client()
-	r.must(err)
 	return r
 }
 
 func (r *rig) must(err error) {
 	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	shell.Must(r.t, err)
 }
 
 func (r *rig) logTrouble() {

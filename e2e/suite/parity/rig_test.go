@@ -19,6 +19,7 @@ import (
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -37,24 +38,18 @@ type rig struct {
 	discovered map[string]map[string]string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func newRig(t *testing.T, pools []pool) *rig {
 	var nodes []cluster.NodeSpec
 	for _, p := range pools {
 		nodes = append(nodes, cluster.NodeSpec{Name: p.node, FakeGPUs: p.gpus})
 	}
-	c, err := cluster.Up(t.Context(), cluster.Options{Dir: "/var/lib/apportion-e2e-parity", Nodes: nodes, Log: os.Stderr})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
-	r := &rig{cluster: c, discovered: map[string]map[string]string{}}
-	r.client, err = c.Client()
-	must(t, err)
+	s := shell.Start(t, "parity", nodes...)
+	c := s.Cluster
+	r := &rig{cluster: c, client: s.Client, discovered: map[string]map[string]string{}}
+
+	var err error
 	r.helm, err = c.HelmProgram(t.Context())
 	must(t, err)
 	must(t, c.LoadDriver(t.Context()))
@@ -66,9 +61,7 @@ func newRig(t *testing.T, pools []pool) *rig {
 
 func (r *rig) kubectl(t *testing.T, command string, more ...string) string {
 	t.Helper()
-	output, err := r.cluster.RunKubectl(t.Context(), nil, append(strings.Fields(command), more...)...)
-	must(t, err)
-	return string(output)
+	return shell.Kubectl(t, r.cluster, "", append(strings.Fields(command), more...)...)
 }
 
 // apportion runs the CLI, which must succeed, and returns its standard output.

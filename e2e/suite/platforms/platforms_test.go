@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 )
 
 const (
@@ -33,12 +34,7 @@ var nodes = []struct{ name, root, taint string }{
 // fromChart is the node that gets its layout from the chart's value. The others have theirs before.
 const fromChart = "gke"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -51,9 +47,7 @@ type platform struct{ *cluster.Cluster }
 
 func (p platform) kubectl(t *testing.T, arguments ...string) string {
 	t.Helper()
-	output, err := p.RunKubectl(t.Context(), nil, arguments...)
-	must(t, err)
-	return string(output)
+	return shell.Kubectl(t, p.Cluster, "", arguments...)
 }
 
 // await waits until what kubectl prints contains a text.
@@ -99,19 +93,18 @@ func (p platform) shell(t *testing.T, commands string) {
 }
 
 func start(t *testing.T) platform {
-	options := cluster.Options{Dir: "/var/lib/apportion-e2e-platforms", Admission: read(t, "testdata/admission.yaml"), Log: t.Output()}
+	options := cluster.OptionsForTests("platforms", t.Output())
+	options.Admission = read(t, "testdata/admission.yaml")
 	for _, node := range nodes {
 		options.Nodes = append(options.Nodes, cluster.NodeSpec{Name: node.name})
 	}
-	c, err := cluster.Up(t.Context(), options)
-	must(t, err)
+	c := shell.StartWith(t, options).Cluster
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
 		if t.Failed() {
 			output, err := c.RunKubectl(ctx, nil, "get", "pods,events", "--all-namespaces")
 			t.Log(string(output), err)
 		}
-		must(t, c.Down(ctx))
 	})
 	must(t, c.LoadDriver(t.Context()))
 	p := platform{c}

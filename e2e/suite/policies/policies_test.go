@@ -17,6 +17,7 @@ import (
 
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 )
 
 const (
@@ -48,9 +49,7 @@ var dryRun = []string{metav1.DryRunAll}
 func TestPolicies(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "policies")
 	must(t, err)
-	central, err := cluster.StartCentral(t.Context(), cluster.Options{Dir: dir})
-	must(t, err)
-	t.Cleanup(func() { must(t, central.Stop()) })
+	central := shell.StartCentral(t, dir)
 	manifests, err := chart.Render(chartDir, chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace}, nil)
 	must(t, err)
 	_, err = central.RunKubectl(t.Context(), append([]byte(before136+"---"+podsAndNodes), manifests...), "apply", "--server-side", "--filename=-")
@@ -79,12 +78,7 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 // expect wants a request to be refused with a text, or to be allowed if that is empty. It waits
 // for a refusal, because a policy takes effect a moment after it is created; so the first

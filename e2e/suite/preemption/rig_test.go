@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -85,20 +86,13 @@ type rig struct {
 	scenes int
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func start(t *testing.T) *rig {
 	t.Helper()
 	ctx, r := t.Context(), &rig{values: off}
-	options := cluster.Options{
-		Dir: "/var/lib/apportion-e2e-preempt", Log: os.Stderr, Kubernetes: os.Getenv("E2E_KUBERNETES"),
-		Nodes: []cluster.NodeSpec{{Name: nodeName, FakeGPUs: fmt.Sprint("h100-sxm5-80gb:", nodeGPUs)}},
-	}
+	options := cluster.OptionsForTests("preempt", os.Stderr)
+	options.Nodes = []cluster.NodeSpec{{Name: nodeName, FakeGPUs: fmt.Sprint("h100-sxm5-80gb:", nodeGPUs)}}
 	must(t, cluster.Down(ctx, options.Dir, os.Stderr)) // A run that was killed has left its pods.
 	t.Cleanup(func() { must(t, cluster.Down(context.WithoutCancel(ctx), options.Dir, os.Stderr)) })
 	var err error
@@ -132,9 +126,7 @@ func (r *rig) helm(t *testing.T, verb string, flags ...string) {
 
 func (r *rig) kubectl(t *testing.T, command string) string {
 	t.Helper()
-	output, err := r.cluster.RunKubectl(t.Context(), nil, strings.Fields("--namespace="+cluster.DriverNamespace+" "+command)...)
-	must(t, err)
-	return string(output)
+	return shell.Kubectl(t, r.cluster, "", strings.Fields("--namespace="+cluster.DriverNamespace+" "+command)...)
 }
 
 func (r *rig) awaitRollout(t *testing.T) {

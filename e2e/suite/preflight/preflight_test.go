@@ -33,6 +33,7 @@ import (
 
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/pkg/fleet/preflight"
 )
 
@@ -50,12 +51,7 @@ type state struct {
 	Values                      map[string]any
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = shell.Must
 
 func states(t *testing.T) []state {
 	t.Helper()
@@ -99,9 +95,7 @@ func newRig(t *testing.T, program string, apiServerFlags ...string) *rig {
 	dir, err := os.MkdirTemp("", "pf-") // short, as a cluster's folder must be
 	must(t, err)
 	r := &rig{program: program, kubeconfigs: map[string]string{}}
-	r.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Log: os.Stderr}, apiServerFlags...)
-	must(t, err)
-	t.Cleanup(func() { must(t, r.central.Stop()) })
+	r.central = shell.StartCentral(t, dir, apiServerFlags...)
 	r.client, r.dynamic = kubernetes.NewForConfigOrDie(r.central.Config), dynamic.NewForConfigOrDie(r.central.Config)
 
 	guide, err := os.ReadFile(repository + "/docs/guides/preflight.md")
@@ -133,9 +127,7 @@ func newRig(t *testing.T, program string, apiServerFlags ...string) *rig {
 
 func (r *rig) kubectl(t *testing.T, input string, arguments ...string) string {
 	t.Helper()
-	output, err := r.central.RunKubectl(t.Context(), []byte(input), arguments...)
-	must(t, err)
-	return string(output)
+	return shell.Kubectl(t, r.central, input, arguments...)
 }
 
 func (r *rig) awaitAPI(ctx context.Context, api, resource string, served bool) error {

@@ -19,8 +19,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/e2e/chart"
-	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/page"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/e2e/workload"
 	"apportion.dev/apportion/internal/protocol/drivername"
@@ -88,9 +88,7 @@ func startOwnDRA(t *testing.T) ownDRA {
 	r := kwok.Rig{T: t}
 	dir, err := os.MkdirTemp("", "pr-") // short, as a cluster's directory must be
 	r.Must(err)
-	r.Central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Log: os.Stderr})
-	r.Must(err)
-	t.Cleanup(func() { r.Must(r.Central.Stop()) })
+	r.Central = shell.StartCentral(t, dir)
 	r.Client = kubernetes.NewForConfigOrDie(r.Central.Config)
 
 	r.Kubectl("", "create", "-f", *karpenter115Source+"/pkg/apis/crds", "-f", *karpenter115Source+"/kwok/apis/crds")

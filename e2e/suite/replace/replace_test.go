@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
 )
 
@@ -37,16 +37,12 @@ type rig struct {
 
 func (r *rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	shell.Must(r.T, err)
 }
 
 func (r *rig) kubectl(command string) string {
 	r.Helper()
-	output, err := r.cluster.RunKubectl(r.Context(), nil, strings.Fields(command)...)
-	r.must(err)
-	return string(output)
+	return shell.Kubectl(r.T, r.cluster, "", strings.Fields(command)...)
 }
 
 // want waits until a JSONPath of an object is a text.
@@ -62,16 +58,14 @@ func start(t *testing.T) *rig {
 	r, ctx := &rig{T: t}, t.Context()
 	nodes, err := cluster.ParseNodes("node-a=t4:1,node-b=t4:1")
 	r.must(err)
-	r.cluster, err = cluster.Up(ctx, cluster.Options{Dir: "/var/lib/apportion-e2e-replace", Nodes: nodes, Log: os.Stderr})
-	r.must(err)
+	s := shell.Start(t, "replace", nodes...)
+	r.cluster = s.Cluster
+	r.client = s.Client
 	t.Cleanup(func() {
 		if t.Failed() {
 			r.describe()
 		}
-		r.must(r.cluster.Down(context.WithoutCancel(ctx)))
 	})
-	r.client, err = r.cluster.Client()
-	r.must(err)
 	source, err := filepath.Abs("../../..")
 	r.must(err)
 	r.must(r.cluster.LoadDriver(ctx))

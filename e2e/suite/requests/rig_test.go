@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/internal/webhook"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
@@ -35,9 +36,7 @@ type plane struct {
 
 func (p plane) must(err error) {
 	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
+	shell.Must(p.TB, err)
 }
 
 func startPlane(t testing.TB, values string, apiServerFlags ...string) plane {
@@ -45,9 +44,7 @@ func startPlane(t testing.TB, values string, apiServerFlags ...string) plane {
 	dir, err := os.MkdirTemp("/tmp", "requests") // The path of t.TempDir is too long for a cluster.
 	p.must(err)
 	t.Cleanup(func() { p.must(os.RemoveAll(dir)) })
-	p.central, err = cluster.StartCentral(t.Context(), cluster.Options{Dir: dir, Kubernetes: os.Getenv("E2E_KUBERNETES"), Log: os.Stderr}, apiServerFlags...)
-	p.must(err)
-	t.Cleanup(func() { p.must(p.central.Stop()) })
+	p.central = shell.StartCentral(t, dir, apiServerFlags...)
 
 	p.client, err = kubernetes.NewForConfig(p.central.Config)
 	p.must(err)
