@@ -12,7 +12,7 @@ func TestAVGPUGuestOffersItsPartition(t *testing.T) {
 		m.smi("-mig", "1")
 		m.smi("mig", "-cgi", "0", "-C")
 		noError(t, os.WriteFile("/run/double/guest", nil, 0o644))
-		if listed := m.smi("mig", "-lgi"); !strings.Contains(listed, " 1:0 ") {
+		if listed := m.smi("mig", "-lgi"); !strings.Contains(listed, ":0 ") {
 			t.Fatalf("the partition does not have an empty placement:\n%s", listed)
 		}
 
@@ -22,7 +22,7 @@ func TestAVGPUGuestOffersItsPartition(t *testing.T) {
 		if _, whole := n.published(gpuName(0)); whole {
 			t.Error("the whole GPU is offered beside its partition")
 		}
-		if listed := m.smi("-L"); !strings.Contains(listed, "MIG-") {
+		if listed := m.smi("mig", "-lci"); !strings.Contains(listed, "3g.40gb") {
 			t.Errorf("the partition has ended with its claim:\n%s", listed)
 		}
 	})

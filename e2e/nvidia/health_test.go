@@ -106,3 +106,27 @@ func TestAGPUWithAFailedCleanupStaysWithheldAfterARestart(t *testing.T) {
 		n.awaitTaints("", "")
 	})
 }
+
+func TestAGPUWhoseMIGModeCannotBeReadIsWithheldOrPreparesClaims(t *testing.T) {
+	overDouble(t, setup{gpus: len(sweepStatuses)}, func(t *testing.T, m *machine) {
+		m.allowPartitions(0, 1, 2, 3)
+		n := m.startPlugin("--poll-interval=1s")
+		for gpu, status := range sweepStatuses {
+			n.device(partitionName(gpu, "1g-10gb", 0))
+			m.inject(fault{gpu: gpu, command: readGPUInfo, status: status})
+		}
+
+		for gpu, status := range sweepStatuses {
+			n.await("the fault to be noticed", func() bool {
+				_, offered := n.published(partitionName(gpu, "1g-10gb", 0))
+				return !offered || n.taints(gpu) != ""
+			})
+
+			taints := n.taints(gpu)
+			t.Logf("with the status %#x, the whole GPU has the taints %q", status, taints)
+			if taints == "" {
+				n.prepare(gpuName(gpu))
+			}
+		}
+	})
+}

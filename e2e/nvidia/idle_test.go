@@ -22,11 +22,11 @@ func TestAnIdleNodeMakesFewIoctls(t *testing.T) {
 	for _, test := range []struct {
 		name        string
 		partitioned bool
-		// most holds for each driver, and for a minute that happens to have one reading more.
-		most int
+		// The limits allow for a minute that happens to have one reading more.
+		mostBefore550, most int
 	}{
-		{name: "8 whole GPUs", most: 7_500},
-		{name: "56 partitions", partitioned: true, most: 30_000},
+		{name: "8 whole GPUs", mostBefore550: 5_800, most: 4_500},
+		{name: "56 partitions", partitioned: true, mostBefore550: 29_000, most: 29_000},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			overDouble(t, setup{gpus: 8}, func(t *testing.T, m *machine) {
@@ -55,8 +55,13 @@ func TestAnIdleNodeMakesFewIoctls(t *testing.T) {
 				plugin := byProcess[n.plugin.PID()]
 				exporter := byProcess[n.exporter.PID()]
 				t.Logf("ioctls in an idle minute with %s on driver %s: plugin %d, exporter %d, both %d", test.name, m.Version, plugin, exporter, plugin+exporter)
-				if plugin == 0 || exporter == 0 || plugin+exporter > test.most {
-					t.Errorf("want some ioctls of each program, and at most %d of both", test.most)
+
+				most := test.most
+				if m.Branch < 550 {
+					most = test.mostBefore550
+				}
+				if plugin == 0 || exporter == 0 || plugin+exporter > most {
+					t.Errorf("want some ioctls of each program, and at most %d of both", most)
 				}
 			})
 		})

@@ -48,9 +48,15 @@ func whileOpening(s *sweep, begin func()) {
 
 // A call of the kubelet may fail here. [sweep.awaitRecovery] repeats it, as the kubelet does.
 func whilePartitioning(s *sweep, begin func()) {
-	begin()
+	// The scheduler chooses first, because a fault may rightly withdraw a GPU's partitions.
+	var devices []resourceapi.Device
 	for gpu := sweepWidth; gpu < s.gpus; gpu++ {
-		claim, err := s.tryPrepare(s.device(partitionName(gpu, "1g-10gb", 0)))
+		devices = append(devices, s.device(partitionName(gpu, "1g-10gb", 0)))
+	}
+
+	begin()
+	for _, device := range devices {
+		claim, err := s.tryPrepare(device)
 		if err != nil {
 			s.t.Logf("prepare: %v", err)
 		}
