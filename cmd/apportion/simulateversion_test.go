@@ -85,3 +85,17 @@ func TestAdminAccessDoesNotKeepAPodFromItsOwnGPU(t *testing.T) {
 		t.Errorf("status %d, want the pod to be placed:\n%s%s", status, stdout, stderr)
 	}
 }
+
+func TestASmallPartitionIsPlannedOnAnRTXPRO6000(t *testing.T) {
+	const pod = `{apiVersion: v1, kind: Pod, metadata: {name: small},
+  spec: {containers: [{name: main, image: model, resources: {limits: {apportion.dev/partition-memory: 10Gi}}}]}}`
+	file := filepath.Join(t.TempDir(), "pod.yaml")
+	if err := os.WriteFile(file, []byte(pod), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	status, stdout, stderr := call(t, "simulate", "-f", file, "--instance-types", "g7e.2xlarge")
+	if status != 0 || !strings.Contains(stdout, "1 x 1g.24gb\n") {
+		t.Errorf("status %d, want the card's smallest partition:\n%s%s", status, stdout, stderr)
+	}
+}

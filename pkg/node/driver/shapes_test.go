@@ -172,7 +172,7 @@ func TestEveryProfileAndSizeIsServedOnEveryShapeOfCard(t *testing.T) {
 			slices.Sort(sizes)
 			sizes = slices.Compact(sizes)
 
-			boundaries := []int64{1}
+			boundaries := []int64{1, 10}
 			for _, size := range sizes {
 				boundaries = append(boundaries, size/2, size/2+1, size, size+1)
 			}
