@@ -54,8 +54,8 @@ func TestOnlyOurDaemonSetsThatLackPodsAreCandidates(t *testing.T) {
 
 var now = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func minutesAgo(minutes time.Duration) metav1.Time {
-	return metav1.NewTime(now.Add(-minutes * time.Minute))
+func minutesAgo(minutes int) metav1.Time {
+	return metav1.NewTime(now.Add(-time.Duration(minutes) * time.Minute))
 }
 
 func TestOnlyACurrentRefusalIsAProblem(t *testing.T) {

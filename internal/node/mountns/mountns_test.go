@@ -46,7 +46,11 @@ func TestTheProgramEndsWithTheThreadThatStartedIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer output.Close()
+	t.Cleanup(func() {
+		if err := output.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "enter")
 	cmd.Stdout = writer
