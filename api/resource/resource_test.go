@@ -64,6 +64,8 @@ func TestManualExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The examples of later sections are chart values.
+	manual = regexp.MustCompile(`(?s)\n## Admission webhook.*`).ReplaceAll(manual, nil)
 	var class resourceapi.DeviceClass
 	var claim, alternatives resourceapi.ResourceClaimTemplate
 	examples := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindAllSubmatch(manual, -1)

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/migoutputs"
+	"apportion.dev/apportion/internal/gpu/migoutputs"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
+	"apportion.dev/apportion/internal/gpu/migoutputs"
 	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/testing/migoutputs"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

@@ -69,7 +69,8 @@ func TestCallsThroughTheLibraryHangAndAreCounted(t *testing.T) {
 
 	calls, err := m.Calls(pid)
 	must(t, err)
-	if calls["nvmlInit"] != 2 || calls["nvmlDeviceGetName"] != 2 {
-		t.Errorf("counted %v, want two calls each of nvmlInit and nvmlDeviceGetName", calls)
+	// The inventory's library passes on only the first Init of its users.
+	if calls["nvmlInit"] != 1 || calls["nvmlDeviceGetName"] != 2 {
+		t.Errorf("counted %v, want one call of nvmlInit and two of nvmlDeviceGetName", calls)
 	}
 }
