@@ -97,12 +97,14 @@ func (h gpuInstanceHandle) GetInfo() (nvml.GpuInstanceInfo, nvml.Return) {
 	if ret != nvml.SUCCESS {
 		return nvml.GpuInstanceInfo{}, ret
 	}
+
+	place := h.placement
 	if v, ok := st.byUUID(h.device.uuid); ok && v.backedByMIG() {
-		h.placement = emptyPlace
+		place = emptyPlace
 	}
 	return nvml.GpuInstanceInfo{
 		Device: h.device, Id: uint32(h.id), ProfileId: uint32(h.profile),
-		Placement: nvml.GpuInstancePlacement{Start: uint32(h.placement.Start), Size: uint32(h.placement.Size)},
+		Placement: nvml.GpuInstancePlacement{Start: uint32(place.Start), Size: uint32(place.Size)},
 	}, ret
 }
 
