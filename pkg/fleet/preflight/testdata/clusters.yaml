@@ -482,16 +482,16 @@ clusters:
   - name: an exceeded quota on claims without GPU pods
     objects: [*node, *plugin, {<<: *quota, spec: {hard: {count/resourceclaims.resource.k8s.io: 0}}, status: {used: {count/resourceclaims.resource.k8s.io: 1}}}]
   - name: minimums that refuse the plugin's pods
-    namespace: gpu-system
+    namespace: kube-public
     objects:
-      - {kind: LimitRange, metadata: {name: house-rules, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 10m, memory: 16Mi}}]}}
-      - {kind: LimitRange, metadata: {name: cpu, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
-      - {kind: LimitRange, metadata: {name: pods, namespace: gpu-system}, spec: {limits: [{type: Pod, min: {memory: 16Mi}}]}}
-      - {kind: LimitRange, metadata: {name: harmless, namespace: gpu-system}, spec: {limits: [{type: Container, min: {cpu: 0}}, {type: PersistentVolumeClaim, min: {storage: 1Gi}}]}}
-      - {kind: LimitRange, metadata: {name: elsewhere, namespace: default}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
+      - {apiVersion: v1, kind: LimitRange, metadata: {name: house-rules, namespace: kube-public}, spec: {limits: [{type: Container, min: {cpu: 10m, memory: 16Mi}}]}}
+      - {apiVersion: v1, kind: LimitRange, metadata: {name: cpu, namespace: kube-public}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
+      - {apiVersion: v1, kind: LimitRange, metadata: {name: pods, namespace: kube-public}, spec: {limits: [{type: Pod, min: {memory: 16Mi}}]}}
+      - {apiVersion: v1, kind: LimitRange, metadata: {name: harmless, namespace: kube-public}, spec: {limits: [{type: Container, min: {cpu: 0}}, {type: PersistentVolumeClaim, min: {storage: 1Gi}}]}}
+      - {apiVersion: v1, kind: LimitRange, metadata: {name: elsewhere, namespace: default}, spec: {limits: [{type: Container, min: {cpu: 10m}}]}}
       - *node
       - *plugin
-    want: ["Warning quota-keys: LimitRange gpu-system/cpu, LimitRange gpu-system/house-rules, LimitRange gpu-system/pods"]
+    want: ["Warning quota-keys: LimitRange kube-public/cpu, LimitRange kube-public/house-rules, LimitRange kube-public/pods"]
   - name: a quota on GPUs
     objects: [*node, *plugin, *pod, {<<: *quota, spec: {hard: {requests.nvidia.com/gpu: 4, count/resourceclaims.resource.k8s.io: 1}}}]
     want: ["Warning quotas: ResourceQuota default/team"]
