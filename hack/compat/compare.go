@@ -13,8 +13,10 @@ import (
 // These match parts of apidiff's messages.
 var (
 	// subject is the package-level name that a message is about.
-	subject    = regexp.MustCompile(`^[(*]*(\w*)`)
-	typeChange = regexp.MustCompile(`: changed from (.*) to (.*)$`)
+	subject = regexp.MustCompile(`^[(*]*(\w*)`)
+	// changedByNVIDIA are the methods whose results go-nvml 0.13.5 changed, which docs/compatibility.md names.
+	changedByNVIDIA = regexp.MustCompile(`\.(Device)?GetSupported(Graphics|Memory)Clocks: changed from .*go-nvml`)
+	typeChange      = regexp.MustCompile(`: changed from (.*) to (.*)$`)
 	// typeName has a package's path unless the type is of the compared package.
 	typeName = regexp.MustCompile(`\w[\w./-]*`)
 )
@@ -30,6 +32,9 @@ func (r release) compare(old, current api) []string {
 		for _, change := range apidiff.Changes(was, now).Changes {
 			name := subject.FindStringSubmatch(change.Message)[1]
 			if change.Compatible || !counts(name) || r.only[path] != nil && !r.only[path].MatchString(name) {
+				continue
+			}
+			if changedByNVIDIA.MatchString(change.Message) {
 				continue
 			}
 			if sides := typeChange.FindStringSubmatch(change.Message); sides != nil {
