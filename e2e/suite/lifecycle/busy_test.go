@@ -154,7 +154,7 @@ func TestAFullAndBusyNode(t *testing.T) {
 			r.startWithCPU(t, "worker", nodeB, workerCPU)
 		})
 		// Here Prepare shares the plugin's CPU time with the rewriting of the ResourceSlices.
-		r.wantMedianPrepare(t, 3*time.Second, replaceWorker)
+		r.wantMedianPrepare(t, 1500*time.Millisecond, replaceWorker)
 		r.noFalseHang(t, upgraded)
 	})
 
