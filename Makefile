@@ -286,16 +286,16 @@ soak: ## Run random claims and faults for 30 minutes, against a model. Needs roo
 # The daemons are measured with the collector as on a node, also under make e2e-long.
 .PHONY: bench
 bench: export GOGC = 100
-bench: fake-library ## Measure prepare and unprepare of the real plugin, the CPU time of a pod and of an idle node, ownership and scrapes. BESIDE=DIR compares CPU times with other programs.
-	go build -ldflags "-s -w" -o $(BIN)/stripped/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-exporter ./cmd/apportion-mps ./cmd/apportion-webhook
+bench: fake-library ## Measure prepare and unprepare of the real plugin, the CPU time of a pod, ownership and scrapes. BESIDE=DIR compares that CPU time with another plugin's.
+	go build -ldflags "-s -w" -o $(BIN)/stripped/ ./cmd/apportion-kubelet-plugin ./cmd/apportion-webhook
 	cp $(FAKE_LIBRARY) $(BIN)/stripped/
 	cd e2e && go run ./cmd/bench --plugin ../$(BIN)/stripped/apportion-kubelet-plugin --beside "$(abspath $(BESIDE))"
 	@echo "Joining 100,000 claims with their pods, an event's way to a client, and a scrape of 8 GPUs x 26 fields x 16 owners of each:"
 	go test -run '^$$' -bench '^Benchmark(Join|Held|WatchEvent|Scrape|Change)$$' -benchmem ./pkg/ownership ./pkg/ownership/client ./pkg/metrics/exporter
 	go test -count=1 -v -run '^TestAScrapeCopiesNothing$$' ./pkg/metrics/exporter
 
-.PHONY: bench-ioctls
-bench-ioctls: ## Count the ioctls of the idle plugin and exporter over NVIDIA's real NVML. Needs root and make packages.
+.PHONY: bench-idle
+bench-idle: ## Measure the ioctls, CPU time and memory of the idle daemons over NVIDIA's real NVML. Needs root and make packages.
 	set -o pipefail; cd e2e && go test -vet=off -count=1 -v -run 'IdleNode//trixie' ./nvidia | grep -E 'ioctls|FAIL|SKIP'
 
 .PHONY: bench-allocator

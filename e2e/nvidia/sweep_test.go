@@ -16,8 +16,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-
-	"apportion.dev/apportion/internal/try/standalone"
 )
 
 // seedVariable chooses which controls fail together, in which order, and with which status.
@@ -97,7 +95,10 @@ func TestEachControlFails(t *testing.T) {
 						s.forbidTaint("health=", 0, 1, 2, 3, 4, 5, 6, 7)
 					}
 
-					s.run(test.activity, plan(s.callsOf(test.activity), rand.New(rand.NewPCG(seed, 0)), once))
+					first := s.callsOf(test.activity)
+					second := s.callsOf(test.activity)
+					rounds := plan(slices.Concat(first, second), rand.New(rand.NewPCG(seed, 0)), once)
+					s.run(test.activity, rounds, commandsOf(first).Intersection(commandsOf(second)))
 				})
 			})
 		}
@@ -155,6 +156,14 @@ func (s *sweep) callsOf(do activity) []call {
 	})
 }
 
+func commandsOf(calls []call) sets.Set[command] {
+	commands := sets.New[command]()
+	for _, c := range calls {
+		commands.Insert(c.command)
+	}
+	return commands
+}
+
 // plan returns rounds of faults, in which each of the calls' commands fails. A command that is
 // about no GPU affects all, so it has a round of its own.
 func plan(calls []call, random *rand.Rand, once bool) (rounds [][]fault) {
@@ -180,24 +189,25 @@ func plan(calls []call, random *rand.Rand, once bool) (rounds [][]fault) {
 	return slices.AppendSeq(rounds, slices.Chunk(together, 2*sweepWidth))
 }
 
-// run tries all rounds. Afterwards no GPU may have a taint, and partitions must still be prepared.
-func (s *sweep) run(do activity, rounds [][]fault) {
-	planned := sets.New[command]()
+// run tries all rounds. The programs must meet the faults of the commands that they use regularly.
+// Afterwards no GPU may have a taint, and partitions must still be prepared.
+func (s *sweep) run(do activity, rounds [][]fault, regular sets.Set[command]) {
 	met := sets.New[command]()
 	for _, faults := range rounds {
 		calls := s.try(do, faults)
 		for _, f := range faults {
-			planned.Insert(f.command)
 			if calls[call{s.plugin.PID(), f.gpu, f.command}]+calls[call{s.exporter.PID(), f.gpu, f.command}] > 0 {
 				met.Insert(f.command)
 			}
 		}
 	}
 
-	// Some calls are rare, or are not made because another fault of their round came first.
-	s.t.Logf("the programs met the faults of %d commands, and not of %v", len(met), sets.List(planned.Difference(met)))
-	if len(met) <= len(planned)/2 {
-		s.t.Error("most faults were not met")
+	// A few calls are not made, because another fault of their round came first.
+	const mostMissed = 3
+	missed := sets.List(regular.Difference(met))
+	s.t.Logf("the programs met the faults of %d commands, and not of %v", len(met), missed)
+	if len(missed) > mostMissed {
+		s.t.Errorf("want at most %d faults that were not met", mostMissed)
 	}
 
 	s.awaitTaints(make([]string, s.gpus)...)
@@ -233,13 +243,8 @@ func (s *sweep) try(do activity, faults []fault) map[call]int {
 }
 
 // processorTime is what both programs have used.
-func (s *sweep) processorTime() (total time.Duration) {
-	for _, pid := range []int{s.plugin.PID(), s.exporter.PID()} {
-		used, err := standalone.ProcessorTimeOf(pid)
-		noError(s.t, err)
-		total += used
-	}
-	return total
+func (s *sweep) processorTime() time.Duration {
+	return s.processorTimeOf(s.plugin.PID()) + s.processorTimeOf(s.exporter.PID())
 }
 
 // tryUnprepare keeps the claims whose call fails.

@@ -33,11 +33,10 @@ func main() {
 	rounds := flag.Int("rounds", 200, "how many claims of each kind are prepared one at a time, and how many times all at once")
 	atOnce := flag.Int("at-once", 8, "how many claims are prepared at the same time, and how many GPUs there are for them, 1 to 16")
 	dir := flag.String("dir", os.TempDir(), "where the plugin's folders are made; its disk is part of what is measured")
-	idle := flag.Duration("idle", 0, "how long to count what the API server is asked for while nothing happens; no less than the memory is measured")
+	idle := flag.Duration("idle", 75*time.Second, "how long to count what the API server is asked for while nothing happens; the controller of ResourceSlices looks at them again after a minute")
 	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
-	onlyIdleCPU := flag.Bool("idle-cpu", false, "only measure the CPU time of the idle daemons")
 	onlyPodCPU := flag.Bool("pod-cpu", false, "only measure the CPU time of a pod's life")
-	beside := flag.String("beside", "", "a directory with the programs of another release, whose CPU time for a pod and when idle is measured in the same run")
+	beside := flag.String("beside", "", "a directory with the programs of another release, whose CPU time for a pod is measured in the same run")
 	flag.Parse()
 	programs := slices.DeleteFunc([]string{filepath.Dir(*plugin), *beside}, func(dir string) bool { return dir == "" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -45,17 +44,12 @@ func main() {
 	switch {
 	case *onlyOrders && *plugin != "":
 		err = orders(ctx, *plugin, *dir)
-	case *onlyIdleCPU && *plugin != "":
-		err = idleCPU(ctx, *dir, programs...)
 	case *onlyPodCPU && *plugin != "":
 		err = podCPU(ctx, *dir, programs...)
 	default:
 		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
 		if err == nil {
 			err = podCPU(ctx, *dir, programs...)
-		}
-		if err == nil {
-			err = idleCPU(ctx, *dir, programs...)
 		}
 	}
 	stop()
@@ -124,17 +118,7 @@ func run(ctx context.Context, program, dir string, rounds, atOnce int, idle time
 	if err := orders(ctx, program, dir); err != nil {
 		return err
 	}
-	return requests(ctx, program, dir, func() error {
-		enough := time.After(idle)
-		if err := memory(ctx, filepath.Dir(program), dir); err != nil {
-			return err
-		}
-		select {
-		case <-enough:
-		case <-ctx.Done():
-		}
-		return ctx.Err()
-	})
+	return requests(ctx, program, dir, idle)
 }
 
 // bound is the least time in which the processors of this machine can prepare claims at

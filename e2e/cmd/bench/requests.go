@@ -36,8 +36,8 @@ type asked struct {
 }
 
 // requests counts what a plugin with 8 H100 and a webhook ask the API server for. They are
-// idle, with a claim for each GPU prepared, while meanwhile runs.
-func requests(ctx context.Context, program, dir string, meanwhile func() error) (err error) {
+// also idle for a time, with a claim for each GPU prepared.
+func requests(ctx context.Context, program, dir string, idle time.Duration) (err error) {
 	p, err := standalone.Start(ctx, standalone.Options{Program: program, Parent: dir, GPUs: "h100-sxm5-80gb:8"})
 	if err != nil {
 		return err
@@ -86,11 +86,11 @@ func requests(ctx context.Context, program, dir string, meanwhile func() error) 
 	if err := note("the webhook starts for the first time", 1); err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := meanwhile(); err != nil {
-		return err
+	select {
+	case <-time.After(idle):
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	idle := time.Since(began).Round(time.Second)
 	if err := note(fmt.Sprintf("all are idle for %s", idle), 1); err != nil {
 		return err
 	}

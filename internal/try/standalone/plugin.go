@@ -52,10 +52,9 @@ type Options struct {
 	// Parent is the folder in which the plugin's own folder is made; that for
 	// temporary files if empty. Its disk is part of what is measured.
 	Parent string
-	// GPUs are the fake machine's, such as "h100-sxm5-80gb:8". Library is the path of
-	// another NVML to use instead of the fake machine.
-	GPUs, Library string
-	// DriverRoot is a directory below which the NVIDIA driver is searched for, also instead of the fake machine.
+	// GPUs are the fake machine's, such as "h100-sxm5-80gb:8".
+	GPUs string
+	// DriverRoot is a directory below which the NVIDIA driver is searched for, instead of the fake machine.
 	DriverRoot string
 	// Flags are added to the plugin's, and override them.
 	Flags []string
@@ -90,7 +89,7 @@ type Plugin struct {
 	conn     *grpc.ClientConn
 }
 
-// Start runs the program on a new fake machine, or over a library, and waits until it
+// Start runs the program on a new fake machine, or over a driver, and waits until it
 // has published the devices and answers. Stop must be called.
 func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 	o.Volatile = cmp.Or(o.Volatile, "/dev/shm")
@@ -114,7 +113,7 @@ func Start(ctx context.Context, o Options) (p *Plugin, err error) {
 	if p.cdi, err = os.MkdirTemp(o.Volatile, "plugin-cdi-"); err != nil {
 		return p, err
 	}
-	if o.Library == "" && o.DriverRoot == "" {
+	if o.DriverRoot == "" {
 		if err := p.makeMachine(); err != nil {
 			return p, err
 		}
@@ -159,10 +158,7 @@ func (p *Plugin) path(name string) string { return filepath.Join(p.dir, name) }
 
 // Arguments are the plugin's flags. Servers on ports of the node are off.
 func (p *Plugin) Arguments() []string {
-	hardware := []string{"--nvml-library=" + p.options.Library}
-	if root := p.DriverRoot(); root != "" {
-		hardware = []string{"--nvidia-driver-root=" + root, "--container-driver-root=" + root}
-	}
+	hardware := []string{"--nvidia-driver-root=" + p.DriverRoot(), "--container-driver-root=" + p.DriverRoot()}
 	if p.options.DriverRoot != "" {
 		hardware = append(hardware, "--find-driver-root")
 	}
