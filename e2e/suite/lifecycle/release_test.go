@@ -45,7 +45,9 @@ type release struct {
 	charts map[string]string
 	// holders are the pods that must outlive every change.
 	holders map[string]types.UID
-	pods    int
+	// kills counts how often the test itself has killed a holder's container.
+	kills map[types.UID]int
+	pods  int
 }
 
 var must = shell.Must
@@ -63,7 +65,7 @@ func newReleaseWith(t *testing.T, gates map[string]bool) *release {
 	c, err := cluster.Up(t.Context(), options)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
-	r := &release{cluster: c, charts: map[string]string{}}
+	r := &release{cluster: c, charts: map[string]string{}, kills: map[types.UID]int{}}
 	r.client, err = c.Client()
 	must(t, err)
 	r.program, err = c.HelmProgram(t.Context())
@@ -276,13 +278,13 @@ func (r *release) holdersKeptRunning(t *testing.T) {
 	for name, uid := range r.holders {
 		pod, err := r.client.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
 		must(t, err)
-		if pod.UID != uid || !cluster.PodReady(pod) || cluster.Restarts(pod) > 0 {
+		if pod.UID != uid || !cluster.PodReady(pod) || int(cluster.Restarts(pod)) != r.kills[uid] {
 			t.Errorf("pod %s did not keep running: %+v", name, pod.Status)
 		}
 	}
 }
 
-// step runs a subtest, after which the holders must be the same pods, never restarted.
+// step runs a subtest, after which the holders must be the same pods, which only the test has restarted.
 func (r *release) step(t *testing.T, name string, f func(*testing.T)) {
 	passed := t.Run(name, func(t *testing.T) {
 		f(t)

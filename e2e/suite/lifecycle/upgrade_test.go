@@ -175,11 +175,17 @@ func (r *release) keptFiles(t *testing.T, files []string) {
 func (r *release) thereAndBack(t *testing.T, previous string, values ...string) {
 	old := r.deploy(t, previous, append(values, withOperator)...)
 	files := r.holdEachKind(t, values)
+	containers := r.describeHolders(t)
+	// The first section of the changelog has only the changes since the newest release.
+	fromNewest := previous == releases.Commits()[0]
 
 	r.change(t, values...)
 	r.awaitPlugins(t, current)
 	r.start(t, "of-the-new", nodeA)
 	r.keptFiles(t, files)
+	if fromNewest {
+		r.onlyAnnouncedChanges(t, containers)
+	}
 
 	_, err := r.helm(t, "rollback", old, "--wait")
 	must(t, err)
@@ -187,6 +193,9 @@ func (r *release) thereAndBack(t *testing.T, previous string, values ...string) 
 	r.stop(t, "of-the-new")
 	r.serves(t, nodeA, nodeB)
 	r.keptFiles(t, files)
+	if fromNewest {
+		r.onlyAnnouncedChanges(t, containers)
+	}
 }
 
 // The operator's own pod is on the node that goes down.
