@@ -135,10 +135,14 @@ func partitionUUID(gpu, instance int) string {
 type command uint32
 
 const (
-	allocateEvent      command = 0x79       // NV01_EVENT_OS_EVENT
-	allocateDevice     command = 0x80       // NV01_DEVICE_0
-	readGPUInfo        command = 0x20800102 // NV2080_CTRL_CMD_GPU_GET_INFO_V2, which has the MIG mode
-	subscribeProfiling command = 0xcbca0101 // NV_COUNTER_COLLECTION_UNIT_CTRL_CMD_SUBSCRIBE
+	allocateEvent        command = 0x79       // NV01_EVENT_OS_EVENT
+	allocateDevice       command = 0x80       // NV01_DEVICE_0
+	allocateSharedPage   command = 0xde       // RM_USER_SHARED_DATA
+	allocateConfidential command = 0xcb33     // NV_CONFIDENTIAL_COMPUTE
+	readAddressSpace     command = 0xd01      // NV0000_CTRL_CMD_CLIENT_GET_ADDR_SPACE_TYPE, which precedes a mapping
+	readConfidential     command = 0xcb330101 // NV_CONF_COMPUTE_CTRL_CMD_SYSTEM_GET_CAPABILITIES
+	readGPUInfo          command = 0x20800102 // NV2080_CTRL_CMD_GPU_GET_INFO_V2, which has the MIG mode
+	subscribeProfiling   command = 0xcbca0101 // NV_COUNTER_COLLECTION_UNIT_CTRL_CMD_SUBSCRIBE
 
 	// otherCall stands for the ioctls that have no command, such as those that free an object.
 	otherCall command = 0

@@ -28,10 +28,16 @@ const sweepWidth = 4
 // sweepStatuses say nothing about the GPU: a timeout, no memory, an invalid state, and a generic error.
 var sweepStatuses = []status{statusTimeout, 0x51, 0x40, 0xffff}
 
-// mayStayAbsent matches the metrics that need not return after a round. The exporter pauses profiling
-// for minutes after repeated failures. The other three come from a shared page: once NVML has failed
-// to map it, the process uses unpublished controls instead, which the double cannot answer.
-var mayStayAbsent = regexp.MustCompile(`_PROF_|_(GPU_UTIL|GPU_TEMP|POWER_USAGE)$`)
+// excuses are the faults that NVML remembers until it is opened again, and the metrics that they cost.
+var excuses = []struct {
+	commands []command
+	metrics  *regexp.Regexp
+}{
+	// Without its shared page, NVML uses unpublished controls, which the double cannot answer.
+	{[]command{allocateSharedPage, readAddressSpace}, regexp.MustCompile(`_(GPU_UTIL|GPU_TEMP|POWER_USAGE)$`)},
+	// Each sample of profiling fails if NVML could not read whether the machine has confidential computing.
+	{[]command{allocateConfidential, readConfidential}, regexp.MustCompile(`_PROF_`)},
+}
 
 // activity is what the programs do while controls fail. It calls begin to start the faults.
 type activity func(s *sweep, begin func())
@@ -40,6 +46,7 @@ func whileReading(_ *sweep, begin func()) { begin() }
 
 func whileOpening(s *sweep, begin func()) {
 	s.deviceCommand("release")
+	s.remembered = nil
 	begin()
 	s.deviceCommand("release", "--back")
 }
@@ -71,6 +78,25 @@ type sweep struct {
 	partitions []string
 	// unfinished are the claims that are not unprepared yet.
 	unfinished []*resourceapi.ResourceClaim
+	// remembered are the faults since NVML was last opened.
+	remembered []fault
+}
+
+// mayBeAbsent says whether a metric need not return when the faults have ended.
+func (s *sweep) mayBeAbsent(key series) bool {
+	// The exporter pauses for minutes after two failed samples of a partition, which use many commands.
+	if key.instance != none && strings.Contains(key.name, "_PROF_") {
+		return true
+	}
+
+	for _, excuse := range excuses {
+		for _, f := range s.remembered {
+			if (f.gpu == none || f.gpu == key.gpu) && slices.Contains(excuse.commands, f.command) && excuse.metrics.MatchString(key.name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func TestEachControlFails(t *testing.T) {
@@ -226,6 +252,7 @@ func (s *sweep) try(do activity, faults []fault) map[call]int {
 		for _, f := range faults {
 			s.inject(f)
 		}
+		s.remembered = append(s.remembered, faults...)
 	})
 
 	before := s.processorTime()
@@ -271,7 +298,7 @@ func (s *sweep) awaitRecovery() {
 		}
 		scraped := s.scrape()
 		for _, key := range s.healthy {
-			if len(scraped[key]) == 0 && !mayStayAbsent.MatchString(key.name) {
+			if len(scraped[key]) == 0 && !s.mayBeAbsent(key) {
 				return fmt.Sprintf("%+v is absent", key)
 			}
 		}
