@@ -28,15 +28,17 @@ const sweepWidth = 4
 // sweepStatuses say nothing about the GPU: a timeout, no memory, an invalid state, and a generic error.
 var sweepStatuses = []status{statusTimeout, 0x51, 0x40, 0xffff}
 
-// excuses are the faults that NVML remembers until it is opened again, and the metrics that they cost.
+// excuses are the faults that NVML remembers, and the metrics that they cost.
 var excuses = []struct {
 	commands []command
 	metrics  *regexp.Regexp
+	// untilOpened is false if NVML remembers the fault for as long as the process lives.
+	untilOpened bool
 }{
 	// Without its shared page, NVML uses unpublished controls, which the double cannot answer.
-	{[]command{allocateSharedPage, readAddressSpace}, regexp.MustCompile(`_(GPU_UTIL|GPU_TEMP|POWER_USAGE)$`)},
+	{[]command{allocateSharedPage, readAddressSpace}, regexp.MustCompile(`_(GPU_UTIL|GPU_TEMP|POWER_USAGE)$`), false},
 	// Each sample of profiling fails if NVML could not read whether the machine has confidential computing.
-	{[]command{allocateConfidential, readConfidential}, regexp.MustCompile(`_PROF_`)},
+	{[]command{allocateConfidential, readConfidential}, regexp.MustCompile(`_PROF_`), true},
 }
 
 // activity is what the programs do while controls fail. It calls begin to start the faults.
@@ -46,7 +48,7 @@ func whileReading(_ *sweep, begin func()) { begin() }
 
 func whileOpening(s *sweep, begin func()) {
 	s.deviceCommand("release")
-	s.remembered = nil
+	s.beforeOpening = len(s.injected)
 	begin()
 	s.deviceCommand("release", "--back")
 }
@@ -78,8 +80,9 @@ type sweep struct {
 	partitions []string
 	// unfinished are the claims that are not unprepared yet.
 	unfinished []*resourceapi.ResourceClaim
-	// remembered are the faults since NVML was last opened.
-	remembered []fault
+	// injected are all faults so far. beforeOpening of them had ended when NVML was last opened.
+	injected      []fault
+	beforeOpening int
 }
 
 // mayBeAbsent says whether a metric need not return when the faults have ended.
@@ -90,7 +93,11 @@ func (s *sweep) mayBeAbsent(key series) bool {
 	}
 
 	for _, excuse := range excuses {
-		for _, f := range s.remembered {
+		remembered := s.injected
+		if excuse.untilOpened {
+			remembered = s.injected[s.beforeOpening:]
+		}
+		for _, f := range remembered {
 			if (f.gpu == none || f.gpu == key.gpu) && slices.Contains(excuse.commands, f.command) && excuse.metrics.MatchString(key.name) {
 				return true
 			}
@@ -252,7 +259,7 @@ func (s *sweep) try(do activity, faults []fault) map[call]int {
 		for _, f := range faults {
 			s.inject(f)
 		}
-		s.remembered = append(s.remembered, faults...)
+		s.injected = append(s.injected, faults...)
 	})
 
 	before := s.processorTime()
