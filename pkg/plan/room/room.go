@@ -169,7 +169,13 @@ func (s *Search) Take(ctx context.Context, pod *corev1.Pod, room *Room) error {
 	if err != nil {
 		return fmt.Errorf("take room for pod %s/%s on node %s: %w", pod.Namespace, pod.Name, room.Node, err)
 	}
-	s.promises = slices.DeleteFunc(s.promises, func(old promise) bool { return old.held && old.pod.UID == pod.UID })
+
+	// The room may not need the pods that already end for its hold, but the pods beside it count on their end.
+	isHold := func(old promise) bool { return old.held && old.pod.UID == pod.UID }
+	if i := slices.IndexFunc(s.promises, isHold); i >= 0 {
+		p.awaits = slices.Concat(p.awaits, s.promises[i].victims, s.promises[i].awaits)
+	}
+	s.promises = slices.DeleteFunc(s.promises, isHold)
 	s.promises, s.budgets = append(s.promises, p), budgets
 	return nil
 }

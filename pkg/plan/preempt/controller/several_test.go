@@ -51,6 +51,36 @@ func TestALaterPodOfTheSameKindJoinsTheReservation(t *testing.T) {
 	}
 }
 
+// A reservation is checked again when a pod joins it, and after each minute.
+func TestPodsKeepTheirRoomWhileTwoVictimsOnOneGPUEnd(t *testing.T) {
+	for name, test := range map[string]struct {
+		grace     int64
+		joinsLate bool
+	}{
+		"a long grace period": {grace: 120},
+		"a pod joins":         {grace: 30, joinsLate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			for _, name := range []string{"a1", "a2", "a3", "a4"} {
+				w.add(plantest.Pod{Name: name, Node: "a", Wants: plantest.Share("35Gi"), Priority: -10})
+				w.edit(name, grace(test.grace))
+			}
+			for _, name := range []string{"u1", "u2", "u3"} {
+				w.urgent(plantest.Share("35Gi"), name)
+			}
+			if test.joinsLate {
+				w.untilEvicted(3)
+			}
+			w.urgent(plantest.Share("35Gi"), "u4")
+
+			w.run(time.Duration(test.grace)*time.Second + time.Minute)
+			w.told(0, "PreemptionFailed")
+			w.expect("a1 a2 a3 a4", "u1@a", "u2@a", "u3@a", "u4@a")
+		})
+	}
+}
+
 func TestSmallPodsShareTheRoomOfOneVictim(t *testing.T) {
 	w := newWorld(t, 2)
 	w.add(plantest.Pod{Name: "a1", Node: "a", Wants: plantest.GPUs(1), Priority: -20})
