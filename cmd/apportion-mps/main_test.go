@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/fsnotify/fsnotify"
+	logsapi "k8s.io/component-base/logs/api/v1"
 
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/cmd/internal/servicetest"
@@ -42,6 +43,9 @@ func TestSettingsComeFromFlagsThenFromTheEnvironment(t *testing.T) {
 }
 
 func TestDaemonsRunUntilTheProgramIsToldToEnd(t *testing.T) {
+	// With -count, one process configures its logging several times.
+	logsapi.ReapplyHandling = logsapi.ReapplyHandlingIgnoreUnchanged
+
 	m, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: []string{"t4"}})
 	if err != nil {
 		t.Fatal(err)
@@ -80,10 +84,12 @@ func TestDaemonsRunUntilTheProgramIsToldToEnd(t *testing.T) {
 		}, servicetest.Environment{}.Lookup, &stderr)
 	}()
 	socket := filepath.Join(folder, mps.SocketName)
-	for {
-		// Its mode is set when it listens.
-		if event := <-watch.Events; event.Name == socket && event.Has(fsnotify.Chmod) {
-			break
+	for listens := false; !listens; {
+		select {
+		case event := <-watch.Events:
+			listens = event.Name == socket && event.Has(fsnotify.Chmod) // Its mode is set when it listens.
+		case code := <-ended:
+			t.Fatalf("exit status %d before it listened, output %q", code, stderr.String())
 		}
 	}
 	if err := mps.New(socket).Acquire(t.Context(), summary.GPUs[0].UUID, "claim-a"); err != nil {
