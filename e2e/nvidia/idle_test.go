@@ -102,8 +102,8 @@ func (n *node) processorTimeOf(pid int) time.Duration {
 }
 
 // "make bench-idle" prints what this test logs. Many ioctls take a lock that all GPUs share.
+// It does not run beside the other tests: they would stretch its first reading of 56 partitions to minutes.
 func TestAnIdleNodeMakesFewIoctls(t *testing.T) {
-	t.Parallel()
 	for _, test := range []struct {
 		name        string
 		partitioned bool
