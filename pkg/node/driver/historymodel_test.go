@@ -33,6 +33,8 @@ const (
 type gpuTruth struct {
 	// failures are those that this plugin has got afresh since the GPU last answered.
 	failures []time.Time
+	// failedUntilThisReading is true if the GPU has answered in the latest reading, after three failures.
+	failedUntilThisReading bool
 	// saidLost is true from NVML's word that the GPU is lost, until the plugin shows that it has answered.
 	saidLost, answeredSince bool
 	falls                   int
@@ -84,7 +86,9 @@ func (w *historyWorld) shown(view follow.View) {
 		lost := has(func(c health.Cause) bool { return c.Action == health.Lost })
 		if lost && !g.lost {
 			w.note("GPU %d is Lost", i)
-			if !g.saidLost && spacedFailures(g.failures) < 3 {
+			// An answer counts when its reading ends, which may wait for a slow GPU.
+			answerIsPending := g.failedUntilThisReading && w.isWaiting()
+			if !g.saidLost && !g.hasThreeFailures() && !answerIsPending {
 				w.breaks(i, "a GPU is Lost without three fresh failures")
 			}
 		}
@@ -103,16 +107,17 @@ func (w *historyWorld) shown(view follow.View) {
 	}
 }
 
-// spacedFailures counts those that are a poll apart.
-func spacedFailures(failures []time.Time) (count int) {
+// hasThreeFailures counts only those that are a poll apart.
+func (g *gpuTruth) hasThreeFailures() bool {
+	var count int
 	var last time.Time
-	for _, at := range failures {
+	for _, at := range g.failures {
 		if at.Sub(last) >= aPollApart {
 			count++
 			last = at
 		}
 	}
-	return count
+	return count >= 3
 }
 
 // published checks the third promise.

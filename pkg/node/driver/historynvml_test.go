@@ -121,6 +121,7 @@ func (o *observedNVML) judge(gpu int, ret nvml.Return) {
 		if ret == nvml.ERROR_UNKNOWN {
 			g.failures = append(g.failures, time.Now())
 		} else if ret != nvml.ERROR_GPU_IS_LOST {
+			g.failedUntilThisReading = g.failedUntilThisReading || g.hasThreeFailures()
 			g.failures = nil
 			g.answeredSince = true
 		}
@@ -202,6 +203,7 @@ func (o *observedNVML) SystemGetDriverVersion() (string, nvml.Return) {
 		for gpu := range o.w.gpus {
 			o.w.gpus[gpu].readings++
 			o.w.gpus[gpu].readingsToWithhold--
+			o.w.gpus[gpu].failedUntilThisReading = false
 		}
 	})
 
