@@ -130,10 +130,8 @@ func TestAFullAndBusyNode(t *testing.T) {
 	}
 
 	cpus := r.fill(t, nodeB)
-	var bestEffort []string
 	for i := range 8 {
 		name := fmt.Sprint("best-effort-", i)
-		bestEffort = append(bestEffort, name)
 		must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, `{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {nodeName: %s,
 			terminationGracePeriodSeconds: 1, containers: [{name: main, image: %q, command: [sh, -c, "%s wait"]}]}}`, name, nodeB, cluster.BusyboxImage, spin)))
 		r.holders[name] = r.awaitPod(t, name)
@@ -189,14 +187,8 @@ func TestAFullAndBusyNode(t *testing.T) {
 		r.awaitOutput(t, nodeB+" "+nodeB, "get", "pods", "--namespace", namespace, "--field-selector=spec.nodeName="+nodeB,
 			"--selector=app.kubernetes.io/component=kubelet-plugin", "--output=jsonpath={.items[*].spec.nodeName}")
 		replaceWorker(t)
-		r.holdersKeptRunning(t)
-
-		// The plugin of 0.9.0 is BestEffort, so beside these pods it does not become ready for minutes.
-		for _, name := range bestEffort {
-			delete(r.holders, name)
-		}
-		r.stop(t, bestEffort...)
 		r.awaitPlugins(t, previous)
+		r.holdersKeptRunning(t)
 	})
 }
 
