@@ -12,14 +12,15 @@ func TestAFailureIsShownAndEndsNoOtherStep(t *testing.T) {
 	r := &runner{logs: t.TempDir(), out: &out}
 	err := r.all(t.Context(), gate{
 		first:     []step{{"first", "printf 'ok  \\tapportion.dev/apportion/pkg/slow\\t12.5s\\nok  \\tapportion.dev/apportion/pkg/quick\\t0.5s\\n'"}},
+		alone:     []step{{"lonely", "false"}},
 		computing: []step{{"broken", "echo the reason; exit 3"}, {"after", "true"}},
 		clusters:  []step{{"lane", `test "$E2E_CLUSTER_NAME" = lane0`}},
 		budget:    time.Hour,
 	}, 1)
-	if err == nil || err.Error() != "these failed: broken" {
+	if err == nil || err.Error() != "these failed: lonely, broken" {
 		t.Errorf("got the error %v", err)
 	}
-	for _, want := range []string{"\nthe reason\n", "ok    after", "ok    lane", "  pkg/slow ", "within the 60", "\n3 passed, 1 failed\n"} {
+	for _, want := range []string{"\nthe reason\n", "ok    after", "ok    lane", "  pkg/slow ", "within the 60", "\n3 passed, 2 failed\n"} {
 		if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "pkg/quick") {
 			t.Errorf("want %q and no quick package in\n%s", want, &out)
 		}
@@ -47,6 +48,20 @@ func TestNothingRunsAfterAFirstStepHasFailed(t *testing.T) {
 	r := &runner{logs: t.TempDir(), out: &out}
 	if err := r.all(t.Context(), gate{first: []step{{"build", "false"}}, clusters: []step{{"lane", "true"}}}, 1); err == nil || !strings.HasSuffix(out.String(), "0 passed, 1 failed\n") {
 		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
+
+func TestTheTestsOfBusyNodesRunAlone(t *testing.T) {
+	g, err := gateOf("e2e-long", []string{"cluster", "suite/lifecycle"})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, test := range []string{"TestRolloutWithDefaults", "TestUpdateOnABusyNode", "TestAFullAndBusyNode"} {
+		runs := func(s step) bool { return strings.Contains(s.command, "-run='^"+test) }
+		if !slices.ContainsFunc(g.alone, runs) || slices.ContainsFunc(g.clusters, runs) {
+			t.Errorf("%s does not run alone", test)
+		}
 	}
 }
 

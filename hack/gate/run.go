@@ -59,11 +59,15 @@ func (r *runner) all(ctx context.Context, g gate, lanes int) error {
 	}
 	r.started = time.Now()
 	fmt.Fprintf(r.out, "Running %d steps. Their output is in %s.\n", len(g.first)+len(g.alone)+len(g.computing)+len(g.clusters), r.logs)
-	for _, s := range slices.Concat(g.first, g.alone) {
+	for _, s := range g.first {
 		if !r.run(ctx, s) {
 			return r.report(g.budget)
 		}
 	}
+	for _, s := range g.alone {
+		r.run(ctx, s)
+	}
+
 	var group sync.WaitGroup
 	group.Go(func() {
 		for _, s := range g.computing {

@@ -17,6 +17,12 @@ type step struct{ name, command string }
 
 func target(command string) step { return step{strings.Fields(command)[0], "make " + command} }
 
+// needsAllCPUs is true for the tests that keep a node's CPUs busy and time the kubelet plugin, which
+// then gets a hundredth of them or less. Beside other clusters, the node has only a part of its CPUs.
+func (s step) needsAllCPUs() bool {
+	return slices.ContainsFunc(busyNodes, func(test string) bool { return strings.Contains(s.command, "-run='"+test) })
+}
+
 // gate is a list of checks. Its first steps run alone, in order. Then those that compute run in one
 // lane, with the processor time that the clusters' lanes leave.
 type gate struct {
@@ -45,6 +51,12 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.alone, _ = endToEnd([]string{"cluster"}, "", nil)
 		long.alone = append(long.alone, target("test-unprivileged"))
 		long.computing, long.clusters = endToEnd(except(packages, "cluster"), "", parts)
+		for _, s := range long.clusters {
+			if s.needsAllCPUs() {
+				long.alone = append(long.alone, s)
+			}
+		}
+		long.clusters = slices.DeleteFunc(long.clusters, step.needsAllCPUs)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
 		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-size"), target("test-arm64"), target("test-arm64-image"),
 			target("test-nvml-errors"), target("test-histories"), target("test-karpenter"), target("test-build"), target("test-scheduler"), target("test-bruteforce"))
@@ -88,6 +100,8 @@ var parts = map[string][]string{
 var shortParts = map[string][]string{"suite": {disruptions}}
 
 const disruptions = "^Test(NothingLeaks|ForceDeleted|DeletedPod|AfterAReboot|UnreadableRecords|BesideADevice)"
+
+var busyNodes = []string{"^TestRolloutWithDefaults$", "^TestUpdateOnABusyNode$", "^TestAFullAndBusyNode$"}
 
 // timeoutOf is how long a package's tests may run before they count as hung.
 func timeoutOf(pkg string) time.Duration {
