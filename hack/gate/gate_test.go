@@ -51,14 +51,14 @@ func TestNothingRunsAfterAFirstStepHasFailed(t *testing.T) {
 	}
 }
 
-func TestTheTestsOfBusyNodesRunAlone(t *testing.T) {
-	g, err := gateOf("e2e-long", []string{"cluster", "suite/lifecycle"})
+func TestTheTestsThatOverloadANodeRunAlone(t *testing.T) {
+	g, err := gateOf("e2e-long", []string{"cluster", "suite/lifecycle", "suite/quota"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, test := range []string{"TestRolloutWithDefaults", "TestUpdateOnABusyNode", "TestAFullAndBusyNode"} {
-		runs := func(s step) bool { return strings.Contains(s.command, "-run='^"+test) }
+	for _, test := range []string{"-run='^TestRolloutWithDefaults", "-run='^TestUpdateOnABusyNode", "-run='^TestAFullAndBusyNode", "./suite/quota"} {
+		runs := func(s step) bool { return strings.Contains(s.command, test) }
 		if !slices.ContainsFunc(g.alone, runs) || slices.ContainsFunc(g.clusters, runs) {
 			t.Errorf("%s does not run alone", test)
 		}

@@ -17,10 +17,12 @@ type step struct{ name, command string }
 
 func target(command string) step { return step{strings.Fields(command)[0], "make " + command} }
 
-// needsAllCPUs is true for the tests that keep a node's CPUs busy and time the kubelet plugin, which
-// then gets a hundredth of them or less. Beside other clusters, the node has only a part of its CPUs.
+// needsAllCPUs is true for the tests that overload a node and want the driver to meet Kubernetes' timeouts.
+// Beside other clusters, the node has only a part of its CPUs. The tests of busy nodes leave the kubelet
+// plugin a hundredth of that or less, and suite/quota sends the webhook the claims of 500 pods.
 func (s step) needsAllCPUs() bool {
-	return slices.ContainsFunc(busyNodes, func(test string) bool { return strings.Contains(s.command, "-run='"+test) })
+	runs := func(test string) bool { return strings.Contains(s.command, "-run='"+test) }
+	return slices.ContainsFunc(busyNodes, runs) || strings.HasSuffix(s.command, "./suite/quota")
 }
 
 // gate is a list of checks. Its first steps run alone, in order. Then those that compute run in one
@@ -51,12 +53,6 @@ func gateOf(name string, packages []string) (gate, error) {
 		long.alone, _ = endToEnd([]string{"cluster"}, "", nil)
 		long.alone = append(long.alone, target("test-unprivileged"))
 		long.computing, long.clusters = endToEnd(except(packages, "cluster"), "", parts)
-		for _, s := range long.clusters {
-			if s.needsAllCPUs() {
-				long.alone = append(long.alone, s)
-			}
-		}
-		long.clusters = slices.DeleteFunc(long.clusters, step.needsAllCPUs)
 		// This lane may end last, so it ends with the steps that can use every core. bench mostly waits.
 		long.computing = append(long.computing, target("bench"), target("test-vfio"), target("test-portable"), target("test-size"), target("test-arm64"), target("test-arm64-image"),
 			target("test-nvml-errors"), target("test-histories"), target("test-karpenter"), target("test-build"), target("test-scheduler"), target("test-bruteforce"))
@@ -71,6 +67,13 @@ func gateOf(name string, packages []string) (gate, error) {
 		}
 		// The first takes a quarter of an hour, so it must not be left for the end.
 		long.clusters = slices.Concat(oldest[:1], long.clusters, oldest[1:])
+
+		for _, s := range long.clusters {
+			if s.needsAllCPUs() {
+				long.alone = append(long.alone, s)
+			}
+		}
+		long.clusters = slices.DeleteFunc(long.clusters, step.needsAllCPUs)
 		return long, nil
 	}
 	return gate{}, fmt.Errorf("unknown gate %q; valid values: check, e2e, e2e-long", name)
