@@ -3,6 +3,7 @@ package fakegpu
 import (
 	"debug/elf"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -425,5 +426,35 @@ func TestNvidiaSmiShowsTheGPUsOfTheContainer(t *testing.T) {
 	}
 	if out, err := runSmi(t, m, dev, "-q"); !errors.As(err, &exit) || exit.ExitCode() != 2 || !strings.Contains(out, "-q") {
 		t.Errorf("unknown argument: %v %q", err, out)
+	}
+}
+
+// runc opens what it has mounted, and refuses to start the container if the link in /proc/self/fd
+// says that the file was deleted.
+func TestAContainerStartsWhileAnotherClaimGetsItsPartitions(t *testing.T) {
+	m := newMachine(t, "h100-sxm5-80gb:8")
+	mounted, err := os.Open(filepath.Join(m.DriverRoot(), "usr/bin/nvidia-smi"))
+	must(t, err)
+	t.Cleanup(func() { must(t, mounted.Close()) })
+	deleted := func() bool {
+		link, err := os.Readlink(fmt.Sprint("/proc/self/fd/", mounted.Fd()))
+		must(t, err)
+		return strings.HasSuffix(link, " (deleted)")
+	}
+
+	for i := range 8 * 7 {
+		_, err := m.CreateMIG(fmt.Sprint(i/7), "1g.10gb", i%7)
+		must(t, err)
+	}
+	if deleted() {
+		t.Error("the container's nvidia-smi was deleted while the node was divided")
+	}
+
+	for range 50 {
+		must(t, m.LoseGPU("0"))
+		must(t, m.RestoreGPU("0"))
+	}
+	if !deleted() {
+		t.Error("old versions of nvidia-smi pile up")
 	}
 }

@@ -23,7 +23,7 @@ var mpsControlScript string
 // driver.
 func addPrograms(files Files, m Machine) {
 	bin := m.Layout.places().programs
-	files[path.Join(bin, "../lib/nvidia/nvidia-smi")] = regular(smiScript(m), 0o755)
+	files[path.Join(bin, "../lib/nvidia/nvidia-smi")] = file{mode: 0o755, content: smiScript(m), keepOld: true}
 	files[path.Join(bin, "nvidia-smi")] = symlink("../lib/nvidia/nvidia-smi")
 	files[path.Join(bin, "nvidia-cuda-mps-control")] = regular(strings.ReplaceAll(mpsControlScript, "@BRANCH@", fmt.Sprint(Branch(m.DriverVersion))), 0o755)
 	if m.InClique {

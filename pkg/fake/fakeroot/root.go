@@ -30,6 +30,8 @@ type file struct {
 	withoutMknod string
 	// major and minor are for devices.
 	major, minor uint32
+	// keepOld is for a file that changes while containers mount it.
+	keepOld bool
 }
 
 func regular(content string, mode fs.FileMode) file {
@@ -139,6 +141,9 @@ func (r Root) putOne(path string, f file) error {
 	}
 	if err := f.make(temp); err != nil {
 		return err
+	}
+	if f.keepOld {
+		return r.replace(temp, full)
 	}
 	return os.Rename(temp, full)
 }
