@@ -16,6 +16,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/internal/util/dirwatch"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -148,7 +149,7 @@ func (w *historyWorld) apply(i incident, begins bool) {
 		w.startPlugin()
 	case i.kind == otherModule:
 		version := map[bool]string{true: "580.95.05", false: historyDriver}[active]
-		w.must(os.WriteFile(filepath.Join(w.machine.DriverRoot(), "sys/module/nvidia/version"), []byte(version+"\n"), 0o644))
+		w.must(atomicfile.WriteVolatile(filepath.Join(w.machine.DriverRoot(), "sys/module/nvidia/version"), []byte(version+"\n"), 0o444))
 	case i.kind == driverAskedFor:
 		w.setRelease(active)
 	case i.kind == longPrepare && begins && p != nil:
