@@ -58,9 +58,9 @@ func TestAReadThatWaitsForACPUDoesNotHangUnlessItSpins(t *testing.T) {
 			return nvml.Memory{}, nvml.SUCCESS
 		}}
 
-		closed := func() nvml.Return { return nvml.SUCCESS }
-		tracker := &Tracker{Check: 1200 * time.Millisecond, installed: &inventory.Library{Interface: &mock.Interface{ShutdownFunc: closed}}}
-		_, got := tracker.wrap(&mock.Interface{ShutdownFunc: closed}).(library).wrapDevice(gpu).GetMemoryInfo()
+		lib := &mock.Interface{ShutdownFunc: func() nvml.Return { return nvml.SUCCESS }}
+		tracker := &Tracker{Check: 1200 * time.Millisecond, installed: &inventory.Library{Interface: lib}, users: func() int { return 0 }}
+		_, got := tracker.wrap(lib).(library).wrapDevice(gpu).GetMemoryInfo()
 		over.Store(true)
 		if got != want {
 			t.Errorf("with the scheduling policy %d, the read gives %d, want %d", policy, got, want)
