@@ -28,14 +28,15 @@ func TestReleasedRecordsKeepTheirStates(t *testing.T) {
 		unusable    bool
 	}{
 		// The NVIDIA driver asks for a reset after Xid 95. After Xid 140, only the Xid catalog does.
-		{"health-xid-95.json", "ResetRequired", true},
-		{"health-xid-140.json", "ResetRequired", false},
-		{"health-lost.json", "Lost", true},
-		{"health-probation.json", "Probation", false},
-		{"health-failed.json", "Failed", true},
+		{"2a0c06d/health-xid-95.json", "ResetRequired", true},
+		{"2a0c06d/health-xid-140.json", "ResetRequired", false},
+		{"2a0c06d/health-lost.json", "Lost", true},
+		{"2a0c06d/health-probation.json", "Probation", false},
+		{"2a0c06d/health-failed.json", "Failed", true},
+		{"d702ba0/health-silent.json", "Lost", true},
 	} {
 		t.Run(test.file, func(t *testing.T) {
-			sample := samples.Read(t, "2a0c06d/"+test.file)
+			sample := samples.Read(t, test.file)
 			record, err := Decode(sample)
 			if err != nil {
 				t.Fatal(err)

@@ -50,11 +50,17 @@ func TestReleasedSlicesWithFreeGPUsAreRestored(t *testing.T) {
 
 // The sample is an RTX PRO 6000 with a claim on a 4g.96gb, for which all its other partitions are withdrawn.
 func TestThePartitionsOfAReleasedRTXPRO6000AreRestored(t *testing.T) {
+	for _, release := range []string{"2a0c06d", "d702ba0"} {
+		t.Run(release, func(t *testing.T) { restoreRTXPRO6000(t, release) })
+	}
+}
+
+func restoreRTXPRO6000(t *testing.T, release string) {
 	var sample struct {
 		Slices []*resourceapi.ResourceSlice `json:"slices"`
 		Claims []*resourceapi.ResourceClaim `json:"claims"`
 	}
-	data := samples.Read(t, "2a0c06d/rtx-pro-6000-slices.json")
+	data := samples.Read(t, release+"/rtx-pro-6000-slices.json")
 	if err := json.Unmarshal(data, &sample); err != nil {
 		t.Fatal(err)
 	}
