@@ -2,6 +2,7 @@ package main
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -36,9 +37,31 @@ func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
 			Name: "gpu-1", Taints: []resourceapi.DeviceTaint{{Key: driver + "/" + test.key, Value: test.value, Effect: resourceapi.DeviceTaintEffectNoSchedule}},
 		}}}}
 
-		got, err := boundPodProblem(pod, &simulate.Input{Claims: []*resourceapi.ResourceClaim{claim}, Slices: []*resourceapi.ResourceSlice{slice}})
+		got, err := boundPodProblem(pod, &simulate.Input{Claims: []*resourceapi.ResourceClaim{claim}, Slices: []*resourceapi.ResourceSlice{slice}}, "")
 		if err != nil || !regexp.MustCompile(test.want).MatchString(got) {
 			t.Errorf("%+v: the answer is %q, %v", test, got, err)
+		}
+	}
+}
+
+func TestExplainQuotesTheContainerRuntime(t *testing.T) {
+	const refused = `{"terminated":{"reason":"StartError","message":"no\u001b[2J"}}`
+	for status, want := range map[string]bool{
+		`"state":` + refused: true,
+		`"state":{"waiting":{"reason":"CreateContainerError","message":"no\u001b[2J"}}`: true,
+		`"state":{"waiting":{"reason":"CrashLoopBackOff"}},"lastState":` + refused:      true,
+		`"state":{"running":{}},"lastState":` + refused:                                 false,
+		`"state":{"terminated":{"reason":"Error"}},"lastState":` + refused:              false,
+	} {
+		kubeconfig := kubeconfigFor(t, map[string]string{"/api/v1/pods": `{"items":[{
+			"metadata":{"namespace":"team","name":"serve-0","ownerReferences":[{"kind":"StatefulSet","name":"serve","controller":true}]},
+			"spec":{"nodeName":"n"},"status":{"phase":"Running","containerStatuses":[{"name":"main",` + status + `}]}}]}`})
+
+		for _, name := range []string{"serve-0", "sts/serve"} {
+			_, answer := asPlugin(t, "explain", name, "--context", "gpus", "--kubeconfig", kubeconfig)
+			if strings.Contains(answer, `runtime refused container main: "no\x1b[2J"`) != want {
+				t.Errorf("with %s, the answer for %s is: %s", status, name, answer)
+			}
 		}
 	}
 }

@@ -72,6 +72,12 @@ func Refers(pod *corev1.Pod, namespace, claim string) bool {
 	return pod.Namespace == namespace && hasReference(pod, func(r reference) bool { return r.claim == claim })
 }
 
+// UsesRequest says whether any container of a pod gets the devices of a request, of the claim of
+// that name in its namespace.
+func UsesRequest(pod *corev1.Pod, claim, request string) bool {
+	return len(containersOf(pod, claim, request)) > 0
+}
+
 // uses says which containers of a pod use one request of a claim.
 type uses struct {
 	// request is the request's name without subrequest, as pods name it.

@@ -300,3 +300,21 @@ func TestAnUnreachableWebhookFailsTheCheck(t *testing.T) {
 		t.Error("a check that used no GPU has passed")
 	}
 }
+
+func TestARefusalOfTheRuntimeIsQuoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig()
+		r.waiting = []corev1.Event{}
+		r.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			end := &corev1.ContainerStateTerminated{Reason: "StartError", Message: "no GPU\x1b[2J"}
+			pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
+			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "check", State: corev1.ContainerState{Terminated: end}}}
+			return false, nil, nil
+		})
+
+		result, err := r.run(t.Context())
+		if text := result.Text(); err != nil || !strings.Contains(text, `refused container check: "no GPU\x1b[2J"`) || strings.Contains(text, "timeout") {
+			t.Errorf("the check says %v:\n%s", err, text)
+		}
+	})
+}

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"apportion.dev/apportion/internal/gpu/measure"
+	"apportion.dev/apportion/internal/util/podstatus"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	// lastWait is how long an interrupted check waits for its pod to go.
 	lastWait = 20 * time.Second
 )
+
+// errRefused marks a refusal by the container runtime, which more time would not change.
+var errRefused = errors.New("the pod has not started")
 
 // trial is a pod that has reported what it measured on its device.
 type trial struct {
@@ -138,9 +142,12 @@ func (c *checker) observe(ctx context.Context, t target, pod *corev1.Pod, judge 
 		}
 	}
 	row := failed(t.node.doctor()+", and read the plugin's log: "+logs(t.node.plugin, pluginContainer)+"; a slow node may need a longer --timeout", "%v", problem)
-	if report != nil {
+	switch {
+	case report != nil:
 		row = judge(p)
-	} else if !allocated {
+	case errors.Is(problem, errRefused):
+		row.Advice = "look up the runtime's message in docs/troubleshooting.md, and read the runtime's log on node " + t.node.name
+	case !allocated:
 		used, err := c.readClaims(ctx)
 		if err != nil {
 			return Row{}, err
@@ -167,6 +174,10 @@ func (c *checker) look(ctx context.Context, pod *corev1.Pod) (_ *measure.Report,
 	if err != nil {
 		return nil, apierrors.IsNotFound(err), fmt.Errorf("the pod cannot be read: %w", err)
 	}
+	if refusal := podstatus.RuntimeRefusal(pod); refusal != "" {
+		return nil, true, fmt.Errorf("%w: %s", errRefused, refusal)
+	}
+
 	var state corev1.ContainerState
 	for _, status := range pod.Status.ContainerStatuses {
 		if status.Name == component {
