@@ -144,7 +144,7 @@ func TestDriverValues(t *testing.T) {
 }
 
 func TestDriverManifests(t *testing.T) {
-	manifests, err := driverManifests("../..", nil)
+	manifests, err := driverManifests("../..", KubernetesVersion, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

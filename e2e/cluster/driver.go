@@ -51,7 +51,7 @@ func (c *Cluster) InstallDriverFrom(ctx context.Context, source, tar string, val
 		return err
 	}
 	merged := loader.MergeMaps(c.driverValues(digest), values)
-	manifests, err := driverManifests(source, merged)
+	manifests, err := driverManifests(source, c.state.Kubernetes, merged)
 	if err != nil {
 		return err
 	}
@@ -108,9 +108,9 @@ func chartDir(source string) string { return filepath.Join(source, "deployments"
 
 // driverManifests renders the chart of the repository at source, with the image of
 // [image.BuildFakeDriver] as it was loaded into the nodes, and the driver's namespace.
-func driverManifests(source string, values map[string]any) ([]byte, error) {
+func driverManifests(source, kubernetes string, values map[string]any) ([]byte, error) {
 	manifests, err := chart.Render(chartDir(source),
-		chart.Release{Name: DriverRelease, Namespace: DriverNamespace}, loader.MergeMaps(loadedImage(), values))
+		chart.Release{Name: DriverRelease, Namespace: DriverNamespace, KubeVersion: kubernetes}, loader.MergeMaps(loadedImage(), values))
 	namespace := fmt.Sprintf("apiVersion: v1\nkind: Namespace\nmetadata:\n  name: %s\n", DriverNamespace)
 	return append([]byte(namespace), manifests...), err
 }

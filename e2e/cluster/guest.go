@@ -121,7 +121,7 @@ func (g *Guest) Run(ctx context.Context, script string) (string, error) {
 
 // ApplyChart applies the chart for the image of [Cluster.LoadDriver], with no other values than these.
 func (c *Cluster) ApplyChart(ctx context.Context, values map[string]any) error {
-	manifests, err := driverManifests(c.state.SourceDir, values)
+	manifests, err := driverManifests(c.state.SourceDir, c.state.Kubernetes, values)
 	if err := errors.Join(err, c.applyCRDs(ctx, c.state.SourceDir)); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func Start(t testing.TB, central *cluster.Central, text string) (stop func()) {
 	var values map[string]any
 	root, err := image.FindRepository()
 	must(errors.Join(err, yaml.Unmarshal([]byte(text), &values)))
-	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace}, values)
+	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace, KubeVersion: central.Kubernetes}, values)
 	must(err)
 	manifests = service.ReplaceAll(manifests, fmt.Appendf(nil, `{url: "https://%s$1", caBundle: %s}`, address, base64.StdEncoding.EncodeToString(certificate)))
 	manifests = fmt.Appendf(nil, "apiVersion: v1\nkind: Namespace\nmetadata: {name: %s}\n%s", cluster.DriverNamespace, manifests)

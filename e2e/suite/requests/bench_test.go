@@ -2,6 +2,7 @@ package requests
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,4 +46,37 @@ func BenchmarkBinding(b *testing.B) {
 	b.ReportMetric(median(times[0]), "ms/claim")
 	b.ReportMetric(median(times[1]), "ms/line")
 	b.ReportMetric(median(times[1])/median(times[0]), "ratio")
+}
+
+// Run it with E2E_KUBERNETES=1.36.5 and -benchtime=5000x. From 1.37, no webhook matches pods/status.
+func BenchmarkStatusUpdatesWithoutGPUs(b *testing.B) {
+	for _, name := range []string{"with-the-webhook", "without-it", "with-the-webhook", "without-it"} {
+		b.Run(name, func(b *testing.B) {
+			p := startPlane(b, "{}")
+			if name == "without-it" {
+				p.want("deleted", "", "delete mutatingwebhookconfigurations --all")
+			}
+			cpuSeconds := func() float64 {
+				_, metric, _ := strings.Cut(p.kubectl("", "get --raw /metrics"), "\nprocess_cpu_seconds_total ")
+				var seconds float64
+				_, err := fmt.Sscan(metric, &seconds)
+				p.must(err)
+				return seconds
+			}
+
+			pods := p.client.CoreV1().Pods("default")
+			pod := p.parse("{metadata: {name: plain}, spec: " + spec("node-a", "cpu: 1", "cpu: 1") + "}")
+			pod.Spec.NodeName = "node-a"
+			pod, err := pods.Create(b.Context(), pod, metav1.CreateOptions{})
+			p.must(err)
+
+			before := cpuSeconds()
+			for b.Loop() {
+				pod.Status.Message = pod.ResourceVersion
+				pod, err = pods.UpdateStatus(b.Context(), pod, metav1.UpdateOptions{})
+				p.must(err)
+			}
+			b.ReportMetric(1000*(cpuSeconds()-before)/float64(b.N), "apiserver-CPU-ms/op")
+		})
+	}
 }
