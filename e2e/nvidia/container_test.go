@@ -160,6 +160,8 @@ func checkNVML(t *testing.T, d driver, h host) {
 type container struct {
 	bundle string
 	config oci.Spec
+	// runtime is the command that runs the bundle.
+	runtime []string
 }
 
 func newContainer(t *testing.T, d driver, spec *specs.Spec, apportion string) container {
@@ -173,7 +175,7 @@ func newContainer(t *testing.T, d driver, spec *specs.Spec, apportion string) co
 
 func containerWithoutDevices(t *testing.T, d driver, apportion string) container {
 	t.Helper()
-	c := container{bundle: t.TempDir()}
+	c := container{bundle: t.TempDir(), runtime: []string{"runc", "run"}}
 	run(t, "runc", "spec", "--bundle", c.bundle)
 	data, err := os.ReadFile(filepath.Join(c.bundle, "config.json"))
 	noError(t, err)
@@ -201,5 +203,5 @@ func (c container) command(t *testing.T, id string, command ...string) *exec.Cmd
 	data, err := json.Marshal(c.config)
 	noError(t, err)
 	putFile(t, filepath.Join(c.bundle, "config.json"), string(data))
-	return exec.CommandContext(t.Context(), "runc", "run", "--bundle", c.bundle, id)
+	return exec.CommandContext(t.Context(), c.runtime[0], c.runtime[1], "--bundle", c.bundle, id)
 }

@@ -204,6 +204,9 @@ func (m *machine) lose(gpu int) {
 // repair ends all faults. Calls that are waiting then succeed.
 func (m *machine) repair() { m.control("repair") }
 
+// makeGeForce changes the brand of a GPU, which is otherwise one for data centers.
+func (m *machine) makeGeForce(gpu int) { m.control("geforce", gpu) }
+
 func (m *machine) sendXid(gpu, xid int) { m.control("xid", gpu, xid) }
 
 // runWorkload starts a process that uses memory of a GPU, or of one of its GPU instances, and

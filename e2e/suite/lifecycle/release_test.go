@@ -59,9 +59,10 @@ func eventually(t *testing.T, what string, f func(context.Context) (bool, error)
 
 func newRelease(t *testing.T) *release { return newReleaseWith(t, nil) }
 
-func newReleaseWith(t *testing.T, gates map[string]bool) *release {
+func newReleaseWith(t *testing.T, gates map[string]bool, nodes ...cluster.NodeSpec) *release {
 	options := cluster.OptionsForTests("helm", os.Stderr)
 	options.FeatureGates = gates
+	options.Nodes = nodes
 	c, err := cluster.Up(t.Context(), options)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(t.Context()))) })
