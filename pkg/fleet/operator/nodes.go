@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"time"
 
@@ -52,6 +53,7 @@ func editable(node *corev1.Node) *rollout.Node {
 func (r *reconciler) writeNode(ctx context.Context, before *corev1.Node, n *rollout.Node, f *failures) {
 	if !maps.Equal(before.Labels, n.Object.Labels) || !maps.Equal(before.Annotations, n.Object.Annotations) || before.Spec.Unschedulable != n.Object.Spec.Unschedulable {
 		if !f.ok(client.IgnoreNotFound(r.patch(ctx, before, n.Object.DeepCopy())), "write Node", before.Name) {
+			r.doubtful = append(r.doubtful, before)
 			return
 		}
 	}
@@ -61,6 +63,22 @@ func (r *reconciler) writeNode(ctx context.Context, before *corev1.Node, n *roll
 	for _, pod := range n.Evict {
 		f.ok(r.evict(ctx, before, pod, n.UIDs[pod], time.Now()), "evict pod", pod.String())
 	}
+}
+
+// confirmWrites asks the API server which failed writes have taken effect, so that the round waits for
+// the cache to show them. The operator may list Nodes, but not get them.
+func (r *reconciler) confirmWrites(ctx context.Context) error {
+	for _, before := range r.doubtful {
+		var now corev1.NodeList
+		if err := r.api.List(ctx, &now, client.MatchingFields{metav1.ObjectNameField: before.Name}); err != nil {
+			return fmt.Errorf("read Node %s after a failed write: %w", before.Name, err)
+		}
+		if len(now.Items) == 1 {
+			r.wrote(before, &now.Items[0])
+		}
+	}
+	r.doubtful = nil
+	return nil
 }
 
 func (r *reconciler) record(node *corev1.Node, related client.Object, e rollout.Event) {

@@ -68,7 +68,8 @@ func Status(nodes []*Node, p Progress, updating []string) fleet.GPUFleetStatus {
 func (p Progress) waitingToUpgrade() Event {
 	e := waiting(p.WaitingToUpgrade)
 	if e.Message != "" && len(p.Unavailable) > 0 {
-		e.Message += "; nodes without a usable GPU count against upgrade.maxUnavailable: " + display.Some(p.Unavailable, 3)
+		e.Message += "; nodes without a usable GPU, and upgraded nodes that do not report, count against upgrade.maxUnavailable: " +
+			display.Some(p.Unavailable, 3) + "; repair or delete them, or raise that limit"
 	}
 	return e
 }
