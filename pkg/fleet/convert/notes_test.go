@@ -68,3 +68,16 @@ func TestPluginWithoutAConfigManagerReadsTheFileThatItNames(t *testing.T) {
 		})
 	}
 }
+
+func TestTheGPUOperatorsImagesAreOneNote(t *testing.T) {
+	got, err := convert(`
+apiVersion: nvidia.com/v1
+kind: ClusterPolicy
+metadata: {name: policy}
+spec:
+  dcgm: {repository: a, image: b, version: c, imagePullPolicy: Always}
+  toolkit: {image: d, imagePullSecrets: [e], installDir: /opt}`)
+	if err != nil || strings.Count(got, "the images of its components") != 1 || !strings.Contains(got, "not converted: toolkit.installDir\n") {
+		t.Errorf("got %v:\n%s", err, got)
+	}
+}
