@@ -48,6 +48,10 @@ var table = map[fleet.Reason]Definition{
 	},
 	fleet.GPUOnProbation: {Summary: "the GPU has just recovered", Remedy: "wait a minute", Withholds: GPUs},
 	fleet.GPUNotOffered:  {Summary: "the GPU cannot be published", Remedy: seeLog, Withholds: GPUs},
+	fleet.GPUDrained: {
+		Summary: "the GPU was drained with nvidia-smi", Remedy: "end that with `nvidia-smi drain -p ADDRESS -m 0`, or exclude the GPU by its UUID",
+		StopsPods: true, Withholds: GPUs,
+	},
 
 	fleet.DriverUnusable: {
 		Summary: "the NVIDIA driver cannot be used", Remedy: "make `nvidia-smi` work on the node",

@@ -251,6 +251,27 @@ func (l *library) DeviceGetHandleBySerial(serial string) (nvml.Device, nvml.Retu
 	return l.first(st, func(v gpuView) bool { return v.GetSerial() == serial })
 }
 
+// DeviceQueryDrainState asks the kernel module, so it also answers for a GPU whose firmware does not.
+func (l *library) DeviceQueryDrainState(address *nvml.PciInfo) (nvml.EnableState, nvml.Return) {
+	st, ret := l.read("nvmlDeviceQueryDrainState")
+	if ret != nvml.SUCCESS {
+		return nvml.FEATURE_DISABLED, ret
+	}
+	if address == nil {
+		return nvml.FEATURE_DISABLED, nvml.ERROR_INVALID_ARGUMENT
+	}
+
+	views := st.present()
+	wanted := fmt.Sprintf("%04x:%02x:%02x.0", address.Domain, address.Bus, address.Device)
+	switch i := slices.IndexFunc(views, func(v gpuView) bool { return v.slot.PCIBusID() == wanted }); {
+	case i < 0:
+		return nvml.FEATURE_DISABLED, nvml.ERROR_INVALID_ARGUMENT
+	case views[i].Condition.Drained:
+		return nvml.FEATURE_ENABLED, nvml.SUCCESS
+	}
+	return nvml.FEATURE_DISABLED, nvml.SUCCESS
+}
+
 // first is the first GPU that matches.
 func (l *library) first(st *state, matches func(gpuView) bool) (nvml.Device, nvml.Return) {
 	views := st.present()

@@ -87,3 +87,12 @@ func TestASilentGPUHasTheSameStateWithoutItsField(t *testing.T) {
 		t.Errorf("%s gives %+v, %v", data, older, err)
 	}
 }
+
+// Otherwise, the return of a GPU that fell off the bus after its silence would be no reset after a restart.
+func TestTheEndOfSilenceIsSaved(t *testing.T) {
+	saved := Record{Causes: []Cause{{Name: causeAbsent, Action: Lost, Silent: true}}}
+	now := Record{Causes: []Cause{{Name: causeAbsent, Action: Lost}}}
+	if !now.Differs(saved) {
+		t.Error("the record would not be saved")
+	}
+}

@@ -23,6 +23,18 @@ func (g *gpuReading) condition() {
 	g.recovery()
 	g.repairs()
 	g.fabric()
+	g.drainState()
+}
+
+// drainState keeps the last answer if the call fails, so that an error changes nothing.
+func (g *gpuReading) drainState() {
+	g.gpu.Condition.Drained = g.pass.known[g.gpu.PCIBusID].Condition.Drained
+	if g.pci == nil || g.hangs || g.pass.forMetrics || !g.pass.symbols.Has("nvmlDeviceQueryDrainState") {
+		return
+	}
+	if state, ret := g.pass.lib.DeviceQueryDrainState(g.pci); ret == nvml.SUCCESS {
+		g.gpu.Condition.Drained = state == nvml.FEATURE_ENABLED
+	}
 }
 
 // repairs reads what waits for a repair, or cannot have one. Several calls each know a part of that,

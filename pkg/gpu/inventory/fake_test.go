@@ -64,6 +64,7 @@ func newFakeLibrary(devices ...*mock.Device) *fakeLibrary {
 		return f.driver, nvml.SUCCESS
 	}
 	f.SystemGetCudaDriverVersionFunc = func() (int, nvml.Return) { return 13000, nvml.SUCCESS }
+	f.DeviceQueryDrainStateFunc = func(*nvml.PciInfo) (nvml.EnableState, nvml.Return) { return nvml.FEATURE_DISABLED, nvml.SUCCESS }
 	f.DeviceGetCountFunc = func() (int, nvml.Return) {
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -110,9 +110,23 @@ func TestEveryPropertyIsReadOnItsOwn(t *testing.T) {
 			func(g *GPU) { g.MemoryBytes = nil },
 		},
 		{
-			"MIG mode",
+			"MIG mode of a card that has none",
 			func(d *mock.Device) { d.GetMigModeFunc = func() (int, int, nvml.Return) { return 0, 0, unreadable } },
-			func(g *GPU) { g.MIG.Capable = nil },
+			func(*GPU) {},
+		},
+		{
+			"MIG mode",
+			func(d *mock.Device) {
+				d.GetArchitectureFunc = func() (nvml.DeviceArchitecture, nvml.Return) { return nvml.DEVICE_ARCH_HOPPER, nvml.SUCCESS }
+				d.GetMigModeFunc = func() (int, int, nvml.Return) { return 0, 0, unreadable }
+			},
+			func(g *GPU) {
+				g.Architecture = "Hopper"
+				g.MIG.Capable = nil
+				g.Problem = "the GPU's MIG mode cannot be read: ERROR_UNKNOWN"
+				g.Unconfirmed = true
+				g.Retrying = true
+			},
 		},
 		{
 			"address",

@@ -23,6 +23,8 @@ type Condition struct {
 	// Fabric is the progress of the GPU's registration with the NVSwitch fabric: "not-started"
 	// or "in-progress", or complete with the status "failed" or "not-supported"; empty is complete.
 	Fabric string `json:"fabric,omitempty"`
+	// Drained is what NVML answers after "nvidia-smi drain". Unlike a real one, the GPU still takes new processes.
+	Drained bool `json:"drained,omitempty"`
 }
 
 // RecoveryActions are the names of nvmlDeviceGpuRecoveryAction_t, by number.
