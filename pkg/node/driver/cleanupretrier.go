@@ -29,7 +29,7 @@ const (
 )
 
 // cleanupRetrier undoes what ended claims have left on their GPUs. The kubelet was told that they
-// are unprepared, so it does not ask again. It runs on a goroutine of its own.
+// are unprepared, so it does not ask again. It also retries failed repairs, and runs on a goroutine of its own.
 type cleanupRetrier struct {
 	view     *current.View
 	source   inventory.Source
@@ -96,7 +96,7 @@ func (r *cleanupRetrier) attempt(ctx context.Context) follow.Problem {
 	view := r.view.Load().View
 	err := r.finish(ctx)
 	if err != nil && ctx.Err() == nil {
-		klog.FromContext(ctx).Error(err, "The devices of an ended claim could not be cleaned up; this is tried again")
+		klog.FromContext(ctx).Error(err, "A claim could not be cleaned up or repaired; this is tried again")
 	}
 
 	// The source reads a GPU's profiles only rarely, so it may not have met this failure itself. And it

@@ -74,6 +74,16 @@ func TestMonitoringThatDoesNotLetGoIsNamed(t *testing.T) {
 	}
 	succeeded(t, dcgm.NVML().Shutdown())
 	must(t, manager.Remove(t.Context(), p))
+
+	// After a success, the next monitor gets its pause at once.
+	_, err = manager.Ensure(t.Context(), p)
+	must(t, err)
+	succeeded(t, dcgm.NVML().Init())
+	*paused = 0
+	wantError(t, manager.Remove(t.Context(), p), "monitoring")
+	if *paused != 3 {
+		t.Errorf("after a success, a blocked removal has made %d attempts in a pause, want 3", *paused)
+	}
 }
 
 func TestMonitoringIsNotPausedWithoutNeed(t *testing.T) {

@@ -66,7 +66,7 @@ func (p *Preparer) atOnce(ctx context.Context, jobs []func(context.Context) erro
 			p.background.Go(func() {
 				for range left {
 					if err := <-ended; err != nil && ctx.Err() == nil {
-						klog.FromContext(ctx).Error(err, "A claim could not be repaired; it is tried again when the kubelet asks")
+						klog.FromContext(ctx).Error(err, "A claim could not be repaired; it is tried again")
 					}
 				}
 			})

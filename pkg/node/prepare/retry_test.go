@@ -1,0 +1,91 @@
+package prepare
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/node/cdi"
+)
+
+func TestAFailedRepairIsTriedUntilItSucceeds(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result("gpu-a-mig-3g-20gb-0")))
+	n.mustPrepare(t, claim("ends", result("gpu-a-mig-3g-20gb-4")))
+	n.driver = "590.1"
+	n.mig.failEnsure = errors.New("NVML is busy")
+
+	wantError(t, n.Repair(t.Context()), "NVML is busy")
+	must(t, n.Unprepare(t.Context(), "ends"))
+	for range 3 {
+		err := n.Finish(t.Context())
+		if _, withholds := errors.AsType[*UnfinishedError](err); err == nil || withholds {
+			t.Fatalf("an attempt gives %v, want an error that withholds no GPU", err)
+		}
+	}
+
+	n.mig.failEnsure = nil
+	clear(n.mig.instances)
+	must(t, n.Finish(t.Context()))
+	must(t, n.Finish(t.Context()))
+	if len(n.mig.list()) != 1 || len(n.repaired) != 1 {
+		t.Errorf("the partitions are %v after the repairs %q, want one of each", n.mig.list(), n.repaired)
+	}
+}
+
+func TestATimeSliceOutlivesAReloadOfTheSameDriver(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	n.mustPrepare(t, configured(claim("1", share("gpu-a", "s1", "10Gi")), config(fromClaim, "GPUConfig", `"sharing":{"timeSlicing":{"interval":"Long"}}`)))
+	clear(n.slices.of)
+
+	must(t, n.Repair(t.Context()))
+	if n.slices.of["GPU-a"] != "Long" || len(n.repaired) > 0 {
+		t.Errorf("the time slices are %v after the repairs %q", n.slices.of, n.repaired)
+	}
+}
+
+// instanceSpy notes the instance of each spec's first device.
+type instanceSpy struct {
+	*fakeSpecs
+	seen []*cdi.Instance
+}
+
+func (s *instanceSpy) Render(ctx context.Context, devices []cdi.Device, note string) ([]byte, error) {
+	s.seen = append(s.seen, devices[0].Instance)
+	return s.fakeSpecs.Render(ctx, devices, note)
+}
+
+func TestOnlyARefreshLooksForThePartitionAgain(t *testing.T) {
+	for profile, graphics := range map[string]bool{"1g.24gb": false, "1g.24gb+me": false, "1g.24gb+gfx": true} {
+		n := newMIGNode(t, t.TempDir())
+		n.targets["gpu-a-mig-1g-5gb-3"] = partitionOfA(profile, 3, 1, "")
+		spy := &instanceSpy{fakeSpecs: n.specs}
+		n.Specs = spy
+
+		made := n.mustPrepare(t, claim("1", result("gpu-a-mig-1g-5gb-3")))[0].MIG
+		must(t, n.RefreshSpecs(t.Context()))
+		want := cdi.Instance{GPUInstance: made.GPUInstance, ComputeInstance: made.ComputeInstance, Graphics: graphics}
+		if slices.Index(spy.seen, nil) != 1 || *spy.seen[0] != want {
+			t.Errorf("%s: the specs had the instances %v, want %v and then none", profile, spy.seen, want)
+		}
+	}
+}
+
+type unreadableMode struct{ *fakePartitions }
+
+func (unreadableMode) EnsureWhole(context.Context, string) error {
+	return errors.New("read the MIG mode")
+}
+
+func TestNothingIsPreparedWhereCUDAMayFindNoDevice(t *testing.T) {
+	n := newNode(t, t.TempDir())
+	n.Partitions = unreadableMode{n.mig}
+	_, err := n.Prepare(t.Context(), claim("1", share("gpu-a", "s1", "10Gi")))
+	wantError(t, err, "read the MIG mode")
+
+	n.change("gpu-b", func(d *devicemodel.Device) { d.NotReady = "GPUDrained" })
+	_, err = n.Prepare(t.Context(), claim("2", result("gpu-b")))
+	wantError(t, err, "drained")
+}
