@@ -162,9 +162,8 @@ func (l *hardwareLoop) handle(ctx context.Context, event follow.Event) *follow.E
 			})
 		case follow.Reconcile:
 			if err := l.preparer.Reconcile(ctx); err != nil {
-				// Trouble with one claim must not keep the node from serving the others. The
-				// kubelet's next call for that claim runs into it again.
-				klog.FromContext(ctx).Error(err, "Some claims could not be repaired; they are tried again when the kubelet asks")
+				// Trouble with one claim must not keep the node from serving the others.
+				klog.FromContext(ctx).Error(err, "Some claims could not be repaired; they are tried again")
 			}
 		case follow.Repair:
 			klog.FromContext(ctx).Info("The NVIDIA driver or its device nodes changed", "from", effect.From, "to", effect.To)
