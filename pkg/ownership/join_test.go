@@ -469,3 +469,18 @@ func TestPodsThatAreGoneCountOnlyIfAllAre(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestTheSuccessorOfAForceDeletedPodOwnsTheOldDeviceOnceItHasStarted(t *testing.T) {
+	for _, test := range []struct {
+		pool, phase string
+		want        int
+	}{{"node", "Running", 1}, {"node", "Pending", 0}, {"another-node", "Running", 0}} {
+		allocation := "allocation: {devices: {results: [{driver: gpu.example.com, device: gpu-2, pool: " + test.pool + "}]}}, "
+		claims := parseClaims(t, strings.Replace(onePod, "reservedFor", allocation+"reservedFor", 1))
+		pods := parsePods(t, "metadata: {name: p, uid: p1}\nspec: {resourceClaims: [{name: gpu, resourceClaimName: c}]}\nstatus: {phase: "+test.phase+"}")
+
+		if got := Join(holding("c c1 gpu gpu-1"), claims, pods, nil)[0].Consumers; len(got) != test.want {
+			t.Errorf("%+v: the consumers are %v", test, got)
+		}
+	}
+}

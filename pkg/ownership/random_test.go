@@ -245,7 +245,11 @@ func consumesAsKubeletSays(pod *corev1.Pod, o Owner, claim *resourceapi.Resource
 		return resourceclaim.IsReservedForPod(pod, claim, false) || refers && resourceclaim.IsReservedForPod(pod, claim, true)
 	case len(others) > 0:
 		return refers && started && !slices.ContainsFunc(others, func(c *resourceapi.ResourceClaim) bool {
-			return resourceclaim.IsReservedForPod(pod, c, true)
+			// The kubelet knows a prepared claim only by its UID.
+			stillPrepared := c.UID == o.Claim.UID && slices.ContainsFunc(c.Status.Allocation.Devices.Results, func(r resourceapi.DeviceRequestAllocationResult) bool {
+				return r.Driver == o.Device.Driver && r.Pool == o.Device.Pool
+			})
+			return resourceclaim.IsReservedForPod(pod, c, true) && !stillPrepared
 		})
 	}
 	return refers && (made || started)
