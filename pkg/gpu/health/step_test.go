@@ -281,7 +281,7 @@ func TestAStreamOfEqualXidsIsOneCause(t *testing.T) {
 	rows = append(rows, row{time.Second, all(pluginStarted, xid(13, 5)), suspect})
 	r := replay(t, rows)
 	want := []Cause{{
-		Name: "xid-13", XID: 13, Action: RestartApp, Reason: "Xid 13 on the GPU", BootID: "boot-1",
+		Name: "xid-13", XID: 13, Action: RestartApp, Reason: "Xid 13 on the GPU (Graphics Engine Exception)", BootID: "boot-1",
 		First: start, Last: start.Add(9 * time.Second), Count: 800_006, Heard: heard{First: start.Add(9 * time.Second), Count: 5},
 	}}
 	if diff := cmp.Diff(want, r.Causes); diff != "" {
@@ -339,7 +339,7 @@ func TestAnAdministratorPutsAGPUBackIntoUse(t *testing.T) {
 
 func TestWhatIsWrongIsSaidInWords(t *testing.T) {
 	s := replay(t, []row{{0, all(xid(95, 1), asks(reset), remap(true)), toReset}}).Status()
-	const want = "the NVIDIA driver asks for a reset of the GPU; parts of the GPU's memory wait for a reset to be repaired; Xid 95 on the GPU (since 2026-12-01T09:00:00Z): stop the pods that use the GPU and reset it (apportion device release, then nvidia-smi --gpu-reset), or reboot the node"
+	const want = "the NVIDIA driver asks for a reset of the GPU; parts of the GPU's memory wait for a reset to be repaired; Xid 95 on the GPU (Uncontained ECC error) (since 2026-12-01T09:00:00Z): stop the pods that use the GPU and reset it (apportion device release, then nvidia-smi --gpu-reset), or reboot the node"
 	if s.String() != want || !s.Unusable {
 		t.Errorf("it says %q", s)
 	}
