@@ -22,8 +22,11 @@ const (
 )
 
 // Inventory returns the facts about the GPUs, which are the same on every node.
-func Inventory() (inventory.Node, error) {
-	instanceType, err := catalog.Lookup(InstanceType)
+func Inventory() (inventory.Node, error) { return InventoryOf(InstanceType) }
+
+// InventoryOf is [Inventory] for another instance type with eight GPUs.
+func InventoryOf(name string) (inventory.Node, error) {
+	instanceType, err := catalog.Lookup(name)
 	if err != nil {
 		return inventory.Node{}, err
 	}

@@ -55,6 +55,7 @@ func TestAdviceWorks(t *testing.T) {
 	})
 	t.Run("the pod fits after the advice", followAllAdvice)
 	t.Run("a quota that is named refuses the pod", checkNamedQuotas)
+	t.Run("a pod hears first about the instance types that it selects", followAdviceForSelectedTypes)
 }
 
 // adviceInSource finds each Sentence with a Kind in the package, and names it as exemptAdvice does.
