@@ -64,11 +64,12 @@ func TestDoctorAndPreflightTellALargeClusterWhatItPays(t *testing.T) {
 		// want is empty where nothing is to be said.
 		want string
 	}{
-		{"1.37", "v1.37.2", 63, devicemodel.Policy{}, "set sharing.enabled=false"},
-		{"1.38", "v1.38.0", 63, devicemodel.Policy{}, "Set partitions.wholeGPUsFirst=true"},
+		{"1.37", "v1.37.2", 63, devicemodel.Policy{}, "sharing.enabled=false"},
+		{"1.38", "v1.38.0", 63, devicemodel.Policy{}, "set partitions.wholeGPUsFirst=true"},
 		{"small", "v1.37.2", 4, devicemodel.Policy{}, ""},
-		{"1.37 without partitions", "v1.37.2", 63, devicemodel.Policy{NoPartitions: true}, ""},
-		{"1.38 with whole GPUs first", "v1.38.0", 63, devicemodel.Policy{WholeGPUsFirst: true}, ""},
+		{"1.37 without partitions", "v1.37.2", 63, devicemodel.Policy{NoPartitions: true}, "sharing.enabled=false"},
+		{"1.38 without partitions", "v1.38.0", 63, devicemodel.Policy{NoPartitions: true}, ""},
+		{"1.38 with whole GPUs first", "v1.38.0", 63, devicemodel.Policy{WholeGPUsFirst: true}, "partitions.enabled=false"},
 	} {
 		kubeconfig := kubeconfigFor(t, busyCluster(t, test.version, test.nodes, test.policy))
 		for _, command := range []string{"doctor -n closed", "preflight"} {
@@ -86,11 +87,11 @@ func TestDoctorReadsSlicesOnlyOfALargeCluster(t *testing.T) {
 		nodes int
 		node  string
 		warns bool
-	}{{63, "", true}, {62, "", false}, {63, "node-1", false}} {
+	}{{25, "", true}, {24, "", false}, {25, "node-1", false}} {
 		answers := busyCluster(t, "v1.37.2", test.nodes, devicemodel.Policy{NoPartitions: true})
 		answers[slicesPath] = ""
 		code, got := asPlugin(t, strings.Fields("doctor "+test.node+" -n closed --context gpus --kubeconfig "+kubeconfigFor(t, answers))...)
-		if warns := strings.Contains(got, "Whether MIG partitions slow kube-scheduler was not checked"); code != 0 || warns != test.warns {
+		if warns := strings.Contains(got, "Whether sharing or partitions slow kube-scheduler was not checked"); code != 0 || warns != test.warns {
 			t.Errorf("%+v, with slices forbidden: exit %d: %s", test, code, got)
 		}
 	}

@@ -37,7 +37,7 @@ func TestNoSettingIsDroppedInSilence(t *testing.T) {
 		},
 		"other variables and flags": {
 			plugin("env: [{name: DP_DISABLE_HEALTHCHECKS, value: xids}, {name: FUTURE, value: secret}], args: [--shared-devices-allocation-policy, packed]"),
-			[]string{"not converted: --shared-devices-allocation-policy, DP_DISABLE_HEALTHCHECKS, FUTURE\n", "!secret"},
+			[]string{"not converted: --shared-devices-allocation-policy, DP_DISABLE_HEALTHCHECKS, FUTURE\n", "value ignoreXIDs", "!secret"},
 		},
 		"a shell":                          {plugin("command: [sh, -c, 'exec nvidia-device-plugin --mig-strategy=single']"), []string{"not converted: the flags inside its shell script\n"}},
 		"a config on the host":             {plugin("args: [--config-file=/etc/gpus.yaml]"), []string{"/etc/gpus.yaml is not in a ConfigMap"}},

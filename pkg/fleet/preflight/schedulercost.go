@@ -2,15 +2,12 @@ package preflight
 
 import (
 	"cmp"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
@@ -24,7 +21,7 @@ func (c *cluster) schedulerCost() []Finding {
 	if len(nodes) == 0 || !c.installed && c.options.DriverName == nvidiaDriver {
 		nodes = c.toBePublished()
 	}
-	advice, costly := schedulercost.Advise(c.Version.GitVersion, nodes, c.profileAdvice(), c.sharing())
+	advice, costly := schedulercost.Advise(c.Version.GitVersion, nodes, c.use())
 	if !costly {
 		return nil
 	}
@@ -32,31 +29,6 @@ func (c *cluster) schedulerCost() []Finding {
 		advice.Nodes[i] = "Node " + name
 	}
 	return found(Warning, advice.Nodes, advice.Cost, advice.Remedy)
-}
-
-// sharing counts replicas that are only offered as used, because an administrator has asked for them.
-func (c *cluster) sharing() schedulercost.Sharing {
-	wantsShare := func(pod corev1.Pod) bool {
-		return wantsFraction(&pod) || slices.ContainsFunc(pod.Spec.Containers, func(container corev1.Container) bool {
-			return slices.ContainsFunc(slices.Collect(maps.Keys(container.Resources.Limits)), gpurequest.IsSize)
-		})
-	}
-
-	switch {
-	case c.claimsShares, slices.ContainsFunc(c.Pods, wantsShare), slices.ContainsFunc(c.gpuNodes, c.hasReplicas),
-		slices.ContainsFunc(c.published.Nodes(), func(n schedulercost.Node) bool { return n.Replicas }):
-		return schedulercost.SharingUsed
-	case c.Unread[Pods] != "", c.Unread[ResourceClaims] != "":
-		return schedulercost.SharingUnknown
-	}
-	return schedulercost.SharingUnused
-}
-
-// asksForShare errs toward true: it does not look at the class, and a pending claim counts too.
-func asksForShare(request resourceapi.DeviceRequest) bool {
-	return slices.ContainsFunc(gpurequest.Choices(request), func(choice resourceapi.DeviceSubRequest) bool {
-		return choice.Capacity != nil && len(choice.Capacity.Requests) > 0
-	})
 }
 
 // toBePublished estimates from labels what the GPU nodes would publish while they are idle.
@@ -69,6 +41,7 @@ func (c *cluster) toBePublished() []schedulercost.Node {
 		gpus := cmp.Or(numberLabel(node, "nvidia.com/gpu.count"), allocatable(node, gpuResource)/max(replicas, 1))
 		n := schedulercost.Node{Name: node.Name, GPUs: int(gpus), Shareable: shares}
 		// A GPU with replicas stays whole.
+		n.Counters = partitions && replicas == 0 && (node.Labels["nvidia.com/mig.capable"] == "true" || hasModel(node, []string{"a100", "a30"}))
 		if partitions && replicas == 0 && partitionsOnDemand(node, models) {
 			n.Partitions, n.PartitionsFirst = n.GPUs*partitionsOfGPU, true
 		}
@@ -103,6 +76,11 @@ func partitionsOnDemand(node *corev1.Node, models []string) bool {
 	if capable, family := l["nvidia.com/mig.capable"], l["nvidia.com/gpu.family"]; capable != "" && family != "" {
 		return capable == "true" && family != "ampere"
 	}
-	name := "-" + strings.ToLower(cmp.Or(product, l[cloudGPULabel(l)], l["karpenter.k8s.aws/instance-gpu-name"])) + "-"
+	return hasModel(node, models)
+}
+
+func hasModel(node *corev1.Node, models []string) bool {
+	l := node.Labels
+	name := "-" + strings.ToLower(cmp.Or(l["nvidia.com/gpu.product"], l[cloudGPULabel(l)], l["karpenter.k8s.aws/instance-gpu-name"])) + "-"
 	return slices.ContainsFunc(models, func(model string) bool { return strings.Contains(name, "-"+model+"-") })
 }

@@ -20,6 +20,8 @@ type pool struct {
 	generation int64
 	gpus       map[string]bool
 	partitions int
+	profiles   map[string]bool
+	counters   bool
 	shareable  bool
 	replicas   bool
 	// firstPartition and lastGPU are nil without a device of that kind.
@@ -44,7 +46,7 @@ func (t *Tally) Add(slice *resourceapi.ResourceSlice) {
 	name, generation := slice.Spec.Pool.Name, slice.Spec.Pool.Generation
 	p := t.pools[name]
 	if p == nil || p.generation < generation {
-		p = &pool{generation: generation, gpus: map[string]bool{}}
+		p = &pool{generation: generation, gpus: map[string]bool{}, profiles: map[string]bool{}}
 		t.pools[name] = p
 	}
 	if generation < p.generation {
@@ -63,6 +65,8 @@ func (p *pool) add(device *resourceapi.Device, at position) {
 	p.gpus[name.Whole().String()] = true
 	p.shareable = p.shareable || ptr.Deref(device.AllowMultipleAllocations, false)
 	p.replicas = p.replicas || deviceset.ReplicasOf(device) > 1
+	// Passthrough needs counters too, also on GPUs without MIG.
+	p.counters = p.counters || (len(device.ConsumesCounters) > 0 && ptr.Deref(device.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false))
 	_, exists := device.Attributes[devicemodel.AttributeUUID]
 	switch {
 	case !name.IsPartition():
@@ -71,6 +75,7 @@ func (p *pool) add(device *resourceapi.Device, at position) {
 		}
 	case !exists: // An administrator's partitions are few, and no setting removes them.
 		p.partitions++
+		p.profiles[name.Profile] = true
 		if p.firstPartition == nil || at.before(*p.firstPartition) {
 			p.firstPartition = &at
 		}
@@ -83,7 +88,7 @@ func (t *Tally) Nodes() []Node {
 	for _, name := range slices.Sorted(maps.Keys(t.pools)) {
 		p := t.pools[name]
 		nodes = append(nodes, Node{
-			Name: name, GPUs: len(p.gpus), Partitions: p.partitions, Shareable: p.shareable, Replicas: p.replicas,
+			Name: name, GPUs: len(p.gpus), Partitions: p.partitions, Profiles: len(p.profiles), Counters: p.counters, Shareable: p.shareable, Replicas: p.replicas,
 			PartitionsFirst: p.firstPartition != nil && p.lastGPU != nil && p.firstPartition.before(*p.lastGPU),
 		})
 	}
