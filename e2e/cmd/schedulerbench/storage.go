@@ -21,7 +21,7 @@ func runStorage(ctx context.Context, o options) error {
 		}
 
 		err := withCentral(ctx, o, func(ctx context.Context, central *cluster.Central) error {
-			if _, err := newNodes(ctx, central.Config, way, o.nodes); err != nil {
+			if _, err := newNodes(ctx, central.Config, way, instanceTypes[o.gpu], o.nodes); err != nil {
 				return err
 			}
 			return printStorage(ctx, central, way.Name)
