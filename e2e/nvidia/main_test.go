@@ -1,6 +1,7 @@
 package nvidia
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"apportion.dev/apportion/build/image"
+	"apportion.dev/apportion/e2e/cluster"
 )
 
 // suite is a release of Debian. Each has one NVIDIA driver.
@@ -123,10 +125,25 @@ func buildProgram(t *testing.T, name string) string {
 	if isolated() {
 		return path
 	}
-	repository, err := image.FindRepository()
-	noError(t, err)
-	noError(t, once(path, func() error { return image.BuildProgram(t.Context(), repository, name, path) }))
+	noError(t, once(path, func() error { return provideProgram(t.Context(), name, path) }))
 	return path
+}
+
+// provideProgram copies a program from the build that all suites share. Only apportion-try is not in it.
+func provideProgram(ctx context.Context, name, path string) error {
+	if name == "apportion-try" {
+		repository, err := image.FindRepository()
+		if err != nil {
+			return err
+		}
+		return image.BuildProgram(ctx, repository, name, path)
+	}
+
+	built, err := cluster.Program(ctx, name)
+	if err != nil {
+		return err
+	}
+	return exec.CommandContext(ctx, "cp", built, path).Run()
 }
 
 // forEachDriver runs a subtest for each driver, in a new process in the namespaces that isolate.sh
