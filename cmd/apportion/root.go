@@ -68,9 +68,9 @@ func newRootCommand(name string, s surroundings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apportion",
 		Short: "Inspect, plan and simulate GPU allocation",
-		Long: `Apportion is a Dynamic Resource Allocation driver for NVIDIA GPUs. This command shows
-what a node would publish, without a cluster; who holds the GPUs of a cluster; and which
-nodes pods need. It also creates fake GPUs.`,
+		Long: `Checks a cluster's GPUs, shows who holds them, explains why a pod waits, and plans the nodes
+that pods need. This is the CLI of Apportion, a Dynamic Resource Allocation driver for NVIDIA
+GPUs. It also helps you migrate from NVIDIA's device plugin, and creates fake GPUs for tests.`,
 		Example: `# What would break if Apportion were installed in this cluster?
 apportion preflight
 # Who holds the cluster's GPUs?
