@@ -77,7 +77,11 @@ func TestSimulateAdmitsAsTheWebhookDoes(t *testing.T) {
 		{strings.Replace(share, "spec: {", "spec: {nodeSelector: {cloud.google.com/gke-gpu-sharing-strategy: time-sharing}, ", 1), "--instance-types=g2-standard-4", 3, "--sharing-replicas"},
 		{`{apiVersion: serving.kserve.io/v1beta1, kind: InferenceService, metadata: {name: a},
 		  spec: {predictor: {model: {modelFormat: {name: huggingface}, resources: {limits: {apportion.dev/gpu-memory: 12Gi}}}}}}`, "", 0, "CPU image"},
-		{`{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, metadata: {name: a},
+		{`{apiVersion: trainer.kubeflow.org/v1alpha1, kind: ClusterTrainingRuntime, metadata: {name: xgboost},
+		  spec: {mlPolicy: {xgboost: {}}, template: {spec: {replicatedJobs: [{name: node, template: {
+		  metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: trainer}}, spec: {template: {spec: {containers: [{name: node, image: a}]}}}}}]}}}}
+---
+{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, metadata: {name: a},
 		  spec: {runtimeRef: {name: xgboost}, trainer: {numNodes: 1, resourcesPerNode: {limits: {apportion.dev/gpu-memory: 12Gi}}}}}`, "", 0, "for XGBoost and Flux, add nvidia.com/gpu: 1"},
 		{share, "--no-shares", 2, "shares no GPU by memory"},
 		{podWithLimits("nvidia.com/gpumem: 20480"), "--translate=hami", 0, "memory 2554Mi"},
