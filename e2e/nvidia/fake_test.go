@@ -97,6 +97,7 @@ func openSession(t *testing.T, lib nvml.Interface) *session {
 	s.arguments = map[string][]reflect.Value{
 		"DeviceGetHandleByUUID":            values(succeeded[string](t)(gpu.GetUUID())),
 		"DeviceGetHandleByPciBusId":        values(fmt.Sprintf("%04x:%02x:00.0", pci.Domain, pci.Bus)),
+		"DeviceQueryDrainState":            values(&pci),
 		"GetFieldValues":                   values([]nvml.FieldValue{{FieldId: nvml.FI_DEV_RESET_STATUS}}),
 		"GetGpuInstances":                  values(&profile),
 		"GetGpuInstancePossiblePlacements": values(&profile),
