@@ -6,7 +6,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
 )
 
@@ -88,4 +91,20 @@ func TestNothingIsPreparedWhereCUDAMayFindNoDevice(t *testing.T) {
 	n.change("gpu-b", func(d *devicemodel.Device) { d.NotReady = "GPUDrained" })
 	_, err = n.Prepare(t.Context(), claim("2", result("gpu-b")))
 	wantError(t, err, "drained")
+}
+
+func TestACleanupWaitsForALeftOutGPUOnlyUntilTheNextBoot(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result(firstHalf)))
+	n.Partitions = failingRemoval{n.mig, &inventory.UnreachableError{Code: nvml.ERROR_NOT_FOUND}}
+
+	must(t, n.Unprepare(t.Context(), "1"))
+	_, err := n.Prepare(t.Context(), claim("2", result("gpu-a")))
+	wantError(t, err, "its cleanup has not finished")
+
+	n.BootID = "boot-2"
+	must(t, n.Finish(t.Context()))
+	if records, err := n.store.list(); err != nil || len(records) > 0 {
+		t.Errorf("after a reboot, the records are %v, %v", records, err)
+	}
 }
