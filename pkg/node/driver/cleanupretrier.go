@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -40,13 +41,25 @@ type cleanupRetrier struct {
 	// failures counts the failed attempts in a row, by GPU. It is nil before the first attempt.
 	failures map[string]int
 	reported follow.Problem
+	// recorded has the PCI address of each GPU that has had a health record in this process. NVML has listed
+	// those, so no container hides them. "apportion device clear" can remove a record, but not that fact.
+	recorded sets.Set[string]
 }
 
 func newCleanupRetrier(in inputs, c core) *cleanupRetrier {
 	return &cleanupRetrier{
 		view: in.view, source: in.Source, finish: c.preparer.Finish, toLoop: c.toLoop, interval: cleanupChecks * in.check(),
-		reported: follow.Problem{Reason: fleet.CleanupFailed},
+		reported: follow.Problem{Reason: fleet.CleanupFailed}, recorded: sets.New[string](),
 	}
+}
+
+// look returns the latest view, and notes its health records.
+func (r *cleanupRetrier) look() *current.Version {
+	seen := r.view.Load()
+	for _, record := range seen.Health {
+		r.recorded.Insert(record.PCIBusID)
+	}
+	return seen
 }
 
 // atStart makes an attempt before anything is published. If it takes longer than a check of a call, it counts
@@ -78,7 +91,7 @@ func (r *cleanupRetrier) run(ctx context.Context) {
 // awaitDriver returns false if ctx ends before the NVIDIA driver can be used.
 func (r *cleanupRetrier) awaitDriver(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		seen := r.view.Load()
+		seen := r.look()
 		if driverstate.Usable(seen.Node) {
 			return true
 		}
@@ -93,7 +106,7 @@ func (r *cleanupRetrier) awaitDriver(ctx context.Context) bool {
 
 // attempt cleans up once, and says which GPUs are to be withheld.
 func (r *cleanupRetrier) attempt(ctx context.Context) follow.Problem {
-	view := r.view.Load().View
+	view := r.look().View
 	err := r.finish(ctx)
 	if err != nil && ctx.Err() == nil {
 		klog.FromContext(ctx).Error(err, "A claim could not be cleaned up or repaired; this is tried again")
@@ -102,7 +115,7 @@ func (r *cleanupRetrier) attempt(ctx context.Context) follow.Problem {
 	// The source reads a GPU's profiles only rarely, so it may not have met this failure itself. And it
 	// does not know which GPUs an earlier process has seen.
 	if source, ok := r.source.(interface{ SetReopenWanted(bool) }); ok {
-		source.SetReopenWanted(nvmlquery.MayBeRemembered(err) || lacksRecordedGPU(view))
+		source.SetReopenWanted(nvmlquery.MayBeRemembered(err) || r.recorded.HasAny(view.Node.LeftOut...))
 	}
 
 	r.failures = countCleanupFailures(r.failures, err, view.Model)
@@ -143,14 +156,4 @@ func countCleanupFailures(before map[string]int, err error, model *devicemodel.M
 		}
 	}
 	return failures
-}
-
-// lacksRecordedGPU says whether NVML leaves out a GPU that it has listed before, so no container hides it.
-func lacksRecordedGPU(view follow.View) bool {
-	for _, record := range view.Health {
-		if slices.Contains(view.Node.LeftOut, record.PCIBusID) {
-			return true
-		}
-	}
-	return false
 }
