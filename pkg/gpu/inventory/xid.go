@@ -32,10 +32,22 @@ func (l *xidLog) add(uuid string, code int, instance *int) (news bool) {
 		l.heard[uuid] = slices.Insert(xids, i, xid)
 		return true
 	}
-	news = now.Sub(xids[i].Last) >= l.quiet
+	news = xids[i].OfOldDriver || now.Sub(xids[i].Last) >= l.quiet
 	xids[i].Count++
 	xids[i].Last = now
+	xids[i].OfOldDriver = false
 	return news
+}
+
+// changeDriver marks the XIDs that were last reported before NVML was opened with another driver.
+func (l *xidLog) changeDriver(opened time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, xids := range l.heard {
+		for i := range xids {
+			xids[i].OfOldDriver = xids[i].Last.Before(opened)
+		}
+	}
 }
 
 // compareXIDs orders by code and instance. The whole GPU comes first.
