@@ -207,6 +207,10 @@ func TestEveryProductInEveryNumber(t *testing.T) {
 				t.Fatalf("%d GPUs were read, want 16: %s", len(node.GPUs), node.Problem)
 			}
 			for n := range 17 {
+				// All numbers take minutes, so only the long gate tries them.
+				if testing.Short() && !slices.Contains([]int{0, 1, 3, 8, 16}, n) {
+					continue
+				}
 				some := node
 				some.GPUs = node.GPUs[:n]
 				t.Run(fmt.Sprint(n), func(t *testing.T) { check(t, some, n*devicesOf(product)) })
