@@ -142,9 +142,9 @@ func (c *Cluster) NVIDIAPrograms(ctx context.Context) (paths []string, err error
 }
 
 // Prepare builds what the tests share, so that none of them waits for a compiler: Kubernetes and
-// the other programs of a cluster, the driver, Helm and Prometheus. With long, it also
-// builds Karpenter, Kueue, NVIDIA's device plugin, [OldestRecommended], the guest and the image of kind's nodes. It uses the options SourceDir,
-// BinDir and Log.
+// the other programs of a cluster, the driver and Helm. With long, it also builds Prometheus, Karpenter,
+// Kueue, NVIDIA's device plugin, [OldestRecommended], the guest and the image of kind's nodes. It uses
+// the options SourceDir, BinDir and Log.
 func Prepare(ctx context.Context, o Options, long bool) error {
 	b, err := newBuilder(o)
 	if err != nil {
@@ -156,7 +156,7 @@ func Prepare(ctx context.Context, o Options, long bool) error {
 	if _, err := b.ownDriver(ctx); err != nil {
 		return err
 	}
-	more := []tool{helmTool(), prometheusTool()}
+	more := []tool{helmTool()}
 	if long {
 		if _, err := b.guestRoot(ctx); err != nil {
 			return err
@@ -165,7 +165,7 @@ func Prepare(ctx context.Context, o Options, long bool) error {
 		if err != nil {
 			return err
 		}
-		more = append(append(more, karpenterTool(), kueueTool(), oldest), nvidiaTools()...)
+		more = append(append(more, prometheusTool(), karpenterTool(), kueueTool(), oldest), nvidiaTools()...)
 	}
 	for _, t := range more {
 		if err := b.tool(ctx, t); err != nil {
