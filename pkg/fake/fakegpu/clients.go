@@ -12,7 +12,8 @@ import (
 
 // SetClientsBlock switches on or off that every other open NVML client keeps the MIG mode from
 // changing and instances from being destroyed, with ERROR_IN_USE and without being listed as a
-// process. A second Init in the caller's own process counts as such a client.
+// process. A second Init in the caller's own process counts as such a client. A client also ends
+// when its Machine is garbage collected, so defer its Shutdown to keep it open.
 //
 // This is the worst that is known of real drivers. The kernel module refuses to destroy an
 // instance to which any client is subscribed (open-gpu-kernel-modules 595, kernel_mig_manager.c;

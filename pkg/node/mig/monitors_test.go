@@ -79,6 +79,7 @@ func TestMonitoringThatDoesNotLetGoIsNamed(t *testing.T) {
 	_, err = manager.Ensure(t.Context(), p)
 	must(t, err)
 	succeeded(t, dcgm.NVML().Init())
+	defer func() { succeeded(t, dcgm.NVML().Shutdown()) }()
 	*paused = 0
 	wantError(t, manager.Remove(t.Context(), p), "monitoring")
 	if *paused != 3 {
@@ -132,6 +133,7 @@ func TestOurOwnMonitoringIsNamedIfItDoesNotFollowAPause(t *testing.T) {
 	exporter, err := fakegpu.Open(m.Dir())
 	must(t, err)
 	succeeded(t, exporter.NVML().Init())
+	defer func() { succeeded(t, exporter.NVML().Shutdown()) }()
 	held := lib.Release.Hold()
 	defer func() { must(t, held.Close()) }()
 

@@ -38,6 +38,11 @@ func TestAChangeOfMIGDoesNotEndThePauseOfARebind(t *testing.T) {
 	if ret := other.NVML().Init(); ret != nvml.SUCCESS {
 		t.Fatal(ret)
 	}
+	defer func() {
+		if ret := other.NVML().Shutdown(); ret != nvml.SUCCESS {
+			t.Error(ret)
+		}
+	}()
 
 	must(t, (&Lender{Library: lib}).paused(t.Context(), func(ctx context.Context) error {
 		if err := manager.Remove(ctx, partition); !errors.Is(err, nvml.ERROR_IN_USE) {
