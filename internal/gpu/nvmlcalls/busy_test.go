@@ -29,41 +29,50 @@ func pin(t *testing.T) {
 	}
 }
 
+// spinningRead reads from a GPU whose call computes with a scheduling policy, until it is told that
+// the test is over. All such calls share one CPU. They give up after five minutes, because on a busy
+// machine a starved thread can hold up Go's runtime, and with it the checks, for a minute.
+func spinningRead(t *testing.T, policy uint32, over *atomic.Bool) nvml.Return {
+	noise := make([]byte, 1<<20)
+	gpu := &mock.Device{GetMemoryInfoFunc: func() (nvml.Memory, nvml.Return) {
+		pin(t)
+		if err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: policy}, 0); err != nil {
+			t.Error(err)
+		}
+
+		// Like a call to NVML, a system call does not hold up Go's other threads.
+		for began := time.Now(); time.Since(began) < 5*time.Minute && !over.Load(); {
+			if _, err := unix.Getrandom(noise, 0); err != nil {
+				t.Error(err)
+			}
+		}
+		return nvml.Memory{}, nvml.SUCCESS
+	}}
+
+	// The tracker keeps its default interval. With a shorter one, the first checks come too early to
+	// look at the thread, so the verdict would rest on its state at a single moment.
+	lib := &mock.Interface{ShutdownFunc: func() nvml.Return { return nvml.SUCCESS }}
+	tracker := &Tracker{installed: &inventory.Library{Interface: lib}, users: func() int { return 0 }}
+	_, got := tracker.wrap(lib).(library).wrapDevice(gpu).GetMemoryInfo()
+	return got
+}
+
 // Beside a busy thread, one with the policy SCHED_IDLE gets three millicores.
 func TestAReadThatWaitsForACPUDoesNotHangUnlessItSpins(t *testing.T) {
 	if testing.Short() {
-		t.Skip("keeps a CPU busy for 15 seconds")
+		t.Skip("keeps a CPU busy for 25 seconds")
 	}
 
-	for policy, want := range map[uint32]nvml.Return{unix.SCHED_IDLE: nvml.SUCCESS, unix.SCHED_NORMAL: inventory.NoAnswer} {
-		var over atomic.Bool
-		go func() {
-			for pin(t); !over.Load(); {
-				unix.Getppid()
-			}
-		}()
-		length := map[uint32]time.Duration{unix.SCHED_IDLE: 7 * time.Second, unix.SCHED_NORMAL: time.Minute}[policy]
-		gpu := &mock.Device{GetMemoryInfoFunc: func() (nvml.Memory, nvml.Return) {
-			pin(t)
-			if err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: policy}, 0); err != nil {
-				t.Error(err)
-			}
-			// Like a call to NVML, a system call does not hold up Go's other threads.
-			noise := make([]byte, 1<<20)
-			for began := time.Now(); time.Since(began) < length && !over.Load(); {
-				if _, err := unix.Getrandom(noise, 0); err != nil {
-					t.Error(err)
-				}
-			}
-			return nvml.Memory{}, nvml.SUCCESS
-		}}
+	var over atomic.Bool
+	starved := make(chan nvml.Return)
+	go func() { starved <- spinningRead(t, unix.SCHED_IDLE, &over) }()
 
-		lib := &mock.Interface{ShutdownFunc: func() nvml.Return { return nvml.SUCCESS }}
-		tracker := &Tracker{Check: 1200 * time.Millisecond, installed: &inventory.Library{Interface: lib}, users: func() int { return 0 }}
-		_, got := tracker.wrap(lib).(library).wrapDevice(gpu).GetMemoryInfo()
-		over.Store(true)
-		if got != want {
-			t.Errorf("with the scheduling policy %d, the read gives %d, want %d", policy, got, want)
-		}
+	if got := spinningRead(t, unix.SCHED_NORMAL, &over); got != inventory.NoAnswer {
+		t.Errorf("the read that has the CPU gives %d, want %d", got, inventory.NoAnswer)
+	}
+
+	over.Store(true)
+	if got := <-starved; got != nvml.SUCCESS {
+		t.Errorf("the read that waits for the CPU gives %d, want %d", got, nvml.SUCCESS)
 	}
 }
