@@ -107,8 +107,8 @@ type space struct {
 
 var spaces atomic.Int32
 
-// newSpace makes a namespace. When the test ends, it is deleted, and all nodes
-// must be as if nothing had ever run.
+// newSpace makes a namespace. When the test ends, it is deleted, its devices must be free
+// again, and all nodes must be as if nothing had ever run.
 func newSpace(t *testing.T) *space {
 	t.Helper()
 	s := &space{t: t, name: fmt.Sprintf("e2e-%d-%d", os.Getpid(), spaces.Add(1))}
@@ -136,6 +136,29 @@ func (s *space) remove() {
 		s.t.Error(err)
 	}
 	wantNothingLeft(ctx, s.t)
+	s.wantDeallocated(ctx)
+}
+
+// wantDeallocated waits until no claim of the namespace has devices. A claim is deallocated only some
+// time after its node has unprepared it, and until then the next test would find those devices taken.
+func (s *space) wantDeallocated(ctx context.Context) {
+	s.t.Helper()
+	err := cluster.Eventually(ctx, "the claims of "+s.name+" are deallocated", func(ctx context.Context) (bool, error) {
+		claims, err := client.ResourceV1().ResourceClaims(s.name).List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return false, err
+		}
+
+		for _, claim := range claims.Items {
+			if claim.Status.Allocation != nil {
+				return false, fmt.Errorf("claim %s is reserved for %v", claim.Name, claim.Status.ReservedFor)
+			}
+		}
+		return true, nil
+	})
+	if err != nil {
+		s.t.Error(err)
+	}
 }
 
 // explain prints what helps to understand a failed test.
