@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -196,23 +197,29 @@ func TestWatchWakesOnEvent(t *testing.T) {
 func TestWatchListensAgainAfterFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lib := newFakeLibrary(plainGPU(uuid0, "00000000:07:00.0"))
-		create, waits := lib.EventSetCreateFunc, 0
+		var waits atomic.Int32
+		create := lib.EventSetCreateFunc
 		lib.EventSetCreateFunc = func() (nvml.EventSet, nvml.Return) {
 			set, ret := create()
 			failing := set.(*mock.EventSet)
 			failing.WaitFunc = func(uint32) (nvml.EventData, nvml.Return) {
-				waits++
+				waits.Add(1)
 				return nvml.EventData{}, nvml.ERROR_GPU_IS_LOST
 			}
 			return failing, ret
 		}
 		w := watch(t, NewNVML(Options{Library: lib, SysFS: sysFS()}))
 		w.expect(t, "at start", report0)
+		// Watch listens before its first report, and again after it if the wait has failed by then.
+		if got := waits.Swap(0); got != 1 && got != 2 {
+			t.Errorf("waited %d times at start, want 1 or 2", got)
+		}
+
 		time.Sleep(35 * time.Second)
 		w.expect(t, "while waiting fails")
-		// Once at start and at each of three polls, not in a busy loop.
-		if waits != 4 {
-			t.Errorf("waited %d times, want 4", waits)
+		// Once at each of three polls, not in a busy loop.
+		if got := waits.Load(); got != 3 {
+			t.Errorf("waited %d times in three polls, want 3", got)
 		}
 		w.stop(t)
 	})
