@@ -1,6 +1,7 @@
 package nvmlcalls
 
 import (
+	"os"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -30,19 +31,27 @@ func pin(t *testing.T) {
 }
 
 // spinningRead reads from a GPU whose call computes with a scheduling policy, until it is told that
-// the test is over. All such calls share one CPU. They give up after five minutes, because on a busy
-// machine a starved thread can hold up Go's runtime, and with it the checks, for a minute.
+// the test is over. All such calls share one CPU. They give up after five minutes.
 func spinningRead(t *testing.T, policy uint32, over *atomic.Bool) nvml.Return {
+	random, err := os.Open("/dev/urandom")
+	if err != nil {
+		t.Error(err)
+		return nvml.ERROR_UNKNOWN
+	}
+
 	noise := make([]byte, 1<<20)
 	gpu := &mock.Device{GetMemoryInfoFunc: func() (nvml.Memory, nvml.Return) {
+		defer func() { _ = random.Close() }() // The file is only read.
+
 		pin(t)
 		if err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: policy}, 0); err != nil {
 			t.Error(err)
 		}
 
-		// Like a call to NVML, a system call does not hold up Go's other threads.
+		// As in a call to NVML, Go does not put a thread to sleep in a system call. unix.Getrandom would
+		// not do, because since Linux 6.11 it computes in user space.
 		for began := time.Now(); time.Since(began) < 5*time.Minute && !over.Load(); {
-			if _, err := unix.Getrandom(noise, 0); err != nil {
+			if _, err := random.Read(noise); err != nil {
 				t.Error(err)
 			}
 		}
