@@ -48,8 +48,8 @@ func spinningRead(t *testing.T, policy uint32, over *atomic.Bool) nvml.Return {
 			t.Error(err)
 		}
 
-		// As in a call to NVML, Go does not put a thread to sleep in a system call. unix.Getrandom would
-		// not do, because since Linux 6.11 it computes in user space.
+		// A system call stands in for NVML, because Go preempts neither of them. unix.Getrandom is not
+		// suitable, because since Linux 6.11 it makes no system call.
 		for began := time.Now(); time.Since(began) < 5*time.Minute && !over.Load(); {
 			if _, err := random.Read(noise); err != nil {
 				t.Error(err)
