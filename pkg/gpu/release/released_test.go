@@ -6,12 +6,19 @@ import (
 	"path/filepath"
 	"testing"
 
+	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/internal/testing/samples"
 )
 
 func TestAReleasedRequestLoadsWhole(t *testing.T) {
+	for _, name := range []string{"first/release-request.json", "983f799/renewed-release-request.json"} {
+		t.Run(name, func(t *testing.T) { loadWhole(t, name) })
+	}
+}
+
+func loadWhole(t *testing.T, name string) {
 	// A request counts only in the boot in which it was made.
-	sample := bytes.ReplaceAll(samples.Read(t, "first/release-request.json"), []byte("boot-1"), []byte(boot()))
+	sample := bytes.ReplaceAll(samples.Read(t, name), []byte("boot-1"), []byte(boot()))
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "request.json"), sample, 0o600); err != nil {
 		t.Fatal(err)
@@ -20,5 +27,8 @@ func TestAReleasedRequestLoadsWhole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	samples.Whole(t, sample, request)
+	samples.Whole(t, sample, struct {
+		stored.Header
+		*Request
+	}{stored.Header{Version: requestVersion}, request})
 }
