@@ -31,9 +31,3 @@ func TestExplainFindsPodsThroughOtherOwners(t *testing.T) {
 		}
 	}
 }
-
-func TestDoctorsJSONHasAListEvenWithoutNodes(t *testing.T) {
-	if new(doctorOptions).report(nil, false).Nodes == nil {
-		t.Error("the nodes would be null")
-	}
-}

@@ -20,8 +20,8 @@ func TestTheWalksNameFilesThatExist(t *testing.T) {
 		t.Fatal("docs/development/architecture.md has no walks")
 	}
 	sections := strings.Split(walks, "\n### ")[1:]
-	if len(sections) != 6 {
-		t.Errorf("docs/development/architecture.md has %d walks, want 6", len(sections))
+	if len(sections) != 7 {
+		t.Errorf("docs/development/architecture.md has %d walks, want 7", len(sections))
 	}
 	files := regexp.MustCompile("`((?:pkg|cmd|api|internal)/[a-zA-Z0-9_./-]+\\.go)`")
 	for _, section := range sections {

@@ -1,4 +1,4 @@
-package main
+package checkup
 
 import (
 	"context"
@@ -12,30 +12,30 @@ import (
 )
 
 // checkMPS adds a warning for each container that has run since before its pod's Event MPSDaemonEnded.
-func (o *doctorOptions) checkMPS(ctx context.Context, c *clients) error {
-	events, err := c.typed.CoreV1().Events("").List(ctx, metav1.ListOptions{FieldSelector: "reason=MPSDaemonEnded"})
+func (c *cluster) checkMPS(ctx context.Context) (found Findings, _ error) {
+	events, err := c.Client.CoreV1().Events("").List(ctx, metav1.ListOptions{FieldSelector: "reason=MPSDaemonEnded"})
 	if err != nil {
-		return err
+		return found, err
 	}
 
 	for _, event := range events.Items {
 		ref := event.InvolvedObject
-		pod, err := c.typed.CoreV1().Pods(ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
+		pod, err := c.Client.CoreV1().Pods(ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			continue
 		} else if err != nil {
-			return err
+			return found, err
 		}
 
 		// A later pod of the same name has started its containers after the Event.
 		for _, name := range gpuContainersSince(pod, event.LastTimestamp.Time) {
 			line := fmt.Sprintf("MPSDaemonEnded: container %s of pod %s/%s has lost its MPS daemon, so its work on the GPU has failed or runs without limits; restart the pod", name, pod.Namespace, pod.Name)
-			if lines := o.neighbours[pod.Spec.NodeName]; !slices.Contains(lines, line) {
-				o.neighbours[pod.Spec.NodeName] = append(lines, line)
+			if !slices.Contains(found.NodeWarnings[pod.Spec.NodeName], line) {
+				found.warnOfNode(pod.Spec.NodeName, line)
 			}
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // gpuContainersSince names the containers with claims that have been running since before a time.

@@ -1,4 +1,4 @@
-package main
+package checkup
 
 import (
 	"cmp"
@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,48 +21,47 @@ import (
 
 // checkDriverName notes what a move from or to NVIDIA's DRA driver can break. It takes the driver's
 // name from the plugin's pods, because the classes that tell it to other commands may be missing.
-func (o *doctorOptions) checkDriverName(ctx context.Context, c *clients, nodes []fleet.GPUNode, plugins []corev1.Pod) error {
-	driver := doctor.DriverName(plugins)
+func (c *cluster) checkDriverName(ctx context.Context) (found Findings, _ error) {
+	driver := doctor.DriverName(c.plugins)
 	if driver == "" {
-		return nil
+		return found, nil
 	}
 
-	for _, node := range nodes {
+	for _, node := range c.gpuNodes {
 		if driver == drivername.NVIDIA && node.Status.FencedBy == fleet.FencedByDRADriver && node.Status.Stage != fleet.StageUnknown {
-			o.problems = append(o.problems, fmt.Sprintf("Node %s runs both Apportion and NVIDIA's DRA driver under the name %s. That is not supported, "+
+			found.Problems = append(found.Problems, fmt.Sprintf("Node %s runs both Apportion and NVIDIA's DRA driver under the name %s. That is not supported, "+
 				"and a GPU can be allocated twice; drain the node and remove one of them, as in %s", node.Name, driver, drivername.MoveGuide))
 		}
 	}
 
 	for _, class := range []string{driver, drivername.PartitionClass(driver)} {
-		_, err := c.typed.ResourceV1().DeviceClasses().Get(ctx, class, metav1.GetOptions{})
+		_, err := c.Client.ResourceV1().DeviceClasses().Get(ctx, class, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
-			o.problems = append(o.problems, "The DeviceClass "+class+" is missing, so new pods that need it stay Pending; run helm upgrade for Apportion to create it again")
+			found.Problems = append(found.Problems, "The DeviceClass "+class+" is missing, so new pods that need it stay Pending; run helm upgrade for Apportion to create it again")
 		} else if err != nil {
-			return err
+			return found, err
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // checkLeftPods names the pods whose GPUs are from the DRA driver that their node no longer runs.
-// Unless only is empty, it has the one node to check.
-func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []fleet.GPUNode, plugins []corev1.Pod, only []string) error {
-	claims, err := o.allClaims(ctx, c)
+func (c *cluster) checkLeftPods(ctx context.Context) (found Findings, _ error) {
+	claims, err := c.allClaims(ctx)
 	if err != nil {
-		return err
+		return found, err
 	}
 
-	driver := cmp.Or(doctor.DriverName(plugins), o.driver.Name)
+	driver := cmp.Or(doctor.DriverName(c.plugins), c.Driver)
 	runsPlugin := map[string]bool{}
-	for i, pod := range plugins {
+	for i, pod := range c.plugins {
 		// Any pod can have the plugin's label.
-		if doctor.DriverName(plugins[i:i+1]) != "" {
+		if doctor.DriverName(c.plugins[i:i+1]) != "" {
 			runsPlugin[pod.Spec.NodeName] = true
 		}
 	}
 	runsNVIDIA := map[string]bool{}
-	for _, node := range nodes {
+	for _, node := range c.gpuNodes {
 		runsNVIDIA[node.Name] = node.Status.FencedBy == fleet.FencedByDRADriver
 	}
 
@@ -73,7 +71,7 @@ func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []f
 		i := slices.IndexFunc(devices, func(d resourceapi.DeviceRequestAllocationResult) bool {
 			return d.Driver == driver || drivername.IsNVIDIADevice(d.Driver, d.Device)
 		})
-		if i < 0 || (len(only) > 0 && only[0] != devices[i].Pool) {
+		if i < 0 || (!wholeCluster(c) && c.Node != devices[i].Pool) {
 			continue
 		}
 
@@ -86,30 +84,33 @@ func (o *doctorOptions) checkLeftPods(ctx context.Context, c *clients, nodes []f
 			case !ofNVIDIA || !runsPlugin[node]:
 			case ptr.Deref(devices[i].AdminAccess, false):
 				// Such a pod usually belongs to a DaemonSet, so neither waiting nor deleting it helps.
-				o.neighbours[node] = append(o.neighbours[node], "Pod "+name+" has admin access through NVIDIA's DRA driver, so its GPUs are withheld; remove the pod from the node")
+				found.warnOfNode(node, "Pod "+name+" has admin access through NVIDIA's DRA driver, so its GPUs are withheld; remove the pod from the node")
 			case !runsNVIDIA[node]:
-				o.neighbours[node] = append(o.neighbours[node], "Pod "+name+" has a GPU of NVIDIA's DRA driver, so it cannot start again after a reboot; delete the pod")
+				found.warnOfNode(node, "Pod "+name+" has a GPU of NVIDIA's DRA driver, so it cannot start again after a reboot; delete the pod")
 			}
 		}
 	}
-	return o.checkNVIDIANodes(ctx, c, withoutPlugin)
+
+	ofNVIDIANodes, err := c.checkNVIDIANodes(ctx, withoutPlugin)
+	found.add(ofNVIDIANodes)
+	return found, err
 }
 
 // checkNVIDIANodes takes Apportion's pods by node, and reports those whose GPUs NVIDIA's driver offers.
-func (o *doctorOptions) checkNVIDIANodes(ctx context.Context, c *clients, pods map[string][]string) error {
+func (c *cluster) checkNVIDIANodes(ctx context.Context, pods map[string][]string) (found Findings, _ error) {
 	for _, node := range slices.Sorted(maps.Keys(pods)) {
 		selector := fields.Set{resourceapi.ResourceSliceSelectorNodeName: node, resourceapi.ResourceSliceSelectorDriver: drivername.NVIDIA}
-		published, err := c.typed.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: selector.String()})
+		published, err := c.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: selector.String()})
 		if err != nil {
-			return err
+			return found, err
 		}
 
 		if slices.ContainsFunc(published.Items, func(slice resourceapi.ResourceSlice) bool {
 			return len(slice.Spec.Devices) > 0 && drivername.IsNVIDIADevice(slice.Spec.Driver, slice.Spec.Devices[0].Name)
 		}) {
-			o.problems = append(o.problems, fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
+			found.Problems = append(found.Problems, fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
 				node, strings.Join(slices.Compact(slices.Sorted(slices.Values(pods[node]))), ", ")))
 		}
 	}
-	return nil
+	return found, nil
 }

@@ -1,4 +1,6 @@
-package main
+// Package gpupods says what is wrong with pods that hold the driver's devices, for "apportion doctor"
+// and "apportion explain". The package is pure.
+package gpupods
 
 import (
 	"slices"
@@ -11,14 +13,16 @@ import (
 	"apportion.dev/apportion/pkg/ownership"
 )
 
-const unusedGPUAdvice = "List the claim in a container's resources.claims. If the manifest has the request, another program has removed it; " +
+// UnusedGPUAdvice is the remedy for [Reservations.HoldsUnusedGPU].
+const UnusedGPUAdvice = "List the claim in a container's resources.claims. If the manifest has the request, another program has removed it; " +
 	"see docs/troubleshooting.md#no-container-gets-the-pods-gpu"
 
-// reservations has the allocated claims by the pods for which they are reserved.
-type reservations map[types.UID][]*resourceapi.ResourceClaim
+// Reservations has the allocated claims by the pods for which they are reserved.
+type Reservations map[types.UID][]*resourceapi.ResourceClaim
 
-func reservationsOf(claims []*resourceapi.ResourceClaim) reservations {
-	reserved := reservations{}
+// ReservationsOf indexes claims.
+func ReservationsOf(claims []*resourceapi.ResourceClaim) Reservations {
+	reserved := Reservations{}
 	for _, claim := range claims {
 		for _, pod := range claim.Status.ReservedFor {
 			if claim.Status.Allocation != nil && pod.UID != "" {
@@ -29,8 +33,8 @@ func reservationsOf(claims []*resourceapi.ResourceClaim) reservations {
 	return reserved
 }
 
-// holdsUnusedGPU reports whether a pod on a node holds a device of the driver that none of its containers gets.
-func (r reservations) holdsUnusedGPU(pod *corev1.Pod, driver string) bool {
+// HoldsUnusedGPU reports whether a pod on a node holds a device of the driver that none of its containers gets.
+func (r Reservations) HoldsUnusedGPU(pod *corev1.Pod, driver string) bool {
 	return pod.Spec.NodeName != "" && !podstatus.Ended(pod) && slices.ContainsFunc(r[pod.UID], func(claim *resourceapi.ResourceClaim) bool {
 		var used []bool
 		for _, result := range claim.Status.Allocation.Devices.Results {
