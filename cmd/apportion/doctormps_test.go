@@ -9,7 +9,7 @@ import (
 
 func TestDoctorNamesContainersThatLostTheirMPSDaemon(t *testing.T) {
 	event := func(pod string) string {
-		return `{"involvedObject":{"namespace":"team","name":"` + pod + `"},"lastTimestamp":"2026-01-01T12:00:00Z"}`
+		return `{"metadata":{"namespace":"team"},"involvedObject":{"namespace":"team","name":"` + pod + `"},"lastTimestamp":"2026-01-01T12:00:00Z"}`
 	}
 	status := func(container, started string) string {
 		return `{"name":"` + container + `","state":{"running":{"startedAt":"2026-01-01T` + started + `Z"}}}`

@@ -2,7 +2,9 @@ package checkup
 
 import (
 	"context"
+	"slices"
 
+	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/internal/fleet/refused"
@@ -19,7 +21,8 @@ func (c *cluster) checkRefusedPods(ctx context.Context) (found Findings, _ error
 		return found, err
 	}
 
-	for _, set := range refused.Candidates(sets.Items) {
+	trusted := slices.DeleteFunc(sets.Items, func(set appsv1.DaemonSet) bool { return !c.trusts(set.Namespace) })
+	for _, set := range refused.Candidates(trusted) {
 		events, err := c.Client.CoreV1().Events(set.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=FailedCreate,involvedObject.uid=" + string(set.UID)})
 		if err != nil {
 			return found, err

@@ -19,8 +19,8 @@ func (c *cluster) checkMPS(ctx context.Context) (found Findings, _ error) {
 	}
 
 	for _, event := range events.Items {
-		ref := event.InvolvedObject
-		pod, err := c.Client.CoreV1().Pods(ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
+		// A tenant can write an Event about any pod, but only in its own namespace.
+		pod, err := c.Client.CoreV1().Pods(event.Namespace).Get(ctx, event.InvolvedObject.Name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			continue
 		} else if err != nil {
