@@ -14,10 +14,14 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/internal/fleet/bundle"
 	gpucheck "apportion.dev/apportion/internal/fleet/check"
+	"apportion.dev/apportion/internal/fleet/checkup"
 )
 
 // bundleTimeout bounds finding what to collect, and reading each file.
 const bundleTimeout = 30 * time.Second
+
+// bundleDoctorTimeout is longer, because the checks list all pods and claims.
+const bundleDoctorTimeout = 5 * time.Minute
 
 type supportBundleOptions struct {
 	surroundings
@@ -31,13 +35,14 @@ func newSupportBundleCommand(s surroundings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "support-bundle [NODE]",
 		Short: "Write one archive with what a bug report needs",
-		Long: fmt.Sprintf(`Runs "apportion check", then writes a tar.gz with its results, versions, GPUNodes, Events, and for
-each node its inventory, its ResourceSlices and the last %d lines of Apportion's logs. Without
-NODE it describes up to %d nodes, those with a problem first.
+		Long: fmt.Sprintf(`Runs "apportion check" and "apportion doctor", then writes a tar.gz with their results, versions,
+GPUNodes, Events, and for each node its inventory, its ResourceSlices and the last %d lines of
+Apportion's logs. Without NODE it describes up to %d nodes, those with a problem first.
 
-The archive has no Secrets, no environment of any pod, and no log or spec of a user's pod. It does have
-the names of nodes, namespaces, pods and claims: look through it before you publish it. What cannot
-be read is listed in missing.txt, and does not fail the command.`, bundle.LogLines, bundle.MaxNodes),
+The archive has no Secrets, no environment of any pod, no log or spec of a user's pod, and no message
+of the container runtime about such a pod. It does have the names of nodes, namespaces, pods and
+claims: look through it before you publish it. What cannot be read or checked is listed in
+missing.txt, and does not fail the command.`, bundle.LogLines, bundle.MaxNodes),
 		Example: `# For a bug report
 apportion support-bundle
 # One node, without starting pods
@@ -103,10 +108,13 @@ func (o *supportBundleOptions) collect(ctx context.Context, c *clients, progress
 	if _, err := fmt.Fprintln(progress, "collecting objects and logs"); err != nil {
 		return nil, err
 	}
+	trusted := archive.AddDoctor(ctx, bundleDoctorTimeout, checkup.Options{
+		Client: c.typed, GPUNodes: c.gpuNodes, Namespace: o.namespace, Node: o.node, Now: o.now(),
+	})
 	finding, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()
 	cluster := bundle.Cluster{Client: c.typed, GPUNodes: c.gpuNodes, Exec: bundle.Exec(c.config, c.typed)}
-	files, err := cluster.Files(finding, bundle.Scope{Namespace: o.namespace, Node: o.node, Version: command.Version(), Commit: command.Commit()})
+	files, err := cluster.Files(finding, bundle.Scope{Namespace: o.namespace, Node: o.node, Trusted: trusted, Version: command.Version(), Commit: command.Commit()})
 	if err != nil {
 		return nil, err
 	}

@@ -38,6 +38,7 @@ func TestASupportBundleDescribesANode(t *testing.T) {
 	gpu := summary(t, machine).GPUs[0].UUID
 	for pattern, want := range map[string]string{
 		"versions.yaml":                    "kubernetes: v1.",
+		"doctor.txt":                       "node-a",
 		"gpunodes.yaml":                    "name: node-b",
 		"events.yaml":                      "involvedObject:",
 		"nodes/node-a/node.yaml":           "containerRuntimeVersion: containerd",

@@ -1,11 +1,12 @@
 // Package bundle collects what a bug report needs from a cluster into one archive.
 //
-// It reads no Secret, ConfigMap or pod of a user, and copies only the fields of objects that
-// redact.go names.
+// It reads no Secret or ConfigMap, and copies no pod of a user. Of other objects, it copies only the
+// fields that redact.go names.
 //
 // The archive has these files:
 //
 //   - check.json: the results of apportion check.
+//   - doctor.txt: the findings of apportion doctor, without the container runtime's messages.
 //   - versions.yaml: the CLI, Kubernetes, the images and the NVIDIA drivers.
 //   - gpunodes.yaml, gpufleets.yaml, deviceclasses.yaml: all objects of these kinds, without the
 //     configs of DeviceClasses.

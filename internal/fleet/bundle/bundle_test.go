@@ -209,3 +209,16 @@ func TestNodesWithAProblemComeFirst(t *testing.T) {
 		t.Errorf("nodes are %v, want %v", got, want)
 	}
 }
+
+func TestATenantsDaemonSetIsNotCollected(t *testing.T) {
+	c, client := testCluster(t)
+	copied := &appsv1.DaemonSet{ObjectMeta: meta("tenant", "plugin"), Spec: appsv1.DaemonSetSpec{Template: corev1.PodTemplateSpec{Spec: pluginPod("").Spec}}}
+	if err := client.Tracker().Add(copied); err != nil {
+		t.Fatal(err)
+	}
+
+	sets, err := c.daemonSets(t.Context(), Scope{Trusted: []string{"system"}})
+	if err != nil || len(sets) != 1 || sets[0].Namespace != "system" {
+		t.Errorf("the DaemonSets are %+v (%v)", sets, err)
+	}
+}

@@ -48,6 +48,9 @@ type Scope struct {
 	Namespace string
 	// Node is the one node to describe; empty for up to [MaxNodes], those with a problem first.
 	Node string
+	// Trusted are the namespaces in which a privileged kubelet plugin runs. If there are any, DaemonSets
+	// with the same labels in other namespaces are not Apportion's.
+	Trusted []string
 	// Version and Commit are this program's.
 	Version, Commit string
 }
@@ -64,7 +67,7 @@ func (c Cluster) Files(ctx context.Context, scope Scope) ([]File, error) {
 			return nil, fmt.Errorf("read the node: %w; \"kubectl get nodes\" lists the nodes", err)
 		}
 	}
-	daemonSets, daemonSetsErr := c.daemonSets(ctx, scope.Namespace)
+	daemonSets, daemonSetsErr := c.daemonSets(ctx, scope)
 	pods, podsErr := c.pods(ctx, daemonSets)
 	gpuNodes, gpuNodesErr := c.gpuNodes(ctx)
 	nodes := []string{scope.Node}
@@ -122,12 +125,15 @@ func isDaemon(pod corev1.Pod) bool {
 }
 
 // daemonSets are the plugin's. They exist also where no pod could be created.
-func (c Cluster) daemonSets(ctx context.Context, namespace string) ([]appsv1.DaemonSet, error) {
-	list, err := c.Client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{LabelSelector: doctor.PluginSelector})
+func (c Cluster) daemonSets(ctx context.Context, scope Scope) ([]appsv1.DaemonSet, error) {
+	list, err := c.Client.AppsV1().DaemonSets(scope.Namespace).List(ctx, metav1.ListOptions{LabelSelector: doctor.PluginSelector})
 	if err != nil {
 		return nil, err
 	}
-	found := slices.DeleteFunc(list.Items, func(d appsv1.DaemonSet) bool { return !slices.ContainsFunc(d.Spec.Template.Spec.Containers, isOurs) })
+	found := slices.DeleteFunc(list.Items, func(d appsv1.DaemonSet) bool {
+		trusted := len(scope.Trusted) == 0 || slices.Contains(scope.Trusted, d.Namespace)
+		return !trusted || !slices.ContainsFunc(d.Spec.Template.Spec.Containers, isOurs)
+	})
 	if len(found) == 0 {
 		return nil, errors.New("the plugin has no DaemonSet; check that Apportion is installed, and omit -n to search all namespaces")
 	}
