@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,7 +26,7 @@ func expressionsIn(t *testing.T, name string) map[string]string {
 	return expressions
 }
 
-type chartRule struct{ Alert, Record, Expr string }
+type chartRule struct{ Alert, Record, Expr, For string }
 
 func rulesIn(t *testing.T, name string) (rules []chartRule) {
 	t.Helper()
@@ -143,6 +144,65 @@ func TestTheAlertsAboutTheWebhook(t *testing.T) {
 			if firing, err := s.Query(t.Context(), expressionsOfAlerts(t)[name], start.Add(after)); err != nil || (len(firing) == 1) != fires {
 				t.Errorf("%s after %s: %v, %v", name, after, firing, err)
 			}
+		}
+	}
+}
+
+func TestOnlyClaimsThatKeepFailingFireAnAlert(t *testing.T) {
+	rules := rulesIn(t, "apportion.yaml")
+	rule := rules[slices.IndexFunc(rules, func(r chartRule) bool { return r.Alert == "ApportionClaimsKeepFailing" })]
+	// Each function gives a node's count of errors at a minute. A series begins with its first error.
+	nodes := map[string]struct {
+		operation string
+		errors    func(minute int) int
+		fires     bool
+	}{
+		"every-two-minutes": {"prepare", func(m int) int { return (m - 8) / 2 }, true},
+		"every-ten-seconds": {"unprepare", func(m int) int { return 6 * (m - 9) }, true},
+		"restarted":         {"unprepare", func(m int) int { return min(m-9, 1+(m+100)%8) }, true},
+		"first-failure":     {"prepare", func(m int) int { return min(m-9, 1) }, false},
+		"another-failure":   {"prepare", func(m int) int { return 7 + min(m/10, 1) }, false},
+		"four-minutes":      {"unprepare", func(m int) int { return 6 * min(m-9, 5) }, false},
+	}
+
+	start := time.Now().Add(-observed).Truncate(time.Minute)
+	plugins := &scraped{}
+	for minute := range 40 {
+		const line = "apportion_operation_duration_seconds_count{node=%q,operation=%q,result=%q} %d %d\n"
+		at := start.Add(time.Duration(minute) * time.Minute).UnixMilli()
+		for name, node := range nodes {
+			fmt.Fprintf(&plugins.text, line, name, node.operation, "success", minute, at)
+			if count := node.errors(minute); count > 0 {
+				fmt.Fprintf(&plugins.text, line, name, node.operation, "error", count, at)
+			}
+		}
+	}
+	s := store(t, []*scraped{plugins})
+
+	// An alert fires when its expression has had a result at each evaluation, from the start of its wait to the end.
+	wait, err := time.ParseDuration(rule.For)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const every = 30 * time.Second
+	fires := fmt.Sprintf("count_over_time((%s)[%s:%s]) > %d", rule.Expr, wait+every, every, wait/every)
+	fired := func(until time.Duration) map[string]bool {
+		found, err := s.Query(t.Context(), fmt.Sprintf("count_over_time((%s)[1h:%s])", fires, every), start.Add(until))
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := map[string]bool{}
+		for _, series := range found {
+			names[series.Labels["node"]] = true
+		}
+		return names
+	}
+
+	within15Minutes := fired(25 * time.Minute)
+	ever := fired(40 * time.Minute)
+	for name, node := range nodes {
+		if within15Minutes[name] != node.fires || ever[name] != node.fires {
+			t.Errorf("%s: the alert fired within 15 minutes: %t, and at all: %t", name, within15Minutes[name], ever[name])
 		}
 	}
 }
