@@ -112,3 +112,26 @@ func TestPostDeleteLeavesAnInstalledReleaseAlone(t *testing.T) {
 		t.Error("the plugin was deleted")
 	}
 }
+
+func TestAnInterruptedUninstallRestoresTheClasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		r := newRelease(t, interceptor.Funcs{
+			Delete: func(ctx context.Context, api client.WithWatch, object client.Object, options ...client.DeleteOption) error {
+				defer interrupt()
+				return api.Delete(ctx, object, options...)
+			},
+			// Unlike the fake client, a real one sends nothing once its context has ended.
+			Create: func(ctx context.Context, api client.WithWatch, object client.Object, options ...client.CreateOption) error {
+				if err := ctx.Err(); err != nil {
+					return err
+				}
+				return api.Create(ctx, object, options...)
+			},
+		}, plugin(), class("gpu", "system"))
+
+		if err := r.PreDelete(ctx, driver); !errors.Is(err, context.Canceled) || !exists(t, r, class("gpu", "system")) {
+			t.Errorf("the DeviceClass is gone, or the hook was not interrupted: %v", err)
+		}
+	})
+}
