@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -142,5 +143,26 @@ func TestAPrepareThatWaitedForTheAPIServerDoesNotOutliveAnUnprepare(t *testing.T
 	}
 	if records, err := r.active().preparer.Prepared(); err != nil || len(records) != 0 {
 		t.Errorf("%d claims are prepared, %v; want none", len(records), err)
+	}
+}
+
+func TestDeletedRecordsAreRestoredOnlyIfTheirClaimsCanBeReleased(t *testing.T) {
+	for _, ownership := range []bool{true, false} {
+		r := newRigConfigured(t, nil, func(c *Config) { c.Ownership = ownership }, "h100-sxm5-80gb")
+		claim := r.claimOf("c1", device(t, r.published(devicesOfH100), "-mig-3g-40gb-4").Name, "40448Mi")
+		if got := r.prepare(claim)["c1"]; got.Error != "" {
+			t.Fatal(got.Error)
+		}
+
+		r.stop()
+		r.must(os.RemoveAll(r.config.Dir()))
+		r.start()
+		if kept := slices.Contains(r.specs(), "gpu.apportion.dev-claim_c1.json"); kept != ownership {
+			t.Errorf("with ownership=%t, the specs are %q", ownership, r.specs())
+		}
+		if problem := r.unprepare(claim)["c1"].Error; problem != "" || (len(r.partitions()) == 0) != ownership {
+			t.Errorf("with ownership=%t, Unprepare says %q and leaves the partitions %v", ownership, problem, r.partitions())
+		}
+		r.stop()
 	}
 }
