@@ -45,7 +45,7 @@ func (p *Preparer) inspectLoans(r *Record) error {
 }
 
 // loanStep binds a device's GPU to VFIO, and back.
-func (p *Preparer) loanStep(d *Device) step {
+func (p *Preparer) loanStep(r *Record, d *Device) step {
 	return step{
 		Name: "pass the GPU through",
 		Do: func(ctx context.Context) error {
@@ -66,6 +66,8 @@ func (p *Preparer) loanStep(d *Device) step {
 			p.stuck.Store(d.GPU, err)
 			return stuckError{err}
 		},
+		Device:   d,
+		Postpone: func() error { return p.keepLeftover(r, *d) },
 	}
 }
 

@@ -32,7 +32,7 @@ func TestAStartLeavesAnIntactClaimAlone(t *testing.T) {
 	n.driver = "" // The NVIDIA driver has not answered yet.
 
 	must(t, n.Reconcile(t.Context()))
-	must(t, n.repairClaim(t.Context(), "unprepared"))
+	must(t, n.repairClaim(t.Context(), "unprepared", nil))
 	if len(n.repaired) > 0 {
 		t.Errorf("it was repaired because %q", n.repaired)
 	}
@@ -67,7 +67,7 @@ func TestAnUnfinishedClaimIsPreparedFromTheStart(t *testing.T) {
 	c := claim("1", result(firstHalf))
 	r, err := n.Prepare(t.Context(), c)
 	must(t, err)
-	must(t, n.store.unfinished(r))
+	must(t, os.Rename(n.store.path("1", Prepared), n.store.path("1", Preparing)))
 
 	if held, err := n.Held(); err != nil || held[r.Devices[0].partition()] != nil {
 		t.Errorf("the partition counts as created: %v, %v", held, err)

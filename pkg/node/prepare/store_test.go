@@ -34,7 +34,6 @@ func TestErrorsOfTheFileSystemAreReported(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(n.store.dir, damagedDir), nil, 0o600))
 	must(t, os.Mkdir(n.gpus.path("GPU-a"), 0o700))
 
-	wantError(t, n.store.unfinished(&Record{Claim: ClaimRef{UID: "1"}}), "record of claim")
 	wantError(t, n.store.remove("1"), "not empty")
 	wantError(t, n.Unprepare(t.Context(), "1"), "is a directory")
 	wantError(t, n.sweepSpecs(t.Context()), "set aside")
