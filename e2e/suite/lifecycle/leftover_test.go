@@ -16,7 +16,7 @@ func TestUpgradeAndRollbackWhileAGPUIsMissing(t *testing.T) {
 		t.Skip("make e2e-long runs it")
 	}
 	const previous = "983f799"
-	r := newReleaseWith(t, nil, cluster.NodeSpec{Name: nodeA, FakeGPUs: "h100-sxm5-80gb:8"})
+	r := newReleaseWith(t, nil, cluster.NodeSpec{Name: nodeA, FakeGPUs: "h100-sxm5-80gb:8"}, cluster.NodeSpec{Name: nodeB, FakeGPUs: "h100-sxm5-80gb:4"})
 	r.loadPrevious(t, previous)
 	old := r.deploy(t, previous)
 	node := r.cluster.Node(nodeA)

@@ -157,9 +157,9 @@ func TestDeletedRecordsAreRestoredOnlyIfTheirClaimsCanBeReleased(t *testing.T) {
 		r.stop()
 		r.must(os.RemoveAll(r.config.Dir()))
 		r.start()
-		if kept := slices.Contains(r.specs(), "gpu.apportion.dev-claim_c1.json"); kept != ownership {
-			t.Errorf("with ownership=%t, the specs are %q", ownership, r.specs())
-		}
+		r.eventually("the spec is kept only with the ownership service", func() bool {
+			return slices.Contains(r.specs(), "gpu.apportion.dev-claim_c1.json") == ownership
+		})
 		if problem := r.unprepare(claim)["c1"].Error; problem != "" || (len(r.partitions()) == 0) != ownership {
 			t.Errorf("with ownership=%t, Unprepare says %q and leaves the partitions %v", ownership, problem, r.partitions())
 		}
