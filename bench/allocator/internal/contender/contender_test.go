@@ -18,6 +18,8 @@ func TestAgree(t *testing.T) {
 		{"8 of 8 GPUs", setting.OneNode(8), 1},
 		{"4 of 3 GPUs", setting.OneTooFew(4), 0},
 		{"three instance types of two shapes", setting.Types(3, 2), 3},
+		{"the first of three products", setting.OneProductOf(3, 0), 1},
+		{"the last of three products", setting.OneProductOf(3, 2), 1},
 		{"one request and no NIC", setting.NoNIC(4, 1), 0},
 		{"four requests and no NIC", setting.NoNIC(4, 4), 0},
 		{"partitions, one unit short", setting.PartitionsOneShort(4), 0},

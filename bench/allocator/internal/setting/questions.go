@@ -155,3 +155,18 @@ func (s Setting) NodesFor() ([]*corev1.Node, []*resourceapi.ResourceSlice) {
 	}
 	return nodes, slices
 }
+
+// OneProductOf are instance types that each have another product, in devices with the same names. The pod
+// wants the product of one of them.
+func OneProductOf(count, wanted int) Setting {
+	request := Request("gpu", GPUs, 1)
+	request.Exactly.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
+		Expression: fmt.Sprintf(`device.attributes[%q].productName == "product-%d"`, gpuDriver, wanted),
+	}}}
+
+	s := Setting{Classes: Classes(), Claims: []*resourceapi.ResourceClaim{Claim("train", request)}, Fit: 1}
+	for i := range count {
+		s.Types = append(s.Types, instanceType(fmt.Sprintf("type-%d", i), template(gpuDriver, gpus("gpu", fmt.Sprintf("product-%d", i), 8)...)))
+	}
+	return s
+}

@@ -2,6 +2,10 @@ package karpenter_test
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -121,5 +125,43 @@ func TestAllCatalogTypes(t *testing.T) {
 				t.Errorf("one more GPU: %v", err)
 			}
 		})
+	}
+}
+
+// Karpenter remembers a selector's result by driver, pool and device, for all instance types of a node
+// claim. Each type must get the answer that it gets alone, whichever types stand beside it.
+func TestSeveralProductsInOneNodeClaim(t *testing.T) {
+	all := catalog.Types()
+	kept := 0
+	refused := 0
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		product := []string{"H100", "A100", "L4", "T4"}[random.IntN(4)]
+		selector := fmt.Sprintf(`device.attributes["gpu.apportion.dev"].productName.contains(%q)`, product)
+		survivors := func(types ...*cloudprovider.InstanceType) []string {
+			placed, err := newLoop(types...).place(t, claim("c", request("gpu.apportion.dev", 1, selector)))
+			if err != nil && !errors.Is(err, errRefused) {
+				t.Fatal(err)
+			}
+			return slices.Sorted(maps.Keys(placed))
+		}
+
+		var types []*cloudprovider.InstanceType
+		var want []string
+		for _, i := range random.Perm(len(all))[:5] {
+			one := catalogType(t, all[i])
+			types = append(types, one)
+			want = append(want, survivors(one)...)
+		}
+		slices.Sort(want)
+		kept += len(want)
+		refused += len(types) - len(want)
+
+		if got := survivors(types...); !slices.Equal(got, want) {
+			t.Errorf("seed %d: a claim for %s keeps %v, want %v", seed, product, got, want)
+		}
+	}
+	if kept < 10 || refused < 10 {
+		t.Errorf("%d types were kept and %d refused, which shows too little", kept, refused)
 	}
 }
