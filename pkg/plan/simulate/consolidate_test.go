@@ -4,9 +4,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
@@ -88,5 +92,56 @@ func TestConsolidationNeverRaisesTheBill(t *testing.T) {
 func TestTheMostExpensiveNodeIsTriedFirst(t *testing.T) {
 	if got := firstRemoval(t, []rented{{4, 6, 1}, {4, 6, 1}, {4, 30, 4}}); got != 2 {
 		t.Errorf("node %d is removed", got)
+	}
+}
+
+// A replacement needs its claim, which stays on the node until the claim's last pod has left.
+func TestADrainThatCannotEnd(t *testing.T) {
+	for _, test := range []struct {
+		name        string
+		podsOfClaim []int
+		allowed     int32
+		stalls      bool
+	}{
+		{"each pod has its own claim", []int{1, 1, 1}, 1, false},
+		{"two pods share a claim", []int{2}, 1, true},
+		{"both may go at once", []int{2}, 2, false},
+		{"one pod of each claim may go first", []int{2, 2}, 2, true},
+		{"any three pods free a claim", []int{2, 2}, 3, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			in := busy(slices.Repeat([]int{1}, len(test.podsOfClaim)), []int{1})
+			for i, count := range test.podsOfClaim {
+				in.Pods[i].Status.Phase = corev1.PodRunning
+				for range count - 1 {
+					other := in.Pods[i].DeepCopy()
+					other.Name = fmt.Sprint("other-", len(in.Pods))
+					other.UID = types.UID(other.Name)
+					in.Pods = append(in.Pods, other)
+
+					status := &in.Claims[i].Status
+					status.ReservedFor = append(status.ReservedFor, resourceapi.ResourceClaimConsumerReference{Resource: "pods", Name: other.Name, UID: other.UID})
+				}
+			}
+			set(t, &in.DisruptionBudgets, "[{metadata: {namespace: default, name: all}, spec: {selector: {}}}]")
+			in.DisruptionBudgets[0].Status.DisruptionsAllowed = test.allowed
+
+			const says = "PodDisruptionBudget all may not let all pods of ResourceClaim default/"
+			plan, err := simulate.Make(t.Context(), in, simulate.Options{Consolidate: func(n *corev1.Node) bool { return n.Name == "n0" }})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if reason := plan.Removals[0].Reason; strings.Contains(reason, says) != test.stalls || (reason == "") == test.stalls {
+				t.Errorf("consolidation says %q", reason)
+			}
+
+			plan, err = simulate.Make(t.Context(), in, simulate.Options{Drain: []string{"n0"}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if strings.Contains(strings.Join(plan.Warnings, " "), says) != test.stalls {
+				t.Errorf("the drain warns of %q", plan.Warnings)
+			}
+		})
 	}
 }

@@ -1,12 +1,15 @@
 package eviction
 
 import (
+	"fmt"
 	"maps"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/internal/util/podstatus"
@@ -97,4 +100,28 @@ func (b *Budgets) Left(of *policyv1.PodDisruptionBudget) int {
 func sparesUnhealthy(b *policyv1.PodDisruptionBudget) bool {
 	return ptr.Deref(b.Spec.UnhealthyPodEvictionPolicy, "") == policyv1.AlwaysAllow ||
 		b.Status.DesiredHealthy > 0 && b.Status.CurrentHealthy >= b.Status.DesiredHealthy
+}
+
+// Stall says why the eviction of pods can stop for good; empty if it cannot. A claim stays on its node
+// until its last pod has left, and no replacement starts before that. The drain therefore never ends
+// if a budget can be used up while each claim still has a pod. pods must have every consumer of the claims.
+func (b *Budgets) Stall(claims []*resourceapi.ResourceClaim, pods map[types.UID]*corev1.Pod) string {
+	waiting := map[*policyv1.PodDisruptionBudget]int{}
+	for _, claim := range claims {
+		hasLast := map[*policyv1.PodDisruptionBudget]bool{}
+		for _, consumer := range claim.Status.ReservedFor {
+			budget, _ := b.Of(pods[consumer.UID])
+			if budget == nil || !hasLast[budget] {
+				hasLast[budget] = true
+				continue
+			}
+
+			waiting[budget]++
+			if waiting[budget] >= b.Left(budget) {
+				return fmt.Sprintf("PodDisruptionBudget %s may not let all pods of ResourceClaim %s/%s go, and no replacement can start before they have",
+					budget.Name, claim.Namespace, claim.Name)
+			}
+		}
+	}
+	return ""
 }
