@@ -137,7 +137,7 @@ func NewWith(t *testing.T, options Options) Rig {
 	})
 	r.Must(err)
 	r.Kubectl(string(manifests), "create", "-f", "-", "-f", root+"/e2e/kwok/testdata/pools.yaml")
-	r.Must(errors.Join(r.Central.StartScheduler(t.Context()), r.Central.StartControllers("resourceclaim-controller", "replicaset-controller", "garbage-collector-controller")))
+	r.Must(errors.Join(r.Central.StartScheduler(t.Context()), r.Central.StartControllers("resourceclaim-controller", "replicaset-controller", "disruption-controller", "garbage-collector-controller")))
 	r.startKarpenter()
 	r.playNodes()
 	return r

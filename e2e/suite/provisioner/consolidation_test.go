@@ -6,21 +6,13 @@ import (
 	"testing"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/kwok"
 )
 
 // shrink runs 16 shares, of which four fit on an L4, and then scales them down to 4.
 func shrink(r kwok.Rig, s kwok.Space) {
-	pod := s.Pod("", "quarter")
-	_, err := r.Client.AppsV1().ReplicaSets(s.Name).Create(r.Context(), &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "serve"}, Spec: appsv1.ReplicaSetSpec{
-		Replicas: new(int32(16)), Selector: &metav1.LabelSelector{MatchLabels: pod.Labels}, Template: corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec},
-	}}, metav1.CreateOptions{})
-	r.Must(err)
+	replicate(s, s.Pod("", "quarter"), 16)
 	s.UntilPods(16)
 	s.WantNodes(spot, spot, spot, spot)
 

@@ -208,10 +208,14 @@ func (p *Provisioner) Waiting(in *simulate.Input) []*corev1.Pod {
 	wants := in.WantsDevices()
 	return slices.DeleteFunc(slices.Clone(in.Pods), func(pod *corev1.Pod) bool {
 		failed := notScheduled(pod, corev1.PodReasonUnschedulable) || notScheduled(pod, corev1.PodReasonSchedulerError)
-		served := len(pod.Spec.ResourceClaims) > 0 || p.options.ExtendedResources && wants(pod)
 		// A pod with a nominated node is being bound, or other pods are making room for it.
-		return !simulate.Pending(pod) || !failed || !served || pod.Status.NominatedNodeName != ""
+		return !simulate.Pending(pod) || !failed || !p.serves(pod, wants) || pod.Status.NominatedNodeName != ""
 	})
+}
+
+// serves says whether the provisioner launches nodes for a pod like this one.
+func (p *Provisioner) serves(pod *corev1.Pod, wantsDevices func(*corev1.Pod) bool) bool {
+	return len(pod.Spec.ResourceClaims) > 0 || (p.options.ExtendedResources && wantsDevices(pod))
 }
 
 func isReserved(claim *karpenterv1.NodeClaim) bool { return claim.Labels[ReservedLabel] == "true" }
