@@ -11,6 +11,7 @@ import (
 const (
 	openShift = "OpenShift"
 	gke       = "GKE"
+	aks       = "AKS"
 	eks       = "EKS"
 	talos     = "Talos"
 
@@ -39,7 +40,7 @@ var platforms = []platform{
 	{name: "RKE2", version: "+rke2"},
 	{name: gke, preset: "gke.yaml", version: "-gke.", label: "cloud.google.com/gke-nodepool"},
 	{name: eks, version: "-eks-", label: "eks.amazonaws.com/compute-type"},
-	{name: "AKS", label: "kubernetes.azure.com/cluster"},
+	{name: aks, label: "kubernetes.azure.com/cluster"},
 }
 
 func (c *cluster) detectPlatform() platform {

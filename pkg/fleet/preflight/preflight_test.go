@@ -469,3 +469,19 @@ func TestOnlyANoExecuteTaintRemovesADevicePlugin(t *testing.T) {
 		}
 	}
 }
+
+func TestALabeledNodeOutsideTheAutoscalersGroupsIsReported(t *testing.T) {
+	for key, test := range map[string]struct{ platform, remedy string }{
+		"kubernetes.azure.com/accelerator": {aks, "equal minimum and maximum"},
+		"cluster-api/accelerator":          {openShift, "Remove the label"},
+	} {
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a", Labels: map[string]string{key: "nvidia"}}}
+		c := &cluster{gpuNodes: []*corev1.Node{node}, platform: platform{name: test.platform}}
+		c.Autoscaler = true
+
+		got := c.clusterAutoscaler()[0]
+		if !strings.Contains(got.Message, "not autoscaled stops the scaling of all") || !strings.Contains(got.Remedy, test.remedy) {
+			t.Errorf("%s: got %+v", key, got)
+		}
+	}
+}
