@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -44,6 +46,7 @@ func installNVIDIA(r shell.Rig) nvidia {
 	r.Await("condition met", "kubectl wait --for=condition=Established crd/clusterpolicies.nvidia.com")
 
 	n := nvidia{r}
+	n.Do("kubectl label nodes --all nvidia.com/gpu.present=true")
 	n.changeMode(draMode, policyMode)
 	return n
 }
@@ -52,12 +55,16 @@ func (n nvidia) changeMode(from, to []string) {
 	n.Do("kubectl label nodes --all " + deploy + strings.Join(from, "- "+deploy) + "- " + deploy + strings.Join(to, "=true "+deploy) + "=true")
 }
 
-// configure writes the ClusterPolicy, and runs the device plugin unless the settings disable it.
+// configure writes the ClusterPolicy, and acts on it.
 func (n nvidia) configure(settings string) {
 	spec, err := yaml.YAMLToJSON([]byte(settings))
 	n.Must(err)
 	n.Apply(`{apiVersion: nvidia.com/v1, kind: ClusterPolicy, metadata: {name: policy}, spec: %s}`, spec)
+	n.reconcile()
+}
 
+// reconcile runs the device plugin unless the ClusterPolicy disables it.
+func (n nvidia) reconcile() {
 	if n.Do("kubectl get clusterpolicy policy -o jsonpath={.spec.driver.upgradePolicy.autoUpgrade}") == "true" {
 		n.Do("kubectl label nodes --all --overwrite " + state + "=upgrade-done")
 	} else {
@@ -107,14 +114,22 @@ func (n nvidia) upgrade(node, version string, evicts func(*corev1.Pod) bool) {
 		n.Fatalf("%s gets no upgrade, because it has the label %s", node, skip)
 	}
 	n.Do("kubectl cordon " + node)
-	pods, err := n.Client.CoreV1().Pods("default").List(n.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
-	n.Must(err)
+	list := func() []corev1.Pod {
+		pods, err := n.Client.CoreV1().Pods("default").List(n.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
+		n.Must(err)
+		return slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return !evicts(&pod) || pod.DeletionTimestamp != nil })
+	}
 
+	// The real one also lists the pods twice. The pause gives a second evictor the time to come in between.
+	counted := len(list())
 	n.setState(node, "pod-deletion-required")
-	for _, pod := range pods.Items {
-		if !evicts(&pod) {
-			continue
-		}
+	time.Sleep(3 * time.Second)
+	pods := list()
+	if len(pods) != counted {
+		n.Fatalf("%s is upgrade-failed: it had %d GPU pods, and then %d", node, counted, len(pods))
+	}
+
+	for _, pod := range pods {
 		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}
 		if err := n.Client.CoreV1().Pods("default").EvictV1(n.Context(), eviction); !apierrors.IsNotFound(err) {
 			n.Must(err)
