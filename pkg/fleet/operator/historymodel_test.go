@@ -53,14 +53,17 @@ func (w *world) checkChange(m *machine, before *corev1.Node) {
 		m.wasBroken = reported.HealthyGPUs == 0 || (m.wasBroken && !begins)
 	}
 	if begins {
-		repair := reported.HealthyGPUs == 0
+		counts := w.countsAsUnavailable
+		if isRepair := reported.HealthyGPUs == 0; isRepair {
+			counts = w.countsAsUpgrading
+		}
 		w.require(!spec.Upgrade.Pause, "2: an upgrade begins in a pause")
-		w.require(repair || w.others(m, w.countsAsUnavailable) < max(1, spec.Upgrade.MaxUnavailable), "2: an upgrade begins beyond maxUnavailable")
+		w.require(w.others(m, counts) < max(1, spec.Upgrade.MaxUnavailable), "2: an upgrade begins beyond maxUnavailable")
 	}
 
 	catchesUp := reported.Migration != fleet.MigrationFenced
 	if pluginIsOff(m.node) && !pluginIsOff(before) && before.Annotations[fleet.AnnotationMigration] == "" && !catchesUp {
-		moving := w.others(m, func(o *machine) bool { return switching(o.node) && o.ended != w.now })
+		moving := w.others(m, func(o *machine) bool { return switching(o.node) && o.endFailed != w.now })
 		w.require(!spec.Migration.Pause, "2: a migration begins in a pause")
 		w.require(reported.FencedBy == fleet.FencedByMissingLabel || moving < max(1, spec.Migration.MaxParallel), "2: a migration begins beyond maxParallel")
 	}
@@ -78,11 +81,14 @@ func (w *world) others(m *machine, counts func(*machine) bool) (count int32) {
 	return count
 }
 
+// countsAsUpgrading excuses one node for each write of an upgrade's end that has failed in this round.
+func (w *world) countsAsUpgrading(m *machine) bool { return upgrading(m.node) && m.endFailed != w.now }
+
 // countsAsUnavailable has the limits of promise 2. Each excuses one node, while its cause lasts.
 func (w *world) countsAsUnavailable(m *machine) bool {
 	sickened := m.driver == w.object.Spec.Driver.Version && m.driver == versions[sickening]
 	switch {
-	case upgrading(m.node) && m.ended != w.now:
+	case w.countsAsUpgrading(m):
 		return true
 	case m.forgotten:
 		return false

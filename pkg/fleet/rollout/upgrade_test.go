@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -93,4 +94,59 @@ func TestTheDriverIsNotSwappedUnderAPodThatIsAboutToStart(t *testing.T) {
 	w.is(w.a.UIDs, "map[team/starting:uid-starting]")
 	w.a.Claimants = nil
 	w.step("a UpgradeInstalling")
+}
+
+func TestBrokenNodesAreRepairedOneAtATime(t *testing.T) {
+	w := upgrading(t)
+	w.a.set("Driver", "False", fleet.DriverMismatch)
+	w.b.set("Driver", "False", fleet.DriverMismatch)
+	w.step("a UpgradeStarted")
+	w.is(w.last.WaitingToUpgrade, "[b]")
+}
+
+// installingOnA has a node whose installer does not finish.
+func installingOnA(t *testing.T) *world {
+	w := upgrading(t)
+	w.spec.Upgrade.Deadline = &metav1.Duration{Duration: 24 * time.Hour}
+	w.step("a UpgradeStarted")
+	w.a.Status.ListsClaims = true
+	w.step("a UpgradeInstalling")
+	return w
+}
+
+// The kubelet plugin takes its driver back 30 minutes after the last new request. Nothing else changes
+// meanwhile, so the operator runs only when it has asked to.
+func TestTheReleaseIsRenewedBeforeItExpires(t *testing.T) {
+	w := installingOnA(t)
+	request := w.a.Object.Annotations[fleet.AnnotationRelease]
+	requested := w.now
+
+	for end := w.now.Add(3 * time.Hour); w.now.Before(end); {
+		w.now = w.now.Add(max(w.last.Again, time.Second))
+		if age := w.now.Sub(requested); age >= 30*time.Minute {
+			t.Fatalf("the request %q is %s old", request, age)
+		}
+
+		w.step("")
+		if now := w.a.Object.Annotations[fleet.AnnotationRelease]; now != request {
+			request = now
+			requested = w.now
+		}
+	}
+}
+
+func TestTheReleaseIsNotRenewedUnderAPod(t *testing.T) {
+	for name, block := range map[string]func(*Node){
+		"the API server shows the pod": func(n *Node) { n.Claimants = []*corev1.Pod{claimant("late")} },
+		"the node reports the pod":     func(n *Node) { n.Status.Blockers = []string{"team/late"} },
+		"the pods cannot be read":      func(n *Node) { n.ClaimantsUnknown = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := installingOnA(t)
+			block(w.a)
+			w.now = w.now.Add(25 * time.Minute)
+			w.step("")
+			w.is(w.a.Object.Annotations[fleet.AnnotationRelease], "all")
+		})
+	}
 }
