@@ -3,6 +3,7 @@ package exporter
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"sync"
 	"testing"
@@ -252,5 +253,37 @@ func TestRunEndsBeforeAnythingWasRead(t *testing.T) {
 		r := startRun(t)
 		synctest.Wait()
 		r.stop(t, nil)
+	})
+}
+
+// currentService has owners that are always up to date.
+type currentService struct{ service }
+
+func (currentService) Current() (ownership.Snapshot, error) { return told(1), nil }
+
+func TestOwnersDoNotAgeBetweenRareReadings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &running{Exporter: New(Options{Fields: testFields, Hostname: "node-a", Interval: 5 * time.Minute}), machine: newMachine(), ended: make(chan error, 1)}
+		var ctx context.Context
+		ctx, r.cancel = context.WithCancel(t.Context())
+		go func() { r.ended <- r.Run(ctx, r.machine, r.machine, currentService{service{r.machine}}) }()
+		defer r.stop(t, nil)
+
+		time.Sleep(9 * time.Minute)
+		families, err := r.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		age := math.Inf(1)
+		for _, family := range families {
+			if family.GetName() == ownershipAge.name {
+				age = family.Metric[0].Gauge.GetValue()
+			}
+		}
+		// The chart's alert fires above 120 seconds.
+		if age > 60 {
+			t.Errorf("current owners are %v seconds old", age)
+		}
 	})
 }
