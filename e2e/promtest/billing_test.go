@@ -1,12 +1,17 @@
 package promtest
 
 import (
+	"bytes"
 	"context"
+	"encoding/csv"
 	"fmt"
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -210,5 +215,40 @@ func TestShortJobsAreBilled(t *testing.T) {
 				t.Errorf("%s over %s, scraped every %s: billed %.1f, want %.1f", bill.metric, bill.over, one.Labels["scraper"], got, bill.want)
 			}
 		}
+	}
+}
+
+// TestTheGuidesCommandPrintsAMonthAsCSV runs the command with curl and jq. Only its date is changed.
+func TestTheGuidesCommandPrintsAMonthAsCSV(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/guides/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := regexp.MustCompile("(?s)```sh\n(curl [^`]*@csv.*?)```").FindSubmatch(guide)
+	if script == nil {
+		t.Fatal("the guide has no command that prints CSV")
+	}
+
+	scrapers := []*scraped{{interval: 30 * time.Second, first: 4 * time.Second, metrics: counters}}
+	start := time.Now().Add(-observed).Truncate(time.Second)
+	observe(t, start, busyNode{}, scrapers)
+	s := store(t, scrapers)
+
+	monthEnds := start.Add(observed).UTC().Format(time.RFC3339)
+	command := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", strings.Replace(string(script[1]), "2027-02-01T00:00:00Z", monthEnds, 1))
+	command.Env = []string{"PATH=" + os.Getenv("PATH"), "PROMETHEUS_URL=" + s.client.URL("", nil).String()}
+	command.Stderr = t.Output()
+	output, err := command.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	rows, err := csv.NewReader(bytes.NewReader(output)).ReadAll()
+	if err != nil || len(rows) != 1 || len(rows[0]) != 3 {
+		t.Fatalf("the command prints %q (%v)", output, err)
+	}
+	hours, err := strconv.ParseFloat(rows[0][2], 64)
+	if want := (jobs * jobLength).Hours(); err != nil || rows[0][0] != "team" || rows[0][1] != "NVIDIA T" || math.Abs(hours/want-1) > 0.02 {
+		t.Errorf("the command prints %q, want %.3f hours for team", output, want)
 	}
 }
