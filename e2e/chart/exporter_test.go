@@ -291,3 +291,12 @@ func TestOwnershipIsAskedOnlyWhenOn(t *testing.T) {
 		}
 	}
 }
+
+func TestReadingsAreStaleOnlyAfterTheirInterval(t *testing.T) {
+	for interval, want := range map[string]string{"500ms": "60", "5s": "60", "2m": "175", "1m30s": "145"} {
+		rendered := mustRender(t, release, "exporter: {collectInterval: "+interval+", prometheusRule: {enabled: true}}")
+		if !strings.Contains(string(rendered), "apportion_exporter_sample_age_seconds > "+want+" ") {
+			t.Errorf("with readings every %s, the alert does not wait for %s seconds", interval, want)
+		}
+	}
+}

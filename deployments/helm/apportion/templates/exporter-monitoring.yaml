@@ -37,7 +37,12 @@ metadata:
 spec:
   {{- $job := printf "job=%q" (include "apportion.exporter" $) }}
   {{- $idle := printf "> %v * 3600" (.prometheusRule.idleHours | default 2) }}
+  {{- /* A reading is stale 55 seconds after the next one was due. Helm reads a duration only by adding it to a date. */}}
+  {{- $day := toDate "2006-01-02" "2020-01-01" }}
+  {{- $interval := sub (dateModify $.Values.exporter.collectInterval $day | unixEpoch) (unixEpoch $day) }}
+  {{- $stale := printf "sample_age_seconds > %d" (max 60 (add $interval 55)) }}
   {{- $.Files.Get "rules/apportion.yaml" | trim | replace "job=\"apportion-exporter\"" $job | replace "> 2 * 3600" $idle
+    | replace "sample_age_seconds > 60" $stale
     | replace `"apportion-webhook"` (include "apportion.webhook" $ | quote) | replace "gpu.apportion.dev" $.Values.driverName | nindent 2 }}
 {{- end }}
 {{- if and .enabled .dashboard.enabled }}
