@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
+
+	"apportion.dev/apportion/e2e/cluster"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 	firstScript = "(?s)```sh\n(.*?)```"
 )
 
-// terminal runs scripts in a directory, with kubectl and Helm.
+// terminal runs scripts in a directory, with kubectl, Helm and the CLI.
 type terminal struct {
 	admin
 	dir string
@@ -34,11 +36,13 @@ func (t terminal) run(script string) string {
 	t.Helper()
 	helm, err := t.Cluster.HelmProgram(t.Context())
 	t.Must(err)
+	cli, err := cluster.Program(t.Context(), "apportion")
+	t.Must(err)
 
 	command := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	command.Dir = t.dir
 	command.Env = []string{
-		"PATH=" + filepath.Dir(t.Cluster.Kubectl()) + ":" + filepath.Dir(helm) + ":" + os.Getenv("PATH"),
+		"PATH=" + filepath.Dir(t.Cluster.Kubectl()) + ":" + filepath.Dir(cli) + ":" + filepath.Dir(helm) + ":" + os.Getenv("PATH"),
 		"HOME=" + t.dir, "KUBECONFIG=" + t.Cluster.Kubeconfig(),
 	}
 	output, err := command.CombinedOutput()
@@ -67,22 +71,26 @@ func (t terminal) installChart() {
 
 func TestTheShortGuide(t *testing.T) {
 	a := start(t, "nv-short")
+	a.Install(withOperator)
 	n := installNVIDIA(a.Rig)
 	term := terminal{a, t.TempDir()}
 	term.installChart()
 	n.reconcile()
 	a.deploy("old", nodeB, "nvidia.com/gpu: 1")
 
+	a.awaitMigration(nodeA, "Fenced")
+	a.awaitMigration(nodeB, "Fenced")
+
 	everyNode, _, _ := strings.Cut(a.read(shortGuide, "2. Check every GPU node", firstScript), "apportion preflight")
 	a.Install(withOperator + "\nnodeSelector: {kubernetes.io/hostname: " + nodeA + "}")
-	a.awaitMigration(nodeA, "Fenced")
-	if output := term.run(everyNode); !strings.Contains(output, nodeB+" is not ready") {
+	a.Await("^$", "kubectl get pods -o name -n apportion-system -l app.kubernetes.io/component=kubelet-plugin --field-selector=spec.nodeName="+nodeB)
+	if output := term.run(everyNode); !strings.Contains(output, nodeB+" has a problem") {
 		t.Fatalf("the check misses a node without Apportion: %s", output)
 	}
 
 	a.Install(withOperator)
-	a.awaitMigration(nodeB, "Fenced")
-	if output := term.run(everyNode); strings.Contains(output, "not ready") {
+	a.Await(nodeB+" .* Ready ", "apportion doctor")
+	if output := term.run(everyNode); strings.Contains(output, "has a problem") {
 		t.Fatal(output)
 	}
 
