@@ -216,6 +216,13 @@ func TestReplicasFillAGPUAndThenTheNext(t *testing.T) {
 			}
 		}
 		wantA100s(t, "node-a", 0)
+
+		// As the manual says, or the node reports these GPUs as missing in later tests.
+		for _, uuid := range added {
+			if _, err := inPlugin(t, "node-a", "device", "clear", uuid); err != nil {
+				t.Error(err)
+			}
+		}
 	}()
 	for range 2 {
 		uuid, err := machine.AddGPU("a100-sxm4-40gb", -1)

@@ -38,3 +38,22 @@ func TestTheWorkflowRunsEachLongStepOnce(t *testing.T) {
 		t.Error("a misspelled part was accepted")
 	}
 }
+
+func TestEachOtherReleaseHasItsOwnPart(t *testing.T) {
+	whole, err := gateOf("e2e-long", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, release := range map[string]string{"newest": "1.38.", "oldest": "1.36."} {
+		g, err := whole.inPart(name)
+		if err != nil || len(g.clusters) == 0 {
+			t.Fatalf("part %s has no steps: %v", name, err)
+		}
+		for _, s := range slices.Concat(g.alone, g.clusters) {
+			if !strings.HasPrefix(s.command, "E2E_KUBERNETES="+release) {
+				t.Errorf("part %s runs %s", name, s.command)
+			}
+		}
+	}
+}
