@@ -1,6 +1,8 @@
 package gpuoperator
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -89,10 +91,11 @@ func TestTheShortGuide(t *testing.T) {
 	}
 
 	a.Install(withOperator)
-	a.Await(nodeB+" .* Ready ", "apportion doctor")
-	if output := term.run(everyNode); strings.Contains(output, "has a problem") {
-		t.Fatal(output)
-	}
+	a.Must(cluster.Eventually(t.Context(), "the check passes after the update", func(context.Context) (bool, error) {
+		output := term.run(everyNode)
+		findings, status := a.Try("apportion doctor")
+		return output == "", fmt.Errorf("%s%s%w", output, findings, status)
+	}))
 
 	a.follow(shortGuide, "3. Try one node", nodeA, "skip=true", "device-plugin=false")
 	a.awaitMigration(nodeA, "Migrated")
