@@ -1,18 +1,49 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
+	"apportion.dev/apportion/internal/fleet/gpupods"
 	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/internal/plan/causes"
+	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/nodeproblem"
+	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
+
+// boundPodProblem says why a pod on a node lacks its GPUs, or has too many. It is empty if nothing is known.
+func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string, error) {
+	for _, claim := range pod.Spec.ResourceClaims {
+		name, _, notCreated := resourceclaim.Name(pod, &claim)
+		allocated := notCreated == nil && (name == nil || slices.ContainsFunc(in.Claims, func(c *resourceapi.ResourceClaim) bool {
+			return c.Namespace == pod.Namespace && c.Name == *name && c.Status.Allocation != nil
+		}))
+		if cause := causes.OwnScheduler(pod, in); cause != "" && !allocated && pod.Status.Phase == corev1.PodPending {
+			return "it cannot start, because its claim was not allocated: " + cause, nil
+		}
+	}
+
+	problem := cmp.Or(podstatus.RuntimeRefusal(pod), awaitedDevice(pod, in))
+	if gpupods.ReservationsOf(in.Claims).HoldsUnusedGPU(pod, driver) {
+		// A command that needs the NVIDIA driver's files is then refused too, so both are worth saying.
+		problem = strings.TrimSuffix("it holds a GPU that none of its containers gets. "+gpupods.UnusedGPUAdvice+". Also, "+problem, ". Also, ")
+	}
+
+	installation, err := gpurequest.Find("", in.Classes)
+	if installation == nil {
+		return problem, err
+	}
+	return cmp.Or(installation.Leftover(pod), problem), nil
+}
 
 // awaitedDevice says why a bound pod with devices has not started. It is empty for any other pod.
 func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {

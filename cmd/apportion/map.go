@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"apportion.dev/apportion/cmd/internal/command"
+	"apportion.dev/apportion/internal/plan/assume"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
 	"apportion.dev/apportion/pkg/node/gpunode"
@@ -56,6 +57,8 @@ func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.
 
 	// Instance types depend on the driver's name, which is known only now.
 	if o.feed.Explain {
+		offered, _ := assume.Channels(c.classes, &manifests.Objects{}, true) // It warns only of manifests.
+		o.sharing.ComputeDomains = o.sharing.ComputeDomains || offered
 		if o.feed.Assumptions, err = o.adoptSettings(c.classes, nil); err != nil {
 			return err
 		}

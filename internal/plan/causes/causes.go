@@ -1,4 +1,6 @@
-package main
+// Package causes names what keeps a pod pending although the planner cannot see it, because it lies
+// outside kube-scheduler's rules. The CLI and the map both ask here.
+package causes
 
 import (
 	"cmp"
@@ -12,22 +14,30 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/fleet/gpupods"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/internal/util/kubebugs"
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// This file has the causes that the planner cannot see, because they lie outside kube-scheduler's rules.
+// Doubt says why a pending pod may not be bound even where it has room; empty if nothing is known. The
+// planner's own doubt comes first. The answer can name the namespaces of the input's pods, and no others.
+func Doubt(pod *corev1.Pod, e *simulate.Explanation, in *simulate.Input, now time.Time) string {
+	if e.Doubt != "" || e.Reason != "" {
+		return e.Doubt
+	}
 
-// ownScheduler names a pod's scheduler as the likely cause. It is empty for kube-scheduler.
-func ownScheduler(pod *corev1.Pod, in *simulate.Input) string {
+	// Volcano and KAI can place pods with claims, and have advice of their own.
+	if cause := awaitedRetry(pod, in, now); cause != "" || !e.Fits() || kubescheduler.Needs(pod) != "" {
+		return cause
+	}
+	return cmp.Or(OwnScheduler(pod, in), lostResource(pod, e.SchedulerMessage, in, now))
+}
+
+// OwnScheduler names a pod's scheduler as the likely cause. It is empty for kube-scheduler.
+func OwnScheduler(pod *corev1.Pod, in *simulate.Input) string {
 	if kubescheduler.Of(in.Classes...).Schedules(pod) {
 		return ""
 	}
@@ -77,29 +87,4 @@ func awaitedRetry(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
 	}
 	return fmt.Sprintf("the pod's ResourceClaim has not been created. After a failure, such as a full quota, Kubernetes' claim controller waits up to 17 minutes for its next retry. "+
 		"To retry now, run `kubectl annotate pod -n %s %s --overwrite apportion.dev/retry=%d`", pod.Namespace, pod.Name, now.Unix())
-}
-
-// boundPodProblem says why a pod on a node lacks its GPUs, or has too many. It is empty if nothing is known.
-func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string, error) {
-	for _, claim := range pod.Spec.ResourceClaims {
-		name, _, notCreated := resourceclaim.Name(pod, &claim)
-		allocated := notCreated == nil && (name == nil || slices.ContainsFunc(in.Claims, func(c *resourceapi.ResourceClaim) bool {
-			return c.Namespace == pod.Namespace && c.Name == *name && c.Status.Allocation != nil
-		}))
-		if cause := ownScheduler(pod, in); cause != "" && !allocated && pod.Status.Phase == corev1.PodPending {
-			return "it cannot start, because its claim was not allocated: " + cause, nil
-		}
-	}
-
-	problem := cmp.Or(podstatus.RuntimeRefusal(pod), awaitedDevice(pod, in))
-	if gpupods.ReservationsOf(in.Claims).HoldsUnusedGPU(pod, driver) {
-		// A command that needs the NVIDIA driver's files is then refused too, so both are worth saying.
-		problem = strings.TrimSuffix("it holds a GPU that none of its containers gets. "+gpupods.UnusedGPUAdvice+". Also, "+problem, ". Also, ")
-	}
-
-	installation, err := gpurequest.Find("", in.Classes)
-	if installation == nil {
-		return problem, err
-	}
-	return cmp.Or(installation.Leftover(pod), problem), nil
 }
