@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"apportion.dev/apportion/internal/util/spelling"
 )
 
 // mostAlike is how many names an error suggests.
@@ -24,7 +26,7 @@ func namesAlike(types []InstanceType, wrong string) []string {
 	var candidates []candidate
 	for _, t := range types {
 		name := strings.ToLower(t.Name)
-		c := candidate{name: t.Name, other: 1, distance: editDistance(wrong, name)}
+		c := candidate{name: t.Name, other: 1, distance: spelling.Distance(wrong, name)}
 		if family, _, has := strings.Cut(name, "."); has && strings.HasPrefix(wrong, family+".") && family != "" {
 			c.other = 0
 		}
@@ -40,26 +42,4 @@ func namesAlike(types []InstanceType, wrong string) []string {
 		names = append(names, c.name)
 	}
 	return names
-}
-
-// editDistance is how many bytes must be inserted, deleted or replaced to turn one string into
-// another (Levenshtein).
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			replaced := diagonal
-			if a[i] != b[j] {
-				replaced++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(replaced, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
