@@ -52,8 +52,11 @@ func (r *rig) startFakeNodes(ctx context.Context) error {
 	return nil
 }
 
-// pretendWork has whole GPUs and shares use three quarters of what they hold, so that the metrics show
-// something. Partitions stay idle.
+// firstFakePID is beyond the IDs that Linux gives, so no real process is taken for the load.
+const firstFakePID = 1 << 23
+
+// pretendWork has the pods use three quarters of what they hold, so that the metrics show something.
+// Partitions of the smallest size stay idle, so that there is also waste to find.
 func (r *rig) pretendWork(context.Context) error {
 	for _, n := range r.nodes {
 		machine, err := n.Machine().Summary()
@@ -64,6 +67,12 @@ func (r *rig) pretendWork(context.Context) error {
 		for _, gpu := range machine.GPUs {
 			used := min(r.heldBytes(gpu.UUID), gpu.MemoryTotalBytes) / 4 * 3
 			load := fakegpu.Load{MemoryBytes: used, GPUPercent: uint32(100 * used / gpu.MemoryTotalBytes)}
+			for i, partition := range gpu.MIG {
+				if !strings.HasPrefix(partition.Profile, "1g.10gb") {
+					load.Processes = append(load.Processes, fakegpu.Process{PID: uint32(firstFakePID + i), MIGDevice: partition.UUID})
+				}
+			}
+
 			if err := n.Machine().SetLoad(gpu.UUID, load); err != nil {
 				return err
 			}

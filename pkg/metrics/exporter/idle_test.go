@@ -55,6 +55,8 @@ func TestWhoIsIdle(t *testing.T) {
 		"a share is judged by its own size":   {owners: shares, busy: new(0.04), processes: processes{"a": new(0.02), "b": new(0.02)}, want: seconds{"a": 0, "b": 30}},
 		"unmeasured shares of a busy GPU":     {owners: shares, busy: new(0.9), processes: processes{"a": nil, "b": nil}, want: seconds{}},
 		"unmeasured shares of an idle GPU":    {owners: shares, busy: new(0.0), processes: processes{"a": nil, "b": nil}, want: seconds{"a": 30, "b": 30}},
+		"shares of a busy GPU, no process":    {owners: shares, busy: new(0.35), want: seconds{}},
+		"shares of an idle GPU, no process":   {owners: shares, busy: new(0.0), want: seconds{"a": 30, "b": 30}},
 		"a process of an unknown container":   {owners: shares, busy: new(0.9), processes: processes{"": new(0.9)}, want: seconds{}},
 		"a partition at rest":                 {owners: slice, busy: new(0.04), processes: processes{"a": nil}, want: seconds{"a": 30}},
 		"a partition that decodes video":      {owners: slice, busy: new(0.01), decoder: 60, processes: processes{"a": nil}, want: seconds{"a": 0}},
