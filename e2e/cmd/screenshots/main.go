@@ -1,26 +1,24 @@
-// Command screenshots makes the README's pictures of the map, from the cluster that
-// "make demo DEMO_CLUSTER=local" has started. For as long as it runs, that has a second team, load
-// on its fake GPUs, and one GPU that is lost.
+// Command screenshots takes the README's picture of the map, from what "make try" shows for
+// demo/try/teams.yaml. Run it with "make screenshots".
 package main
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
+	"path/filepath"
+	"regexp"
+	"syscall"
 
 	"github.com/chromedp/chromedp"
 
 	"apportion.dev/apportion/e2e/browser"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/internal/util/child"
 )
-
-//go:embed scene.yaml
-var scene []byte
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -32,93 +30,57 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	c, err := cluster.Up(ctx, cluster.Options{Nodes: cluster.DemoNodes, Log: os.Stderr}) // finds it running
-	if err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp("", "screenshots-")
 	if err != nil {
 		return err
 	}
-	defer func() {
-		_, deleteErr := c.RunKubectl(context.WithoutCancel(ctx), scene, "delete", "-f", "-")
-		err = errors.Join(err, deleteErr, os.RemoveAll(dir))
-	}()
-	if err := c.Apply(ctx, scene); err != nil {
-		return err
-	}
-	if _, err := c.RunKubectl(ctx, nil, "rollout", "status", "--namespace=research", "--timeout=3m", "deployment/embed"); err != nil {
-		return err
-	}
-	m, err := browser.StartMap(ctx, dir, "--kubeconfig="+c.Kubeconfig(), "--instance-types=../demo/simulate/types.yaml")
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
+	// The map is served only in a terminal, which script provides.
+	log := filepath.Join(dir, "try.log")
+	try, err := child.Start(exec.Command("script", "--quiet", "--flush", "--command", "exec ../bin/apportion-try ../demo/try/teams.yaml", "/dev/null"), log)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, m.Stop(os.Interrupt)) }()
+	defer func() { err = errors.Join(err, try.Stop(syscall.SIGTERM)) }()
+
+	var address string
+	err = cluster.Eventually(ctx, "the map says its address", func(context.Context) (bool, error) {
+		said := child.Tail(log, 20)
+		address = regexp.MustCompile(`http://\S+#token=\w+`).FindString(said)
+		return address != "", errors.New(said)
+	})
+	if err != nil {
+		return err
+	}
+	return shoot(ctx, address)
+}
+
+func shoot(ctx context.Context, address string) error {
 	page, err := browser.Open(ctx, 1400, 660)
 	if err != nil {
 		return err
 	}
 	defer page.Close()
-	if err := page.Show(m.URL + "#token=" + m.Token); err != nil {
-		return err
-	}
-	undo, err := enliven(c, page)
-	defer func() {
-		for _, step := range undo {
-			err = errors.Join(err, step())
-		}
-	}()
-	if err != nil {
-		return err
-	}
-	return shoot(page, m.URL)
-}
 
-// enliven loses a GPU, and puts load on most of those that are held whole.
-func enliven(c *cluster.Cluster, page *browser.Page) (undo []func() error, _ error) {
-	for n, node := range c.Nodes() {
-		machine, summary, err := workload.Machine(node)
-		for i := 0; i < len(summary.GPUs) && err == nil; i++ {
-			uuid, held := summary.GPUs[i].UUID, false
-			if n == 0 && i == len(summary.GPUs)-1 {
-				err, undo = machine.LoseGPU(uuid), append(undo, func() error { return machine.RestoreGPU(uuid) })
-			} else if held, err = browser.Eval[bool](page, "!!$('[data-uuid="+uuid+"] [title*=whole]')"); held && i != 2 {
-				err = machine.SetLoad(uuid, fakegpu.Load{GPUPercent: uint32(97 - 9*i - 4*n), MemoryBytes: uint64(36-3*i) << 30})
-				undo = append(undo, func() error { return machine.SetLoad(uuid, fakegpu.Load{}) })
-			}
-		}
-		if err != nil {
-			return undo, err
-		}
-	}
-	return undo, page.Until(`$('.gpu.broken') && $$('.caption b').some(b => /\d\d%/.test(b.innerText))`)
-}
-
-func shoot(page *browser.Page, url string) error {
-	manifests, err := os.ReadFile("../demo/simulate/fractions/fractions.yaml")
-	if err != nil {
+	if err := page.Show(address); err != nil {
 		return err
 	}
-	for _, shot := range []struct {
-		name, view string
-		prepare    func() error
-	}{
-		{"light", "?theme=light", func() error {
-			return errors.Join(chromedp.Do(page, chromedp.Click(chromedp.CSS(`[title^="research/"]`))), page.Until("$('.lit')"))
-		}},
-		{"what-if", "?theme=light", func() error { return page.Drop(string(manifests)) }},
+	for _, condition := range []string{
+		`document.documentElement.style.colorScheme = 'light'`,
+		`$$('.caption b').filter(b => /[1-9]\d%/.test(b.innerText)).length >= 3`,
 	} {
-		if err := errors.Join(page.Show(url+shot.view), shot.prepare()); err != nil {
-			return err
-		}
-		picture, err := chromedp.Run(page, chromedp.CaptureScreenshot())
-		if err == nil {
-			err = os.WriteFile("../docs/images/map-"+shot.name+".png", picture, 0o644)
-		}
-		if err != nil {
+		if err := page.Until(condition); err != nil {
 			return err
 		}
 	}
-	return nil
+
+	if err := errors.Join(chromedp.Do(page, chromedp.KeyEvent("p")), page.Until(`$('aside')?.innerText.includes('It asks for')`)); err != nil {
+		return err
+	}
+	picture, err := chromedp.Run(page, chromedp.CaptureScreenshot())
+	if err != nil {
+		return err
+	}
+	return os.WriteFile("../docs/images/map-light.png", picture, 0o644)
 }
