@@ -84,7 +84,7 @@ func TestABudgetKeepsDriftedNodes(t *testing.T) {
 	r := kwok.New(t)
 	s := r.NewNamespace("drift")
 	createPool(r, s.Name, "", "", `{key: case, operator: In, values: [drift]}, {key: node.kubernetes.io/instance-type, operator: In, values: [g6.4xlarge]}`)
-	r.Kubectl("", "patch", "nodepool/drift", "--type=merge", "-p", `spec: {disruption: {consolidateAfter: Never, budgets: [{nodes: 100%}, {nodes: "0", reasons: [Drifted]}]}}`)
+	r.Kubectl("", "patch", "nodepool/drift", "--type=merge", "-p", `spec: {weight: 100, disruption: {consolidateAfter: Never, budgets: [{nodes: 100%}, {nodes: "0", reasons: [Drifted]}]}}`)
 	replicate(s, s.Pod("", ""), 1)
 	s.UntilPods(1)
 	oldNode := startPods(s)[0]
