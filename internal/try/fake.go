@@ -24,7 +24,8 @@ func Fake(ctx context.Context, programs string, c *Cluster) (err error) {
 	}
 
 	for _, step := range []func(context.Context) error{
-		r.startFakeNodes, r.showOffers, r.showRequests, r.schedule, r.pretendWork, r.preparePods, r.showOwners, r.showSpec, r.showMetric, r.showWaiting, r.showMap,
+		r.startFakeNodes, r.showOffers, r.showRequests, r.schedule, r.pretendWork, r.preparePods, r.pretendWorkOnPartitions,
+		r.showOwners, r.showSpec, r.showMetric, r.showWaiting, r.showMap,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -52,11 +53,8 @@ func (r *rig) startFakeNodes(ctx context.Context) error {
 	return nil
 }
 
-// firstFakePID is beyond the IDs that Linux gives, so no real process is taken for the load.
-const firstFakePID = 1 << 23
-
-// pretendWork has the pods use three quarters of what they hold, so that the metrics show something.
-// Partitions of the smallest size stay idle, so that there is also waste to find.
+// pretendWork has whole GPUs and shares use three quarters of what they hold, so that the metrics show
+// something.
 func (r *rig) pretendWork(context.Context) error {
 	for _, n := range r.nodes {
 		machine, err := n.Machine().Summary()
@@ -67,10 +65,35 @@ func (r *rig) pretendWork(context.Context) error {
 		for _, gpu := range machine.GPUs {
 			used := min(r.heldBytes(gpu.UUID), gpu.MemoryTotalBytes) / 4 * 3
 			load := fakegpu.Load{MemoryBytes: used, GPUPercent: uint32(100 * used / gpu.MemoryTotalBytes)}
+			if err := n.Machine().SetLoad(gpu.UUID, load); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// pretendWorkOnPartitions does the same once partitions exist. Those of the smallest size stay idle, so that
+// there is also waste to find.
+func (r *rig) pretendWorkOnPartitions(context.Context) error {
+	// It is beyond the IDs that Linux gives, so no real process is taken for the load.
+	const firstPID = 1 << 23
+
+	for _, n := range r.nodes {
+		machine, err := n.Machine().Summary()
+		if err != nil {
+			return err
+		}
+
+		for _, gpu := range machine.GPUs {
+			load := fakegpu.Load{GPUPercent: 75}
 			for i, partition := range gpu.MIG {
 				if !strings.HasPrefix(partition.Profile, "1g.10gb") {
-					load.Processes = append(load.Processes, fakegpu.Process{PID: uint32(firstFakePID + i), MIGDevice: partition.UUID})
+					load.Processes = append(load.Processes, fakegpu.Process{PID: uint32(firstPID + i), MemoryBytes: 12 << 30, MIGDevice: partition.UUID})
 				}
+			}
+			if len(load.Processes) == 0 {
+				continue
 			}
 
 			if err := n.Machine().SetLoad(gpu.UUID, load); err != nil {

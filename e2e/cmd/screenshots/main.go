@@ -68,14 +68,14 @@ func shoot(ctx context.Context, address string) error {
 	}
 	for _, condition := range []string{
 		`document.documentElement.style.colorScheme = 'light'`,
-		`$$('.caption b').filter(b => /[1-9]\d%/.test(b.innerText)).length >= 3`,
+		`$$('.caption b').filter(b => /[1-9]\d%/.test(b.innerText)).length >= 4`,
 	} {
 		if err := page.Until(condition); err != nil {
 			return err
 		}
 	}
 
-	if err := errors.Join(chromedp.Do(page, chromedp.KeyEvent("p")), page.Until(`$('aside')?.innerText.includes('It asks for')`)); err != nil {
+	if err := errors.Join(chromedp.Do(page, chromedp.KeyEvent("p")), page.Until(`$('aside')?.innerText.includes('Searched') && (document.activeElement.blur(), true)`)); err != nil {
 		return err
 	}
 	picture, err := chromedp.Run(page, chromedp.CaptureScreenshot())
