@@ -57,8 +57,9 @@ func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.
 
 	// Instance types depend on the driver's name, which is known only now.
 	if o.feed.Explain {
-		offered, _ := assume.Channels(c.classes, &manifests.Objects{}, true) // It warns only of manifests.
-		o.sharing.ComputeDomains = o.sharing.ComputeDomains || offered
+		if o.nodeSettings != nil && !o.nodeSettings.Changed("compute-domains") {
+			o.sharing.ComputeDomains, _ = assume.Channels(c.classes, &manifests.Objects{}, true) // It warns only of manifests.
+		}
 		if o.feed.Assumptions, err = o.adoptSettings(c.classes, nil); err != nil {
 			return err
 		}
