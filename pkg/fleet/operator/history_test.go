@@ -32,6 +32,10 @@ const (
 	cordon    kind = "cordon"
 	uncordon  kind = "uncordon"
 	resetGPU  kind = "resetGPU"
+	// pluginDisabled is a change of the GPU Operator's ClusterPolicy. At its end, the device plugin is enabled again.
+	pluginDisabled kind = "pluginDisabled"
+	// moveByHand sets the off label.
+	moveByHand kind = "moveByHand"
 )
 
 // Faulty versions, which the administrator corrects at the incident's end.
@@ -80,11 +84,11 @@ const nodeCount = 5
 
 func drawHistory(seed int) []incident {
 	dice := rand.New(rand.NewPCG(uint64(seed), 3))
-	first := append([]kind{upgrade, upgrade, upgrade, replace, replace, replace}, faultyVersions...)
+	first := append([]kind{upgrade, upgrade, upgrade, replace, replace, replace, pluginDisabled, pluginDisabled}, faultyVersions...)
 	others := []kind{
 		upgrade, newer, downgrade, cancel, replace, twoAtOnce, evictLate, evictLate, pause, pause, goBack, goBack, cordon, uncordon, resetGPU,
 		job, job, job, jobWithBudget, jobWithBudget, staleNodes, staleStatus, operatorDown, failedWrite, lostAnswer, failedList,
-		installerFails, nodeDown, pluginDown, recreated, joinsLater, oneGPUFails, allGPUsFail,
+		installerFails, nodeDown, pluginDown, recreated, joinsLater, oneGPUFails, allGPUsFail, pluginDisabled, moveByHand,
 	}
 
 	history := []incident{{first[dice.IntN(len(first))], 2, 1 + dice.IntN(80), 0}}
@@ -126,6 +130,7 @@ func TestThePromisesHoldInFixedHistories(t *testing.T) {
 		"an upgrade is paused before its deadline":      {{job, 1, 40, 0}, {evictLate, 1, 1, 0}, {upgrade, 2, 1, 0}, {pause, 3, 20, 0}},
 		"a migration is paused before its deadline":     {{job, 1, 40, 0}, {evictLate, 1, 1, 0}, {replace, 2, 1, 0}, {pause, 3, 20, 0}},
 		"the cache lacks a write whose answer was lost": {{pluginDown, 1, 3, 0}, {upgrade, 2, 1, 0}, {lostAnswer, 2, 1, 1}, {staleNodes, 2, 5, 0}},
+		"the device plugin is enabled again":            {{pluginDisabled, 1, 30, 0}, {joinsLater, 0, 10, 1}, {job, 15, 40, 1}},
 		"an upgraded node dies for another reason":      {{upgrade, 1, 1, 0}, {nodeDown, 10, 90, 0}},
 	} {
 		if w := play(t, history); w.broken != "" {

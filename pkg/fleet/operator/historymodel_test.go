@@ -69,6 +69,24 @@ func (w *world) checkChange(m *machine, before *corev1.Node) {
 	}
 }
 
+// checkOffLabel has promise 5, which holds when the operator works and sees the cluster as it is.
+func (w *world) checkOffLabel(m *machine, before *corev1.Node) {
+	if w.object.Spec.Migration.Mode != fleet.ModeReplace && !w.disturbed() {
+		w.require(!m.devicePlugin || pluginIsOff(before) || !pluginIsOff(m.node), "5: a node is taken from a running device plugin")
+	}
+
+	m.openFor++
+	if w.disturbed() || !w.during(pluginDisabled, nil) || !w.pluginRuns(m) || !m.takesClaims || m.node.Labels[fleet.LabelMigrate] == "false" {
+		m.openFor = 0
+	}
+	w.require(m.openFor < 2 || pluginIsOff(m.node), "5: a device plugin that is enabled again would start beside claims")
+}
+
+// disturbed is true unless the operator runs and can see and change the cluster.
+func (w *world) disturbed() bool {
+	return slices.ContainsFunc([]kind{operatorDown, staleNodes, staleStatus, failedWrite, failedList}, func(k kind) bool { return w.during(k, nil) })
+}
+
 // others counts machines other than m. Nodes begin in the order of their names, so it leaves out later
 // ones that began in this round. They get their own check.
 func (w *world) others(m *machine, counts func(*machine) bool) (count int32) {
@@ -109,7 +127,7 @@ var wayOut = regexp.MustCompile(`drain the node|check your installer|see apporti
 
 // checkStatus wants the GPUFleet to name what waits, whenever the operator runs and can see the cluster.
 func (w *world) checkStatus() {
-	if slices.ContainsFunc([]kind{operatorDown, staleNodes, staleStatus, failedWrite, failedList}, func(k kind) bool { return w.during(k, nil) }) {
+	if w.disturbed() {
 		return
 	}
 	nodes := w.joined()
