@@ -2,17 +2,14 @@ package doctor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/fleet/preflight"
+	"apportion.dev/apportion/internal/fleet/gpuoperator"
 )
 
 const skipUpgrade = "nvidia.com/gpu-driver-upgrade.skip"
@@ -27,16 +24,13 @@ func (w Warnings) AddSkippedUpgrades(ctx context.Context, api rest.Interface, no
 		return nil
 	}
 
-	policies, policiesErr := listNVIDIA[preflight.ClusterPolicy](ctx, api, "v1/clusterpolicies")
-	clusters, clustersErr := listNVIDIA[struct{}](ctx, api, "v1alpha1/gpuclusters")
+	finished, policiesErr := gpuoperator.DisablesDevicePlugin(ctx, api)
+	inDRAMode, clustersErr := gpuoperator.InDRAMode(ctx, api)
 	// Under a GPUCluster, moved nodes keep needing the label.
-	if err := errors.Join(policiesErr, clustersErr); err != nil || len(clusters) > 0 {
+	if err := errors.Join(policiesErr, clustersErr); err != nil || inDRAMode {
 		return err
 	}
 
-	finished := slices.ContainsFunc(policies, func(p preflight.ClusterPolicy) bool {
-		return p.Status.State != "ignored" && !ptr.Deref(p.Spec.DevicePlugin.Enabled, true)
-	})
 	for _, node := range nodes {
 		returned := node.Labels[fleet.LabelMigrate] == "false" && node.Labels[fleet.LabelDevicePlugin] == "true"
 		if finished || returned {
@@ -45,17 +39,4 @@ func (w Warnings) AddSkippedUpgrades(ctx context.Context, api rest.Interface, no
 		}
 	}
 	return nil
-}
-
-// listNVIDIA returns no objects if the cluster lacks their kind.
-func listNVIDIA[T any](ctx context.Context, api rest.Interface, path string) ([]T, error) {
-	var list struct{ Items []T }
-	data, err := api.Get().AbsPath("/apis/nvidia.com", path).SetHeader("Accept", "application/json").Do(ctx).Raw()
-	if apierrors.IsNotFound(err) {
-		return nil, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &list)
-	}
-	return list.Items, err
 }
