@@ -84,6 +84,8 @@ type Model struct {
 	Memory int64
 	// Shareable says that it allows several allocations, and Replicas that a claim without amounts gets a share.
 	Shareable, Replicas bool
+	// MIGCapable is true for a GPU that supports MIG.
+	MIGCapable bool
 	// InCluster is false for the devices of instance types.
 	InCluster bool
 }

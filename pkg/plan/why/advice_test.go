@@ -42,6 +42,7 @@ var exemptAdvice = map[string]string{
 	"withoutClaimText": "it is about pods that the allocator does not know",
 	"resourceText":     "it is about extended resources, which the allocator does not know",
 	"renamedText":      "it is about extended resources, which the allocator does not know",
+	"turnedOffText":    "it names a likely cause, and promises no room",
 	"prevention":       "it is for later pods",
 }
 

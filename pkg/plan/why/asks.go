@@ -46,6 +46,8 @@ type Choice struct {
 	shareable bool
 	// partitionSize is the size in bytes with which it requests a partition in limits, or else 0.
 	partitionSize int64
+	// offers is what the nodes publish, whether the choice selects it or not.
+	offers offers
 }
 
 // Further types of a [Choice]: one that selects both, and one whose class selects no device anywhere.
@@ -80,7 +82,7 @@ func asksOf(requests []diagnosis.Request) (asks []Ask) {
 }
 
 func choiceOf(a diagnosis.Alternative) Choice {
-	c := Choice{Count: a.Count, Class: a.Class, Capacity: a.Capacity, Constraints: a.Constraints, AdminAccess: a.AdminAccess}
+	c := Choice{Count: a.Count, Class: a.Class, Capacity: a.Capacity, Constraints: a.Constraints, AdminAccess: a.AdminAccess, offers: offersOf(a)}
 	for _, selector := range a.Selectors {
 		_, amount, _ := strings.Cut(gpurequest.PartitionAmount(selector), ": ")
 		if size, err := resource.ParseQuantity(amount); err == nil {

@@ -59,6 +59,7 @@ func ModelOf(d allocator.ExaminedDevice) diagnosis.Model {
 	switch text(d.Spec, devicemodel.AttributeType) {
 	case devicemodel.TypeGPU, devicemodel.TypeVFIO:
 		m.Type = diagnosis.GPU
+		m.MIGCapable = ptr.Deref(d.Spec.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false)
 	case devicemodel.TypeMIG:
 		m.Type, m.Profile = diagnosis.Partition, text(d.Spec, devicemodel.AttributeProfile)
 	default:

@@ -1,0 +1,50 @@
+package why_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/why"
+)
+
+func TestAPodAsksForWhatIsTurnedOff(t *testing.T) {
+	const noShares, noPartitions = "offers shares. The likely cause is the chart value sharing.enabled=false", "offers partitions. The likely cause is the chart value partitions.enabled=false"
+	off := devicemodel.Policy{NoShares: true, NoPartitions: true}
+	aShare := inLimits(t, gpurequest.ShareMemory, 10)
+	aPartition := inLimits(t, gpurequest.PartitionMemory, 10)
+
+	for name, test := range map[string]struct {
+		request resourceapi.DeviceRequest
+		product string
+		// busy is what a second node has, which offers shares and partitions; empty for no such node.
+		busy string
+		want string
+	}{
+		"a share":                          {request: aShare, product: h100, want: noShares},
+		"a partition by its size":          {request: aPartition, product: h100, want: noPartitions},
+		"a partition by its profile":       {request: partitions(1, "1g.10gb"), product: h100, want: noPartitions},
+		"a partition of a GPU without MIG": {request: aPartition, product: l4},
+		"too many whole GPUs":              {request: whole(2), product: h100},
+		"a share that a busy node offers":  {request: aShare, product: h100, busy: "whole"},
+		"a partition of a busy node":       {request: aPartition, product: h100, busy: "whole"},
+	} {
+		c := newCluster(t)
+		if test.busy != "" {
+			c.node("busy", h100, test.busy)
+		}
+		c.policy = off
+		c.node("a", test.product, "free")
+		c.asks(test.request)
+
+		help := textsOf(c.explain(why.Options{}).Text().Help)
+		causes := slices.DeleteFunc(slices.Clone(help), func(text string) bool { return !strings.Contains(text, "likely cause") })
+		if got := strings.Join(causes, ""); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: the advice is %q, want %q", name, help, test.want)
+		}
+	}
+}
