@@ -67,6 +67,7 @@ apportion preflight -o objects > objects.yaml`,
 	cluster.addClusterFlags(flags, "Namespace in which Apportion is to be installed.")
 	flags.StringVar(&options.DriverName, "driver-name", service.DefaultDriver().Name, "Name of the DRA driver, if not the installed one.")
 	flags.StringSliceVar(&options.Ignore, "ignore", nil, "Checks whose findings do not change the exit status.")
+	flags.BoolVar(&options.TurnOffUnused, "turn-off-unused", false, "In a large cluster, let the values turn off the sharing and the partitions that no pod uses and that the device plugin does not offer.")
 	flags.VarP(output, "output", "o", "What to print: the report as text, JSON or YAML, a values file for Helm, or the objects to apply beside the chart.")
 	return cmd
 }
@@ -101,7 +102,11 @@ func printPreflight(stdout, stderr io.Writer, form string, report preflight.Repo
 		return display.PrintObject(stdout, form, report)
 	case "values":
 		fmt.Fprint(stderr, report.Problems())
-		return errors.Join(warn(stderr, report.Notes), display.PrintObject(stdout, "yaml", report.Values))
+		values, err := report.ValuesFile()
+		if err == nil {
+			_, err = io.WriteString(stdout, values)
+		}
+		return errors.Join(warn(stderr, report.Notes), err)
 	case "objects":
 		fmt.Fprint(stderr, report.Problems())
 		return printDocuments(stdout, report.Objects())

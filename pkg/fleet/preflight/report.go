@@ -97,6 +97,8 @@ type Report struct {
 	NotApplicable []Name `json:"notApplicable,omitempty"`
 	// Values is a values file for the chart.
 	Values map[string]any `json:"values,omitempty"`
+	// TurnedOff are the chart values that are false in Values because of [Options.TurnOffUnused].
+	TurnedOff []string `json:"turnedOff,omitempty"`
 	// DeviceClasses and Quotas are to be applied beside the chart.
 	DeviceClasses []resourceapi.DeviceClass `json:"deviceClasses,omitempty"`
 	Quotas        []corev1.ResourceQuota    `json:"quotas,omitempty"`

@@ -69,14 +69,17 @@ func partitionedModels() []string {
 func partitionsOnDemand(node *corev1.Node, models []string) bool {
 	l := node.Labels
 	product := l["nvidia.com/gpu.product"]
-	isPartition := func(name corev1.ResourceName) bool { return strings.HasPrefix(string(name), migPrefix) }
-	if l["nvidia.com/vgpu.present"] == "true" || l[gkePartitionLabel] != "" || strings.Contains(product, "-MIG-") || slices.ContainsFunc(advertised(node), isPartition) {
+	if l["nvidia.com/vgpu.present"] == "true" || l[gkePartitionLabel] != "" || strings.Contains(product, "-MIG-") || advertisesPartitions(node) {
 		return false // The partitions exist already.
 	}
 	if capable, family := l["nvidia.com/mig.capable"], l["nvidia.com/gpu.family"]; capable != "" && family != "" {
 		return capable == "true" && family != "ampere"
 	}
 	return hasModel(node, models)
+}
+
+func advertisesPartitions(node *corev1.Node) bool {
+	return slices.ContainsFunc(advertised(node), func(name corev1.ResourceName) bool { return strings.HasPrefix(string(name), migPrefix) })
 }
 
 func hasModel(node *corev1.Node, models []string) bool {

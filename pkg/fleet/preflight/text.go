@@ -122,8 +122,21 @@ func (r Report) Text() (string, error) {
 	return out.String() + r.verdict() + "\n", nil
 }
 
-func (r Report) writeValues(out *strings.Builder) error {
+// ValuesFile is the values as YAML, with a comment on what they turn off.
+func (r Report) ValuesFile() (string, error) {
 	values, err := display.Object("yaml", r.Values)
+	if err != nil || len(r.TurnedOff) == 0 {
+		return values, err
+	}
+
+	return "# Turned off by --turn-off-unused: " + strings.Join(r.TurnedOff, ", ") + ".\n" +
+		"# No pod uses this now, and in a cluster of this size it multiplies kube-scheduler's CPU time.\n" +
+		"# Pods that need it stay Pending. To turn it on, set the value to true and run helm upgrade;\n" +
+		"# see docs/guides/large-clusters.md.\n" + values, nil
+}
+
+func (r Report) writeValues(out *strings.Builder) error {
+	values, err := r.ValuesFile()
 	if err != nil {
 		return err
 	}
