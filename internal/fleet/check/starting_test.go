@@ -62,3 +62,33 @@ func TestACheckRightAfterTheInstallation(t *testing.T) {
 		})
 	}
 }
+
+func TestACheckRightAfterTheLabelOfAMigration(t *testing.T) {
+	for name, test := range map[string]struct {
+		phase, node     string
+		readyIn, atMost time.Duration
+		passes          bool
+	}{
+		"the device plugin is leaving":     {fleet.MigrationSwitching, "a", 45 * time.Second, 50 * time.Second, true},
+		"the label has not been seen yet":  {fleet.MigrationFenced, "a", 2 * time.Second, 10 * time.Second, true},
+		"the node keeps the device plugin": {fleet.MigrationFenced, "a", time.Hour, 10 * time.Second, false},
+		"the whole cluster does not wait":  {fleet.MigrationSwitching, "", time.Hour, time.Second, false},
+		"the device plugin does not leave": {fleet.MigrationSwitching, "a", time.Hour, time.Minute, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			before := gpuNode("a")
+			before.Status.Migration = test.phase
+
+			r := newRig()
+			r.PrependReactor("list", "resourceslices", func(clienttesting.Action) (bool, runtime.Object, error) {
+				return time.Since(began) < test.readyIn, &resourceapi.ResourceSliceList{}, nil
+			})
+
+			result, err := Run(t.Context(), Options{Client: r.Clientset, Node: test.node, GPUNodes: readyAt{began.Add(test.readyIn), []fleet.GPUNode{before}}})
+			if took := time.Since(began); err != nil || result.Passed != test.passes || took > test.atMost {
+				t.Errorf("%s: after %s: %v\n%s", name, took, err, result.Text())
+			}
+		})
+	}
+}
