@@ -31,9 +31,10 @@ func ago(d time.Duration) metav1.Time { return metav1.NewTime(now.Add(-d)) }
 type apiServer struct {
 	t *testing.T
 	// objects are by resource, such as "pods".
-	objects   map[string][]runtime.Object
-	forbidden string
-	requests  int
+	objects map[string][]runtime.Object
+	// forbidden and missing are the last part of a path.
+	forbidden, missing string
+	requests           int
 }
 
 // newAPIServer has the healthy nodes a and b, each with a kubelet plugin.
@@ -91,6 +92,11 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	resource := path.Base(r.URL.Path)
 	if resource == s.forbidden {
 		http.Error(w, "forbidden", http.StatusForbidden)
+		return
+	}
+
+	if resource == s.missing {
+		http.NotFound(w, r)
 		return
 	}
 

@@ -49,3 +49,30 @@ func TestANodeSelectorIsProposed(t *testing.T) {
 		}
 	}
 }
+
+func TestTheValuesOfAnAutoscaledClusterLackANodeSelector(t *testing.T) {
+	for name, test := range map[string]struct {
+		autoscaler     bool
+		gpuNodes, cpus int
+		warns          bool
+	}{
+		"both kinds of node":        {true, 1, 1, true},
+		"the GPU groups are empty":  {true, 0, 1, true},
+		"all nodes have GPUs":       {true, 1, 0, false},
+		"the cluster is not scaled": {false, 1, 1, false},
+	} {
+		s, o := state{}.snapshot(t)
+		s.Autoscaler = test.autoscaler
+		s.Nodes = make([]corev1.Node, test.gpuNodes+test.cpus)
+		if test.gpuNodes > 0 {
+			s.Nodes[0].Name = "gpu"
+			s.Nodes[0].Labels = map[string]string{"feature.node.kubernetes.io/pci-10de.present": "true"}
+		}
+
+		// This is the standard error of -o values.
+		problems := strings.Join(strings.Fields(Check(s, o).Problems()), " ")
+		if warns := strings.Contains(problems, "WARNING node-selector") && strings.Contains(problems, "count it as unused"); warns != test.warns {
+			t.Errorf("%s: %q", name, problems)
+		}
+	}
+}

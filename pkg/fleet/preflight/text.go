@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"apportion.dev/apportion/internal/util/display"
@@ -65,7 +66,7 @@ func (u Unchecked) write(out *strings.Builder) {
 	out.WriteString("\n")
 }
 
-// Problems is the blockers, the warnings about ways of sharing that the values do not carry over, and
+// Problems is the blockers, the warnings about what the values lack, and
 // what was not checked, for a terminal; empty if there is none of these.
 func (r Report) Problems() string {
 	var out strings.Builder
@@ -74,7 +75,7 @@ func (r Report) Problems() string {
 		f.write(&out)
 	}
 	for _, f := range r.Findings {
-		if f.Severity == Warning && !f.Ignored && (f.Check == HAMi || f.Check == UnrequestedGPUs || f.Check == NVIDIADRADriver) {
+		if f.Severity == Warning && !f.Ignored && slices.Contains([]Name{HAMi, UnrequestedGPUs, NVIDIADRADriver, NodeSelector}, f.Check) {
 			f.write(&out)
 		}
 	}
