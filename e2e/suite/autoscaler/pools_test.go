@@ -57,7 +57,7 @@ func TestWhatClusterAutoscalerMakesOfAPool(t *testing.T) {
 	r.Await("WARNING +node-selector", "apportion preflight -o values")
 
 	r.Must(r.Cluster.LoadDriver(t.Context()))
-	r.CreateMachine(r.Cluster.Node("late").NodeSpec)
+	r.CreateMachine(cluster.NodeSpec{Name: "late", FakeGPUs: "t4:1"})
 	r.Must(r.Machine("late").SetDriverVersion("none"))
 	values := map[string]any{"fake": map[string]any{"enabled": true, "gpus": "works=t4:1;late=t4:1"}}
 	r.Must(r.Cluster.ApplyChart(t.Context(), values))
