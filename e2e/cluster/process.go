@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -175,7 +176,8 @@ func writeFile(path string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	temporary := path + ".new"
+	// Several tests write the same files at once.
+	temporary := fmt.Sprintf("%s.new-%d", path, rand.Uint64())
 	if err := os.WriteFile(temporary, data, mode); err != nil {
 		return err
 	}
