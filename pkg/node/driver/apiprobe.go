@@ -51,7 +51,7 @@ func (p apiProbe) learnGates(ctx context.Context, toLoop chan<- follow.Event) {
 
 // untilAnswered asks the API server until it has answered or ctx ends.
 func untilAnswered(ctx context.Context, ask wait.ConditionWithContextFunc) error {
-	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 0.2, Steps: 7, Cap: 30 * time.Second}
+	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 7, Cap: 20 * time.Second}
 	return backoff.DelayWithReset(clock.RealClock{}, time.Hour).Until(ctx, true, false, ask)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -68,7 +69,8 @@ func (w gpuNodeWriter) run(ctx context.Context) {
 			due, retry = time.Now().Add(reportAgain), reportInterval
 		} else if ctx.Err() == nil {
 			klog.FromContext(ctx).Error(err, "The GPUNode could not be written and will be tried again; if its kind is unknown, apply the chart's crds directory")
-			due, retry = time.Now().Add(retry), min(2*retry, time.Minute)
+			due = time.Now().Add(wait.Jitter(retry, 1))
+			retry = min(2*retry, 30*time.Second)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (c Condition) Run(ctx context.Context) {
 				written = want
 			} else if ctx.Err() == nil {
 				klog.FromContext(ctx).Error(err, "The condition of the Node could not be written and will be tried again", "condition", hardwareReady)
-				again.Reset(nodeWriteAgain)
+				again.Reset(nodeWriteAgain())
 			}
 		}
 		select {

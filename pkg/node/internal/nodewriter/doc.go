@@ -2,7 +2,11 @@
 // It reads the kubelet plugin's current view, and knows nothing about claims or the kubelet.
 package nodewriter
 
-import "time"
+import (
+	"time"
 
-// nodeWriteAgain is the delay before a failed write of the Node is retried.
-const nodeWriteAgain = 10 * time.Second
+	"k8s.io/apimachinery/pkg/util/wait"
+)
+
+// nodeWriteAgain is the delay before a failed write of the Node is retried. It differs between nodes.
+func nodeWriteAgain() time.Duration { return wait.Jitter(5*time.Second, 1) }

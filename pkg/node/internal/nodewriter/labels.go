@@ -89,7 +89,7 @@ func (l Labels) Run(ctx context.Context) {
 			}
 			if err != nil && ctx.Err() == nil {
 				klog.FromContext(ctx).Error(err, "The labels of the Node could not be written and will be tried again")
-				again = time.After(nodeWriteAgain)
+				again = time.After(nodeWriteAgain())
 			}
 			if len(conflicts) > 0 && !slices.Equal(conflicts, reported) {
 				l.Warn("LabelsLeftToOthers", "Another component, such as GPU Feature Discovery, has set these labels to other values, and Apportion does not overwrite them: %s", strings.Join(conflicts, ", "))
