@@ -119,6 +119,7 @@ func (d *Driver) HandleError(ctx context.Context, err error, msg string) {
 	case errors.Is(err, kubeletplugin.ErrRecoverable):
 		d.Metrics.publishErrors.WithLabelValues(reasonOther).Inc()
 		d.publisher.writes.giveUp()
+		d.publisher.retryLater(ctx)
 		before := d.publisher.unpublished.Swap(new(err.Error()))
 		if before == nil && plugin != nil {
 			plugin.prober.wake()
