@@ -154,6 +154,8 @@ type ending struct {
 	again bool
 	// restarts is true if the plugin restarts between the claim's end and the GPU's return.
 	restarts bool
+	// slowStart is true if the first reading of that plugin takes longer than its start waits.
+	slowStart bool
 }
 
 func (e ending) play(t *testing.T) {
@@ -164,7 +166,9 @@ func (e ending) play(t *testing.T) {
 	time.Sleep(e.lasts)
 
 	n.end("claim")
-	if e.restarts {
+	if e.slowStart {
+		n.restartSlowly()
+	} else if e.restarts {
 		n.restart()
 	}
 
@@ -216,7 +220,63 @@ func TestAClaimEndsWhateverKeepsItsGPUOutOfReach(t *testing.T) {
 				for _, e.restarts = range slices.Compact([]bool{false, h.name == aPartition.name}) {
 					t.Run(fmt.Sprintf("%s/%s/%s/restarts=%t", o.name, h.name, shape, e.restarts), func(t *testing.T) { synctest.Test(t, e.play) })
 				}
+				if e.restarts {
+					e.slowStart = true
+					t.Run(fmt.Sprintf("%s/%s/%s/slow start", o.name, h.name, shape), func(t *testing.T) { synctest.Test(t, e.play) })
+				}
 			}
 		}
+	}
+}
+
+func TestAGPUIsWithheldWhileItsClaimCannotBeUnprepared(t *testing.T) {
+	failToEnd := func(n *endingsNode) {
+		if n.plugin.claims.unprepareClaim(n.ctx, kubeletplugin.NamespacedObject{UID: "claim"}) == nil {
+			n.t.Fatal("Unprepare succeeded")
+		}
+	}
+	awaitTaint := func(n *endingsNode) {
+		time.Sleep(39 * time.Second)
+		if n.offered(0, "") == "" {
+			n.t.Error("the GPU is withheld before three attempts have failed")
+		}
+		n.await("the GPU is withheld", 25*time.Second, func() bool { return n.offered(0, "") == "" })
+	}
+
+	for name, then := range map[string]func(*endingsNode){
+		"the kubelet never asks again": func(n *endingsNode) {
+			awaitTaint(n)
+			n.run("next", aWholeGPU, 1)
+			n.end("next")
+		},
+		"the kubelet asks the next plugin": func(n *endingsNode) {
+			awaitTaint(n)
+			n.restart()
+			n.await("the GPU is on offer", backWithin, func() bool { return n.offered(0, "") != "" })
+			failToEnd(n)
+			awaitTaint(n)
+		},
+		"the claim is prepared again": func(n *endingsNode) {
+			n.run("claim", aPartition, 0)
+			n.must(n.machine.Heal(n.uuids[0], "mig-destroy"))
+			time.Sleep(2 * time.Minute)
+			if n.offered(0, "") == "" || len(n.summary()[0].MIG) != 1 {
+				n.t.Error("the cleanup has gone on")
+			}
+			n.end("claim")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newEndingsNode(t)
+				n.run("claim", aPartition, 0)
+				n.must(n.machine.Fail(n.uuids[0], "mig-destroy", "unknown"))
+				failToEnd(n)
+
+				then(n)
+				n.must(n.machine.Heal(n.uuids[0], "mig-destroy"))
+				n.wantNothingLeft()
+			})
+		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
 	"k8s.io/klog/v2"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/internal/current"
@@ -82,9 +83,11 @@ type podClaim struct {
 // wake has the claims looked at again. It does not block, because a pod is waiting.
 func (h *holders) wake() { signal(h.changed) }
 
-// withdraws says whether claims can make the node withdraw partitions.
+// withdraws says whether claims can make the node withdraw partitions. They may, until the GPUs are known.
 func (h *holders) withdraws() bool {
-	return !h.config.PublishUnavailablePartitions && slices.ContainsFunc(h.view.Load().Model.Devices, func(d devicemodel.Device) bool { return d.Partition != nil })
+	seen := h.view.Load()
+	hasPartitions := slices.ContainsFunc(seen.Model.Devices, func(d devicemodel.Device) bool { return d.Partition != nil })
+	return !h.config.PublishUnavailablePartitions && (hasPartitions || driverstate.GPUsUnknown(seen.Node))
 }
 
 // noteWaiting notes a claim that is not prepared.
@@ -169,7 +172,8 @@ func (h *holders) look(ctx context.Context) follow.ClaimsChanged {
 	h.news = nil
 	h.mu.Unlock()
 
-	model, prepared := h.view.Load().Model, h.prepared()
+	seen := h.view.Load()
+	model, prepared := seen.Model, h.prepared()
 	overdrawn := model.Overdrawn(prepared.devices(), h.waiting.devices())
 	h.overlap = len(overdrawn) > 0
 	doubtful := allocations{}
@@ -190,7 +194,8 @@ func (h *holders) look(ctx context.Context) follow.ClaimsChanged {
 
 	overdrawn = model.Overdrawn(prepared.devices(), h.waiting.devices())
 	maps.DeleteFunc(h.waiting, func(uid types.UID, a allocation) bool {
-		return len(a.Devices) == 0 || slices.Equal(prepared[uid].Devices, a.Devices) && !a.isOn(model, overdrawn)
+		mayOverlap := a.isOn(model, overdrawn) || driverstate.GPUsUnknown(seen.Node)
+		return len(a.Devices) == 0 || (slices.Equal(prepared[uid].Devices, a.Devices) && !mayOverlap)
 	})
 	if err := h.file.save(h.waiting); err != nil {
 		klog.FromContext(ctx).Error(err, "The claims that wait could not be saved for the next start")

@@ -23,6 +23,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
@@ -88,7 +89,8 @@ func (p *Plugin) run(ctx context.Context) error {
 	}
 	defer helper.Stop()
 	for tick := time.Tick(askEvery); ; {
-		if p.Enabled {
+		// Until the GPUs are known, the pool of the last process stays.
+		if p.Enabled && !driverstate.GPUsUnknown(p.Node()) {
 			// The helper writes only what differs.
 			if err := helper.PublishResources(ctx, p.resources(ctx)); err != nil {
 				return err

@@ -1,7 +1,9 @@
 package channel
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -148,5 +150,19 @@ func TestWhatIsNotReadyTaintsAndRefusesWithOneCause(t *testing.T) {
 		}
 		r.want("team", "a", want)
 		r.restart(0)
+	}
+}
+
+func TestTheChannelsPoolIsLeftAloneUntilTheGPUsAreKnown(t *testing.T) {
+	r := newRig(t)
+	r.RegistrarDir = r.DriverDir
+	ctx, stop := context.WithCancel(t.Context())
+	r.Node = func() inventory.Node {
+		stop() // The loop ends after its first round.
+		return inventory.Node{Changing: "NVML is still reading the GPUs"}
+	}
+
+	if err := r.run(ctx); !errors.Is(err, context.Canceled) || strings.Contains(err.Error(), "ResourceSlice") {
+		t.Errorf("the loop has ended with %v, want no attempt to publish", err)
 	}
 }

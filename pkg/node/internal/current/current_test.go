@@ -31,3 +31,19 @@ func TestAReaderLearnsThatItsVersionWasReplaced(t *testing.T) {
 		t.Errorf("the latest version is %q, and it is replaced: %t", second.Node.Machine, isReplaced(second))
 	}
 }
+
+func TestAGPUIsGoneOnlyIfAReadingSaysSo(t *testing.T) {
+	for name, test := range map[string]struct {
+		node inventory.Node
+		has  bool
+	}{
+		"the first reading has not ended": {inventory.Node{Changing: "NVML is still reading the GPUs"}, true},
+		"there is no NVIDIA driver":       {inventory.Node{Problem: "not loaded"}, true},
+		"it is listed":                    {inventory.Node{GPUs: []inventory.GPU{{UUID: "GPU-a"}}}, true},
+		"only another one is listed":      {inventory.Node{GPUs: []inventory.GPU{{UUID: "GPU-b"}}}, false},
+	} {
+		if got := New(follow.View{Node: test.node}).Has("GPU-a"); got != test.has {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
