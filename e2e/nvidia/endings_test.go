@@ -7,8 +7,11 @@ import (
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
+
+	"apportion.dev/apportion/internal/try/standalone"
 )
 
 // prepareAs allocates devices to the claim with a UID, and has it prepared.
@@ -81,5 +84,53 @@ func TestAMissingGPUHoldsUpNeitherTheClaimsOtherGPUNorItsNextPod(t *testing.T) {
 
 		m.repair()
 		n.awaitNoPartition()
+	})
+}
+
+func TestALeftoverOutlivesASlowStart(t *testing.T) {
+	overDouble(t, setup{gpus: 2}, func(t *testing.T, m *machine) {
+		m.allowPartitions(1)
+		n := m.startPlugin()
+		claim := n.prepare(partitionName(1, "3g-40gb", 0))
+
+		m.inject(fault{gpu: 1, command: allocateDevice, status: 0x1f})
+		n.restartPlugin()
+		n.await("the GPU to be missing", func() bool { return n.taints(1) == "unpublished" || strings.Contains(n.taints(1), "lost") })
+		n.unprepare(claim)
+
+		// Only the first reading makes this call, and the start waits five seconds for it.
+		m.inject(fault{gpu: 0, command: readGPUInfo, delay: 8 * time.Second, once: true})
+		n.restartPlugin()
+		n.observe(15 * time.Second)
+
+		m.repair()
+		n.awaitNoPartition()
+	})
+}
+
+func TestATimeSliceEndsWithItsClaim(t *testing.T) {
+	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
+		n := m.startPlugin()
+		claim, err := n.plugin.Allocate(uuid.NewUUID(), n.device(gpuName(0)))
+		noError(t, err)
+		claim = claim.DeepCopy()
+		parameters := `{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","sharing":{"timeSlicing":{"interval":"Long"}}}`
+		claim.Status.Allocation.Devices.Config = []resourceapi.DeviceAllocationConfiguration{{
+			Source: resourceapi.AllocationConfigSourceClass, DeviceConfiguration: resourceapi.DeviceConfiguration{
+				Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: standalone.DriverName, Parameters: runtime.RawExtension{Raw: []byte(parameters)}},
+			},
+		}}
+		noError(t, n.plugin.Create("resourceclaims", claim))
+		wantInterval := func(want string) {
+			t.Helper()
+			if listed := m.smi("compute-policy", "--list"); !strings.Contains(strings.ToLower(listed), want) {
+				t.Errorf("want the time slice %s:\n%s", want, listed)
+			}
+		}
+
+		n.prepareDevices(claim)
+		wantInterval("long")
+		n.unprepare(claim)
+		wantInterval("default")
 	})
 }

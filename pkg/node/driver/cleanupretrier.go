@@ -29,8 +29,9 @@ const (
 	cleanupAttempts = 3
 )
 
-// cleanupRetrier undoes what ended claims have left on their GPUs. The kubelet was told that they
-// are unprepared, so it does not ask again. It also retries failed repairs, and runs on a goroutine of its own.
+// cleanupRetrier undoes what ended claims have left on their GPUs. The kubelet does not ask again
+// if it was told that they are unprepared, and rarely for a pod that was force-deleted.
+// It also retries failed repairs, and runs on a goroutine of its own.
 type cleanupRetrier struct {
 	view     *current.View
 	source   inventory.Source

@@ -13,6 +13,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
 func (n *node) setNotReady(device, reason string) {
@@ -140,5 +141,43 @@ func TestAPodDoesNotWaitForTheMPSDaemonOfAnUnreachableGPU(t *testing.T) {
 				t.Errorf("%+v: the error is %v", test, err)
 			}
 		})
+	}
+}
+
+func TestTheFirstPodAfterADrainStarts(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result(firstHalf)))
+	n.setNotReady(firstHalf, "GPUDrained")
+	n.Partitions = failingRemoval{n.mig, errors.New("no compute instance fills it")}
+	must(t, n.Unprepare(t.Context(), "1"))
+
+	// The drain ends, and a pod that was waiting is bound before the next cleanup.
+	n.setNotReady(firstHalf, "")
+	n.Partitions = n.mig
+	n.mustPrepare(t, claim("2", result("gpu-a")))
+}
+
+func TestARetryDuringAReleaseNamesTheRelease(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	released := &inventory.DriverError{Problem: "the NVIDIA driver was given back"}
+	n.change(firstHalf, func(d *devicemodel.Device) { d.Changing, d.Problem = true, released.Problem })
+	n.mig.failEnsure = released
+	n.Partitions = failingRemoval{n.mig, released}
+
+	for range 2 {
+		_, err := n.Prepare(t.Context(), claim("1", result(firstHalf)))
+		wantError(t, err, released.Problem)
+	}
+}
+
+func TestAPodBehindAClaimThatCannotBeUnpreparedNeedsAnotherGPU(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result(firstHalf)))
+	n.Partitions = failingRemoval{n.mig, nvml.ERROR_IN_USE}
+	wantError(t, n.Unprepare(t.Context(), "1"), "undo create the partition")
+
+	n.setNotReady(firstHalf, string(fleet.CleanupFailed))
+	if _, err := n.Prepare(t.Context(), claim("2", result(firstHalf))); !errors.Is(err, ErrCleanupFailed) {
+		t.Errorf("the error is %v", err)
 	}
 }
