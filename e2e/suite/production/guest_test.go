@@ -52,6 +52,7 @@ func TestAProductionNode(t *testing.T) {
 	}
 	step("MPS with SELinux and crun", rig.mps)
 	step("the memory library with SELinux and crun", rig.library)
+	step("a policy that lets nobody set a label", rig.strictPolicy)
 }
 
 func start(t *testing.T) rig {
@@ -128,9 +129,12 @@ func (r rig) limitedShare(runtime string) {
 }
 
 // enforced is the command that prints whether a pod's memory is limited.
-func (r rig) enforced(pod string) string {
+func (r rig) enforced(pod string) string { return r.condition(pod, "MemoryEnforced", ".status") }
+
+// condition is the command that prints a condition of a pod's claim, or a field of it.
+func (r rig) condition(pod, name, field string) string {
 	claim := r.Do("kubectl get pod " + pod + " -o jsonpath={..resourceClaimName}")
-	return "kubectl get resourceclaim " + claim + ` -o jsonpath={..conditions[?(@.type=="MemoryEnforced")].status}`
+	return "kubectl get resourceclaim " + claim + ` -o jsonpath={..conditions[?(@.type=="` + name + `")]` + field + "}"
 }
 
 // metrics is the command that scrapes the exporter.
@@ -179,11 +183,32 @@ func (r rig) library() {
 		r.Log("The root is writable: a read-only root needs crun 1.26, whose path goes into E2E_CRUN.")
 	}
 	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: library}, handler: %s}`, handler)
-	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: library, namespace: default}, spec: {runtimeClassName: library, %s, containers: [{name: work, %s,
+	r.limitedByLibrary("library", handler != "crun")
+}
+
+func (r rig) limitedByLibrary(pod string, readOnly bool) {
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {runtimeClassName: library, %s, containers: [{name: work, %s,
 		image: "apportion.dev/apportion:dev", command: [apportion, check-pod, --allocate=3221225472, --allocate=2147483648],
 		env: [{name: APPORTION_FAKE_MACHINE, value: %s}], securityContext: {runAsUser: 1000, readOnlyRootFilesystem: %t},
-		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, machineVolume, machineMount, cluster.MachineDir, handler != "crun")
+		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, pod, machineVolume, machineMount, cluster.MachineDir, readOnly)
 
-	r.Await("^[1-9]", "kubectl get pod library -o jsonpath={..restartCount}")
-	r.Await(`"totalBytes":4294967296.*\{"bytes":3221225472\}.*OUT_OF_MEMORY`, "kubectl logs library")
+	r.Await("^[1-9]", "kubectl get pod "+pod+" -o jsonpath={..restartCount}")
+	r.Await(`"totalBytes":4294967296.*\{"bytes":3221225472\}.*OUT_OF_MEMORY`, "kubectl logs "+pod)
+}
+
+// strictPolicy cannot be undone without a reboot. Like Bottlerocket's, it refuses every new label.
+func (r rig) strictPolicy() {
+	// A daemon and a copy of the library keep the label that they got before.
+	r.Do("kubectl delete pod mps library --timeout=15m")
+	r.run(`cd /run; secilc --policyvers=33 -o policy /etc/strict.cil; dd if=policy of=/sys/fs/selinux/load bs=1M; echo 1 >/sys/fs/selinux/enforce`)
+
+	for pod, privileged := range map[string]bool{"confined": false, "privileged": true} {
+		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {resourceClaims: [{name: a, resourceClaimTemplateName: mps}],
+			containers: [{name: work, image: %q, command: [sleep, 1d], securityContext: {privileged: %t}, resources: {claims: [{name: a}]}}]}}`, pod, cluster.BusyboxImage, privileged)
+	}
+	r.Do("kubectl wait --for=condition=Ready --timeout=15m pod/confined pod/privileged")
+	r.Await(`"message":"[^"]*SELinux.*"status":"False"`, r.condition("confined", "MPS", ""))
+	r.Await("^True$", r.condition("privileged", "MPS", ".status"))
+
+	r.limitedByLibrary("strict-library", false)
 }
