@@ -121,7 +121,8 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: plugin.Namespace, Name: name,
-			Labels: map[string]string{labelComponent: component, "sidecar.istio.io/inject": "false"},
+			Labels:      map[string]string{labelComponent: component, "sidecar.istio.io/inject": "false"},
+			Annotations: map[string]string{"linkerd.io/inject": "disabled"},
 		},
 		Spec: corev1.PodSpec{
 			RestartPolicy:                 corev1.RestartPolicyNever,

@@ -15,6 +15,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/internal/fleet/stranded"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
@@ -136,11 +137,11 @@ func nodeNames(pods []stranded.Pod) string {
 }
 
 func isPlugin(set *appsv1.DaemonSet) bool {
-	return set.Labels[labelComponent] == componentPlugin && set.Spec.Template.Spec.Containers[0].Name == "plugin"
+	return set.Labels[labelComponent] == componentPlugin && chartpod.Program(&set.Spec.Template.Spec).Name == "plugin"
 }
 
 func isExporter(set *appsv1.DaemonSet) bool {
-	return set.Labels[labelComponent] == "exporter" && slices.Contains(set.Spec.Template.Spec.Containers[0].Command, "/usr/bin/apportion-exporter")
+	return set.Labels[labelComponent] == "exporter" && slices.Contains(chartpod.Program(&set.Spec.Template.Spec).Command, "/usr/bin/apportion-exporter")
 }
 
 func isOperators(set *appsv1.DaemonSet) bool {

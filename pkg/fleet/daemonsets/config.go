@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
@@ -30,7 +31,7 @@ func chartPolicy(plugin *appsv1.DaemonSet) (devicemodel.Policy, error) {
 		"SHARING_MAX_SHARES": &p.Sharing.MaxShares, "SHARING_REPLICAS": &p.Sharing.Replicas, "SHARING_RENAME": &p.Sharing.Rename,
 		"SHARING_PRODUCTS": &entries, "PARTITION_REPLICAS": &replicas,
 	}
-	for _, variable := range plugin.Spec.Template.Spec.Containers[0].Env {
+	for _, variable := range chartpod.Program(&plugin.Spec.Template.Spec).Env {
 		switch into := values[variable.Name]; {
 		case variable.Name == "SHARING_STRATEGY":
 			p.Sharing.Strategy = devicemodel.SharingStrategy(variable.Value)
@@ -58,7 +59,7 @@ func validate(plugin *appsv1.DaemonSet, chart devicemodel.Policy, c fleet.NodeCo
 	}
 	containers := plugin.Spec.Template.Spec.Containers
 	servesByType := plugin.Annotations[annotationExtendedClasses] != "true" &&
-		slices.ContainsFunc(containers[0].Args, func(argument string) bool { return strings.HasPrefix(argument, "--extended-resource-name=") })
+		slices.ContainsFunc(chartpod.Program(&plugin.Spec.Template.Spec).Args, func(argument string) bool { return strings.HasPrefix(argument, "--extended-resource-name=") })
 	if servesByType && policy.NeedsExtendedClasses() {
 		return errors.New("with rename, or the MIG strategy single, pods would get the wrong devices or none: set the chart's value deviceClasses.extended.enabled")
 	}
@@ -155,7 +156,7 @@ func addList[T any](set *appsv1.DaemonSet, name string, list []T) error {
 
 // Warnings name the profiles that are valid, but whose replicas have no effect.
 func (t Templates) Warnings(spec fleet.GPUFleetSpec) (lines []string) {
-	chartShares := !slices.Contains(t.Plugin.Spec.Template.Spec.Containers[0].Env, corev1.EnvVar{Name: "NO_SHARES", Value: "true"})
+	chartShares := !slices.Contains(chartpod.Program(&t.Plugin.Spec.Template.Spec).Env, corev1.EnvVar{Name: "NO_SHARES", Value: "true"})
 	for _, profile := range spec.Profiles {
 		// Build reports a config that is not valid.
 		own, err := nodeconfig.Apply(devicemodel.Policy{}, profile.Config)

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 )
@@ -79,7 +80,7 @@ func (t Templates) Build(spec fleet.GPUFleetSpec) ([]*appsv1.DaemonSet, error) {
 		return nil, err
 	}
 	t = t.For(spec)
-	if !slices.Contains(t.Plugin.Spec.Template.Spec.Containers[0].Args, "--node-labels=false") {
+	if !slices.Contains(chartpod.Program(&t.Plugin.Spec.Template.Spec).Args, "--node-labels=false") {
 		if err := checkSelectors(chart, spec.Profiles); err != nil {
 			return nil, err
 		}
@@ -169,13 +170,13 @@ func setDriverRoot(pod *corev1.PodSpec, root string) {
 // addFlag gives the program a flag, which wins over the chart's environment variable. A flag that is
 // a list may be given several times.
 func addFlag(set *appsv1.DaemonSet, name string, value any) {
-	program := &set.Spec.Template.Spec.Containers[0]
+	program := chartpod.Program(&set.Spec.Template.Spec)
 	program.Args = append(program.Args, fmt.Sprintf("--%s=%v", name, value))
 }
 
 // extendFlag adds to a list that the chart may have begun in the flag's environment variable.
 func extendFlag(set *appsv1.DaemonSet, name string, value any) {
-	program := &set.Spec.Template.Spec.Containers[0]
+	program := chartpod.Program(&set.Spec.Template.Spec)
 	if !slices.ContainsFunc(program.Args, func(argument string) bool { return strings.HasPrefix(argument, "--"+name+"=") }) {
 		for _, variable := range program.Env {
 			if variable.Name == strings.ToUpper(strings.ReplaceAll(name, "-", "_")) && variable.Value != "" {

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 )
 
 // CreatesPartitions says whether the plugin of a node with some labels creates MIG partitions on demand.
@@ -17,5 +18,5 @@ func (t Templates) CreatesPartitions(profiles []fleet.Profile, node labels.Set) 
 			return *enabled
 		}
 	}
-	return !slices.Contains(t.Plugin.Spec.Template.Spec.Containers[0].Env, corev1.EnvVar{Name: "NO_PARTITIONS", Value: "true"})
+	return !slices.Contains(chartpod.Program(&t.Plugin.Spec.Template.Spec).Env, corev1.EnvVar{Name: "NO_PARTITIONS", Value: "true"})
 }

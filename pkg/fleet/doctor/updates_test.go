@@ -42,6 +42,7 @@ func TestAHaltedUpdateIsReported(t *testing.T) {
 		"slow":                    {besideOld(2, slow), false},
 		"never scheduled":         {besideOld(2, unscheduled), true},
 		"starting":                {besideOld(400, ""), false},
+		"behind a sidecar":        {besideOld(2, "spec: {containers: [{name: proxy}, {name: plugin, env: [{name: UPDATE_TRIAL, value: 600s}]}]}"), false},
 		"a long trial":            {besideOld(2, "spec: {containers: [{name: plugin, env: [{name: UPDATE_TRIAL, value: 600s}]}]}"), false},
 		"before the takeover":     {[]corev1.Pod{pod("a", "old", 1, 0), pod("a", "new", 2, 3)}, true},
 		"after the takeover":      {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "new", 2, 3)}, true},

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/internal/update"
 	"apportion.dev/apportion/pkg/fleet/rollout"
@@ -141,7 +142,7 @@ func programOf(set *appsv1.DaemonSet, pods []corev1.Pod) *program {
 		return nil
 	}
 	spec := &set.Spec.Template.Spec
-	p := &program{container: spec.Containers[0].Name, placement: update.PlacementOf(spec), onNode: map[string][]*corev1.Pod{}}
+	p := &program{container: chartpod.Program(spec).Name, placement: update.PlacementOf(spec), onNode: map[string][]*corev1.Pod{}}
 	for i := range pods {
 		if pod := &pods[i]; labels.ValidatedSetSelector(set.Spec.Selector.MatchLabels).Matches(labels.Set(pod.Labels)) {
 			p.onNode[pod.Spec.NodeName] = append(p.onNode[pod.Spec.NodeName], pod)

@@ -36,6 +36,7 @@ metadata:
     apportion.dev/hook: test
     sidecar.istio.io/inject: "false"
   annotations:
+    linkerd.io/inject: disabled
     helm.sh/hook: test
     # It stays for its log, until the next test or the uninstall.
     helm.sh/hook-delete-policy: before-hook-creation

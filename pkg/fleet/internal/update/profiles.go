@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 )
@@ -65,7 +66,7 @@ func (p profiles) step(nodes []Node, now time.Time) changes {
 		c.InUse.Insert(has)
 		_, changing := n.Object.Annotations[fleet.AnnotationProfileChange]
 		// A node without a working plugin has nothing to lose, and must not hold up the others.
-		serves := daemon.WhyNotRunning(n.Object, n.Pods, p.Template.Spec.Template.Spec.Containers[0].Name) == "" && !anyCrashing(n.Pods, now)
+		serves := daemon.WhyNotRunning(n.Object, n.Pods, chartpod.Program(&p.Template.Spec.Template.Spec).Name) == "" && !anyCrashing(n.Pods, now)
 		switch {
 		case has == wants:
 		case !placement.Includes(n.Object):
