@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,5 +114,39 @@ func wantHeard(t *testing.T, event, condition string) {
 	})
 	if calls != 2 {
 		t.Errorf("there were %d calls, want 2", calls)
+	}
+}
+
+// The server refuses a change of owners, as with OwnerReferencesPermissionEnforcement.
+func TestAGPUNodeWithoutAnOwnerIsWrittenOnlyForItsStatus(t *testing.T) {
+	stored := fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
+	var writes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			writes.Add(1)
+			var sent fleet.GPUNode
+			if err := json.NewDecoder(r.Body).Decode(&sent); err != nil || len(sent.OwnerReferences) > 0 {
+				http.Error(w, "forbidden", http.StatusForbidden)
+				return
+			}
+			stored = sent
+		}
+
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(stored); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer server.Close()
+	client, err := NewClient(&rest.Config{Host: server.URL, QPS: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, want := range []int32{2, 0} {
+		err := client.Write(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, fleet.GPUNodeStatus{Product: "T4"})
+		if got := writes.Swap(0); err != nil || got != want {
+			t.Errorf("got %d writes and %v, want %d writes", got, err, want)
+		}
 	}
 }
