@@ -2,10 +2,15 @@ package nvidia
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+
+	oci "github.com/opencontainers/runtime-spec/specs-go"
 
 	"apportion.dev/apportion/internal/gpu/measure"
 )
@@ -143,5 +148,44 @@ func TestTheWatchdogNamesThePodAboveItsShare(t *testing.T) {
 		if modest.hasEvent("MemoryOverrun") {
 			t.Error("the pod that took the advised memory has the Event MemoryOverrun")
 		}
+	})
+}
+
+// privileged gives a container all of the node's devices, as containerd does.
+func privileged(c *container) {
+	c.config.Linux.Resources.Devices = []oci.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
+	for _, pattern := range []string{"/dev/nvidia[0-9]*", "/dev/nvidia-caps/*"} {
+		// The patterns are valid.
+		paths, _ := filepath.Glob(pattern)
+		for _, path := range paths {
+			c.config.Mounts = append(c.config.Mounts, oci.Mount{Source: path, Destination: path, Options: []string{"bind"}})
+		}
+	}
+}
+
+func TestTheManualsCommandSelectsThePrivilegedContainersDevice(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/troubleshooting.md")
+	noError(t, err)
+	command := string(regexp.MustCompile("export CUDA_VISIBLE_DEVICES=[^`]*").Find(manual))
+
+	overDouble(t, setup{gpus: 4, short: true}, func(t *testing.T, m *machine) {
+		m.allowPartitions(3)
+		n := m.startPlugin()
+		selects := func(p *pod, want sight) {
+			program := want.program(rootUser)
+			program.image = privileged
+			program.setVariables = command
+			want.check(t, p.run(program))
+		}
+
+		whole := n.admit(gpuName(2), nil)
+		if seen := whole.run(cudaProgram{image: privileged}).Devices; len(seen) != 4 {
+			t.Errorf("without the command, CUDA sees %+v, want all four GPUs", seen)
+		}
+		selects(whole, wholeGPU(2))
+
+		selects(n.admit(partitionName(3, "1g-10gb", 0), nil), smallPartition(3))
+		selects(n.admit(gpuName(1), amounts{"memory": "10Gi"}), wholeGPU(1))
+		selects(whole, wholeGPU(2))
 	})
 }

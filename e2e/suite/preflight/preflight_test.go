@@ -295,6 +295,7 @@ func testDefaults(t *testing.T, r *rig) {
 		t.Log("\n" + text)
 		r.run(t, auditor, 2, "--ignore", "vulcano")
 	})
+	t.Run("admission policies", func(t *testing.T) { testPolicies(t, r) })
 	t.Run("the files install", func(t *testing.T) { testFiles(t, r) })
 }
 
