@@ -92,7 +92,7 @@ func atMostTwo(r shell.Rig) {
 	r.Must(r.Cluster.Apply(r.Context(), manifestOfGuide(r, "two-gpus.yaml")))
 	for _, namespace := range []string{"plain", "converted"} {
 		createNamespace(r, namespace)
-		r.Do("kubectl label gpus=capped namespace " + namespace)
+		r.Do("kubectl label namespace " + namespace + " gpus=capped")
 	}
 	r.Do("kubectl label namespace converted apportion.dev/translate-counts=true")
 
