@@ -21,7 +21,9 @@ import (
 	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
-// stuckRig breaks pods on node a. The controls run on nodes b and c.
+const extendedGPU = "resources: {limits: {nvidia.com/gpu: 1}}, "
+
+// stuckRig breaks pods on nodes a and d. The controls run on nodes b and c.
 type stuckRig struct {
 	shell.Rig
 	gpus []fakegpu.GPUSummary
@@ -34,7 +36,8 @@ func TestDoctorNamesPodsThatCannotStartOrEnd(t *testing.T) {
 	r := &stuckRig{want: map[string]string{}, Rig: shell.Start(t, "stuck",
 		cluster.NodeSpec{Name: "a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
 		cluster.NodeSpec{Name: "b", FakeGPUs: "h100-sxm5-80gb:4", DefaultTimers: true},
-		cluster.NodeSpec{Name: "c", FakeGPUs: "h100-sxm5-80gb:1", DefaultTimers: true})}
+		cluster.NodeSpec{Name: "c", FakeGPUs: "h100-sxm5-80gb:1", DefaultTimers: true},
+		cluster.NodeSpec{Name: "d", FakeGPUs: "h100-sxm5-80gb:2", DefaultTimers: true})}
 	r.Install("webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: b}}")
 	machine, err := r.Machine("a").Summary()
 	r.Must(err)
@@ -46,6 +49,7 @@ func TestDoctorNamesPodsThatCannotStartOrEnd(t *testing.T) {
 
 	r.startControls()
 	r.keepPodsFromStarting()
+	r.failAJob()
 	if result := r.awaitLines(); !result.Report().Ready || !regexp.MustCompile(`\na .* Ready,PodsStuck`).MatchString(result.Text()) {
 		t.Errorf("with only warnings, the report is:\n%s", result.Text())
 	}
@@ -55,8 +59,8 @@ func TestDoctorNamesPodsThatCannotStartOrEnd(t *testing.T) {
 	r.Await("team-a +holder +holder", "kubectl exec -n apportion-system "+plugin.Name+" -c plugin -- apportion owners --socket "+cluster.PluginDir+"/ownership/ownership.sock")
 
 	r.keepPodsFromEnding()
-	if result := r.awaitLines(); result.Report().Ready || len(result.Problems) != 3 {
-		t.Errorf("with three pods that cannot end, the report is:\n%s", result.Text())
+	if result := r.awaitLines(); result.Report().Ready || len(result.Problems) != 4 || !strings.Contains(result.Text(), "\na\n  Problem: Pod team-b/") {
+		t.Errorf("with four pods that cannot end, the report is:\n%s", result.Text())
 	}
 	r.Await("unable to end.*UnprepareFailed", "apportion explain team-b/finished")
 	r.Await("^$", "kubectl get gpunodes -o jsonpath={..stuckPods}")
@@ -70,7 +74,8 @@ func TestDoctorNamesPodsThatCannotStartOrEnd(t *testing.T) {
 	for _, repair := range r.repairs {
 		r.Must(repair())
 	}
-	r.Do("kubectl delete pods -n team-a holder host-users bad-config --wait=false")
+	r.Do("kubectl delete pods -n team-a holder host-users extended-host-users bad-config --wait=false")
+	r.Do("kubectl delete job -n team-a hook-fails-job --cascade=foreground")
 	r.Do("kubectl delete pod -n team-b predecessor --wait=false")
 	clear(r.want)
 	r.Patience = 5 * time.Minute // The kubelet plugin releases a deleted claim within minutes.
@@ -242,25 +247,37 @@ func (r *stuckRig) keepPodsFromStarting() {
 	r.pod("team-a/host-users", "b", "", "hostUsers: false, ")
 	r.want["team-a/host-users"] = prepare + "hostUsers: false"
 
+	r.pod("team-a/extended-host-users", "d", extendedGPU, "hostUsers: false, ")
+	r.want["team-a/extended-host-users"] = prepare + "hostUsers: false"
+
 	r.claim("team-a/bad-config", "mig.apportion.dev", "true", `{opaque: {driver: gpu.apportion.dev, parameters: {apiVersion: resource.apportion.dev/v1alpha1,
 		kind: MIGConfig, memory: {enforcement: Required}, sharing: {mps: {enforcement: Required}}}}}`)
 	r.withClaim("team-a/bad-config", "b", "bad-config", "", "")
 	r.want["team-a/bad-config"] = prepare + "requires MPS"
 }
 
+// failAJob needs the failing hook. Its pods are not stuck, so doctor does not wait five minutes to name them.
+func (r *stuckRig) failAJob() {
+	r.Apply(`{apiVersion: batch/v1, kind: Job, metadata: {namespace: team-a, name: hook-fails-job}, spec: {backoffLimit: 1, template: {spec: {restartPolicy: Never,
+		nodeSelector: {kubernetes.io/hostname: a}, containers: [{%s name: main, image: %q, command: ["true"]}]}}}}`, extendedGPU, cluster.BusyboxImage)
+	r.Await(`\n  2 pods of Job team-a/hook-fails-job failed at their start .* refused container main: "error running .*nobody foresaw this`, "apportion doctor a")
+}
+
 func (r *stuckRig) keepPodsFromEnding() {
+	r.pod("team-b/extended-stays", "d", extendedGPU, "")
 	r.onGPU("team-b/spec-stays", 5, "gpu", "")
 	r.onGPU("team-b/partition-stays", 6, "mig", "")
 	r.claim("team-b/finished", "gpu.apportion.dev", "true", "")
 	r.withClaim("team-b/finished", "a", "finished", `command: [sh, -c, "until [ -e /end ]; do sleep 1; done"], `, "restartPolicy: Never, ")
-	for _, name := range []string{"team-b/spec-stays", "team-b/partition-stays", "team-b/finished"} {
+	for _, name := range []string{"team-b/spec-stays", "team-b/partition-stays", "team-b/finished", "team-b/extended-stays"} {
 		r.awaitReady(name)
 		r.want[name] = "unable to end .* UnprepareFailed says: .*undo"
 	}
 
 	r.blockSpec("a", "team-b/spec-stays")
 	r.blockSpec("a", "team-b/finished")
+	r.blockSpec("d", "team-b/"+r.Do("kubectl get pod -n team-b extended-stays -o jsonpath={.status.extendedResourceClaimStatus.resourceClaimName}"))
 	r.failCall(6, "mig-destroy", "unknown")
-	r.Do("kubectl delete pods -n team-b spec-stays partition-stays --wait=false")
+	r.Do("kubectl delete pods -n team-b spec-stays partition-stays extended-stays --wait=false")
 	r.Do("kubectl exec -n team-b finished -- touch /end")
 }

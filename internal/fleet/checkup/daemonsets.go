@@ -36,7 +36,7 @@ func (c *cluster) checkRefusedPods(ctx context.Context) (found Findings, _ error
 			return found, err
 		}
 		if problem := refused.Problem(&set, events.Items, pods.Items, c.Now); problem != "" {
-			found.Problems = append(found.Problems, problem)
+			found.addProblem(problem)
 		}
 	}
 	return found, nil

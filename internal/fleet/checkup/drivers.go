@@ -29,7 +29,7 @@ func (c *cluster) checkDriverName(ctx context.Context) (found Findings, _ error)
 
 	for _, node := range c.gpuNodes {
 		if driver == drivername.NVIDIA && node.Status.FencedBy == fleet.FencedByDRADriver && node.Status.Stage != fleet.StageUnknown {
-			found.Problems = append(found.Problems, fmt.Sprintf("Node %s runs both Apportion and NVIDIA's DRA driver under the name %s. That is not supported, "+
+			found.addProblem(fmt.Sprintf("Node %s runs both Apportion and NVIDIA's DRA driver under the name %s. That is not supported, "+
 				"and a GPU can be allocated twice; drain the node and remove one of them, as in %s", node.Name, driver, drivername.MoveGuide))
 		}
 	}
@@ -37,7 +37,7 @@ func (c *cluster) checkDriverName(ctx context.Context) (found Findings, _ error)
 	for _, class := range []string{driver, drivername.PartitionClass(driver)} {
 		_, err := c.Client.ResourceV1().DeviceClasses().Get(ctx, class, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
-			found.Problems = append(found.Problems, "The DeviceClass "+class+" is missing, so new pods that need it stay Pending; run helm upgrade for Apportion to create it again")
+			found.addProblem("The DeviceClass " + class + " is missing, so new pods that need it stay Pending; run helm upgrade for Apportion to create it again")
 		} else if err != nil {
 			return found, err
 		}
@@ -108,7 +108,7 @@ func (c *cluster) checkNVIDIANodes(ctx context.Context, pods map[string][]string
 		if slices.ContainsFunc(published.Items, func(slice resourceapi.ResourceSlice) bool {
 			return len(slice.Spec.Devices) > 0 && drivername.IsNVIDIADevice(slice.Spec.Driver, slice.Spec.Devices[0].Name)
 		}) {
-			found.Problems = append(found.Problems, fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
+			found.addProblem(fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
 				node, strings.Join(slices.Compact(slices.Sorted(slices.Values(pods[node]))), ", ")))
 		}
 	}

@@ -39,7 +39,7 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 		says := func(lines []string, want string) bool {
 			return (len(lines) == 0) == (want == "") && strings.Contains(strings.Join(lines, ""), want)
 		}
-		if err != nil || !says(found.NodeWarnings[test.node], test.warning) || !says(found.Problems, test.problem) {
+		if err != nil || !says(found.NodeWarnings[test.node], test.warning) || !says((&Result{Findings: found}).Report().Problems, test.problem) {
 			t.Errorf("%s: the warnings are %q and the problems %q (%v)", name, found.NodeWarnings, found.Problems, err)
 		}
 	}

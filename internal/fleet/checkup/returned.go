@@ -36,8 +36,8 @@ func (c *cluster) checkReturnedNodes(ctx context.Context) (Findings, error) {
 		return found, err
 	}
 	for _, node := range unserved {
-		found.Problems = append(found.Problems, "Node "+node+" offers no GPUs, because it waits for the device plugin, which the GPU Operator's ClusterPolicy disables; "+
-			"enable the device plugin, or run "+removeMigrateLabel(node))
+		found.addProblem("Node " + node + " offers no GPUs, because it waits for the device plugin, which the GPU Operator's ClusterPolicy disables; " +
+			"enable the device plugin, or run " + removeMigrateLabel(node))
 	}
 	return found, nil
 }
