@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -68,11 +69,19 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.requests("cpu", "10")
 			c.urgent.Spec.Priority, c.pod("a-0").Spec.Containers = new(int32(10)), c.urgent.Spec.Containers
 		}, want: []string{"Evict lab/a-0 (priority 0) from a."}},
-		{name: "a terminating pod", cluster: func(c *cluster) {
-			c.node("a", l4, "whole")
+		{name: "a terminating pod", cluster: terminating, want: []string{"Wait: pods that are terminating on a will make room."}},
+		{name: "a terminating pod that is not yet overdue", options: later(5 * time.Minute), cluster: terminating,
+			want: []string{"Wait: pods that are terminating on a will make room."}},
+		{name: "an overdue pod", options: later(6 * time.Minute), cluster: terminating, want: []string{overdue, "Add a node of type g6.xlarge."}},
+		{name: "an overdue pod, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
+			terminating(c)
+			c.urgent.Spec.PreemptionPolicy = new(corev1.PreemptNever)
+		}, want: []string{overdue, "Add a node of type g6.xlarge."}},
+		{name: "an overdue pod that is not in the way", options: later(time.Hour), cluster: func(c *cluster) {
+			c.node("a", l4, "whole 4Gi+4Gi")
 			c.asks(whole(1))
-			c.types("g6.xlarge")
-			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
+			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now.Add(time.Hour)))
+			c.pod("a-1").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
 		}, want: []string{"Wait: pods that are terminating on a will make room."}},
 		{name: "equal priority", cluster: func(c *cluster) {
 			c.node("a", l4, "whole")
@@ -330,4 +339,18 @@ func TestReplicasAreBlamedOnlyOnGPUsThatAreLargeEnough(t *testing.T) {
 			t.Errorf("want %q in %s", test.want, text)
 		}
 	}
+}
+
+const overdue = "A terminating pod on a is more than five minutes past its grace period, so waiting for it may not help. Ask your administrator to run `apportion doctor a`."
+
+// terminating has one GPU, whose pod should have ended at plantest.Now.
+func terminating(c *cluster) {
+	c.node("a", l4, "whole")
+	c.asks(whole(1))
+	c.types("g6.xlarge")
+	c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
+}
+
+func later(by time.Duration) why.Options {
+	return why.Options{Plan: simulate.Options{Now: plantest.Now.Add(by)}}
 }
