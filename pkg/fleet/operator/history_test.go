@@ -131,6 +131,7 @@ func TestThePromisesHoldInFixedHistories(t *testing.T) {
 		"a migration is paused before its deadline":     {{job, 1, 40, 0}, {evictLate, 1, 1, 0}, {replace, 2, 1, 0}, {pause, 3, 20, 0}},
 		"the cache lacks a write whose answer was lost": {{pluginDown, 1, 3, 0}, {upgrade, 2, 1, 0}, {lostAnswer, 2, 1, 1}, {staleNodes, 2, 5, 0}},
 		"the device plugin is enabled again":            {{pluginDisabled, 1, 30, 0}, {joinsLater, 0, 10, 1}, {job, 15, 40, 1}},
+		"a return without the label is called off":      {{failedList, 14, 11, 3}, {pluginDisabled, 14, 6, 2}, {goBack, 17, 2, 1}},
 		"an upgraded node dies for another reason":      {{upgrade, 1, 1, 0}, {nodeDown, 10, 90, 0}},
 	} {
 		if w := play(t, history); w.broken != "" {
