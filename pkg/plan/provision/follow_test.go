@@ -322,3 +322,17 @@ func TestAPodWithACostlySelectorIsLeftOutAndDelaysNobody(t *testing.T) {
 	w.after(9*time.Minute, "NodeLaunched")
 	w.after(time.Minute, "NodeAwaited a,b")
 }
+
+// Until its NVIDIA driver works, a node has no pool, or an empty one if 0.13.0 has published it.
+func TestANodeWithoutItsDriverIsAwaitedWithAndWithoutAPool(t *testing.T) {
+	for _, pools := range []int{0, 1} {
+		w := newWorld(t, "a")
+		w.after(0, "NodePlanned a in a")
+		w.register()
+		w.Slices[0].Spec.Devices = nil
+		w.Slices = w.Slices[:pools]
+
+		w.after(15 * time.Minute)
+		w.after(time.Second, "NodeNotReady delete", "NodePlanned a in b")
+	}
+}
