@@ -17,6 +17,7 @@ func TestDoctorNamesContainersThatLostTheirMPSDaemon(t *testing.T) {
 	const claims = `"resources":{"claims":[{"name":"gpu"}]}`
 	kubeconfig := kubeconfigFor(t, map[string]string{
 		"/apis/fleet.apportion.dev/v1alpha1/gpunodes": `{"items":[{"metadata":{"name":"n"},"status":{"gpus":2,"stage":"Ready"}}]}`,
+		"/api/v1/nodes":  `{"items":[{"metadata":{"name":"n"}}]}`,
 		"/api/v1/events": `{"items":[` + event("server") + "," + event("server") + `]}`,
 		"/api/v1/namespaces/team/pods/server": `{"metadata":{"namespace":"team","name":"server"},
 			"spec":{"nodeName":"n","containers":[{"name":"old",` + claims + `},{"name":"restarted",` + claims + `},{"name":"ended",` + claims + `},{"name":"proxy"},{"name":"count"}]},
