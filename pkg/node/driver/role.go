@@ -47,7 +47,7 @@ func (d *Driver) takeLock(ctx context.Context, kubelet *listener) (*os.File, err
 	case d.config.Role == RoleStandBy:
 		probes := &listener{listen: func() (func(), error) { return startServers(ctx, podServers(d.config, d.Metrics, passingProbes())) }}
 		defer probes.stop()
-		return d.handover.Lock(ctx, handover.Waiting{Listen: probes.start})
+		return d.handover.Lock(ctx, handover.Waiting{Listen: probes.start, HasYielded: true})
 	default:
 		check := takeoverCheck{config: d.config, library: d.Library, api: newAPIProbe(d.config, d.Client)}
 		return d.handover.Lock(ctx, handover.Waiting{Check: check.run, Listen: kubelet.start, AskToYield: d.config.Role == RoleTakeOver})

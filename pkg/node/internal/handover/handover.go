@@ -66,6 +66,9 @@ type Waiting struct {
 	Listen func() error
 	// AskToYield asks the other plugin for the node, and requires a trial of this one.
 	AskToYield bool
+	// HasYielded gives the plugin that asked time to take the lock. Otherwise this one could take it back
+	// again and again, until the other's trial is over without a takeover. It needs Listen.
+	HasYielded bool
 }
 
 // lockFile contains the path of its holder's socket.
@@ -78,7 +81,18 @@ func (h *Handover) Lock(ctx context.Context, waiting Waiting) (*os.File, error) 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
-	lock, err := atomicfile.Lock(ctx, h.lockFile(), func() error {
+	if waiting.HasYielded {
+		if err := letOtherGoFirst(ctx, waiting); err != nil {
+			return nil, err
+		}
+	}
+
+	// Up to release 0.13.0, a plugin that has yielded takes the lock back as soon as it can.
+	takeLock := atomicfile.Lock
+	if waiting.AskToYield {
+		takeLock = atomicfile.LockEagerly
+	}
+	lock, err := takeLock(ctx, h.lockFile(), func() error {
 		klog.FromContext(ctx).Info("Another plugin is active on this node; this one takes over when it ends")
 		if waiting.Listen == nil {
 			return nil

@@ -11,6 +11,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
+
+	"apportion.dev/apportion/internal/util/atomicfile"
 )
 
 // With a surge, the DaemonSet controller stops counting a node once its old pod is gone
@@ -43,6 +45,19 @@ func (h *Handover) ServeYield(ctx context.Context, end func(error)) {
 	if conn, err := listener.Accept(); err == nil {
 		end(errors.Join(ErrYielded, conn.Close()))
 	}
+}
+
+// letOtherGoFirst cannot await the other plugin's takeover instead, because that plugin may have crashed.
+func letOtherGoFirst(ctx context.Context, waiting Waiting) error {
+	if err := waiting.Listen(); err != nil {
+		return err
+	}
+
+	select {
+	case <-ctx.Done():
+	case <-time.After(atomicfile.LongestPoll):
+	}
+	return context.Cause(ctx)
 }
 
 // askToYield asks again and again, as the active plugin may be starting. It waits until the kubelet
