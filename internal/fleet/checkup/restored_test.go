@@ -48,10 +48,12 @@ func TestOnlyUnusedGeneratedClaimsForOurDevicesAreToBeDeleted(t *testing.T) {
 	}
 	s.add("pods", &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "used"},
-		Spec:       corev1.PodSpec{ResourceClaims: []corev1.PodResourceClaim{{ResourceClaimName: new("in-spec")}, {ResourceClaimName: new("generated")}}},
+		Spec: corev1.PodSpec{ResourceClaims: []corev1.PodResourceClaim{
+			{Name: "a", ResourceClaimName: new("in-spec")}, {Name: "b", ResourceClaimName: new("generated")}, {Name: "c", ResourceClaimTemplateName: new("gpu")},
+		}},
 		Status: corev1.PodStatus{
 			Phase:                       corev1.PodSucceeded,
-			ResourceClaimStatuses:       []corev1.PodResourceClaimStatus{{ResourceClaimName: new("in-status")}},
+			ResourceClaimStatuses:       []corev1.PodResourceClaimStatus{{Name: "c", ResourceClaimName: new("in-status")}},
 			ExtendedResourceClaimStatus: &corev1.PodExtendedResourceClaimStatus{ResourceClaimName: "in-extended"},
 		},
 	})

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/ownership"
 )
 
 // FailedStarts folds the pods with claims that have failed because the container runtime refused them.
@@ -35,7 +36,7 @@ type FailedStart struct {
 func (f FailedStarts) Add(pod *corev1.Pod, now time.Time) {
 	refusal := podstatus.RuntimeRefusal(pod)
 	at := latest(falseSince(pod, corev1.ContainersReady), lastEnd(pod))
-	if !hasClaims(pod) || refusal == "" || isWrongCommand(refusal) || now.Sub(at) > time.Hour {
+	if !ownership.HasClaims(pod) || refusal == "" || isWrongCommand(refusal) || now.Sub(at) > time.Hour {
 		return
 	}
 
