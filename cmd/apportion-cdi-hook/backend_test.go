@@ -12,9 +12,9 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/testing/cgrouptest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/node/memlimit"
+	"apportion.dev/apportion/pkg/testing/cgrouptest"
 )
 
 // node is a rig with a backend, whose container is in a tree of cgroup v2.

@@ -33,6 +33,6 @@ func TestTheDRALibraryUsesTheTypedComparisons(t *testing.T) {
 		}
 	})
 	if allocations >= entries {
-		t.Errorf("a comparison allocates %v times, so the plugin is slower: internal/util/fastequal must be initialized before the DRA library", allocations)
+		t.Errorf("a comparison allocates %v times, so the plugin is slower: pkg/util/fastequal must be initialized before the DRA library", allocations)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"apportion.dev/apportion/internal/node/mpshook"
+	"apportion.dev/apportion/pkg/node/mpshook"
 )
 
 func main() {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	gpucheck "apportion.dev/apportion/internal/fleet/check"
+	gpucheck "apportion.dev/apportion/pkg/fleet/check"
 )
 
 // errCheckFailed is the exit status if a row failed, or none passed.

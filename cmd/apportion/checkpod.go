@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/gpu/cuda"
-	"apportion.dev/apportion/internal/gpu/measure"
+	"apportion.dev/apportion/pkg/gpu/cuda"
+	"apportion.dev/apportion/pkg/gpu/measure"
 )
 
 func newCheckPodCommand() *cobra.Command {

@@ -12,8 +12,8 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
-	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 func newConvertCommand() *cobra.Command {

@@ -14,9 +14,9 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
-	"apportion.dev/apportion/internal/protocol/computedomain"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/release"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
 )
 
 // freeWithin is how long the node's programs may take to let go of the driver: they may be

@@ -14,8 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/node/control"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // nameFinder gives --driver-name the installed name, unless the user has given one.

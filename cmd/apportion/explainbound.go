@@ -10,14 +10,14 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"apportion.dev/apportion/internal/fleet/gpupods"
-	"apportion.dev/apportion/internal/gpu/deviceset"
 	"apportion.dev/apportion/internal/plan/causes"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/protocol/nodeproblem"
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/fleet/gpupods"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // boundPodProblem says why a pod on a node lacks its GPUs, or has too many. It is empty if nothing is known.

@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/protocol/memoryquota"
 )
 
 // asMember forbids all lists outside the context's namespace, except those of some resources.

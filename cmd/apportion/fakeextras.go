@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/internal/fake/fakeimex"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fake/fakeimex"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 func (o *fakeOptions) addCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/nodeflags"
 	"apportion.dev/apportion/cmd/internal/sharing"
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // helpWidth is that of help without a terminal.

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // kubeconfigFor writes a kubeconfig whose context "gpus", with namespace "team", is a server that

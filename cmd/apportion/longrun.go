@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // stoppable makes a command return as soon as its context ends, as on Ctrl-C or SIGTERM, even while

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/plan/assume"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
 	"apportion.dev/apportion/pkg/node/gpunode"
+	"apportion.dev/apportion/pkg/plan/assume"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 )
 

@@ -11,10 +11,10 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/util/display"
-	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/util/kubebugs"
 )
 
 // installedSettings is the content of [drivername.NewNodesAnnotation].

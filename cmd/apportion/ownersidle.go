@@ -13,10 +13,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/util/display"
-	"apportion.dev/apportion/internal/util/scrape"
 	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/ownership/report"
+	"apportion.dev/apportion/pkg/protocol/scrape"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // idleFlags are the flags of "owners --idle".

@@ -13,8 +13,8 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/deployments/helm"
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/preflight"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Exit statuses of preflight.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // outputFlag is the value of -o, or of another flag that takes one of a few words.

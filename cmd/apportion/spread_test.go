@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // savedWithCounts writes a cluster that converts counts to a file.

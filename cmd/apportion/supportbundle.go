@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/fleet/bundle"
-	gpucheck "apportion.dev/apportion/internal/fleet/check"
 	"apportion.dev/apportion/internal/fleet/checkup"
+	"apportion.dev/apportion/pkg/fleet/bundle"
+	gpucheck "apportion.dev/apportion/pkg/fleet/check"
 )
 
 // bundleTimeout bounds finding what to collect, and reading each file.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // listedType is an instance type as the list shows it.

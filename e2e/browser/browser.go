@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // Map is a running "apportion map".

@@ -21,7 +21,6 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"apportion.dev/apportion/e2e/browser"
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"
@@ -29,6 +28,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 var shots = flag.String("shots", "", "Directory for screenshots; none are made if empty.")

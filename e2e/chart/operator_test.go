@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/fleet/installer"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
+	"apportion.dev/apportion/pkg/fleet/installer"
 )
 
 func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {

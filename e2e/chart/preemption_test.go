@@ -13,7 +13,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 func operatorPod(t *testing.T, values string) corev1.PodTemplateSpec {

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // process is one long-lived program of the cluster. It outlives the program that

@@ -38,11 +38,11 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/typefile"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 const (

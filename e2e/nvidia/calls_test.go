@@ -157,7 +157,7 @@ func readCalls(t *testing.T) (b binding, users []user) {
 	repository, err := image.FindRepository()
 	noError(t, err)
 	config := &packages.Config{Context: t.Context(), Dir: repository, Mode: packages.NeedName | packages.NeedImports}
-	all, err := packages.Load(config, "./cmd/...", "./internal/...", "./pkg/...")
+	all, err := packages.Load(config, "./cmd/...", "./pkg/...")
 	noError(t, err)
 	paths := []string{goNVML}
 	for _, p := range all {

@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"apportion.dev/apportion/build/image"
-	"apportion.dev/apportion/internal/gpu/cuda"
-	"apportion.dev/apportion/internal/gpu/measure"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
+	"apportion.dev/apportion/pkg/gpu/cuda"
+	"apportion.dev/apportion/pkg/gpu/measure"
 )
 
 // checkImage is what the container of a pod of "apportion check" is made from.

@@ -12,7 +12,7 @@ import (
 
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 
-	"apportion.dev/apportion/internal/gpu/measure"
+	"apportion.dev/apportion/pkg/gpu/measure"
 )
 
 // sight is what a CUDA program must find in its container.

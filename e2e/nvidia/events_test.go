@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"apportion.dev/apportion/internal/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/gpu/nvmlcalls"
 	"apportion.dev/apportion/pkg/gpu/release"
 )
 

@@ -12,8 +12,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/try/standalone"
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/try/standalone"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // fillWithPartitions prepares claims for the seven smallest partitions of a GPU.

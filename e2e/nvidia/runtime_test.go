@@ -11,7 +11,7 @@ import (
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/gpu/measure"
+	"apportion.dev/apportion/pkg/gpu/measure"
 )
 
 // nvidiaRuntimes returns each version in each configuration. Call it before [overDouble].

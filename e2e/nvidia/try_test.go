@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	trycontainer "apportion.dev/apportion/internal/try/container"
+	trycontainer "apportion.dev/apportion/pkg/try/container"
 )
 
 func TestTryRealReportsTheMissingGPU(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // Class is a PriorityClass above the default.

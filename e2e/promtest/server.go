@@ -20,7 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/yaml"
 
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // Options say what to run. All fields must be set.

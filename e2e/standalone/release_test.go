@@ -17,8 +17,8 @@ import (
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/shell"
-	"apportion.dev/apportion/internal/try/standalone"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 var must = shell.Must

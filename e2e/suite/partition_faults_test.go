@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 // The places where a plugin that makes or removes a partition is killed, in the

@@ -6,7 +6,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"

@@ -15,14 +15,14 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/nodeproblem"
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/ownership"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // poolLabels name a node's pool: Karpenter's, and those of EKS, GKE and AKS.

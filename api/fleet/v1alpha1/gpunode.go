@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // GPUNode reports whether a node can provide GPUs to claims and, if not, what is missing. A

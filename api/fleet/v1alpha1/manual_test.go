@@ -37,10 +37,10 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 }
 
 func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
-	inCode := found(t, `(?:Reason|reasonMoved) = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go", "internal/plan/defragment/move.go")
-	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.[wW]arn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go", "pkg/node/internal/nodewriter/*.go"))
-	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "internal/node/notice/notice.go"))
-	maps.Copy(inCode, found(t, `const \w+ = "(\w+)"`, "internal/protocol/nodeproblem/events.go"))
+	inCode := found(t, `(?:Reason|reasonMoved) = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go", "pkg/plan/defrag/apply/move.go")
+	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.[wW]arn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go", "pkg/node/nodewriter/*.go"))
+	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "pkg/node/notice/notice.go"))
+	maps.Copy(inCode, found(t, `const \w+ = "(\w+)"`, "pkg/protocol/nodeproblem/events.go"))
 	maps.Copy(inCode, map[string]bool{MigrationFenced: true, MigrationDraining: true, MigrationMigrated: true})
 
 	inManual := map[string]bool{}

@@ -25,7 +25,7 @@ import (
 	"github.com/prometheus/procfs"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 func main() {

@@ -10,7 +10,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 // warmUp is how many rounds are not measured.

@@ -11,7 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 // sliceWrites is what an event caused to be written.

@@ -12,7 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/try/standalone"
+	"apportion.dev/apportion/pkg/try/standalone"
 )
 
 // podLives is how many pods are measured, one after the other.

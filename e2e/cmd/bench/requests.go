@@ -19,8 +19,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/try/standalone"
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/try/standalone"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 // silence is how long the API server must see no request before an action counts as finished:

@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/plan/busynodes"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"apportion.dev/apportion/e2e/browser"
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 func main() {

@@ -26,9 +26,9 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 const (

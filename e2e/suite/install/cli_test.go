@@ -10,7 +10,7 @@ import (
 
 	"apportion.dev/apportion/build/release"
 	"apportion.dev/apportion/e2e/internal/shell"
-	"apportion.dev/apportion/internal/testing/moduleproxy"
+	"apportion.dev/apportion/pkg/testing/moduleproxy"
 )
 
 var must = shell.Must

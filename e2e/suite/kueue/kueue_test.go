@@ -10,7 +10,7 @@ import (
 
 	"apportion.dev/apportion/e2e/preempting"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
 )
 
 // The resources of the manual's ClusterQueue. Its quotas are 2, 2, 80Gi and 40Gi.

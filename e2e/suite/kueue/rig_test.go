@@ -25,9 +25,9 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/internal/webhook"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 const (

@@ -27,9 +27,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/e2e/kwok"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 func TestLaunches(t *testing.T) {

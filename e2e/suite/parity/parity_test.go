@@ -19,8 +19,8 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/deviceplugin"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/fleet/convert"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // Each node has two GPUs with four replicas or partitions each.

@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/internal/util/child"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 const operatorName = "apportion-operator"

@@ -9,7 +9,7 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
 )
 
 // computeDomain gets one node for two pods that have a small share and a channel each.

@@ -23,11 +23,11 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/e2e/workload"
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/util/child"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/child"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"apportion.dev/apportion/e2e/internal/shell"
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 // Like Velero, it restores the pods before their controllers, without status, owners and nodes.

@@ -15,8 +15,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/fleet/doctor"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // checkDriverName notes what a move from or to NVIDIA's DRA driver can break. It takes the driver's

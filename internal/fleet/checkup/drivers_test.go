@@ -10,7 +10,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/node/gpunode"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 var now = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 func TestATenantsDaemonSetIsNotTheKubeletPlugin(t *testing.T) {

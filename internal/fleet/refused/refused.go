@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // maxEventAge is longer than the 1,000 seconds after which the DaemonSet controller retries at the latest.

@@ -16,10 +16,10 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
-	"apportion.dev/apportion/internal/protocol/memoryquota"
-	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
+	"apportion.dev/apportion/pkg/protocol/memoryquota"
+	"apportion.dev/apportion/pkg/util/kubebugs"
 )
 
 // Doubt says why a pending pod may not be bound even where it has room; empty if nothing is known. The

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"apportion.dev/apportion/pkg/fake/internal/alive"
+	"apportion.dev/apportion/pkg/fake/alive"
 )
 
 // ErrOutOfMemory says that a GPU, or the limit of a cgroup on it, has no room for an

@@ -9,7 +9,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/pkg/fake/internal/alive"
+	"apportion.dev/apportion/pkg/fake/alive"
 )
 
 // Allocator allocates memory of a fake GPU, or of one of its MIG devices, as a process

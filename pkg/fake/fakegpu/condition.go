@@ -3,8 +3,8 @@ package fakegpu
 import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/condition"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/condition"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/chassis"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/chassis"
-	"apportion.dev/apportion/pkg/fake/internal/notsupported"
+	"apportion.dev/apportion/pkg/fake/notsupported"
 )
 
 // device is the handle of a GPU. Two handles of the same GPU are equal. It holds

@@ -7,8 +7,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/google/uuid"
 
+	"apportion.dev/apportion/pkg/fake/chassis"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/chassis"
 	"apportion.dev/apportion/pkg/fake/migrules"
 	"apportion.dev/apportion/pkg/gpu/products"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/pkg/fake/internal/notsupported"
+	"apportion.dev/apportion/pkg/fake/notsupported"
 )
 
 // recheckPeriod is how often a waiting set looks at the machine without being notified; it

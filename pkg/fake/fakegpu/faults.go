@@ -10,8 +10,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"golang.org/x/sys/unix"
 
+	"apportion.dev/apportion/pkg/fake/chassis"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/chassis"
 )
 
 // XIDFallenOffBus is the XID that is raised for a GPU that is lost.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/bell"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/bell"
-	"apportion.dev/apportion/pkg/fake/internal/notsupported"
+	"apportion.dev/apportion/pkg/fake/notsupported"
 )
 
 // library is a machine's libnvidia-ml.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/fake/chassis"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
-	"apportion.dev/apportion/pkg/fake/internal/chassis"
 )
 
 // DefaultDriverVersion is the driver of a machine whose Spec names none.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/testing/cgrouptest"
+	"apportion.dev/apportion/pkg/testing/cgrouptest"
 )
 
 func withBackend(t *testing.T, backend MemoryBackend) (*Machine, nvml.Device, cgrouptest.Tree) {

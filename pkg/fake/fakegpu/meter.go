@@ -13,7 +13,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // meterDir is the folder with a file for each GPU whose load has changed.

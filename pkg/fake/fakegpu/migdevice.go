@@ -5,8 +5,8 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/pkg/fake/internal/notsupported"
 	"apportion.dev/apportion/pkg/fake/migrules"
+	"apportion.dev/apportion/pkg/fake/notsupported"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

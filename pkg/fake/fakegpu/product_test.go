@@ -11,7 +11,7 @@ import (
 
 	"apportion.dev/apportion/pkg/gpu/products"
 
-	"apportion.dev/apportion/pkg/fake/internal/chassis"
+	"apportion.dev/apportion/pkg/fake/chassis"
 	"apportion.dev/apportion/pkg/fake/migrules"
 )
 

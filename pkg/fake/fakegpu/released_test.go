@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedMachineLoadsWhole(t *testing.T) {

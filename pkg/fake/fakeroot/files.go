@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // processor is this architecture as the kernel and Debian call it.

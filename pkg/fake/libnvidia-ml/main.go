@@ -14,7 +14,7 @@ package main
 import (
 	"runtime"
 
-	_ "apportion.dev/apportion/pkg/fake/internal/clibrary"
+	_ "apportion.dev/apportion/pkg/fake/clibrary"
 )
 
 // While it has a processor to spare, Go's runtime polls for 10 ms after each call before it takes

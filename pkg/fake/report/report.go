@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Machine is a machine as tables: its GPUs, and the partitions and processes if it has

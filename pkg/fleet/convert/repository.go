@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/userfile"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // A repository has many files of other programs, and their Helm values have keys such as "operator" too.

@@ -13,10 +13,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/gpu/nodelabels"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // annotationExtendedClasses is on the plugin's template if the chart has deviceClasses.extended.enabled.

@@ -18,9 +18,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // NoProfile is the profile of nodes that match none.

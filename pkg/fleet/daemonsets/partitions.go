@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/chartpod"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // CreatesPartitions says whether the plugin of a node with some labels creates MIG partitions on demand.

@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/drivername"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // PluginSelector is the label selector of the plugin's pods. Other drivers may use the same label.

@@ -16,9 +16,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/fleet/stranded"
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/fleet/rollout"
+	"apportion.dev/apportion/pkg/fleet/stranded"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // claimants finds the pods that have claims on the nodes that are being emptied.

@@ -13,8 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/eviction"
 	"apportion.dev/apportion/pkg/fleet/rollout"
+	"apportion.dev/apportion/pkg/util/eviction"
 )
 
 // spareSuccessor is how long a pod that has taken the name of an evicted one is spared, where the

@@ -14,10 +14,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/chartpod"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
-	"apportion.dev/apportion/pkg/fleet/internal/update"
 	"apportion.dev/apportion/pkg/fleet/rollout"
+	"apportion.dev/apportion/pkg/fleet/update"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // observeNodes writes the GPUNodes. It returns editable copies of all nodes, and of those the fleet's.

@@ -26,8 +26,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/eviction"
 	"apportion.dev/apportion/pkg/node/overrun"
+	"apportion.dev/apportion/pkg/util/eviction"
 )
 
 // evictAgain is the time until an eviction that a disruption budget refused is tried again.

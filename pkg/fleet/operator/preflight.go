@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/fleet/preflight"
 	"apportion.dev/apportion/pkg/fleet/rollout"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 const (

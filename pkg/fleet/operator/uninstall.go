@@ -16,10 +16,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/fleet/installer"
-	"apportion.dev/apportion/internal/fleet/stranded"
+	"apportion.dev/apportion/pkg/fleet/installer"
 	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/rollout"
+	"apportion.dev/apportion/pkg/fleet/stranded"
 )
 
 // finalizer keeps the GPUFleet until the operator has deleted the DaemonSets, which it does only when

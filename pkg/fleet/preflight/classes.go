@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // isOurs is true for a class that selects the devices of the installed driver.

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // readDeschedulers includes finished pods, because the descheduler's chart runs a CronJob by default.

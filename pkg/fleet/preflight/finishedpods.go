@@ -7,9 +7,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/util/kubebugs"
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/kubebugs"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // finishedTally counts finished pods by namespace, as a sign of how many the cluster's users keep.

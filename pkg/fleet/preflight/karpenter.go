@@ -8,8 +8,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 const (

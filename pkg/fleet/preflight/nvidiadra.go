@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/computedomain"
-	"apportion.dev/apportion/internal/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
+	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
 // The label with which [drivername.MoveGuide] chooses each node's driver, and its values.

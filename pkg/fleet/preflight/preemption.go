@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // gatePreemption lets kube-scheduler 1.38 preempt for some claims (KEP-5690).

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/util/display"
-	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // Severity is what a finding stands in the way of.

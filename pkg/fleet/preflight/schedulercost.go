@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
+	"apportion.dev/apportion/pkg/fleet/schedulercost"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/pkg/fleet/internal/schedulercost"
+	"apportion.dev/apportion/pkg/fleet/schedulercost"
 )
 
 // The chart values that [Options.TurnOffUnused] can set to false.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestReleasedNotesLoadWhole(t *testing.T) {

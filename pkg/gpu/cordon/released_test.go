@@ -7,8 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/protocol/reservation"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedRequestLoadsWhole(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 
-	"apportion.dev/apportion/internal/protocol/stored"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/protocol/stored"
 )
 
 // fileVersion is the format version of a stored record.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedRecordLoadsWhole(t *testing.T) {

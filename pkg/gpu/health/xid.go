@@ -3,7 +3,7 @@ package health
 import (
 	"slices"
 
-	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // The Xid catalog: what NVIDIA advises doing immediately after an error. Source:

@@ -9,7 +9,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/google/uuid"
 
-	"apportion.dev/apportion/internal/gpu/nvmlquery"
+	"apportion.dev/apportion/pkg/gpu/nvmlquery"
 )
 
 // condition reads what the driver says of the GPU's health.

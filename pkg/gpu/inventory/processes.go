@@ -7,7 +7,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // ProcessLists returns the NVML process lists that the library supports, one for each kind of

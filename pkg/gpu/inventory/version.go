@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // DriverHalves are the versions of the two halves of an NVIDIA driver on a machine. The halves

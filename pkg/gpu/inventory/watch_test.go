@@ -13,7 +13,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
 
-	"apportion.dev/apportion/internal/testing/clocktest"
+	"apportion.dev/apportion/pkg/testing/clocktest"
 )
 
 // watcher collects what Watch reports, as the UUIDs and the problem of each node.

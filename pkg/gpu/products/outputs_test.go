@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"apportion.dev/apportion/internal/gpu/migoutputs"
+	"apportion.dev/apportion/pkg/gpu/migoutputs"
 	"apportion.dev/apportion/pkg/gpu/products"
 )
 

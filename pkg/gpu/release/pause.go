@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // pauseFile is in the folder during a pause. It is empty: its time is when the pause began.

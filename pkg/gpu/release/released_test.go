@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"apportion.dev/apportion/internal/protocol/stored"
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/protocol/stored"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedRequestLoadsWhole(t *testing.T) {

@@ -21,12 +21,12 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/natural"
-	"apportion.dev/apportion/internal/util/scrape"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/node/gpunode"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/scrape"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 const (

@@ -21,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
@@ -30,6 +29,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 var noGPUs = []*simulate.InstanceType{{InstanceType: allocator.InstanceType{Name: "m"}}}

@@ -10,8 +10,8 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpumap"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Orders are the sort orders for lines: by node, or with the most of something first.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/gdamore/tcell/v2"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpumap"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 var colors = map[gpumap.State]tcell.Color{gpumap.Free: tcell.ColorGreen, gpumap.Blocked: tcell.ColorOlive, gpumap.Broken: tcell.ColorRed}

@@ -3,7 +3,7 @@ package exporter
 import (
 	"io/fs"
 
-	"apportion.dev/apportion/internal/util/cgroup"
+	"apportion.dev/apportion/pkg/util/cgroup"
 )
 
 // ContainerOf returns a function that finds a process's container in proc, which must be

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/userfile"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // mostLines is many times the number of DCGM's fields.

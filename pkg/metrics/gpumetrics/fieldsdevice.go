@@ -3,7 +3,7 @@ package gpumetrics
 import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/gpu/nvmlquery"
+	"apportion.dev/apportion/pkg/gpu/nvmlquery"
 )
 
 func clockFields() []field {

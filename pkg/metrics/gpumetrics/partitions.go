@@ -6,9 +6,9 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/gpu/nvmlcalls"
-	"apportion.dev/apportion/internal/gpu/nvmlquery"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/gpu/nvmlcalls"
+	"apportion.dev/apportion/pkg/gpu/nvmlquery"
 )
 
 // readPartitions reads the partitions of a GPU in MIG mode.

@@ -8,8 +8,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
 	"github.com/google/go-cmp/cmp"
 
-	"apportion.dev/apportion/internal/testing/clocktest"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/testing/clocktest"
 )
 
 type processInfos = []nvml.ProcessInfo

@@ -5,7 +5,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/gpu/nvmlcalls"
+	"apportion.dev/apportion/pkg/gpu/nvmlcalls"
 )
 
 // deviceState is what is remembered about a GPU or a partition between readings.

@@ -11,7 +11,7 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/pkg/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/pkg/gpu/driverfiles"
 )
 
 // programs are those of the driver that nvcdi gives to containers.

@@ -16,8 +16,8 @@ import (
 
 	"k8s.io/client-go/kubernetes"
 
-	"apportion.dev/apportion/internal/util/kubebugs"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/util/kubebugs"
 )
 
 // apiProbe asks the API server which version it is, and which fields of a device it keeps. It has no

@@ -15,12 +15,12 @@ import (
 
 	configapi "apportion.dev/apportion/api/resource"
 	"apportion.dev/apportion/api/resource/v1alpha1"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
-	"apportion.dev/apportion/pkg/node/internal/channel"
+	"apportion.dev/apportion/pkg/node/channel"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // newChannels returns the second DRA driver in this process, which gives pods their IMEX channels.

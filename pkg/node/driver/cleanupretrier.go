@@ -13,13 +13,13 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/gpu/driverstate"
-	"apportion.dev/apportion/internal/gpu/nvmlquery"
-	"apportion.dev/apportion/internal/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/gpu/nvmlquery"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/protocol/nodeproblem"
 )
 
 const (

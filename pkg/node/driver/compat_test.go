@@ -10,7 +10,7 @@ import (
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // What a container gets of NVIDIA's hooks for libraries, in their order. The first hook only writes a

@@ -7,8 +7,8 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
 )
 
 // controlServer answers an administrator on the node. It runs on the goroutines of the control socket.

@@ -11,9 +11,9 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // healthDir has a file for the health of each GPU.

@@ -17,8 +17,8 @@ import (
 
 	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/ownership"
 )
 

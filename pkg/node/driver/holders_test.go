@@ -19,13 +19,13 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/internal/protocol/stored"
-	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/protocol/stored"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 // scheduler is kube-scheduler's allocator, with the claims of an API server.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // A process that hung with the lock of one GPU kept the whole node from registering.

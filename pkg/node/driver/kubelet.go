@@ -14,8 +14,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 var _ kubeletplugin.DRAPlugin = &Driver{}

@@ -3,7 +3,7 @@ package driver
 import (
 	"context"
 
-	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/pkg/gpu/driverfiles"
 )
 
 // ldconfigCheck warns once. It leaves the node ready, because the plugin may not see all that the

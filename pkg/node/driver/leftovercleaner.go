@@ -9,7 +9,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/pkg/node/internal/computemode"
+	"apportion.dev/apportion/pkg/node/computemode"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 

@@ -13,11 +13,11 @@ import (
 
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/testing/cgrouptest"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/memlimit"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/testing/cgrouptest"
 )
 
 // onHost does what the hook's probe does, with cgroups in a temporary directory.

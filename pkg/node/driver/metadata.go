@@ -23,9 +23,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // metadataVersions are those in which a metadata file has its content, one after the other. A reader

@@ -7,8 +7,8 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/node/mpshook"
 	"apportion.dev/apportion/pkg/node/mps"
+	"apportion.dev/apportion/pkg/node/mpshook"
 	"apportion.dev/apportion/pkg/node/prepare"
 )
 

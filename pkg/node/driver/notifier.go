@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/node/notice"
-	"apportion.dev/apportion/pkg/node/internal/current"
+	"apportion.dev/apportion/pkg/node/current"
+	"apportion.dev/apportion/pkg/node/notice"
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/ownership"

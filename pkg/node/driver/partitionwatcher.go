@@ -13,15 +13,15 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/gpu/driverstate"
-	"apportion.dev/apportion/internal/protocol/nodeproblem"
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
-	"apportion.dev/apportion/pkg/node/internal/refusing"
 	"apportion.dev/apportion/pkg/node/mig"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/node/refusing"
+	"apportion.dev/apportion/pkg/protocol/nodeproblem"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // partitionWatcher tells the loop on which GPUs the NVIDIA driver keeps refusing partitions. The

@@ -13,15 +13,15 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/node/onhost"
-	"apportion.dev/apportion/internal/util/cgroup"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/driverroot"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
-	"apportion.dev/apportion/pkg/node/internal/passthrough"
-	"apportion.dev/apportion/pkg/node/internal/vfio"
+	"apportion.dev/apportion/pkg/node/onhost"
+	"apportion.dev/apportion/pkg/node/passthrough"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/node/vfio"
+	"apportion.dev/apportion/pkg/util/cgroup"
 )
 
 // newLender returns what binds GPUs to VFIO and back. It exists also without passthrough, which may

@@ -16,10 +16,10 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/internal/node/recovery"
-	"apportion.dev/apportion/internal/util/kubebugs"
-	"apportion.dev/apportion/internal/util/podstatus"
-	"apportion.dev/apportion/pkg/node/internal/current"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/prepare"
+	"apportion.dev/apportion/pkg/util/kubebugs"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
-	"apportion.dev/apportion/internal/testing/manual"
+	"apportion.dev/apportion/pkg/testing/manual"
 )
 
 // The operations during which a fault happens.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"apportion.dev/apportion/pkg/node/internal/handover"
+	"apportion.dev/apportion/pkg/node/handover"
 )
 
 // Role is what a driver does while another one is active on its node.

@@ -12,9 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"apportion.dev/apportion/internal/gpu/migoutputs"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/migoutputs"
 	"apportion.dev/apportion/pkg/gpu/products"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // cardShape is how a card can be partitioned. Its other facts are those of a product.

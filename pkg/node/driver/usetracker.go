@@ -7,8 +7,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/node/internal/current"
 	"apportion.dev/apportion/pkg/node/overrun"
 	"apportion.dev/apportion/pkg/node/prepare"
 )

@@ -25,7 +25,7 @@ import (
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 
-	"apportion.dev/apportion/internal/gpu/driverfiles"
+	"apportion.dev/apportion/pkg/gpu/driverfiles"
 )
 
 // searchPath is the PATH within a system.

@@ -13,8 +13,8 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/protocol/stored"
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/protocol/stored"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // interval is the time between observations. Neither the PodResources API nor NVML's lists of

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/cgrouptest"
+	"apportion.dev/apportion/pkg/testing/cgrouptest"
 )
 
 func TestTheBackendIsDmemWhereItHasAGPU(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"strconv"
 
-	"apportion.dev/apportion/internal/util/cgroup"
+	"apportion.dev/apportion/pkg/util/cgroup"
 )
 
 // OfContainer returns the full path of the folder of a container's cgroup, as NVML wants it. The

@@ -10,8 +10,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"golang.org/x/sys/unix"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
-	"apportion.dev/apportion/internal/util/cgroup"
+	"apportion.dev/apportion/pkg/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/cgroup"
 )
 
 // scratchName is the cgroup on which limits are tried. The name is fixed, so the next probe

@@ -10,8 +10,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/gpu/release"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // withServer is the fake control program with one server. Its clients are in the file "clients",

@@ -3,7 +3,7 @@ package mps
 import (
 	"path/filepath"
 
-	"apportion.dev/apportion/internal/node/mountns"
+	"apportion.dev/apportion/pkg/node/mountns"
 )
 
 // room is where an isolated program runs: with a GPU's folders in the places where clients have them.

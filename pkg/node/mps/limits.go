@@ -11,8 +11,8 @@ import (
 	"os"
 	"strconv"
 
-	"apportion.dev/apportion/internal/protocol/stored"
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/protocol/stored"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // Limits are what a client process may use of a GPU; 0 is no limit.

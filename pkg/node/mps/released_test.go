@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestReleasedUsersLoadWhole(t *testing.T) {

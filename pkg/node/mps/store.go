@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // usersFormat is the version of the file of users.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Overrun is containers that use more of one device than all their shares have together. Mostly

@@ -7,8 +7,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/node/selinux"
 	"apportion.dev/apportion/pkg/node/mps"
+	"apportion.dev/apportion/pkg/node/selinux"
 )
 
 // confined fails if a confined container uses the claim. A pod that cannot be read may be one for which MPS works.

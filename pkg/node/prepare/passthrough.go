@@ -12,8 +12,8 @@ import (
 	configapi "apportion.dev/apportion/api/resource"
 	"apportion.dev/apportion/api/resource/nvidiav1beta1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/node/internal/passthrough"
-	"apportion.dev/apportion/pkg/node/internal/vfio"
+	"apportion.dev/apportion/pkg/node/passthrough"
+	"apportion.dev/apportion/pkg/node/vfio"
 )
 
 func (d Device) isLoan() bool { return d.Loan != nil }

@@ -6,7 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // RestoreRecords brings back the records of this boot that were deleted, as by "kubeadm reset", from the

@@ -12,7 +12,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
-	"apportion.dev/apportion/internal/util/atomicfile"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // timeSliceResults has, for one repair of the node, the result of setting each GPU's time slice.

@@ -15,8 +15,8 @@ import (
 	"regexp"
 	"time"
 
-	"apportion.dev/apportion/internal/gpu/driverfiles"
 	gpufacts "apportion.dev/apportion/pkg/gpu"
+	"apportion.dev/apportion/pkg/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/node/driverroot"
 )
 

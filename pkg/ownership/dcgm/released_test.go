@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"apportion.dev/apportion/internal/testing/samples"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedManifestLoadsWhole(t *testing.T) {

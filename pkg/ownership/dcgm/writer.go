@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/protocol/stored"
-	"apportion.dev/apportion/internal/util/atomicfile"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/protocol/stored"
+	"apportion.dev/apportion/pkg/util/atomicfile"
 )
 
 // manifestName is the file that lists our files. It is written before a file is made and

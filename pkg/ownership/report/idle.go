@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // IdleMetric is the exporter's metric of how long holders have been idle.

@@ -12,8 +12,8 @@ import (
 	"io"
 	"time"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Options say what is shown, and how.

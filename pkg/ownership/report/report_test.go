@@ -14,8 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 const (

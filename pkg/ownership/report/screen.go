@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Control sequences of terminals (ECMA-48).

@@ -11,9 +11,9 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // List is the content of the JSON and YAML output.

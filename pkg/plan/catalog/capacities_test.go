@@ -6,9 +6,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // A claim gets a warning for each capacity that is not in the list, so the list must follow the device model.

@@ -26,8 +26,8 @@ import (
 	"strings"
 	"sync"
 
-	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/gpu/products"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // InstanceType is a kind of machine with GPUs, in a cloud or elsewhere.

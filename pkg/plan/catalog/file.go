@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
-	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/gpu/products"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // file is the format of instance type files, including a user's own.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/spelling"
+	"apportion.dev/apportion/pkg/util/spelling"
 )
 
 // mostAlike is how many names an error suggests.

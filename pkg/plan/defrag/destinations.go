@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 )
 
 // A search tries no more than maxDestinations for a pod, and gives up after maxRefusals GPUs that

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 )
 
 // freePartitions makes room for large partitions, where the fewest pods are in the way first.

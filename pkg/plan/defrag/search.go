@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 )
 
 // Limits of a search. Effort is counted in units of about a microsecond.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"testing"
 
-	"apportion.dev/apportion/pkg/plan/internal/noderules"
+	"apportion.dev/apportion/pkg/plan/noderules"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // A pod cannot tolerate a cordon, as its claims are immutable. So the node's taint takes the cordon's place

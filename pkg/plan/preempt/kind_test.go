@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/pkg/plan/internal/noderules"
+	"apportion.dev/apportion/pkg/plan/noderules"
 )
 
 func TestPodsThatARuleTellsApartAreOfTwoKinds(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // The time that a hold has: evictTime, the grace period of the pods that must end, and bindTime.

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/room"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 const (

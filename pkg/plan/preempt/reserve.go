@@ -7,9 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/plan/room"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // judge says whether a room is one to hold.

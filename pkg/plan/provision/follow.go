@@ -12,13 +12,13 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/computedomain"
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 const (

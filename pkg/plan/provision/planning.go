@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/internal/gang"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 )
 
 const (

@@ -3,7 +3,7 @@ package provision_test
 import (
 	"testing"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 func TestNoNodeIsLaunchedForRoomThatPreemptionHasReserved(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"apportion.dev/apportion/internal/protocol/stored"
+	"apportion.dev/apportion/pkg/protocol/stored"
 )
 
 // The limits keep a record below the MiB of a ConfigMap, also with the longest names.

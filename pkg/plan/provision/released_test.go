@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 func TestAReleasedNodeClaimLoadsWhole(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/gpu/cordon"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // promise is room on a node that is a pending pod's, once some pods have ended.

@@ -19,12 +19,12 @@ import (
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/dynamic-resource-allocation/structured"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // exemptAdvice is not followed here, for these reasons. A key is a kind or, for the kinds HelpChange and

@@ -10,11 +10,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // Ask is one request of a pod.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // The advice in this file is for pods that were written for another way of sharing GPUs.

@@ -9,8 +9,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/internal/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/protocol/memoryquota"
 )
 
 func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // obstacles says what keeps the pod off the nodes and, if it fits on none of them, off the instance types.

@@ -11,9 +11,9 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // describeRequests says what the pod asks for, and which of that no published device could give.

@@ -7,9 +7,9 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 func TestAPodAsksForWhatIsTurnedOff(t *testing.T) {

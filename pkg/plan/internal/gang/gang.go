@@ -4,7 +4,7 @@ package gang
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 )
 
 // Label is on the pods of a group of the Coscheduling plugin.

@@ -17,10 +17,10 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/pager"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
-	"apportion.dev/apportion/internal/util/eviction"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/protocol/reservation"
+	"apportion.dev/apportion/pkg/util/eviction"
 )
 
 // api is every request of the controller except those of its cache and its Events. Reads are

@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // twoSets has a pod for which either node's two pods would do; those on a are cheaper.

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/protocol/reservation"
 	"apportion.dev/apportion/pkg/plan/preempt"
+	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
 // followAll follows the nodes that have changed or are due.

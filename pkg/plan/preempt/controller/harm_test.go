@@ -13,11 +13,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
-	"apportion.dev/apportion/internal/protocol/reservation"
-	"apportion.dev/apportion/internal/testing/samples"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
+	"apportion.dev/apportion/pkg/protocol/reservation"
+	"apportion.dev/apportion/pkg/testing/samples"
 )
 
 // These tests are about who else pays for a preemption.

@@ -24,11 +24,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"apportion.dev/apportion/internal/util/singleton"
-	"apportion.dev/apportion/internal/util/watchdog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/util/singleton"
+	"apportion.dev/apportion/pkg/util/watchdog"
 )
 
 // Name is the provisioner's name in Events, and the name of its Lease.

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/record"
 
-	"apportion.dev/apportion/internal/util/singleton"
+	"apportion.dev/apportion/pkg/util/singleton"
 )
 
 // created receives the Events that are created. Merging two would be a patch.

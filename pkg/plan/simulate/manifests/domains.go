@@ -3,7 +3,7 @@ package manifests
 import (
 	"fmt"
 
-	"apportion.dev/apportion/internal/protocol/computedomain"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
 )
 
 // addDomain adds a ComputeDomain, as the template that the operator creates for it.

@@ -5,7 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"apportion.dev/apportion/internal/util/userfile"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // MaxPods is how many pods the files may leave to be placed, with those that workloads stand for.

@@ -9,9 +9,9 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // isTemplate says whether a ResourceSlice belongs to an instance type rather than a node, like the

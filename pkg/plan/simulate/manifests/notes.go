@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // maxNotes is how many warnings about the files' text are shown.

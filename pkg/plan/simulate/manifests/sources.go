@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"apportion.dev/apportion/internal/util/userfile"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // source is a file, standard input, or the result of a kustomization.

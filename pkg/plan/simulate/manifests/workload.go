@@ -12,10 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests/internal/workloads"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // addWorkload takes a workload of a kind in the scheme, which has its name and namespace.

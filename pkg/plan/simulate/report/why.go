@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Answer writes why a pod waits, in lines of at most width characters.

@@ -22,12 +22,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/util/userfile"
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/internal/cost"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // Options are what is common to all types.

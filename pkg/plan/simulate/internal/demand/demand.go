@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 )
 
 // Demand is the minimum fraction of a node that something takes, by dimension: 1 is all that one

@@ -10,7 +10,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 )

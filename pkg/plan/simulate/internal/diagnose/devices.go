@@ -11,7 +11,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
@@ -19,6 +18,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/survey"
 	"apportion.dev/apportion/pkg/plan/withdrawn"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // site is a node, or a new node of one option, with the claims that a pod has there.

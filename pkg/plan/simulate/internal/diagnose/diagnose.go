@@ -13,9 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
@@ -24,6 +22,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/pack"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/survey"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // diagnoser finds out what keeps one pod off each place ([Options.Diagnose]).

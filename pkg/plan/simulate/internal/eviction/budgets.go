@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // maxDisruptedPods is how many evictions may wait for a budget's controller before the API server

@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 )
 
 // Evictions judges pods with what their cluster says about them. An owner that it lacks is no obstacle.

@@ -9,8 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // A pod does not get every instance type that it fits on. New nodes are in the cluster's cloud, or

@@ -8,12 +8,12 @@ import (
 
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/util/natural"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // First fit lets a pod that could go anywhere take a reservation, a pool's limit, a zone's device or

@@ -6,13 +6,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // CurrentPod is a pod at the moment when it is placed.

@@ -5,10 +5,10 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/computedomain"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
+	"apportion.dev/apportion/pkg/protocol/computedomain"
 )
 
 // unusedOf says what nobody has.

@@ -6,11 +6,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/util/natural"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/newnodes"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
+	"apportion.dev/apportion/pkg/util/natural"
 )
 
 // A catalog has only machines with GPUs. A pod that needs none, such as the head of a Ray cluster, must

@@ -15,7 +15,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // ExtendedResources tells which class serves an extended resource.

@@ -11,10 +11,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/util/display"
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
+	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // DaemonPlacer gives the pods of DaemonSets their places before any plan is made, as they come to

@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/internal/util/display"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/eviction"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Evicted returns the pod that replaces a running one.

@@ -15,16 +15,16 @@ import (
 	corehelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"apportion.dev/apportion/internal/plan/nodefeatures"
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
-	"apportion.dev/apportion/internal/protocol/kubescheduler"
-	"apportion.dev/apportion/internal/util/natural"
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/plan/nodefeatures"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
+	"apportion.dev/apportion/pkg/util/natural"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // Sorted returns a sorted copy, in which equal items keep their order.

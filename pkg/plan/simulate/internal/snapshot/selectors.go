@@ -7,10 +7,10 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/drivername"
-	"apportion.dev/apportion/internal/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
+	"apportion.dev/apportion/pkg/protocol/drivername"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // selectorCheck is what is known of some device selectors, for all classes that have them.

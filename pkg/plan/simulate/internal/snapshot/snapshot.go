@@ -13,15 +13,15 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/internal/gpu/deviceset"
-	"apportion.dev/apportion/internal/protocol/memoryquota"
-	"apportion.dev/apportion/internal/util/display"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/quota"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/sieve"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
+	"apportion.dev/apportion/pkg/protocol/memoryquota"
+	"apportion.dev/apportion/pkg/util/display"
 )
 
 // Snapshot is the input, read once for all plans that are made of it.

@@ -11,11 +11,11 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/util/podstatus"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/model"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // trialClaims are the claims that are allocated in a trial, or were.

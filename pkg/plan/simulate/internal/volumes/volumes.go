@@ -12,7 +12,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/util/podstatus"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // Index finds the volumes of pods.

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 
-	"apportion.dev/apportion/internal/util/natural"
-	"apportion.dev/apportion/internal/util/userfile"
+	"apportion.dev/apportion/pkg/util/natural"
+	"apportion.dev/apportion/pkg/util/userfile"
 )
 
 // Description says where the objects of a kind have their pod templates and counts.

@@ -12,8 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"apportion.dev/apportion/internal/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 const nvidiaGPU = "nvidia.com/gpu"

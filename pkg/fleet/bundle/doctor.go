@@ -1,0 +1,33 @@
+package bundle
+
+import (
+	"context"
+	"time"
+
+	"apportion.dev/apportion/internal/fleet/checkup"
+	"apportion.dev/apportion/pkg/util/display"
+)
+
+// AddDoctor adds doctor.txt, and notes each check that could not run as missing. It returns the value
+// for [Scope.Trusted].
+func (a *Archive) AddDoctor(ctx context.Context, timeout time.Duration, options checkup.Options) (trusted []string) {
+	const name = "doctor.txt"
+	options.OmitRuntimeMessages = true
+
+	var result checkup.Result
+	a.Add(ctx, timeout, File{name, func(ctx context.Context) (_ []byte, err error) {
+		if result, err = checkup.Run(ctx, options); err != nil {
+			return nil, err
+		}
+		text := result.Text()
+		for _, warning := range result.Warnings {
+			text += "\n" + display.Line(warning) + "\n"
+		}
+		return []byte(text), nil
+	}})
+
+	for _, unchecked := range result.Unchecked {
+		a.Missing = append(a.Missing, name+": "+display.Line(unchecked))
+	}
+	return result.Namespaces
+}
