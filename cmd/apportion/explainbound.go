@@ -10,11 +10,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"apportion.dev/apportion/internal/plan/causes"
 	"apportion.dev/apportion/pkg/fleet/gpupods"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/util/podstatus"
@@ -27,7 +27,7 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string
 		allocated := notCreated == nil && (name == nil || slices.ContainsFunc(in.Claims, func(c *resourceapi.ResourceClaim) bool {
 			return c.Namespace == pod.Namespace && c.Name == *name && c.Status.Allocation != nil
 		}))
-		if cause := causes.OwnScheduler(pod, in); cause != "" && !allocated && pod.Status.Phase == corev1.PodPending {
+		if cause := why.OwnScheduler(pod, in); cause != "" && !allocated && pod.Status.Phase == corev1.PodPending {
 			return "it cannot start, because its claim was not allocated: " + cause, nil
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"apportion.dev/apportion/cmd/internal/command"
-	"apportion.dev/apportion/internal/fleet/checkup"
 	"apportion.dev/apportion/pkg/fleet/bundle"
 	gpucheck "apportion.dev/apportion/pkg/fleet/check"
+	"apportion.dev/apportion/pkg/fleet/doctor"
 )
 
 // bundleTimeout bounds finding what to collect, and reading each file.
@@ -108,7 +108,7 @@ func (o *supportBundleOptions) collect(ctx context.Context, c *clients, progress
 	if _, err := fmt.Fprintln(progress, "collecting objects and logs"); err != nil {
 		return nil, err
 	}
-	trusted := archive.AddDoctor(ctx, bundleDoctorTimeout, checkup.Options{
+	trusted := archive.AddDoctor(ctx, bundleDoctorTimeout, doctor.Options{
 		Client: c.typed, GPUNodes: c.gpuNodes, Namespace: o.namespace, Node: o.node, Now: o.now(),
 	})
 	finding, cancel := context.WithTimeout(ctx, bundleTimeout)

@@ -16,8 +16,8 @@ import (
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/shell"
-	"apportion.dev/apportion/internal/fleet/checkup"
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/fleet/doctor"
 	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
@@ -85,7 +85,7 @@ func TestDoctorNamesPodsThatCannotStartOrEnd(t *testing.T) {
 }
 
 // awaitLines waits until doctor would name exactly the wanted pods, if it ran six minutes later.
-func (r *stuckRig) awaitLines() (result *checkup.Result) {
+func (r *stuckRig) awaitLines() (result *doctor.Result) {
 	r.Helper()
 	config, err := r.Cluster.RESTConfig()
 	r.Must(err)
@@ -93,7 +93,7 @@ func (r *stuckRig) awaitLines() (result *checkup.Result) {
 	r.Must(err)
 
 	r.Must(cluster.Within(r.Context(), r.Patience, fmt.Sprint("doctor names ", slices.Sorted(maps.Keys(r.want))), func(ctx context.Context) (bool, error) {
-		found, err := checkup.Run(ctx, checkup.Options{Client: r.Client, GPUNodes: gpuNodes, Now: time.Now().Add(6 * time.Minute)})
+		found, err := doctor.Run(ctx, doctor.Options{Client: r.Client, GPUNodes: gpuNodes, Now: time.Now().Add(6 * time.Minute)})
 		result = &found
 		lines := regexp.MustCompile(`Pod (\S+) (has .*)`).FindAllStringSubmatch(result.Text(), -1)
 		unexpected := slices.ContainsFunc(lines, func(line []string) bool {

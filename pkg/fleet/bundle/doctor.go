@@ -4,19 +4,19 @@ import (
 	"context"
 	"time"
 
-	"apportion.dev/apportion/internal/fleet/checkup"
+	"apportion.dev/apportion/pkg/fleet/doctor"
 	"apportion.dev/apportion/pkg/util/display"
 )
 
 // AddDoctor adds doctor.txt, and notes each check that could not run as missing. It returns the value
 // for [Scope.Trusted].
-func (a *Archive) AddDoctor(ctx context.Context, timeout time.Duration, options checkup.Options) (trusted []string) {
+func (a *Archive) AddDoctor(ctx context.Context, timeout time.Duration, options doctor.Options) (trusted []string) {
 	const name = "doctor.txt"
 	options.OmitRuntimeMessages = true
 
-	var result checkup.Result
+	var result doctor.Result
 	a.Add(ctx, timeout, File{name, func(ctx context.Context) (_ []byte, err error) {
-		if result, err = checkup.Run(ctx, options); err != nil {
+		if result, err = doctor.Run(ctx, options); err != nil {
 			return nil, err
 		}
 		text := result.Text()

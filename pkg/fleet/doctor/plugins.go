@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 	"apportion.dev/apportion/pkg/protocol/drivername"
 )
 
@@ -84,13 +84,13 @@ func pluginProblem(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod
 	if hardware := meta.FindStatusCondition(s.Conditions, fleet.StageHardware); len(pods) == 0 && hardware != nil && hardware.Reason == string(fleet.NoGPUs) {
 		return metav1.Condition{}, false // It needs no plugin.
 	}
-	if why := daemon.WhyNotRunning(node, pods, pluginContainer); why != "" {
+	if why := chartpod.WhyNotRunning(node, pods, pluginContainer); why != "" {
 		return fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why), true
 	}
-	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return !daemon.Crashing(pod, now) }) {
+	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return !chartpod.Crashing(pod, now) }) {
 		return fleet.PluginFailed.Condition(fleet.StagePlugin, metav1.ConditionFalse, fmt.Sprintf(
 			"a container of its pod exited again in the last %.0f minutes and may be in a crash loop; see kubectl logs --previous --all-containers -n %s %s",
-			daemon.SettleTime.Minutes(), pods[0].Namespace, pods[0].Name)), true
+			chartpod.SettleTime.Minutes(), pods[0].Namespace, pods[0].Name)), true
 	}
 	if meta.FindStatusCondition(s.Conditions, fleet.StageHardware) == nil {
 		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the kubelet plugin runs but has not reported its status; if this persists, see its log"), true

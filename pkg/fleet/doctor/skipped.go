@@ -9,7 +9,6 @@ import (
 	"k8s.io/client-go/rest"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/fleet/gpuoperator"
 )
 
 const skipUpgrade = "nvidia.com/gpu-driver-upgrade.skip"
@@ -24,8 +23,8 @@ func (w Warnings) AddSkippedUpgrades(ctx context.Context, api rest.Interface, no
 		return nil
 	}
 
-	finished, policiesErr := gpuoperator.DisablesDevicePlugin(ctx, api)
-	inDRAMode, clustersErr := gpuoperator.InDRAMode(ctx, api)
+	finished, policiesErr := disablesDevicePlugin(ctx, api)
+	inDRAMode, clustersErr := inDRAMode(ctx, api)
 	// Under a GPUCluster, moved nodes keep needing the label.
 	if err := errors.Join(policiesErr, clustersErr); err != nil || inDRAMode {
 		return err

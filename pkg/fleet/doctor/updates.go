@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // AddHaltedUpdates adds a warning for each node whose plugin of the newest template crashes while
@@ -42,7 +42,7 @@ func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted boo
 			var problem string
 			switch {
 			case len(outdatedNodes) == 0 || revision(pod) != revision(newest):
-			case daemon.Crashing(pod, now):
+			case chartpod.Crashing(pod, now):
 				problem = fmt.Sprintf("the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", pod.Namespace, pod.Name)
 			case outdatedNodes[node] && isLate(pod, now) && isStarting(pod):
 				w[node] = append(w[node], fmt.Sprintf("%s: the update waits for the new plugin, which is not ready yet. If workloads use all CPUs of the node, the kubelet may fail to register the plugin; "+
@@ -67,7 +67,7 @@ const (
 )
 
 func isLate(pod *corev1.Pod, now time.Time) bool {
-	return !podReady(pod) && now.Sub(pod.CreationTimestamp.Time) > startTime+daemon.Trial(&pod.Spec)
+	return !podReady(pod) && now.Sub(pod.CreationTimestamp.Time) > startTime+chartpod.Trial(&pod.Spec)
 }
 
 // isStarting is true if a container of the pod runs. It is false for a pod without a node or an image.

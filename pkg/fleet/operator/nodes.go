@@ -14,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 	"apportion.dev/apportion/pkg/fleet/update"
 	"apportion.dev/apportion/pkg/protocol/chartpod"
@@ -158,5 +157,5 @@ func (p *program) belongsOn(node *corev1.Node) bool {
 
 // whyNotRunning is empty if the program runs on the node.
 func (p *program) whyNotRunning(node *corev1.Node) string {
-	return daemon.WhyNotRunning(node, p.onNode[node.Name], p.container)
+	return chartpod.WhyNotRunning(node, p.onNode[node.Name], p.container)
 }

@@ -17,9 +17,9 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fleet/installer"
-	"apportion.dev/apportion/pkg/fleet/internal/daemon"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 	"apportion.dev/apportion/pkg/fleet/stranded"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // finalizer keeps the GPUFleet until the operator has deleted the DaemonSets, which it does only when
@@ -77,7 +77,7 @@ func (r *reconciler) pluginsAreStopping(s *snapshot) bool {
 		})
 	}
 	return slices.ContainsFunc(s.nodes.Items, func(node corev1.Node) bool {
-		return daemon.NodeReady(&node) && slices.ContainsFunc(plugins.onNode[node.Name], stopping)
+		return chartpod.NodeReady(&node) && slices.ContainsFunc(plugins.onNode[node.Name], stopping)
 	})
 }
 

@@ -6,8 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/fillorder"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/protocol/packing"
 )
 
 // placement finds the nodes on which pods would land on other GPUs than an administrator expects.
@@ -56,7 +56,7 @@ func (c *cluster) placement() []Finding {
 // fillOrder finds the pods with several GPUs on nodes that no autoscaler replaces.
 func (c *cluster) fillOrder() []Finding {
 	stays := func(node *corev1.Node) bool {
-		return isMoving(node) && node.Labels["karpenter.sh/nodepool"] == "" && node.Labels[fillorder.Label] == ""
+		return isMoving(node) && node.Labels["karpenter.sh/nodepool"] == "" && node.Labels[packing.FillOrderLabel] == ""
 	}
 	if c.Autoscaler || len(refs("Node", c.moving, stays)) < 2 {
 		return nil

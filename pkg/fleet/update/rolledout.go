@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/pkg/fleet/internal/daemon"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 )
 
 // RolledOut says whether a DaemonSet's pods are up to date, and have started. A large fleet nearly
@@ -17,7 +17,7 @@ import (
 func RolledOut(set *appsv1.DaemonSet, pods []corev1.Pod, nodes []corev1.Node, now time.Time) bool {
 	up, down, crashing := sets.New[string](), sets.New[string](), sets.New[string]()
 	for i := range nodes {
-		if daemon.NodeReady(&nodes[i]) {
+		if chartpod.NodeReady(&nodes[i]) {
 			up.Insert(nodes[i].Name)
 		}
 	}
@@ -26,7 +26,7 @@ func RolledOut(set *appsv1.DaemonSet, pods []corev1.Pod, nodes []corev1.Node, no
 		case !metav1.IsControlledBy(pod, set) || pod.Spec.NodeName == "":
 		case !up.Has(pod.Spec.NodeName):
 			down.Insert(pod.Spec.NodeName)
-		case pod.DeletionTimestamp == nil && daemon.Crashing(pod, now):
+		case pod.DeletionTimestamp == nil && chartpod.Crashing(pod, now):
 			// The containers of a pod that is being replaced exit too.
 			crashing.Insert(pod.Spec.NodeName)
 		}

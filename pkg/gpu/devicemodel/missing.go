@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -28,7 +27,7 @@ func (m *Model) skipMissing(node inventory.Node, policy Policy) {
 
 		reason, byPolicy := absentOnPurpose(node, gpu, policy)
 		// Without a usable driver, nobody knows which GPUs there are.
-		if !byPolicy && driverstate.Usable(node) && record.Status().Action.IsUnhealthy() {
+		if !byPolicy && inventory.DriverUsable(node) && record.Status().Action.IsUnhealthy() {
 			reason = fmt.Sprintf("NVML no longer lists it at %s; look for the cause in the kernel's log; to do without the GPU, add its UUID to excludeDevices; "+
 				"if you removed it, run `apportion device clear %s` in the pod of the node's kubelet plugin", cmp.Or(gpu.PCIBusID, "any address"), uuid)
 		}

@@ -14,7 +14,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -42,7 +41,7 @@ func Of(node inventory.Node, model *devicemodel.Model, last map[string]string, o
 			byProduct[gpu.ProductName] = append(byProduct[gpu.ProductName], gpu)
 		}
 	}
-	if !driverstate.Usable(node) || (byProduct[""] != nil && len(last) > 0) {
+	if !inventory.DriverUsable(node) || (byProduct[""] != nil && len(last) > 0) {
 		return maps.Clone(last)
 	}
 	delete(byProduct, "")

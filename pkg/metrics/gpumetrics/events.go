@@ -9,7 +9,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/gpu/xids"
+	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -115,7 +115,7 @@ func (r *reading) countXIDs() (float64, nvml.Return) {
 }
 
 // meaningOfXID is what dcgm-exporter has as err_msg.
-func meaningOfXID(code float64) string { return cmp.Or(xids.Meaning(int(code)), "unknown error") }
+func meaningOfXID(code float64) string { return cmp.Or(gpu.XidMeaning(int(code)), "unknown error") }
 
 // clockEvents are the reasons for lower clocks (nvml.h) by dcgm-exporter's names.
 var clockEvents = []struct {

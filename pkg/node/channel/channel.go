@@ -23,7 +23,6 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
 	"apportion.dev/apportion/pkg/protocol/computedomain"
@@ -90,7 +89,7 @@ func (p *Plugin) run(ctx context.Context) error {
 	defer helper.Stop()
 	for tick := time.Tick(askEvery); ; {
 		// Until the GPUs are known, the pool of the last process stays.
-		if p.Enabled && !driverstate.GPUsUnknown(p.Node()) {
+		if p.Enabled && !inventory.GPUsUnknown(p.Node()) {
 			// The helper writes only what differs.
 			if err := helper.PublishResources(ctx, p.resources(ctx)); err != nil {
 				return err

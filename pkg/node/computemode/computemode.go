@@ -10,7 +10,6 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/gpu/nvmluse"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
@@ -23,7 +22,7 @@ var ErrProhibited = errors.New("its compute mode is PROHIBITED")
 // read takes no GPU away.
 func Check(ctx context.Context, lib nvml.Interface, uuid string, use Use) (reset bool, err error) {
 	logger := klog.FromContext(ctx)
-	end, err := nvmluse.Open(lib)
+	end, err := inventory.OpenNVML(lib)
 	if err != nil {
 		return false, err
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
@@ -39,7 +38,7 @@ func (v *View) Load() *Version { return v.latest.Load() }
 // Without a reading from a usable NVIDIA driver, the machine may have any GPU.
 func (v *View) Has(uuid string) bool {
 	last := v.Load()
-	if !driverstate.Usable(last.Node) {
+	if !inventory.DriverUsable(last.Node) {
 		return true
 	}
 

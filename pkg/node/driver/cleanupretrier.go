@@ -12,7 +12,6 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/nvmlquery"
@@ -66,7 +65,7 @@ func (r *cleanupRetrier) look() *current.Version {
 // atStart makes an attempt before anything is published. If it takes longer than a check of a call, it counts
 // as failed until [cleanupRetrier.run] knows better.
 func (r *cleanupRetrier) atStart(ctx context.Context) follow.Problem {
-	if driverstate.Usable(r.view.Load().Node) {
+	if inventory.DriverUsable(r.view.Load().Node) {
 		ctx, cancel := context.WithTimeout(ctx, r.interval/cleanupChecks)
 		defer cancel()
 		r.reported = r.attempt(ctx)
@@ -93,7 +92,7 @@ func (r *cleanupRetrier) run(ctx context.Context) {
 func (r *cleanupRetrier) awaitDriver(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		seen := r.look()
-		if driverstate.Usable(seen.Node) {
+		if inventory.DriverUsable(seen.Node) {
 			return true
 		}
 

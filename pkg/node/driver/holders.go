@@ -15,8 +15,8 @@ import (
 	typedresource "k8s.io/client-go/kubernetes/typed/resource/v1"
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/ownership"
@@ -87,7 +87,7 @@ func (h *holders) wake() { signal(h.changed) }
 func (h *holders) withdraws() bool {
 	seen := h.view.Load()
 	hasPartitions := slices.ContainsFunc(seen.Model.Devices, func(d devicemodel.Device) bool { return d.Partition != nil })
-	return !h.config.PublishUnavailablePartitions && (hasPartitions || driverstate.GPUsUnknown(seen.Node))
+	return !h.config.PublishUnavailablePartitions && (hasPartitions || inventory.GPUsUnknown(seen.Node))
 }
 
 // noteWaiting notes a claim that is not prepared.
@@ -194,7 +194,7 @@ func (h *holders) look(ctx context.Context) follow.ClaimsChanged {
 
 	overdrawn = model.Overdrawn(prepared.devices(), h.waiting.devices())
 	maps.DeleteFunc(h.waiting, func(uid types.UID, a allocation) bool {
-		mayOverlap := a.isOn(model, overdrawn) || driverstate.GPUsUnknown(seen.Node)
+		mayOverlap := a.isOn(model, overdrawn) || inventory.GPUsUnknown(seen.Node)
 		return len(a.Devices) == 0 || (slices.Equal(prepared[uid].Devices, a.Devices) && !mayOverlap)
 	})
 	if err := h.file.save(h.waiting); err != nil {

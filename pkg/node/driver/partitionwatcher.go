@@ -12,7 +12,6 @@ import (
 	"k8s.io/klog/v2"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/current"
@@ -82,7 +81,7 @@ func (w *partitionWatcher) run(ctx context.Context) {
 	for {
 		view := w.view.Load()
 		// A driver that is released or unloaded may come back with other settings.
-		if view.Node.DriverVersion.Raw != driver || !driverstate.Usable(view.Node) {
+		if view.Node.DriverVersion.Raw != driver || !inventory.DriverUsable(view.Node) {
 			w.forget()
 		}
 		driver = view.Node.DriverVersion.Raw

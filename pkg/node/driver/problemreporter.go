@@ -8,7 +8,6 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -46,7 +45,7 @@ func (r problemReporter) reportDriver(ctx context.Context, before, now follow.Vi
 		r.events.node("DriverProblem", "The NVIDIA driver cannot be used: %s", node.Problem)
 	}
 	if node.Changing != before.Node.Changing && node.Problem == "" {
-		if driverstate.Usable(node) {
+		if inventory.DriverUsable(node) {
 			logger.Info("The NVIDIA driver is used again")
 		} else {
 			logger.Info("GPUs cannot be allocated for now", "reason", node.Changing)

@@ -15,7 +15,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/internal/node/recovery"
 	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/prepare"
 	"apportion.dev/apportion/pkg/util/kubebugs"
@@ -114,7 +113,7 @@ func (r *rebootRecovery) findGone(records []*prepare.Record, since map[string]ti
 	for _, record := range records {
 		for _, held := range record.Devices {
 			claims[held.Device] = append(claims[held.Device], record.Claim.UID)
-			if successor := recovery.Successor(held, view.Node, view.Model); successor != "" {
+			if successor := replacementOf(held, view.Node, view.Model); successor != "" {
 				successors[held.Device] = successor
 				since[held.Device] = cmp.Or(since[held.Device], r.now())
 			}

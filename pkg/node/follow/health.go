@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
@@ -24,7 +23,7 @@ func (s State) keepHealth(effects []Effect) (State, []Effect) {
 			save.Records[uuid] = record
 		}
 		// No reading changes the health while the driver is being changed.
-		if at := record.Due(); !at.IsZero() && !driverstate.Repeated(s.view.Node) && (due.IsZero() || at.Before(due)) {
+		if at := record.Due(); !at.IsZero() && !inventory.IsRepeated(s.view.Node) && (due.IsZero() || at.Before(due)) {
 			due = at
 		}
 	}
@@ -55,7 +54,7 @@ func (v View) answersAgain(gpu inventory.GPU) bool {
 // missesGPUIn says whether a reading lacks a GPU of the view. That needs a second reading: this one may
 // be older than the view, or NVML may have renumbered its GPUs while it was made.
 func (v View) missesGPUIn(node inventory.Node) bool {
-	return driverstate.Usable(node) && slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
+	return inventory.DriverUsable(node) && slices.ContainsFunc(v.Node.GPUs, func(before inventory.GPU) bool {
 		return !slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool { return gpu.UUID == before.UUID || gpu.PCIBusID == before.PCIBusID })
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"apportion.dev/apportion/internal/gpu/driverstate"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/mig"
 )
@@ -67,7 +66,7 @@ func exists(node inventory.Node, p inventory.Partition) bool {
 // be read, and it is not among them. While the driver is being changed the node may be as it
 // was before.
 func absent(node inventory.Node, p inventory.Partition) bool {
-	readable := !driverstate.Changing(node) && slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool {
+	readable := !inventory.DriverChanging(node) && slices.ContainsFunc(node.GPUs, func(gpu inventory.GPU) bool {
 		return gpu.UUID == p.GPU && gpu.Problem == "" && gpu.MIG.Problem == "" && gpu.MIG.Enabled != nil
 	})
 	return readable && !exists(node, p)

@@ -8,16 +8,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"apportion.dev/apportion/internal/protocol/fillorder"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
+	"apportion.dev/apportion/pkg/protocol/packing"
 )
 
 func numbered(value string) *corev1.Node {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "gpu-7"}}
 	if value != "" {
-		node.Labels = map[string]string{fillorder.Label: value}
+		node.Labels = map[string]string{packing.FillOrderLabel: value}
 	}
 	return node
 }
@@ -46,7 +46,7 @@ func TestANodeGetsItsNumberOnce(t *testing.T) {
 		}
 
 		node, err := l.Nodes.Get(t.Context(), "gpu-7", metav1.GetOptions{})
-		if err != nil || node.Labels[fillorder.Label] != test.want {
+		if err != nil || node.Labels[packing.FillOrderLabel] != test.want {
 			t.Fatalf("%s: got %v, %v; want %q", name, node.Labels, err, test.want)
 		}
 		if own, err := ownLabels(node); err != nil || len(own) > 0 {

@@ -16,7 +16,6 @@ import (
 	"k8s.io/klog/v2"
 	"tags.cncf.io/container-device-interface/specs-go"
 
-	"apportion.dev/apportion/internal/gpu/nvmluse"
 	"apportion.dev/apportion/pkg/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/cdi"
@@ -56,7 +55,7 @@ type Lender struct {
 
 // withGPU calls f if NVML has the loan's GPU at its address.
 func (l *Lender) withGPU(loan Loan, f func(nvml.Device)) error {
-	end, err := nvmluse.Open(l.Library)
+	end, err := inventory.OpenNVML(l.Library)
 	if err != nil {
 		return err
 	}
@@ -170,7 +169,7 @@ func (l *Lender) Return(ctx context.Context, loan Loan) error {
 // paused calls f while our own programs have closed NVML, which keeps every GPU open, and finds one
 // that has come back only when it is opened again.
 func (l *Lender) paused(ctx context.Context, f func(context.Context) error) error {
-	return nvmluse.WhilePaused(ctx, inventory.ReleaseFolder(l.Library), func(bool) error {
+	return inventory.WhilePaused(ctx, inventory.ReleaseFolder(l.Library), func(bool) error {
 		ctx, cancel := context.WithTimeout(ctx, rebindWithin)
 		defer cancel()
 		return f(ctx)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"apportion.dev/apportion/pkg/plan/catalog"
-	"apportion.dev/apportion/pkg/plan/internal/cost"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -19,5 +18,5 @@ func costOf(it *simulate.InstanceType) float64 {
 		gpus := it.Capacity[simulate.ResourceGPUs]
 		known = catalog.InstanceType{GPUs: int(gpus.Value()), CPUs: int(it.Allocatable.Cpu().Value()), MemoryMiB: it.Allocatable.Memory().Value() >> 20}
 	}
-	return cost.Of(known)
+	return catalog.EstimatedCost(known)
 }

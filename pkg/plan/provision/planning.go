@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"apportion.dev/apportion/pkg/plan/internal/gang"
 	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 )
 
@@ -170,7 +169,7 @@ func (p *Provisioner) holdBack(r *round, pods []*corev1.Pod) []*corev1.Pod {
 			r.hold(pod, "", "") // The failure's Event has told it.
 		case p.now.Before(until):
 			r.hold(pod, NoNodePlanned, fmt.Sprintf("Earlier nodes for this pod or similar pods failed or went unused, so no node is launched for this pod before %s", until.UTC().Format(time.RFC3339)))
-		case mustWait(s, trials) && !gang.MayInclude(pod, kubescheduler.Of(r.cluster.Classes...)):
+		case mustWait(s, trials) && !kubescheduler.MayBeInGang(pod, kubescheduler.Of(r.cluster.Classes...)):
 			r.hold(pod, NoNodePlanned, "Earlier nodes for this pod or similar pods failed or went unused, so this pod waits until the node that is now being launched is in use")
 		default:
 			return false
@@ -226,7 +225,7 @@ func (p *Provisioner) unaffordable(r *round) map[int]bool {
 			s, until := p.restraintOf(pod, r.pending)
 			if s != nil && p.now.Before(until) {
 				dropped[i] = true
-			} else if s != nil && !gang.MayInclude(pod, kubescheduler.Of(r.cluster.Classes...)) && !slices.Contains(wishes[s], i) {
+			} else if s != nil && !kubescheduler.MayBeInGang(pod, kubescheduler.Of(r.cluster.Classes...)) && !slices.Contains(wishes[s], i) {
 				wishes[s] = append(wishes[s], i)
 			}
 		}

@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"apportion.dev/apportion/internal/protocol/fillorder"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
+	"apportion.dev/apportion/pkg/protocol/packing"
 )
 
 // farApart is the least difference of two nodes' numbers that reliably outweighs kube-scheduler's
@@ -19,7 +19,7 @@ const farApart = 3
 func fillOrderOf(nodes []*corev1.Node) map[string]int {
 	numbers := map[string]int{}
 	for _, node := range nodes {
-		if number, err := strconv.Atoi(node.Labels[fillorder.Label]); err == nil {
+		if number, err := strconv.Atoi(node.Labels[packing.FillOrderLabel]); err == nil {
 			numbers[node.Name] = number
 		}
 	}
@@ -94,15 +94,15 @@ func (a *Answer) renumbering(nodes []string) string {
 		}
 		return fmt.Sprintf("%s and %s have the equal or nearby numbers %d and %d in the fill order, so pods fill both at once. "+
 			"To prevent this, an administrator can set numbers far apart: `kubectl label --overwrite node %s %s=%d`.",
-			first, second, a.fillOrder[first], a.fillOrder[second], second, fillorder.Label, number)
+			first, second, a.fillOrder[first], a.fillOrder[second], second, packing.FillOrderLabel, number)
 	}
 	return ""
 }
 
 // loneliestNumber is the number that is farthest from those of all other nodes.
 func (a *Answer) loneliestNumber(node string) (best, distance int) {
-	for number := range fillorder.Last + 1 {
-		nearest := fillorder.Last
+	for number := range packing.LastInFillOrder + 1 {
+		nearest := packing.LastInFillOrder
 		for other, taken := range a.fillOrder {
 			if other != node {
 				nearest = min(nearest, max(number-taken, taken-number))

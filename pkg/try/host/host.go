@@ -16,7 +16,6 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"apportion.dev/apportion/internal/gpu/nvmluse"
 	"apportion.dev/apportion/pkg/gpu/driverfiles"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/nvmlcalls"
@@ -90,7 +89,7 @@ func withNVML[T any](ctx context.Context, h *Host, use func() (T, error)) (T, er
 	var result, none T
 	done := make(chan error, 1)
 	go func() {
-		end, err := nvmluse.Open(h.lib)
+		end, err := inventory.OpenNVML(h.lib)
 		if err == nil {
 			result, err = use()
 			end()

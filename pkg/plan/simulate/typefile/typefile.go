@@ -25,7 +25,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/nodeconfig"
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/catalog"
-	"apportion.dev/apportion/pkg/plan/internal/cost"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/util/userfile"
 )
@@ -320,7 +319,7 @@ func instanceType(b builders, t catalog.InstanceType, e entry, options Options) 
 	if err != nil {
 		return nil, err
 	}
-	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings, EstimatedCost: cost.Of(t)}
+	result := &simulate.InstanceType{InstanceType: *it, Taints: e.Taints, VolumeLimits: e.VolumeLimits, Offerings: e.Offerings, EstimatedCost: catalog.EstimatedCost(t)}
 	result.Templates = e.withDevices(result.Templates)
 	if t.Cloud != noCloud {
 		result.Cloud = t.Cloud
