@@ -37,12 +37,12 @@ func Amount(r resourceapi.DeviceSubRequest, driver, capacity string) (int64, boo
 	return 0, false
 }
 
-// Slips warns of what is valid in a hand-written claim, but cannot be meant or will not be applied.
-func (in *Installation) Slips(claim resourceapi.DeviceClaim) (warnings []string) {
+// Warnings warns of what is valid in a hand-written claim, but cannot be meant or will not be applied.
+func (in *Installation) Warnings(claim resourceapi.DeviceClaim) (warnings []string) {
 	for _, request := range claim.Requests {
 		for _, choice := range Choices(request) {
 			choice.Name = path.Join(request.Name, choice.Name)
-			for _, slip := range in.slipsOf(choice, claim) {
+			for _, slip := range in.warningsOf(choice, claim) {
 				warnings = append(warnings, "request "+request.Name+" "+slip)
 			}
 		}
@@ -53,8 +53,8 @@ func (in *Installation) Slips(claim resourceapi.DeviceClaim) (warnings []string)
 // Capacities are the names of all capacities that the driver's devices can have.
 var Capacities = []string{"memory", "computePercent", "shares", "turn", "multiprocessors", "copyEngines", "decoders", "encoders", "jpegEngines", "ofaEngines"}
 
-// capacitySlips warns of the names of capacities that match no device.
-func capacitySlips(r resourceapi.DeviceSubRequest, driver string) (slips []string) {
+// capacityWarnings warns of the names of capacities that match no device.
+func capacityWarnings(r resourceapi.DeviceSubRequest, driver string) (slips []string) {
 	for _, name := range slices.Sorted(maps.Keys(ptr.Deref(r.Capacity, resourceapi.CapacityRequirements{}).Requests)) {
 		switch short, qualified := strings.CutPrefix(string(name), driver+"/"); {
 		case path.Dir(short) == drivername.Other(driver): // That has a warning of its own.
@@ -75,7 +75,7 @@ func validCapacity(name string) string {
 	return "a share asks for memory, and for computePercent to limit its compute"
 }
 
-func (in *Installation) slipsOf(r resourceapi.DeviceSubRequest, claim resourceapi.DeviceClaim) (slips []string) {
+func (in *Installation) warningsOf(r resourceapi.DeviceSubRequest, claim resourceapi.DeviceClaim) (slips []string) {
 	driver := in.Class.Name
 	class := in.classes[r.DeviceClassName]
 	if remedy := drivername.MissingClass(r.DeviceClassName, []*resourceapi.DeviceClass{in.Class}); class == nil && remedy != "" {
@@ -94,7 +94,7 @@ func (in *Installation) slipsOf(r resourceapi.DeviceSubRequest, claim resourceap
 		slips = append(slips, "has computePercent without memory, so it holds a whole GPU unless the GPU has replicas: add memory")
 	}
 
-	slips = append(slips, capacitySlips(r, driver)...)
+	slips = append(slips, capacityWarnings(r, driver)...)
 
 	if other := drivername.Other(driver); readsDomain(r, claim.Constraints, other) {
 		slips = append(slips, "uses the attributes or capacities of another DRA driver: "+drivername.Remedy(other, driver))
@@ -169,8 +169,8 @@ func (in *Installation) wholeRequests(claim resourceapi.DeviceClaim) (n int) {
 // distinguishing are the attributes by which a selector can tell a partition from its GPU.
 var distinguishing = regexp.MustCompile(`\b(type|profile|uuid|parentUUID|memorySlices|extendedResource)\b`)
 
-// ClassSlips is [Installation.Slips] for a class. It goes by the text of the selectors.
-func (in *Installation) ClassSlips(class *resourceapi.DeviceClass) (warnings []string) {
+// ClassWarnings is [Installation.Warnings] for a class. It goes by the text of the selectors.
+func (in *Installation) ClassWarnings(class *resourceapi.DeviceClass) (warnings []string) {
 	driver := in.Class.Name
 	other := drivername.Other(driver)
 	if !selectsDriver(class, driver) {
@@ -201,14 +201,14 @@ func (in *Installation) Review(classes []*resourceapi.DeviceClass, templates []*
 	}
 
 	for _, class := range classes {
-		add("DeviceClass", class, in.ClassSlips(class))
+		add("DeviceClass", class, in.ClassWarnings(class))
 	}
 	for _, template := range templates {
-		add("ResourceClaimTemplate", template, in.Slips(template.Spec.Spec.Devices))
+		add("ResourceClaimTemplate", template, in.Warnings(template.Spec.Spec.Devices))
 	}
 	for _, claim := range claims {
 		if len(claim.OwnerReferences) == 0 {
-			add("ResourceClaim", claim, in.Slips(claim.Spec.Devices))
+			add("ResourceClaim", claim, in.Warnings(claim.Spec.Devices))
 		}
 	}
 	return lines

@@ -73,7 +73,7 @@ func TestWarningsAboutAClaim(t *testing.T) {
 		{requests: alternatives, config: mps("MIGConfig", "")},
 	} {
 		claim := parse[resourceapi.DeviceClaim](t, "{requests: ["+test.requests+"], config: ["+test.config+"], constraints: ["+test.constraints+"]}")
-		if got := installed(t, cmp.Or(test.settings, "{}")).Slips(claim); !warnsOnlyOf(got, test.want) {
+		if got := installed(t, cmp.Or(test.settings, "{}")).Warnings(claim); !warnsOnlyOf(got, test.want) {
 			t.Errorf("%+v: got %q", test, got)
 		}
 	}
@@ -82,7 +82,7 @@ func TestWarningsAboutAClaim(t *testing.T) {
 func TestMemoryWithADomainAndWithoutAUnitGetsBothWarnings(t *testing.T) {
 	claim := parse[resourceapi.DeviceClaim](t, "{requests: [{name: b, exactly: {deviceClassName: gpu.apportion.dev, capacity: {requests: {gpu.apportion.dev/memory: 1}}}}]}")
 
-	got := installed(t, "{}").Slips(claim)
+	got := installed(t, "{}").Warnings(claim)
 	if len(got) != 2 || !strings.Contains(got[0], "add a unit") || !strings.Contains(got[1], "without its domain") {
 		t.Errorf("got %q", got)
 	}
@@ -103,7 +103,7 @@ func TestWarningsAboutAClass(t *testing.T) {
 		{selector: `device.driver == "nic"`},
 	} {
 		class := parse[*resourceapi.DeviceClass](t, "{metadata: {name: '"+test.name+"'}, spec: {selectors: [{cel: {expression: '"+test.selector+"'}}], config: ["+test.config+"]}}")
-		if got := installed(t, cmp.Or(test.settings, "{}"), test.otherClass).ClassSlips(class); !warnsOnlyOf(got, test.want) {
+		if got := installed(t, cmp.Or(test.settings, "{}"), test.otherClass).ClassWarnings(class); !warnsOnlyOf(got, test.want) {
 			t.Errorf("%+v: got %q", test, got)
 		}
 	}
