@@ -181,10 +181,6 @@ func TestFilesSavedOtherwiseHaveTheSameObjects(t *testing.T) {
 	for name, text := range map[string]string{
 		"CR":                    strings.ReplaceAll(three, "\n", "\r"),
 		"CR CR LF":              strings.ReplaceAll(three, "\n", "\r\r\n"),
-		"UTF-16LE without mark": encode(unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), three),
-		"UTF-16BE without mark": encode(unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), three),
-		"UTF-32LE":              encode(utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), three),
-		"UTF-32BE":              encode(utf32.UTF32(utf32.BigEndian, utf32.UseBOM), three),
 		"files joined":          "\ufeff" + pod("a") + "\ufeff---\n" + pod("b") + "---\n\ufeff" + pod("c"),
 		"content after dashes":  "--- " + jsonPod("a") + "\n--- {apiVersion: v1, kind: Pod, metadata: {name: b}}\n--- !!map\n" + pod("c"),
 		"directive":             "%YAML 1.2\n---\n" + three,
@@ -205,6 +201,8 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	for _, test := range []struct{ text, want string }{
 		{"\x1f\x8b\x08\x00\x00", "line 1 has a NUL byte, so this is compressed"},
 		{pod("a") + encode(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), pod("b")), "line 5 has a NUL byte"},
+		{encode(unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), three), "save it as UTF-8"},
+		{encode(utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), three), "save it as UTF-8"},
 		{pod("a") + "-----\n" + pod("b"), `f, document 2: line 5: "-----" does not separate documents`},
 		{three + "\tlabels: {}\n", "line 15 is indented with a tab"},
 		{three + "spec: {{ .Values.spec }}\n", "line 15 looks like a template"},
