@@ -21,21 +21,19 @@ import (
 type inUse map[string]sets.Set[devicemodel.Name]
 
 // add takes note of claims. Admin access holds nothing.
-func (u inUse) add(claims []resourceapi.ResourceClaim) {
-	for i := range claims {
-		if claims[i].Status.Allocation == nil {
+func (u inUse) add(claim *resourceapi.ResourceClaim) {
+	if claim.Status.Allocation == nil {
+		return
+	}
+	for _, result := range claim.Status.Allocation.Devices.Results {
+		name, err := devicemodel.Parse(result.Device)
+		if err != nil || ptr.Deref(result.AdminAccess, false) {
 			continue
 		}
-		for _, result := range claims[i].Status.Allocation.Devices.Results {
-			name, err := devicemodel.Parse(result.Device)
-			if err != nil || ptr.Deref(result.AdminAccess, false) {
-				continue
-			}
-			if u[result.Pool] == nil {
-				u[result.Pool] = sets.New[devicemodel.Name]()
-			}
-			u[result.Pool].Insert(name.Whole())
+		if u[result.Pool] == nil {
+			u[result.Pool] = sets.New[devicemodel.Name]()
 		}
+		u[result.Pool].Insert(name.Whole())
 	}
 }
 

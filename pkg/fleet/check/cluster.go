@@ -14,6 +14,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/util/pages"
 	"apportion.dev/apportion/pkg/util/permission"
 )
 
@@ -124,16 +125,10 @@ func (c *checker) readNode(ctx context.Context, gpuNode fleet.GPUNode) (*node, e
 
 func (c *checker) readClaims(ctx context.Context) (inUse, error) {
 	used := inUse{}
-	for options := (metav1.ListOptions{Limit: 5000}); ; {
-		list, err := c.Client.ResourceV1().ResourceClaims(metav1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return nil, readError("the ResourceClaims of all namespaces", err)
-		}
-		used.add(list.Items)
-		if options.Continue = list.Continue; options.Continue == "" {
-			return used, nil
-		}
+	if err := pages.Each(ctx, c.Client.ResourceV1().ResourceClaims(metav1.NamespaceAll).List, metav1.ListOptions{Limit: 5000}, used.add); err != nil {
+		return nil, readError("the ResourceClaims of all namespaces", err)
 	}
+	return used, nil
 }
 
 // permissions are those that running a pod takes. One that was found missing halfway would leave the

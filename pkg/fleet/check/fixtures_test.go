@@ -115,7 +115,9 @@ func holding(node, device string) resourceapi.ResourceClaim {
 
 func usedBy(claims ...resourceapi.ResourceClaim) inUse {
 	used := inUse{}
-	used.add(claims)
+	for i := range claims {
+		used.add(&claims[i])
+	}
 	return used
 }
 

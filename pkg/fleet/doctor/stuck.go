@@ -13,6 +13,7 @@ import (
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fleet/gpupods"
+	"apportion.dev/apportion/pkg/util/pages"
 )
 
 // mostStuckPods is how many pods that cannot start or end are named. Those that have failed at their
@@ -97,17 +98,15 @@ func (c *cluster) warnOfFailedStarts(found *Findings, failed gpupods.FailedStart
 // readEvents calls the API server only if an Event matters. After an error, it returns what it has read.
 func readEvents(ctx context.Context, client kubernetes.Interface, namespace string, suspects []*gpupods.Suspect) (gpupods.Events, error) {
 	events := gpupods.EventsFor(suspects)
-	options := metav1.ListOptions{FieldSelector: gpupods.EventSelector, Limit: pageSize}
-	for more := len(events) > 0; more; more = options.Continue != "" {
-		page, err := client.CoreV1().Events(namespace).List(ctx, options)
-		if err != nil {
-			events.Incomplete()
-			return events, fmt.Errorf("only Events show whether the claims of a pod cannot be prepared or unprepared, and they could not be listed: %w", err)
-		}
-		for _, event := range page.Items {
-			events.Add(event)
-		}
-		options.Continue = page.Continue
+	if len(events) == 0 {
+		return events, nil
+	}
+
+	options := metav1.ListOptions{FieldSelector: gpupods.EventSelector}
+	err := pages.Each(ctx, client.CoreV1().Events(namespace).List, options, func(event *corev1.Event) { events.Add(*event) })
+	if err != nil {
+		events.Incomplete()
+		return events, fmt.Errorf("only Events show whether the claims of a pod cannot be prepared or unprepared, and they could not be listed: %w", err)
 	}
 	return events, nil
 }

@@ -7,13 +7,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/protocol/reservation"
+	"apportion.dev/apportion/pkg/util/pages"
 )
 
 // readDeschedulers includes finished pods, because the descheduler's chart runs a CronJob by default.
 func (r *reader) readDeschedulers(ctx context.Context) {
-	r.ok(Pods, each(ctx, r.typed.CoreV1().Pods("").List, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=descheduler"}, func(pod *corev1.Pod) error {
+	r.ok(Pods, pages.Each(ctx, r.typed.CoreV1().Pods("").List, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=descheduler"}, func(pod *corev1.Pod) {
 		r.Deschedulers = append(r.Deschedulers, pod.Namespace)
-		return nil
 	}))
 }
 

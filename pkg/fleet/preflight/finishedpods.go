@@ -9,6 +9,7 @@ import (
 
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/util/kubebugs"
+	"apportion.dev/apportion/pkg/util/pages"
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
@@ -20,7 +21,7 @@ type finishedTally struct {
 	unread error
 }
 
-func (t *finishedTally) add(pod *corev1.Pod) error {
+func (t *finishedTally) add(pod *corev1.Pod) {
 	if t.templated == nil {
 		t.templated = kubebugs.FinishedPods{}
 		t.counts = kubebugs.FinishedPods{}
@@ -35,12 +36,11 @@ func (t *finishedTally) add(pod *corev1.Pod) error {
 	case len(largestRequests(pod)) > 0:
 		t.counts[pod.Namespace]++
 	}
-	return nil
 }
 
 func (r *reader) readFinishedPods(ctx context.Context) {
 	if kubebugs.ClaimCache(r.Version.GitVersion) > 0 && r.Unread[Pods] == "" {
-		r.finished.unread = each(ctx, r.typed.CoreV1().Pods("").List, metav1.ListOptions{FieldSelector: kubebugs.FinishedSelector}, r.finished.add)
+		r.finished.unread = pages.Each(ctx, r.typed.CoreV1().Pods("").List, metav1.ListOptions{FieldSelector: kubebugs.FinishedSelector}, r.finished.add)
 	}
 }
 

@@ -10,13 +10,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/metadata"
-	"k8s.io/client-go/tools/pager"
 
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/util/pages"
 )
 
 // makers knows what created the ReplicaSets and Jobs that create pods. Where these may not be
@@ -55,15 +54,8 @@ func (m *makers) load(ctx context.Context) {
 		return
 	}
 	for kind, resource := range intermediate {
-		read := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-			return m.metadata.Resource(resource).Namespace(m.namespace).List(ctx, o)
-		}
-		err := pager.New(read).EachListItemWithAlloc(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
-			if o, ok := object.(*metav1.PartialObjectMetadata); ok {
-				m.learn(kind, resource, o)
-			}
-			return nil
-		})
+		list := m.metadata.Resource(resource).Namespace(m.namespace).List
+		err := pages.Each(ctx, list, metav1.ListOptions{}, func(o *metav1.PartialObjectMetadata) { m.learn(kind, resource, o) })
 		if err != nil {
 			m.refused[resource] = err
 		}

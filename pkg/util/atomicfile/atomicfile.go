@@ -38,7 +38,7 @@ func WriteVolatile(name string, data []byte, perm os.FileMode) error {
 
 func replace(name string, data []byte, perm os.FileMode, durable bool) (err error) {
 	temp := filepath.Join(filepath.Dir(name), fmt.Sprintf(".%s%s%016x", filepath.Base(name), tempMark, rand.Uint64()))
-	f, err := Open(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
@@ -54,12 +54,12 @@ func replace(name string, data []byte, perm os.FileMode, durable bool) (err erro
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	return Rename(temp, name)
+	return os.Rename(temp, name)
 }
 
 // SyncDir makes the renames and removals in dir durable.
 func SyncDir(dir string) error {
-	d, err := Open(dir, os.O_RDONLY, 0)
+	d, err := os.OpenFile(dir, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func LockEagerly(ctx context.Context, name string, busy func() error) (*os.File,
 }
 
 func lock(ctx context.Context, name string, busy func() error, longestPoll time.Duration) (*os.File, error) {
-	file, err := Open(name, os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -15,12 +15,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
-	"k8s.io/client-go/tools/pager"
 
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/protocol/reservation"
 	"apportion.dev/apportion/pkg/util/eviction"
+	"apportion.dev/apportion/pkg/util/pages"
 )
 
 // api is every request of the controller except those of its cache and its Events. Reads are
@@ -60,13 +60,10 @@ func get[T any](ctx context.Context, request func(context.Context, string, metav
 }
 
 func list[T any, L runtime.Object](ctx context.Context, request func(context.Context, metav1.ListOptions) (L, error), options metav1.ListOptions) (all []*T, _ error) {
-	page := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+	page := func(ctx context.Context, o metav1.ListOptions) (L, error) {
 		return inTime(ctx, request, o)
 	}
-	err := pager.New(page).EachListItem(ctx, options, func(item runtime.Object) error {
-		all = append(all, any(item).(*T))
-		return nil
-	})
+	err := pages.Each(ctx, page, options, func(item *T) { all = append(all, item) })
 	return all, err
 }
 

@@ -1,0 +1,36 @@
+// Package pages lists Kubernetes objects with client-go's pager, so that few are in memory at once.
+package pages
+
+import (
+	"context"
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/tools/pager"
+)
+
+// Each visits the items that a client's List returns. A page has options.Limit items, or else 500.
+// Each item is a copy, so a visitor that keeps one does not keep its page in memory.
+func Each[T any, L runtime.Object](ctx context.Context, list func(context.Context, metav1.ListOptions) (L, error), options metav1.ListOptions, visit func(*T)) error {
+	return EachUntilError(ctx, list, options, func(item *T) error {
+		visit(item)
+		return nil
+	})
+}
+
+// EachUntilError is [Each] with a visitor that can fail.
+func EachUntilError[T any, L runtime.Object](ctx context.Context, list func(context.Context, metav1.ListOptions) (L, error), options metav1.ListOptions, visit func(*T) error) error {
+	p := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		return list(ctx, options)
+	})
+	p.PageBufferSize = 1
+
+	return p.EachListItemWithAlloc(ctx, options, func(object runtime.Object) error {
+		item, ok := any(object).(*T)
+		if !ok {
+			return fmt.Errorf("the list has a %T in place of a %T", object, item)
+		}
+		return visit(item)
+	})
+}
