@@ -26,6 +26,20 @@ func Program(ctx context.Context, name string) (string, error) {
 	return filepath.Join(filepath.Dir(tar), "bin", name), err
 }
 
+// LinkKubectl puts kubectl into a directory, for tests that have no cluster.
+func LinkKubectl(ctx context.Context, dir string) error {
+	b, err := newBuilder(Options{Log: os.Stderr})
+	if err != nil {
+		return err
+	}
+
+	program, err := b.path(ctx, tools()[0])
+	if err != nil {
+		return err
+	}
+	return os.Symlink(program, filepath.Join(dir, "kubectl"))
+}
+
 // LoadDriver loads the image of this repository's driver into all nodes.
 func (c *Cluster) LoadDriver(ctx context.Context) error {
 	tar, err := c.builder().ownDriver(ctx)
