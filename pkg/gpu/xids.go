@@ -1,6 +1,7 @@
 package gpu
 
-// XidMeaning is empty for an error that has no description.
+// XidMeaning describes an Xid error in words, and is empty for one that has no description. What an
+// error demands is for package health to say.
 func XidMeaning(code int) string { return xidMeanings[code] }
 
 // xidMeanings describe errors, after NVIDIA's Xid catalog and nverror.h of NVIDIA/open-gpu-kernel-modules.

@@ -21,7 +21,7 @@ import (
 // checkDriverName notes what a move from or to NVIDIA's DRA driver can break. It takes the driver's
 // name from the plugin's pods, because the classes that tell it to other commands may be missing.
 func (c *cluster) checkDriverName(ctx context.Context) (found Findings, _ error) {
-	driver := DriverName(c.plugins)
+	driver := driverNameOf(c.plugins)
 	if driver == "" {
 		return found, nil
 	}
@@ -51,11 +51,11 @@ func (c *cluster) checkLeftPods(ctx context.Context) (found Findings, _ error) {
 		return found, err
 	}
 
-	driver := cmp.Or(DriverName(c.plugins), c.Driver)
+	driver := cmp.Or(driverNameOf(c.plugins), c.Driver)
 	runsPlugin := map[string]bool{}
 	for i, pod := range c.plugins {
 		// Any pod can have the plugin's label.
-		if DriverName(c.plugins[i:i+1]) != "" {
+		if driverNameOf(c.plugins[i:i+1]) != "" {
 			runsPlugin[pod.Spec.NodeName] = true
 		}
 	}

@@ -153,3 +153,9 @@ func (s *apiServer) check(node string) *Result {
 	}
 	return &result
 }
+
+// written returns the text for people, and what the exit status says.
+func written(nodes []fleet.GPUNode, warnings Warnings) (text string, ready bool) {
+	result := Result{Nodes: nodes, Findings: Findings{NodeWarnings: warnings}}
+	return result.Text(), result.Report().Ready
+}

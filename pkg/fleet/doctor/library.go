@@ -9,9 +9,9 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
-// AddMissedLibraries adds a warning for each pod that started while its node had no usable memory
+// warnOfMissedLibraries warns of each pod that started while its node had no usable memory
 // library. Such a pod stays unlimited after the file has arrived.
-func (w Warnings) AddMissedLibraries(claims []resourceapi.ResourceClaim, driver string) {
+func (f *Findings) warnOfMissedLibraries(claims []resourceapi.ResourceClaim, driver string) {
 	for _, claim := range claims {
 		for _, device := range claim.Status.Devices {
 			if device.Driver != driver || !meta.IsStatusConditionFalse(device.Conditions, fleet.ConditionMemoryLibrary) {
@@ -20,7 +20,7 @@ func (w Warnings) AddMissedLibraries(claims []resourceapi.ResourceClaim, driver 
 
 			// A pool is named after its node.
 			for _, pod := range claim.Status.ReservedFor {
-				w[device.Pool] = append(w[device.Pool], fmt.Sprintf(
+				f.warnOfNode(device.Pool, fmt.Sprintf(
 					"Unlimited: pod %s/%s started without the memory library; recreate the pod once the node has the library", claim.Namespace, pod.Name))
 			}
 			break // One warning covers all containers of the pod.

@@ -21,10 +21,10 @@ const PluginSelector = "app.kubernetes.io/component=kubelet-plugin"
 
 const pluginContainer = "plugin"
 
-// CheckPlugins returns copies of the GPUNodes, by name, corrected by what the plugin's pods show: a
+// correctedByPods returns copies of the GPUNodes, by name, corrected by what the plugin's pods show: a
 // plugin that was killed leaves its last status behind. A node that has such a pod and no GPUNode
 // gets one. pods are those that [PluginSelector] selects.
-func CheckPlugins(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.Pod, now time.Time) []fleet.GPUNode {
+func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.Pod, now time.Time) []fleet.GPUNode {
 	byName, podsOn, nodeOf := map[string]*fleet.GPUNode{}, map[string][]*corev1.Pod{}, map[string]*corev1.Node{}
 	for i := range nodes {
 		nodeOf[nodes[i].Name] = &nodes[i]
@@ -46,8 +46,8 @@ func CheckPlugins(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.P
 	return checked
 }
 
-// DriverName is that of the plugin's newest pod, empty if there is none. pods are those that [PluginSelector] selects.
-func DriverName(pods []corev1.Pod) string {
+// driverNameOf is that of the plugin's newest pod, empty if there is none. pods are those that [PluginSelector] selects.
+func driverNameOf(pods []corev1.Pod) string {
 	newest := &corev1.Pod{}
 	for i := range pods {
 		if pod := &pods[i]; isPlugin(pod) && drivername.OfPlugin(&pod.Spec) != "" && !pod.CreationTimestamp.Before(&newest.CreationTimestamp) {

@@ -39,8 +39,8 @@ func (r *Result) Report() Report {
 	for _, problem := range r.Problems {
 		report.Problems = append(report.Problems, problem.String())
 	}
-	for i, node := range r.Nodes {
-		_, ready := Table(r.Nodes[i : i+1])
+	for _, node := range r.Nodes {
+		ready := isReady(node.Status)
 		report.Ready = report.Ready && ready
 		report.Nodes = append(report.Nodes, NodeReport{Name: node.Name, Ready: ready, Status: node.Status, Warnings: r.NodeWarnings[node.Name], PodsStuck: r.StuckPods[node.Name]})
 	}
@@ -67,8 +67,7 @@ func (r *Result) Text() string {
 		}
 	}
 
-	text, _ := r.NodeWarnings.Table(nodes, ofNodes)
-	text += others.String()
+	text := table(nodes, ofNodes, r.NodeWarnings) + others.String()
 	if r.UnnamedStuckPods > 0 {
 		text += fmt.Sprintf("\nPods that cannot start or end, and are not named above: %d. Each run of apportion doctor NODE names up to %d pods of that node.\n", r.UnnamedStuckPods, mostStuckPods)
 	}

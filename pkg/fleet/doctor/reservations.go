@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
+	"context"
 
 	"apportion.dev/apportion/pkg/protocol/reservation"
 )
@@ -12,16 +12,16 @@ import (
 // handoverTime is far more than a handover takes.
 const handoverTime = time.Minute
 
-// AddReservations adds a warning for each node that has the taint or a hold of preemption, but no
+// checkReservations warns of each node that has the taint or a hold of preemption, but no
 // reservation whose deadline is still to come. An operator that preempts releases such a node at once.
-func (w Warnings) AddReservations(nodes []corev1.Node, now time.Time) {
-	for i := range nodes {
-		node := &nodes[i]
+func (c *cluster) checkReservations(context.Context) (found Findings, _ error) {
+	for i := range c.nodes {
+		node := &c.nodes[i]
 		record, held := reservation.Held(node)
 		if h := record.Handover; h != nil {
 			record.Deadline = h.Since.Add(handoverTime)
 		}
-		if held && now.Before(record.Deadline) || !held && !reservation.Tainted(node) {
+		if held && c.Now.Before(record.Deadline) || !held && !reservation.Tainted(node) {
 			continue
 		}
 		cause := "it has no reservation that can be read"
@@ -39,6 +39,7 @@ func (w Warnings) AddReservations(nodes []corev1.Node, now time.Time) {
 			effect = "the taint " + reservation.TaintKey + " keeps pods off the node"
 			command = fmt.Sprintf("kubectl taint node %s %s- && %s", node.Name, reservation.TaintKey, command)
 		}
-		w[node.Name] = append(w[node.Name], fmt.Sprintf("Preemption: %s, but %s; check that the operator runs with preemption, or release the node:", effect, cause), command)
+		found.warnOfNode(node.Name, fmt.Sprintf("Preemption: %s, but %s; check that the operator runs with preemption, or release the node:", effect, cause), command)
 	}
+	return found, nil
 }

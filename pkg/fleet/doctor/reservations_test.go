@@ -29,12 +29,16 @@ func TestAReservationPastItsDeadlineIsNamedWithTheWayOut(t *testing.T) {
 		{"damaged", "{", tainted, []string{blocked + "it has no reservation that can be read" + advice, command}},
 		{"a record blocks nothing", record + `"2030-01-01T11:59:00Z"}`, nil, nil},
 	} {
-		w := Warnings{}
-		w.AddReservations([]corev1.Node{{
+		c := cluster{nodes: []corev1.Node{{
 			ObjectMeta: metav1.ObjectMeta{Name: "a", Annotations: map[string]string{"apportion.dev/preemption": test.annotation}},
 			Spec:       corev1.NodeSpec{Taints: test.taints},
-		}}, time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC))
-		if diff := cmp.Diff(test.want, w["a"]); diff != "" {
+		}}}
+		c.Now = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
+		found, err := c.checkReservations(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(test.want, found.NodeWarnings["a"]); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
 		}
 	}

@@ -68,7 +68,7 @@ func TestOnlyRefusalsBesideThePluginCount(t *testing.T) {
 			options := s.options()
 			options.Node = node
 			result, err := Run(t.Context(), options)
-			if (err != nil && !errors.Is(err, ErrNoGPUNode)) || (len(result.Problems) > 0) != counts {
+			if (err != nil && !errors.Is(err, errNoGPUNode)) || (len(result.Problems) > 0) != counts {
 				t.Errorf("with a refusal in namespace %s, the problems of %q are %q (%v)", namespace, node, result.Problems, err)
 			}
 		}

@@ -11,19 +11,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"context"
+
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/protocol/chartpod"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
-// AddHaltedUpdates adds a warning for each node whose plugin of the newest template crashes while
-// pods of an older one remain, or is overdue to replace the old pod. It says whether there is such a node.
+// checkUpdates warns of each node whose plugin of the newest template crashes while
+// pods of an older one remain, or is overdue to replace the old pod.
 // A new plugin that runs and is only slow gets a warning too, but has not halted the update.
-// It goes by the pods, so it needs no operator. pods are those that [PluginSelector] selects.
-func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted bool) {
+// It goes by the pods, so it needs no operator.
+func (c *cluster) checkUpdates(context.Context) (found Findings, _ error) {
 	revision := func(pod *corev1.Pod) string { return pod.Labels[appsv1.DefaultDaemonSetUniqueLabelKey] }
 	ofSet := map[types.UID][]*corev1.Pod{}
-	for i := range pods {
-		if pod := &pods[i]; isPlugin(pod) && pod.DeletionTimestamp == nil {
+	for i := range c.plugins {
+		if pod := &c.plugins[i]; isPlugin(pod) && pod.DeletionTimestamp == nil {
 			set := metav1.GetControllerOfNoCopy(pod).UID
 			ofSet[set] = append(ofSet[set], pod)
 		}
@@ -42,32 +45,32 @@ func (w Warnings) AddHaltedUpdates(pods []corev1.Pod, now time.Time) (halted boo
 			var problem string
 			switch {
 			case len(outdatedNodes) == 0 || revision(pod) != revision(newest):
-			case chartpod.Crashing(pod, now):
+			case chartpod.Crashing(pod, c.Now):
 				problem = fmt.Sprintf("the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", pod.Namespace, pod.Name)
-			case outdatedNodes[node] && isLate(pod, now) && isStarting(pod):
-				w[node] = append(w[node], fmt.Sprintf("%s: the update waits for the new plugin, which is not ready yet. If workloads use all CPUs of the node, the kubelet may fail to register the plugin; "+
+			case outdatedNodes[node] && isLate(pod, c.Now) && isStarting(pod):
+				found.warnOfNode(node, fmt.Sprintf("%s: the update waits for the new plugin, which is not ready yet. If workloads use all CPUs of the node, the kubelet may fail to register the plugin; "+
 					"with cgroup v1, set resources.requests.cpu to 50m in the chart's values. Otherwise, see kubectl logs -n %s %s", fleet.UpdatingPods, pod.Namespace, pod.Name))
 			case outdatedNodes[node]:
-				problem = whyOverdue(pod, now)
+				problem = whyOverdue(pod, c.Now)
 			}
 			if problem != "" {
-				halted = true
-				w[node] = append(w[node], fmt.Sprintf("%s: %s", fleet.UpdateHalted, problem))
+				found.Halted = true
+				found.warnOfNode(node, fmt.Sprintf("%s: %s", fleet.UpdateHalted, problem))
 			}
 		}
 	}
-	return halted
+	return found, nil
 }
 
 const (
 	// startTime allows for a slow pull of the image.
 	startTime = 5 * time.Minute
-	// replaceTime is twice the default minReadySeconds, which the DaemonSets of old releases have.
+	// replaceTime is twice the default minReadySeconds.
 	replaceTime = 2 * time.Minute
 )
 
 func isLate(pod *corev1.Pod, now time.Time) bool {
-	return !podReady(pod) && now.Sub(pod.CreationTimestamp.Time) > startTime+chartpod.Trial(&pod.Spec)
+	return !podstatus.Ready(pod) && now.Sub(pod.CreationTimestamp.Time) > startTime+chartpod.Trial(&pod.Spec)
 }
 
 // isStarting is true if a container of the pod runs. It is false for a pod without a node or an image.

@@ -50,8 +50,13 @@ func TestAHaltedUpdateIsReported(t *testing.T) {
 		"the old plugin crashes":  {[]corev1.Pod{pod("a", "old", 1, 3), pod("b", "new", 2, 0)}, false},
 		"a crash outside updates": {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "old", 2, 3)}, false},
 	} {
-		w := Warnings{}
-		if got := w.AddHaltedUpdates(test.pods, time.Unix(600, 0)); got != test.want || strings.HasPrefix(strings.Join(w["a"], ""), "UpdateHalted") != test.want {
+		c := cluster{Options: Options{Now: time.Unix(600, 0)}, plugins: test.pods}
+		found, err := c.checkUpdates(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := found.NodeWarnings
+		if got := found.Halted; got != test.want || strings.HasPrefix(strings.Join(w["a"], ""), "UpdateHalted") != test.want {
 			t.Errorf("%s: halted: %t, with %q", name, got, w)
 		}
 		if says := strings.Join(w["a"], ""); strings.Contains(says, "resources.requests.cpu to 50m") != (name == "slow") {

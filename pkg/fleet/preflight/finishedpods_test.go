@@ -26,9 +26,7 @@ func TestFinishedPodsCountOnlyIfTheyWouldHaveTemplates(t *testing.T) {
 		pod.Namespace = "sweep"
 		pod.Spec.Containers = []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{test.limit: resource.MustParse("1")}}}}
 		for range 120 {
-			if err := s.finished.add(pod); err != nil {
-				t.Fatal(err)
-			}
+			s.finished.add(pod)
 		}
 
 		warned := slices.ContainsFunc(Check(s, o).Findings, func(f Finding) bool {

@@ -7,7 +7,7 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// OpenNVML keeps NVML initialized until end is called. The error is an [DriverError]. A shutdown
+// OpenNVML keeps NVML initialized until end is called. The error is a [DriverError]. A shutdown
 // that fails is only logged, because the work is done by then.
 func OpenNVML(lib nvml.Interface) (end func(), err error) {
 	if ret := lib.Init(); ret != nvml.SUCCESS && ret != nvml.ERROR_ALREADY_INITIALIZED {

@@ -2,7 +2,8 @@ package inventory
 
 import "sync"
 
-// slowMutex is ready for use as its zero value.
+// slowMutex is a lock that may be held while time passes. Its waiters get it in their order, and unlike
+// those of a [sync.Mutex], they do not stop the clock of testing/synctest. Its zero value is ready for use.
 type slowMutex struct {
 	once sync.Once
 	held chan struct{}

@@ -15,7 +15,7 @@
 // devices, and PCI addresses. Where it is known that devices will share a value, a
 // binding says so.
 //
-// The package knows no prices, zones or quotas, reads nothing but files that it is given,
+// The package only estimates costs. It knows no prices, zones or quotas, reads nothing but files that it is given,
 // and does not know whether hardware is real.
 package catalog
 

@@ -1,4 +1,5 @@
-// Package chartpod finds Apportion's program in the pods of the chart's DaemonSets.
+// Package chartpod finds Apportion's program in the pods of the chart's DaemonSets, and reads from pods
+// and Nodes whether it runs. It is pure.
 package chartpod
 
 import (

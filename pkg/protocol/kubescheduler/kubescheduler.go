@@ -1,4 +1,5 @@
-// Package kubescheduler says which scheduler names are profiles of kube-scheduler.
+// Package kubescheduler says which scheduler names are profiles of kube-scheduler, what other schedulers
+// need for claims, and which pods are scheduled in groups.
 package kubescheduler
 
 import (

@@ -4,6 +4,9 @@
 // A node has a label for each size that some remainder has room for, and its value is the size of the
 // smallest of these: "packing.apportion.dev/share-16: 24". So a pod needs one label only, and a
 // comparison of its value tells nodes apart.
+//
+// The package also gives each node a fixed place in the fill order, so that the last nodes stay free for
+// large pods. The chart's admission policy makes pods prefer low numbers.
 package packing
 
 import (

@@ -21,23 +21,23 @@ const (
 	renewFor   = 35 * time.Second
 )
 
-// holders counts those who need each folder's pause, which is one file. Only the process that has the
+// pauseHolders counts those who need each folder's pause, which is one file. Only the process that has the
 // node's lock begins pauses.
-var holders = struct {
+var pauseHolders = struct {
 	sync.Mutex
 	of map[release.Folder]int
 }{of: map[release.Folder]int{}}
 
-// addHolder adds a holder, or removes one with -1. It begins or renews the pause, or ends it after the last.
-func addHolder(folder release.Folder, count int) error {
-	holders.Lock()
-	defer holders.Unlock()
-	holders.of[folder] += count
+// addPauseHolder adds a holder, or removes one with -1. It begins or renews the pause, or ends it after the last.
+func addPauseHolder(folder release.Folder, count int) error {
+	pauseHolders.Lock()
+	defer pauseHolders.Unlock()
+	pauseHolders.of[folder] += count
 
 	switch {
 	case count > 0:
 		return folder.Pause()
-	case holders.of[folder] == 0:
+	case pauseHolders.of[folder] == 0:
 		return folder.Resume()
 	}
 	return nil
@@ -51,9 +51,9 @@ func WhilePaused(ctx context.Context, folder release.Folder, f func(stillOpen bo
 	}
 	logger := klog.FromContext(ctx)
 
-	err := addHolder(folder, 1)
+	err := addPauseHolder(folder, 1)
 	defer func() {
-		if err := addHolder(folder, -1); err != nil {
+		if err := addPauseHolder(folder, -1); err != nil {
 			logger.Error(err, "Monitoring stays paused for some seconds")
 		}
 	}()
@@ -65,7 +65,7 @@ func WhilePaused(ctx context.Context, folder release.Folder, f func(stillOpen bo
 	defer renewing.Wait()
 	working, done := context.WithTimeout(context.WithoutCancel(ctx), renewFor)
 	defer done()
-	renewing.Go(func() { renew(working, folder) })
+	renewing.Go(func() { renewPause(working, folder) })
 
 	waiting, stopWaiting := context.WithTimeout(ctx, letGoWithin)
 	defer stopWaiting()
@@ -76,7 +76,7 @@ func WhilePaused(ctx context.Context, folder release.Folder, f func(stillOpen bo
 	return f(stillOpen != nil)
 }
 
-func renew(ctx context.Context, folder release.Folder) {
+func renewPause(ctx context.Context, folder release.Folder) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -9,7 +9,8 @@ import (
 )
 
 // replacementOf names the device that has taken the place of one that a claim held before the reboot. It is
-// empty if the held one is there, or may yet appear.
+// empty if the held one is there, or may yet appear. The pods of a replaced device are deleted regardless of
+// disruption budgets, so this takes proof, and not only an absence.
 func replacementOf(held prepare.Device, node inventory.Node, model *devicemodel.Model) string {
 	if device, known := model.Device(held.Device); (known && !device.Missing) || !inventory.DriverUsable(node) {
 		return ""
