@@ -32,16 +32,14 @@ func (o *planFlags) adoptSettings(classes []*resourceapi.DeviceClass, published 
 		return nil, nil
 	}
 	text := ""
-	installed := slices.ContainsFunc(published, o.hasSharingSettings)
 	for _, class := range classes {
 		if class.Name == o.driverName {
 			text = cmp.Or(text, class.Annotations[drivername.NewNodesAnnotation])
-			installed = installed || class.Labels["helm.sh/chart"] != ""
 		}
 	}
-	if text == "" && installed {
+	if text == "" && slices.ContainsFunc(published, o.hasSharingSettings) {
 		return []string{"New nodes are planned with default settings, apart from flags such as --sharing-replicas. " +
-			"The installation's settings are known only from DeviceClass " + o.driverName + " of release 0.8.0 or newer"}, nil
+			"The installation's settings are known only from DeviceClass " + o.driverName + ", so add that class to your files"}, nil
 	}
 	if text == "" {
 		return nil, nil

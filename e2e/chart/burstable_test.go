@@ -11,7 +11,6 @@ import (
 func TestOnlyABestEffortPluginGetsAMemoryLimit(t *testing.T) {
 	for values, want := range map[string]string{
 		"{}":                                   "0 of 0",
-		"{burstable: null}":                    "0 of 0",
 		"{burstable: never}":                   "0 of 0",
 		"{burstable: always}":                  "0 of 2Gi",
 		"{burstable: always, resources: null}": "0 of 2Gi",

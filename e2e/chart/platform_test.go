@@ -179,25 +179,37 @@ func TestPlatformFilesRenderAndAreDocumented(t *testing.T) {
 	}
 }
 
-// "helm upgrade --reuse-values" renders with the earlier chart's values, which lack the new keys.
-func TestValuesThatTheFirstReleaseLacksHaveTheirDefaults(t *testing.T) {
-	const absent = `
-openshift: null
-priorityClassQuota: null
-minReadySeconds: null
-hooks: null
-mps: {extraEnv: null, port: null}
-webhook: {port: null, metricsPort: null, hostNetwork: null}
-`
-	for _, test := range []struct{ present, absent string }{
-		{"fake: {enabled: true}", "fake: {enabled: true, layout: null}"},
-		{"operator: {enabled: true}", "operator: {enabled: true, priorityClassName: null}"},
-		{"", "preemption: null"},
-		{"preemption: {enabled: true}", "preemption: {enabled: true, dryRun: null, evictionsPerMinute: null, resources: null}"},
+// Helm removes a value that is set to null, and a template would then read 0 or nothing.
+func TestNullIsRefusedWhereItWouldBeMisread(t *testing.T) {
+	for values, key := range map[string]string{
+		"minReadySeconds: null":                         "minReadySeconds",
+		"priorityClassQuota: null":                      "priorityClassQuota",
+		"burstable: null":                               "burstable",
+		"hooks: null":                                   "hooks",
+		"hooks: {enabled: null}":                        "enabled",
+		"hooks: {timeoutSeconds: null}":                 "timeoutSeconds",
+		"webhook: {port: null}":                         "port",
+		"webhook: {metricsPort: null}":                  "metricsPort",
+		"fake: {layout: null}":                          "layout",
+		"fillOrder: {pods: null}":                       "pods",
+		"requests: {counts: null}":                      "counts",
+		"partitions: {strategy: null}":                  "strategy",
+		"preemption: {evictionsPerMinute: null}":        "evictionsPerMinute",
+		"computeDomains: {nodesPerClique: null}":        "nodesPerClique",
+		"exporter: {maxUnavailable: null}":              "maxUnavailable",
+		"exporter: {prometheusRule: {idleHours: null}}": "idleHours",
 	} {
-		if diff := cmp.Diff(string(mustRender(t, release, test.present)), string(mustRender(t, release, absent+test.absent))); diff != "" {
-			t.Errorf("values %q (-defaults +absent):\n%s", test.present, diff)
+		_, err := Render(chartDir, release, parseValues(t, values))
+		if err == nil || !strings.Contains(err.Error(), "missing property '"+key+"'") {
+			t.Errorf("%s: got %v", values, err)
 		}
+	}
+}
+
+func TestADeletedValueIsRefusedByItsName(t *testing.T) {
+	_, err := Render(chartDir, release, parseValues(t, "partitions: {freeGPUs: 0}"))
+	if err == nil || !strings.Contains(err.Error(), "'freeGPUs' not allowed") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -225,7 +237,6 @@ func TestAllDaemonsSearchForTheDriverUnlessItsRootIsGiven(t *testing.T) {
 	}
 }
 
-// The mps container had no port at 4ecf7c2, so a release's values may have given any to the plugin.
 func TestMPSAvoidsThePluginsPorts(t *testing.T) {
 	for values, want := range map[string]string{
 		"":                      "--http-address=:8082",

@@ -58,9 +58,8 @@ func TestTheProvisionerOutlastsADrain(t *testing.T) {
 	if diff := cmp.Diff([]string{"system-node-critical", "system-cluster-critical"}, quota.Spec.ScopeSelector.MatchExpressions[0].Values); diff != "" {
 		t.Errorf("classes that GKE admits (-want +got):\n%s", diff)
 	}
-	// The values of a release that had none of the newer ones.
-	old := provisionerObjects(t, release, "replicas: 1, priorityClassName: null, tolerationPolicy: null, serviceMonitor: null, prometheusRule: null")
-	if budgets := every[*policyv1.PodDisruptionBudget](old); len(budgets) > 0 {
+	single := provisionerObjects(t, release, "replicas: 1")
+	if budgets := every[*policyv1.PodDisruptionBudget](single); len(budgets) > 0 {
 		t.Error("one replica has a budget")
 	}
 }

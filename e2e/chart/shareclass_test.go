@@ -64,8 +64,6 @@ func TestOlderKubernetesGetsNoSelectorThatItRejects(t *testing.T) {
 	}{
 		{shareClassForKarpenter, "v1.35.9", "set deviceClasses.share.karpenter=false", false},
 		{shareClassForKarpenter, "v1.36.0-eks-1", "", true},
-		// With --reuse-values, the new value is absent.
-		{"deviceClasses: {share: {enabled: true, karpenter: null}}", "v1.34.4", "", false},
 		{"deviceClasses: {share: {enabled: true}}", "v1.37.2", "", false},
 	} {
 		r := release

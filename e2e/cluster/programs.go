@@ -87,7 +87,7 @@ func sourceKey(source fs.FS) (string, error) {
 	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "internal", "pkg", "build/image"} {
 		err := fs.WalkDir(source, root, func(path string, entry fs.DirEntry, err error) error {
 			switch {
-			case path == root && errors.Is(err, fs.ErrNotExist): // a copy need not have them all
+			case path == root && errors.Is(err, fs.ErrNotExist): // only the previous release has internal
 				return nil
 			case err != nil:
 				return err

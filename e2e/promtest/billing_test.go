@@ -64,7 +64,9 @@ func (n busyNode) Read(_ context.Context, _ inventory.Node, now time.Time) gpume
 	return gpumetrics.Sample{Time: now, Devices: []gpumetrics.Device{device}}
 }
 
-func (busyNode) Current() bool { return true }
+func (busyNode) Current() bool               { return true }
+func (busyNode) AwaitResume(context.Context) {}
+func (busyNode) SetReopenWanted(bool)        {}
 
 func (busyOwners) Current() (ownership.Snapshot, error) { return ownership.Snapshot{}, nil }
 func (busyOwners) Errors() uint64                       { return 0 }

@@ -278,6 +278,8 @@ type source struct{}
 
 func (source) Snapshot(context.Context) (inventory.Node, error) { return inventory.Node{}, nil }
 func (source) Current() bool                                    { return true }
+func (source) AwaitResume(context.Context)                      {}
+func (source) SetReopenWanted(bool)                             {}
 func (source) Watch(ctx context.Context, changed func(inventory.Node)) {
 	changed(inventory.Node{})
 	<-ctx.Done()

@@ -126,10 +126,8 @@ func TestKAICountsEachGPUOnce(t *testing.T) {
 
 // A second class for the same GPUs would be a way around ResourceQuotas on the first.
 func TestThereIsNoShareClassByDefault(t *testing.T) {
-	for _, values := range []string{"{}", "deviceClasses: {share: null}"} {
-		if render(t, []byte(values)).class(shareClass) != nil {
-			t.Errorf("there is one with %s", values)
-		}
+	if render(t, []byte("{}")).class(shareClass) != nil {
+		t.Error("there is one")
 	}
 }
 

@@ -13,10 +13,8 @@ import (
 
 const (
 	withFillOrder = "fillOrder.enabled=true"
-	// beforeFillOrder is release 0.8.0.
-	beforeFillOrder = "9fb8d10"
-	nodeNumbers     = `--output=jsonpath={.items[*].metadata.labels.apportion\.dev/fill-order}`
-	podWithGPUs     = `
+	nodeNumbers   = `--output=jsonpath={.items[*].metadata.labels.apportion\.dev/fill-order}`
+	podWithGPUs   = `
 ---
 apiVersion: v1
 kind: Pod
@@ -32,13 +30,13 @@ func TestFillOrder(t *testing.T) {
 		t.Skip("make e2e-long runs it")
 	}
 	r := newRelease(t)
-	r.loadPrevious(t, beforeFillOrder)
+	r.loadPrevious(t, previousRelease)
 	r.step(t, "without the operator", func(t *testing.T) { r.fillOrderAndBack(t) })
 	r.step(t, "with the operator", func(t *testing.T) { r.fillOrderAndBack(t, withOperator) })
 }
 
 func (r *release) fillOrderAndBack(t *testing.T, values ...string) {
-	old := r.deploy(t, beforeFillOrder, values...)
+	old := r.deploy(t, previousRelease, values...)
 	r.deploy(t, current, append(values, withFillOrder)...)
 	// The names' hashes are 10 and 10 modulo 13, and eight GPUs add 3.
 	r.awaitOutput(t, "13 13", "get", "nodes", nodeNumbers)
@@ -66,7 +64,7 @@ func (r *release) fillOrderAndBack(t *testing.T, values ...string) {
 	r.awaitOutput(t, "", "run", "p", "--image=none", "--dry-run=server", "--output=jsonpath={.spec.affinity}")
 	r.deploy(t, current, append(values, withFillOrder)...)
 	r.serves(t, nodeA)
-	r.rollback(t, old, beforeFillOrder)
+	r.rollback(t, old, previousRelease)
 	// The old plugin can still write its labels.
 	r.kubectl(t, "label", "nodes", "--all", "nvidia.com/gpu.count-")
 	r.awaitOutput(t, before, labels...)

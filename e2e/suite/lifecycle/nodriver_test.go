@@ -10,13 +10,11 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
-// 0.13.0 publishes an empty pool on such a node, and later releases publish none. All updates have the
-// chart's default trial.
+// Such a node publishes no pool. All updates have the chart's default trial.
 func TestNodesThatWaitForTheirDriver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make e2e-long runs it")
 	}
-	const previous = "dd9c006"
 	nodes := []cluster.NodeSpec{{Name: nodeA, FakeGPUs: "t4:1"}, {Name: nodeB, FakeGPUs: "t4:1"}}
 	r := newReleaseWith(t, nil, nodes...)
 	admin := shell.Rig{T: t, Cluster: r.cluster, Client: r.client, Patience: cluster.Patience}
@@ -24,25 +22,24 @@ func TestNodesThatWaitForTheirDriver(t *testing.T) {
 		admin.CreateMachine(node)
 		must(t, admin.Machine(node.Name).SetDriverVersion("none"))
 	}
-	r.loadPrevious(t, previous)
+	r.loadPrevious(t, previousRelease)
 
 	deploy := func(tag string, values ...string) {
 		t.Helper()
 		_, err := r.helm(t, "upgrade", r.charts[tag], "--install", "--create-namespace", "--wait", "--timeout=5m", baseValues, "--set="+strings.Join(append(values, "image.tag="+tag), ","))
 		must(t, err)
 	}
-	wantPools := func(want string) {
+	wantNoPools := func() {
 		t.Helper()
 		admin.Await("^DriverUnusable DriverUnusable/True True$", `kubectl get gpunodes -o jsonpath={.items[*].status.blockedBy}/{.items[*].status.conditions[?(@.type=="Slices")].status}`)
-		r.awaitOutput(t, want, "get", "resourceslices", "--output=jsonpath={range .items[*]}{.spec.nodeName}{.spec.devices}{end}")
+		r.awaitOutput(t, "", "get", "resourceslices", "--output=jsonpath={range .items[*]}{.spec.nodeName}{.spec.devices}{end}")
 	}
 
-	t.Log("Node a has the empty pool of 0.13.0, and node b is new.")
-	deploy(previous, `nodeSelector.kubernetes\.io/hostname=`+nodeA)
-	slice := admin.Await(`\S+`, "kubectl get resourceslices -o jsonpath={.items[*].metadata.uid}")
+	t.Log("Node a is upgraded, and node b is new.")
+	deploy(previousRelease, `nodeSelector.kubernetes\.io/hostname=`+nodeA)
 	deploy(current)
 	r.awaitPlugins(t, current)
-	wantPools(nodeA)
+	wantNoPools()
 	if said, _ := admin.Try("apportion doctor " + nodeB); !strings.Contains(said, "Driver: DriverUnusable") || regexp.MustCompile("Slices|NotPublished").MatchString(said) {
 		t.Errorf("doctor says %s", said)
 	}
@@ -52,9 +49,8 @@ func TestNodesThatWaitForTheirDriver(t *testing.T) {
 		deploy(current, values, fmt.Sprint("podAnnotations.update=number-", i))
 		admin.Await(fmt.Sprintf("^number-%d number-%[1]d$", i), "kubectl get pods -n "+namespace+" -l app.kubernetes.io/component=kubelet-plugin -o jsonpath={.items[*].metadata.annotations.update}")
 		r.awaitPlugins(t, current)
-		wantPools(nodeA)
+		wantNoPools()
 	}
-	admin.Await("^"+slice+"$", "kubectl get resourceslices -o jsonpath={.items[*].metadata.uid}")
 
 	for _, node := range nodes {
 		must(t, admin.Machine(node.Name).SetDriverVersion("580.95.05"))

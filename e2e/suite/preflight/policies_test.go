@@ -28,7 +28,7 @@ func testPolicies(t *testing.T, r *rig) {
 	}
 	r.want(t, nil, "Warning admission-policies: ClusterPolicy two, GPULimit four, ValidatingAdmissionPolicy no-gpus")
 
-	// The role of 0.13.0 lacks the three rules for policies.
+	// This role lacks the three rules for policies.
 	const remove = `{"op": "remove", "path": "/rules/9"}`
 	role := r.kubectl(t, "", "get", "clusterrole", "apportion-preflight", "-o=jsonpath={.rules}")
 	r.kubectl(t, "", "patch", "clusterrole", "apportion-preflight", "--type=json", "-p=["+remove+","+remove+","+remove+"]")

@@ -77,13 +77,13 @@ func (c *Converter) partitionResources(groups []group, n *notes) ([]string, erro
 	return sorted(resources), nil
 }
 
-// partitionClass serves one resource. Partitions of a node with an older plugin do not say which
-// resource they serve; there it is that of their profile.
+// partitionClass serves one resource. The devices of NVIDIA's DRA driver, which can have the same
+// driver name, lack the attribute that names it.
 func (c *Converter) partitionClass(resource string, config *v1alpha1.MIGConfig) resourceapi.DeviceClass {
 	profile, _ := profileOf(resource)
 	attributes := fmt.Sprintf("device.attributes[%q]", c.DriverName)
-	expression := fmt.Sprintf("device.driver == %[1]q && %[2]s.type == %[3]q && %[2]s.profile == %[4]q && (has(%[2]s.%[5]s) ? %[2]s.%[5]s : %[6]q) == %[7]q",
-		c.DriverName, attributes, devicemodel.TypeMIG, profile, devicemodel.AttributeExtendedResource, resourceOf(profile), resource)
+	expression := fmt.Sprintf("device.driver == %[1]q && %[2]s.type == %[3]q && %[2]s.profile == %[4]q && has(%[2]s.%[5]s) && %[2]s.%[5]s == %[6]q",
+		c.DriverName, attributes, devicemodel.TypeMIG, profile, devicemodel.AttributeExtendedResource, resource)
 	class := resourceapi.DeviceClass{
 		TypeMeta:   metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass"},
 		ObjectMeta: metav1.ObjectMeta{Name: c.classOf(resource, false)},

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -14,13 +13,8 @@ func isDCGMExporter(set *appsv1.DaemonSet) bool {
 	return slices.ContainsFunc(set.Spec.Template.Spec.Containers, func(c corev1.Container) bool { return strings.Contains(c.Image, "dcgm-exporter") })
 }
 
-// runsDCGMExporter decodes the field itself, because the type of a ClusterPolicy's Spec is released.
 func runsDCGMExporter(policy *ClusterPolicy) bool {
-	var object struct {
-		Spec struct{ DCGMExporter struct{ Enabled *bool } }
-	}
-	// A policy that cannot be decoded is reported by the check of the settings.
-	return json.Unmarshal(policy.JSON, &object) == nil && ptr.Deref(object.Spec.DCGMExporter.Enabled, true)
+	return ptr.Deref(policy.Spec.DCGMExporter.Enabled, true)
 }
 
 func (c *cluster) dcgmExporter() []Finding {

@@ -83,7 +83,7 @@ func (c *cluster) karpenterWithDRA(gpuPools, openPools []string) []Finding {
 			unlimited = append(unlimited, name)
 		}
 		if !slices.ContainsFunc(c.EC2NodeClasses, func(class metav1.PartialObjectMetadata) bool {
-			return class.Name == pool.NodeClass && class.Annotations[awsSharesAnnotation] == "memory"
+			return class.Name == pool.Spec.Template.Spec.NodeClassRef.Name && class.Annotations[awsSharesAnnotation] == "memory"
 		}) {
 			unshared = append(unshared, name)
 		}

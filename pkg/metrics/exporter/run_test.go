@@ -62,7 +62,9 @@ func (m *machine) Watch(ctx context.Context, changed func(inventory.Node)) {
 	}
 }
 
-func (m *machine) Current() bool { return true }
+func (m *machine) Current() bool               { return true }
+func (m *machine) AwaitResume(context.Context) {}
+func (m *machine) SetReopenWanted(bool)        {}
 
 func (m *machine) Read(_ context.Context, node inventory.Node, now time.Time) gpumetrics.Sample {
 	var hold chan struct{}

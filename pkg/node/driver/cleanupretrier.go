@@ -33,7 +33,7 @@ const (
 // It also retries failed repairs, and runs on a goroutine of its own.
 type cleanupRetrier struct {
 	view     *current.View
-	source   inventory.Source
+	source   Source
 	finish   func(context.Context) error
 	toLoop   chan<- follow.Event
 	interval time.Duration
@@ -114,9 +114,7 @@ func (r *cleanupRetrier) attempt(ctx context.Context) follow.Problem {
 
 	// The source reads a GPU's profiles only rarely, so it may not have met this failure itself. And it
 	// does not know which GPUs an earlier process has seen.
-	if source, ok := r.source.(interface{ SetReopenWanted(bool) }); ok {
-		source.SetReopenWanted(nvmlquery.MayBeRemembered(err) || r.recorded.HasAny(view.Node.LeftOut...))
-	}
+	r.source.SetReopenWanted(nvmlquery.MayBeRemembered(err) || r.recorded.HasAny(view.Node.LeftOut...))
 
 	r.failures = countCleanupFailures(r.failures, err, view.Model)
 	problem := follow.Problem{Reason: fleet.CleanupFailed}

@@ -18,7 +18,7 @@ import (
 // hardwareLoop turns events into the node's state and slices: it gives them to [follow.Step], and
 // carries out the effects. It runs on the goroutine of [Driver.Run], and is the only writer of the view.
 type hardwareLoop struct {
-	source   inventory.Source
+	source   Source
 	preparer *prepare.Preparer
 	records  claimRecords
 	fence    *fencing
@@ -114,10 +114,11 @@ func (l *hardwareLoop) next(ctx context.Context) follow.Event {
 			l.reread = nil
 			l.late = nil
 			return reading
-		case node := <-found:
+		case <-found:
 			// An Xid must not wait for a reading that is slow. That one may be older, so another follows it.
 			l.readTwice = l.reread != nil
-			return follow.Found{Node: l.newest(node), Held: l.readHeld(ctx), Lent: l.loans.lent(ctx)}
+			// The node that has waited for the loop would undo a later reading.
+			return follow.Found{Node: l.source.Newest(), Held: l.readHeld(ctx), Lent: l.loans.lent(ctx)}
 		case <-fenceChanged:
 			return follow.FenceChanged{State: l.fence.watcher.State()}
 		case <-due:
@@ -126,14 +127,6 @@ func (l *hardwareLoop) next(ctx context.Context) follow.Event {
 			return event
 		}
 	}
-}
-
-// newest keeps a node that has waited for the loop from undoing a later reading.
-func (l *hardwareLoop) newest(found inventory.Node) inventory.Node {
-	if source, ok := l.source.(interface{ Newest() inventory.Node }); ok {
-		return source.Newest()
-	}
-	return found
 }
 
 // handle takes one step and carries out its effects. It returns the effect that ends the driver.

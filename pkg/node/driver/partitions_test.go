@@ -17,6 +17,8 @@ import (
 	fakediscovery "k8s.io/client-go/discovery/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"sync/atomic"
+
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 )
@@ -199,8 +201,9 @@ func TestAPartitionThatSomebodyDestroysIsTaintedUntilItsClaimIsPreparedAgain(t *
 
 // directedSource reads the hardware, and a test says what its Watch finds.
 type directedSource struct {
-	inventory.Source
-	found chan inventory.Node
+	Source
+	found  chan inventory.Node
+	newest atomic.Pointer[inventory.Node]
 	// Where slow is not nil, a Snapshot that has read says so to reading, and returns
 	// when slow has a value.
 	reading, slow chan struct{}
@@ -212,10 +215,13 @@ func (s *directedSource) Watch(ctx context.Context, changed func(inventory.Node)
 		case <-ctx.Done():
 			return
 		case node := <-s.found:
+			s.newest.Store(&node)
 			changed(node)
 		}
 	}
 }
+
+func (s *directedSource) Newest() inventory.Node { return *s.newest.Load() }
 
 func (s *directedSource) Snapshot(ctx context.Context) (inventory.Node, error) {
 	node, err := s.Source.Snapshot(ctx)
@@ -231,7 +237,7 @@ func (r *rig) direct() *directedSource {
 	r.t.Helper()
 	r.stop()
 	source := &directedSource{found: make(chan inventory.Node)}
-	r.wrap = func(real inventory.Source) inventory.Source {
+	r.wrap = func(real Source) Source {
 		source.Source = real
 		return source
 	}

@@ -16,7 +16,7 @@ type Role string
 const (
 	// RoleWait passes the kubelet's calls on until the other driver ends. An empty Role does too.
 	RoleWait Role = "wait"
-	// RoleTakeOver also asks the other driver to yield. One of release 0.4.0 or earlier cannot.
+	// RoleTakeOver also asks the other driver to yield.
 	// A driver with this role is ready only while the kubelet knows it.
 	RoleTakeOver Role = "take-over"
 	// RoleStandBy only keeps its pod ready. The kubelet does not know it, and so calls the other.

@@ -134,7 +134,7 @@ func TestANodeWithoutUsableGPUsDoesNotBlockAnUpdate(t *testing.T) {
 
 // gated is a source whose readings wait until the test lets them pass.
 type gated struct {
-	inventory.Source
+	Source
 	reading chan struct{}
 	pass    <-chan struct{}
 }
@@ -153,7 +153,7 @@ func TestAPluginIsReadyOnStandbyAndWhileServingButNotInBetween(t *testing.T) {
 	old.wantLine("Ready 1 ")
 	reading, pass := make(chan struct{}, 1), make(chan struct{})
 	next := &rig{t: t, config: old.config, machine: old.machine, client: old.client}
-	next.config.PodUID, next.wrap = "22222222", func(s inventory.Source) inventory.Source { return gated{s, reading, pass} }
+	next.config.PodUID, next.wrap = "22222222", func(s Source) Source { return gated{s, reading, pass} }
 	next.start()
 	next.wantReady()
 	old.stop()

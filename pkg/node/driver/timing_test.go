@@ -18,7 +18,7 @@ import (
 
 // gatedSource holds each Snapshot until the test lets it go, while its gate is closed.
 type gatedSource struct {
-	inventory.Source
+	Source
 	closed  atomic.Bool
 	waiting chan chan struct{}
 }
@@ -39,7 +39,7 @@ func TestAReadingThatIsAskedForDuringASlowOneFollowsIt(t *testing.T) {
 	t.Parallel()
 	r := newStoppedRig(t, nil, "t4")
 	gate := &gatedSource{waiting: make(chan chan struct{}, 2)}
-	r.wrap = func(source inventory.Source) inventory.Source {
+	r.wrap = func(source Source) Source {
 		gate.Source = source
 		return gate
 	}

@@ -87,7 +87,8 @@ func (h *Handover) Lock(ctx context.Context, waiting Waiting) (*os.File, error) 
 		}
 	}
 
-	// Up to release 0.13.0, a plugin that has yielded takes the lock back as soon as it can.
+	// A plugin that has yielded waits only for the longest poll before it takes the lock back. An ordinary
+	// poll would race with it.
 	takeLock := atomicfile.Lock
 	if waiting.AskToYield {
 		takeLock = atomicfile.LockEagerly

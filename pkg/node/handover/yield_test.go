@@ -11,8 +11,8 @@ import (
 func TestAPluginThatYieldsDoesNotGetTheNodeBack(t *testing.T) {
 	listen := func() error { return nil }
 	for name, test := range map[string]struct{ next, old Waiting }{
-		"an update from 0.13.0": {next: Waiting{Listen: listen, AskToYield: true}, old: Waiting{Listen: listen}},
-		"a rollback to 0.13.0":  {next: Waiting{Listen: listen}, old: Waiting{Listen: listen, HasYielded: true}},
+		"the next plugin polls eagerly":   {next: Waiting{Listen: listen, AskToYield: true}, old: Waiting{Listen: listen}},
+		"the old plugin waits for a poll": {next: Waiting{Listen: listen}, old: Waiting{Listen: listen, HasYielded: true}},
 	} {
 		for waited := 20 * time.Second; waited < 21*time.Second; waited += 100 * time.Millisecond {
 			synctest.Test(t, func(t *testing.T) {

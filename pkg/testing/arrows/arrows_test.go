@@ -61,6 +61,18 @@ func wrongInPlanner(fromPath, toPath string) string {
 	return "only simulate and the parts above " + to + " may import it"
 }
 
+// private are the packages that only their own area may import: each is a part of that area's programs,
+// and relies on their locks or their state.
+var private = map[string][]string{
+	"node":  {"channel", "computemode", "current", "handover", "nodewriter", "passthrough", "refusing", "vfio"},
+	"fleet": {"schedulercost", "update"},
+	"fake":  {"alive", "bell", "chassis", "clibrary", "condition", "generate", "notsupported", "ptx"},
+	"plan":  {"bruteforce", "noderules"},
+}
+
+// facades are the packages below pkg that may have a directory internal.
+var facades = []string{"pkg/plan/allocator", "pkg/plan/room", "pkg/plan/simulate", "pkg/plan/simulate/manifests"}
+
 // programs are the daemons and the hook: what runs on real nodes.
 var programs = []string{
 	"cmd/apportion-cdi-hook", "cmd/apportion-exporter", "cmd/apportion-imex", "cmd/apportion-kubelet-plugin", "cmd/apportion-mps", "cmd/apportion-mps-hook", "cmd/apportion-operator", "cmd/apportion-provisioner", "cmd/apportion-webhook",
@@ -114,6 +126,9 @@ func wrongArrow(from, to string) string {
 			return "the allocator knows no GPU, catalog or simulation"
 		}
 		return wrongInPlanner(fromPath, toPath)
+	}
+	if slices.Contains(private[toRoom], strings.TrimPrefix(toPath, "pkg/"+toRoom+"/")) {
+		return "it is private to the area " + toRoom
 	}
 	switch toRoom {
 	case "cmd":
@@ -211,6 +226,10 @@ func TestAnArrowThatIsTurnedIsSeen(t *testing.T) {
 		{"pkg/node/driver", "pkg/testing/samples", true},
 		{"pkg/plan/allocator", "pkg/util/display", true},
 		{"cmd/apportion", "cmd/internal/feature", true},
+		{"pkg/node/driver", "pkg/node/handover", false},
+		{"pkg/fleet/doctor", "pkg/node/handover", true},
+		{"cmd/apportion-kubelet-plugin", "pkg/node/nodewriter", true},
+		{"cmd/apportion", "pkg/fake/bell", true},
 		{"pkg/unknown", "pkg/gpu/inventory", true},
 	} {
 		if got := wrongArrow(module+test.from, module+test.to); (got != "") != test.wrong {
@@ -234,6 +253,27 @@ func TestEveryPackageHasAnAreaAndAPurpose(t *testing.T) {
 		}
 		if !strings.Contains(string(manual), "`"+area+"`") {
 			t.Errorf("docs/development/architecture.md does not name the area of %s", path)
+		}
+	}
+}
+
+func TestCodeLivesInAnAreaAndInternalOnlyBehindAFacade(t *testing.T) {
+	paths := map[string]bool{}
+	for _, p := range list(t) {
+		_, path, _ := room(p.ImportPath)
+		paths[path] = true
+
+		owner, _, isInternal := strings.Cut("/"+path+"/", "/internal/")
+		if isInternal && (owner == "" || (strings.HasPrefix(owner, "/pkg") && !slices.Contains(facades, owner[1:]))) {
+			t.Errorf("%s is not behind a facade: move it to pkg/AREA/PACKAGE", path)
+		}
+	}
+
+	for area, names := range private {
+		for _, name := range names {
+			if !paths["pkg/"+area+"/"+name] {
+				t.Errorf("the private package %s is not in the area %s", name, area)
+			}
 		}
 	}
 }

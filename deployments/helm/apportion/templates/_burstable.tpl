@@ -14,7 +14,7 @@ which would let an update preempt a pod.
 {{- end }}
 
 {{- define "apportion.addsMemoryLimit" -}}
-{{- $wanted := .Values.burstable | default "auto" }}
+{{- $wanted := .Values.burstable }}
 {{- if and (ne $wanted "never") (include "apportion.isBestEffort" .) }}
 {{- if or (eq $wanted "always") (include "apportion.namespaceAdmitsLimit" .) }}true{{ end }}
 {{- end }}

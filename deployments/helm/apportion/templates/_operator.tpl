@@ -9,20 +9,19 @@
 {{/* Empty without preemption, and otherwise "enabled" or "dry-run": the value of the label
 apportion.dev/preemption of the operator's pod, by which preflight and the hooks find it. */}}
 {{- define "apportion.preemption" -}}
-{{- with .Values.preemption }}{{ if .enabled }}{{ if .dryRun }}dry-run{{ else }}enabled{{ end }}{{ end }}{{ end }}
+{{- if .Values.preemption.enabled }}{{ if .Values.preemption.dryRun }}dry-run{{ else }}enabled{{ end }}{{ end }}
 {{- end }}
 
 {{/* Not empty if the operator's pod runs: for the GPUFleet, for preemption or for ComputeDomains. */}}
 {{- define "apportion.runsOperator" -}}
-{{- if or .Values.operator.enabled (include "apportion.preemption" .) (.Values.computeDomains).enabled }}true{{ end }}
+{{- if or .Values.operator.enabled (include "apportion.preemption" .) .Values.computeDomains.enabled }}true{{ end }}
 {{- end }}
 
 {{/* The resources of the operator's container. */}}
 {{- define "apportion.operatorResources" -}}
 {{- $resources := deepCopy (.Values.operator.resources | default dict) }}
 {{- if include "apportion.preemption" . }}
-{{- $defaults := dict "requests" (dict "cpu" "50m" "memory" "256Mi") }}
-{{- $resources = mergeOverwrite $resources (dig "resources" $defaults .Values.preemption) }}
+{{- $resources = mergeOverwrite $resources (.Values.preemption.resources | default dict) }}
 {{- end }}
 {{- with $resources }}{{ toYaml . }}{{ end }}
 {{- end }}

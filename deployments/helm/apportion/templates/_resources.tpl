@@ -9,7 +9,7 @@ of the container's "entries". */}}
 {{/* CEL that says whether the resource "name" is the size of a share or a partition. */}}
 {{- define "apportion.isSize" -}}
 name.startsWith("apportion.dev/")
-{{- if (.Values.requests).hami }} || name in ["nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"]{{ end }}
+{{- if .Values.requests.hami }} || name in ["nvidia.com/gpumem", "nvidia.com/gpumem-percentage", "nvidia.com/gpucores"]{{ end }}
 {{- end }}
 
 {{/* CEL that says whether the resource "name" counts GPUs or partitions. */}}

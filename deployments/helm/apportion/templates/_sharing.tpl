@@ -1,6 +1,6 @@
 {{/* Not empty where the extended resource has classes of its own. */}}
 {{- define "apportion.extendedClasses" -}}
-{{- if dig "extended" "enabled" false .Values.deviceClasses }}true{{ end }}
+{{- if .Values.deviceClasses.extended.enabled }}true{{ end }}
 {{- end }}
 
 {{/* Fails for replicas with which the plugin would not start, or pods would not get what the values say. */}}
@@ -10,7 +10,7 @@
 {{- if and $extended (not .Values.extendedResourceName) }}
 {{- fail "deviceClasses.extended.enabled: these classes serve extendedResourceName, which is empty; set it to nvidia.com/gpu" }}
 {{- end }}
-{{- if and $byType (eq (.Values.partitions.strategy | default "") "single") }}
+{{- if and $byType (eq .Values.partitions.strategy "single") }}
 {{- fail "partitions.strategy: with single, pods would get no partitions from the class for GPUs; set deviceClasses.extended.enabled" }}
 {{- end }}
 {{- $all := dict "sharing" .Values.sharing }}
@@ -51,12 +51,12 @@ them from its environment. */}}
 {{/* The settings of new nodes beside those of sharingArgs. The UUIDs and PCI
 addresses of GPUs that do not exist yet are not known. */}}
 {{- define "apportion.newNodeArgs" -}}
-- --driver-version={{ (.Values.newNodes).driverVersion }}
-- --cuda-driver-version={{ (.Values.newNodes).cudaDriverVersion }}
-{{- with (.Values.newNodes).hostDevices }}
+- --driver-version={{ .Values.newNodes.driverVersion }}
+- --cuda-driver-version={{ .Values.newNodes.cudaDriverVersion }}
+{{- with .Values.newNodes.hostDevices }}
 - --host-devices={{ join "," . }}
 {{- end }}
-- --mig-mode={{ (.Values.newNodes).migMode | default false }}
+- --mig-mode={{ .Values.newNodes.migMode }}
 {{- range .Values.excludeDevices }}
 {{- if not (regexMatch "(?i)^gpu-|:" .) }}
 - {{ print "--exclude-products=" . | quote }}
@@ -82,7 +82,7 @@ addresses of GPUs that do not exist yet are not known. */}}
 {{- $omitted = append $omitted (print "the exclusion of " .) }}
 {{- end }}
 {{- end }}
-{{- if (.Values.newNodes).instanceTypes }}
+{{- if .Values.newNodes.instanceTypes }}
 {{- $omitted = append $omitted "the chart value newNodes.instanceTypes" }}
 {{- end }}
 {{- toJson (dict "arguments" (print (include "apportion.newNodeArgs" .) (include "apportion.sharingArgs" .) | fromYamlArray) "omitted" $omitted) }}

@@ -33,7 +33,7 @@ spec:
     - expression: variables.sliceNode == variables.node
       reason: Forbidden
       messageExpression: '"the GPU driver on node \"" + variables.node + "\" may not change a ResourceSlice of node \"" + variables.sliceNode + "\""'
-    - expression: variables.slice.spec.driver == "{{ .Values.driverName }}"{{ if (.Values.computeDomains).enabled }} || variables.slice.spec.driver == "nvlink.apportion.dev"{{ end }}
+    - expression: variables.slice.spec.driver == "{{ .Values.driverName }}"{{ if .Values.computeDomains.enabled }} || variables.slice.spec.driver == "nvlink.apportion.dev"{{ end }}
       reason: Forbidden
       messageExpression: '"the GPU driver {{ .Values.driverName }} may not change a ResourceSlice of driver " + variables.slice.spec.driver'
     # A device is known by its pool's name. With another node's, a node could have that node's

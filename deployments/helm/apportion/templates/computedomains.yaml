@@ -1,4 +1,4 @@
-{{- if (.Values.computeDomains).enabled }}
+{{- if .Values.computeDomains.enabled }}
 {{- $it := list . "domains" }}
 {{- $name := include "apportion.nameOf" $it }}
 {{- $operator := include "apportion.operator" . }}

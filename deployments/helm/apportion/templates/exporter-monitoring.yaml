@@ -36,7 +36,7 @@ metadata:
     {{- end }}
 spec:
   {{- $job := printf "job=%q" (include "apportion.exporter" $) }}
-  {{- $idle := printf "> %v * 3600" (.prometheusRule.idleHours | default 2) }}
+  {{- $idle := printf "> %v * 3600" .prometheusRule.idleHours }}
   {{- /* A reading is stale 55 seconds after the next one was due. Helm reads a duration only by adding it to a date. */}}
   {{- $day := toDate "2006-01-02" "2020-01-01" }}
   {{- $interval := sub (dateModify $.Values.exporter.collectInterval $day | unixEpoch) (unixEpoch $day) }}

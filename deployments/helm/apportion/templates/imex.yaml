@@ -57,7 +57,7 @@ volumes:
   {{- include "apportion.driverRootVolumes" . | nindent 2 }}
 {{- end }}
 
-{{- if (.Values.computeDomains).enabled }}
+{{- if .Values.computeDomains.enabled }}
 {{- $it := list . "imex" }}
 {{- $labels := include "apportion.selectorLabelsOf" $it | fromYaml | toJson }}
 apiVersion: v1

@@ -1,4 +1,4 @@
-{{- $library := .Values.memoryLibrary | default dict }}
+{{- $library := .Values.memoryLibrary }}
 {{- if and $library.enabled (not (and .Values.webhook.enabled .Values.ownership.enabled)) }}
 {{- fail "memoryLibrary.enabled needs webhook.enabled and ownership.enabled" }}
 {{- end }}

@@ -1,10 +1,10 @@
 {{- if include "apportion.openshift" . }}
 {{- /* The accounts by the security context constraint that they need. All other pods fit restricted-v2. */}}
 {{- $grants := dict "privileged" (list (include "apportion.serviceAccount" .) (include "apportion.exporter" .)) }}
-{{- if (.Values.computeDomains).enabled }}
+{{- if .Values.computeDomains.enabled }}
 {{- $_ := set $grants "privileged" (append $grants.privileged (include "apportion.nameOf" (list . "imex"))) }}
 {{- end }}
-{{- if and (.Values.memoryLibrary).enabled .Values.memoryLibrary.image }}
+{{- if and .Values.memoryLibrary.enabled .Values.memoryLibrary.image }}
 {{- $_ := set $grants "privileged" (append $grants.privileged (include "apportion.nameOf" (list . "memory-library"))) }}
 {{- end }}
 {{- if and .Values.webhook.enabled .Values.webhook.hostNetwork }}

@@ -42,7 +42,7 @@ spec:
   matchConditions:
     - name: is-the-operator
       expression: request.userInfo.username == "system:serviceaccount:{{ $.Release.Namespace }}:{{ $account }}"
-    {{- if ($.Values.computeDomains).enabled }}
+    {{- if $.Values.computeDomains.enabled }}
     # The policy of computedomains.yaml has these.
     - name: is-no-imex-pod
       expression: '!({{ include "apportion.isIMEXPod" $ }})'

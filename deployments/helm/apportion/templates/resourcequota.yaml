@@ -7,7 +7,7 @@
 {{- range $used | compact | uniq }}
 {{- if hasPrefix "system-" . }}{{ $classes = append $classes . }}{{ end }}
 {{- end }}
-{{- if and $classes (hasKey .Values "priorityClassQuota" | ternary .Values.priorityClassQuota true) }}
+{{- if and $classes .Values.priorityClassQuota }}
 # GKE admits pods of these classes only in a namespace with a quota that is scoped to them.
 apiVersion: v1
 kind: ResourceQuota

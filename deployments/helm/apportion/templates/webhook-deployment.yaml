@@ -1,7 +1,7 @@
 {{- if .Values.webhook.enabled }}
 {{- $name := include "apportion.webhook" . }}
-{{- $port := .Values.webhook.port | default 8443 | int }}
-{{- $metricsPort := .Values.webhook.metricsPort | default 8080 | int }}
+{{- $port := .Values.webhook.port | int }}
+{{- $metricsPort := .Values.webhook.metricsPort | int }}
 {{- if eq $port $metricsPort }}
 {{- fail (printf "webhook.port and webhook.metricsPort are both %d: specify different ports" $port) }}
 {{- end }}
@@ -54,10 +54,10 @@ spec:
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
             {{- end }}
             - --translate=true
-            {{- if (.Values.memoryQuota).enabled }}
+            {{- if .Values.memoryQuota.enabled }}
             - --memory-quota=true
             {{- end }}
-            {{- if (.Values.packing).enabled }}
+            {{- if .Values.packing.enabled }}
             - --packing=true
             {{- end }}
             - --address=:{{ $port }}

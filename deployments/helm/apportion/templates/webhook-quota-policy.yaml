@@ -1,4 +1,4 @@
-{{- if (.Values.memoryQuota).enabled }}
+{{- if .Values.memoryQuota.enabled }}
 {{- if not .Values.webhook.enabled }}
 {{- fail "memoryQuota.enabled needs webhook.enabled" }}
 {{- end }}
