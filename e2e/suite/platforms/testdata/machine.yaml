@@ -10,7 +10,7 @@ spec:
     - name: create
       image: apportion.dev/apportion:dev
       imagePullPolicy: Never
-      command: [/usr/bin/apportion, fake, create, --machine=/var/lib/apportion/fake, --node=$NODE, --layout=$NODE, "--gpus=t4:2"]
+      command: [/usr/bin/apportion, fake, create, --machine=/var/lib/apportion/fake, --node-name=$NODE, --layout=$NODE, "--gpus=t4:2"]
       securityContext: {runAsUser: 0, capabilities: {add: [MKNOD]}}
       volumeMounts: [{name: machine, mountPath: /var/lib/apportion/fake}]
   volumes:
