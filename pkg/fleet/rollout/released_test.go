@@ -40,3 +40,14 @@ func TestAReleasedRenewalIsContinued(t *testing.T) {
 		w.is(w.a.Object.Annotations[fleet.AnnotationRelease], step.want)
 	}
 }
+
+func TestAReleasedMoveByHandIsContinued(t *testing.T) {
+	w := inFence(t)
+	if err := json.Unmarshal(samples.Read(t, "af671882/node-moved-by-hand.json"), w.a.Object); err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, []byte(w.a.Object.Annotations[fleet.AnnotationMigration]), w.a.note(fleet.AnnotationMigration))
+
+	w.giveBackA()
+	w.is(w.labelsOfA(), "true,true,")
+}
