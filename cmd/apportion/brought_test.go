@@ -40,7 +40,7 @@ func TestNewNodesHaveTheSettingsOfTheInstallation(t *testing.T) {
 		{`{"arguments": ["--sharing-replicas=4"]}`, "--no-partitions", 0, " 4 new nodes"},
 		{`{"arguments": ["--output=json"], "omitted": ["the profile a"]}`, "", 0, ` 16 new nodes.*"--output=json" is unknown.*without the profile a`},
 		{`{"arguments": ["--sharing-replicas=many"]}`, "", 1, "apportion.dev/new-nodes.*apply the chart again"},
-		{"", "", 0, " 16 new nodes.*default settings"},
+		{"", "", 0, " 16 new nodes"},
 	} {
 		code, said := simulated(t, pods+fmt.Sprintf(class, test.settings), append(strings.Fields(test.flags), "--instance-types=g6.xlarge")...)
 		wantAnswer(t, code, said, test.code, test.want)

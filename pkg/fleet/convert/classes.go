@@ -82,7 +82,7 @@ func (c *Converter) partitionResources(groups []group, n *notes) ([]string, erro
 func (c *Converter) partitionClass(resource string, config *v1alpha1.MIGConfig) resourceapi.DeviceClass {
 	profile, _ := profileOf(resource)
 	attributes := fmt.Sprintf("device.attributes[%q]", c.DriverName)
-	expression := fmt.Sprintf("device.driver == %[1]q && %[2]s.type == %[3]q && %[2]s.profile == %[4]q && has(%[2]s.%[5]s) && %[2]s.%[5]s == %[6]q",
+	expression := fmt.Sprintf(`device.driver == %[1]q && %[2]s.type == %[3]q && %[2]s.profile == %[4]q && (has(%[2]s.%[5]s) ? %[2]s.%[5]s : "") == %[6]q`,
 		c.DriverName, attributes, devicemodel.TypeMIG, profile, devicemodel.AttributeExtendedResource, resource)
 	class := resourceapi.DeviceClass{
 		TypeMeta:   metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass"},

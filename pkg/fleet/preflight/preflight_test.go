@@ -306,7 +306,7 @@ func TestOnlyTheLatestGenerationOfAPoolCounts(t *testing.T) {
 		sums.add(&resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
 			Driver: "d", NodeName: new("a"), Pool: resourceapi.ResourcePool{Generation: generation},
 			Devices: []resourceapi.Device{{Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
-				"type": {StringValue: new("mig")}, "profile": {StringValue: new("1g.10gb+me")},
+				"type": {StringValue: new("mig")}, "extendedResource": {StringValue: new("nvidia.com/mig-1g.10gb.me")},
 			}}},
 		}})
 	}

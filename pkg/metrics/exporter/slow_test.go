@@ -29,9 +29,14 @@ type noOwners struct{ Owners }
 func (noOwners) Current() (ownership.Snapshot, error) { return ownership.Snapshot{}, nil }
 func (noOwners) Errors() uint64                       { return 0 }
 
+type steadySource struct{ Source }
+
+func (steadySource) AwaitResume(context.Context) {}
+func (steadySource) SetReopenWanted(bool)        {}
+
 func TestTheExporterRestsAfterASlowReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &runner{exporter: New(Options{Interval: 5 * time.Second}), owners: noOwners{}, wake: make(chan struct{}, 1)}
+		r := &runner{exporter: New(Options{Interval: 5 * time.Second}), source: steadySource{}, owners: noOwners{}, wake: make(chan struct{}, 1)}
 		reader := &slowReader{runner: r}
 		r.reader = reader
 		r.node.Store(&inventory.Node{})
