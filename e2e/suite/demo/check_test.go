@@ -49,7 +49,7 @@ func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
 	program, err := cluster.Program(t.Context(), "apportion")
 	must(t, err)
 
-	const allPassed = "6 passed, 0 failed, 2 skipped."
+	const allPassed = "6 passed, 0 failed, 3 skipped."
 	t.Run("as a command", func(t *testing.T) {
 		started := time.Now()
 		output, err := run(t, "", program, "check", "--kubeconfig", c.Kubeconfig())

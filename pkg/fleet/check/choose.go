@@ -123,6 +123,18 @@ var needs = map[Feature][]need{
 		func(n *node, d device) bool { return d.limited() || usesLibrary(n, d) },
 		"the memory limits of shares are not enforced", "the Node's Event MemoryLimitsUnavailable says why",
 	}},
+	Overrun: {needWhole, {
+		func(n *node, d device) bool { return sharedByMemory(n, d) && overrunShare(d) <= d.memory()/4 },
+		"no GPU offers small shares by memory", "",
+	}, {
+		func(n *node, d device) bool { return !d.limited() && !n.hasFlag("MPS_LIMIT_SHARES") },
+		"a limit keeps each container within its share", "",
+	}, {
+		func(n *node, _ device) bool {
+			return argument(container(n.plugin.Spec.Containers, pluginContainer), "--ownership") != "false"
+		},
+		"the watchdog is turned off", "set the chart value ownership.enabled",
+	}},
 	MPS: {needWhole, {
 		func(n *node, _ device) bool { return container(n.plugin.Spec.Containers, mpsContainer) != nil },
 		"MPS is turned off", "set the chart value mps.enabled",

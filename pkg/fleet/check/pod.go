@@ -73,6 +73,9 @@ func newClaim(feature Feature, t target, pod *corev1.Pod) (*resourceapi.Resource
 		},
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{{Name: component, Exactly: request}}}},
 	}
+	if feature == Overrun {
+		divideGPU(claim, driver, like)
+	}
 	if config == nil {
 		return claim, nil
 	}
@@ -114,6 +117,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 	if feature == Share {
 		_, within, above := shareSizes(t.devices[0])
 		args = append(args, fmt.Sprint("--allocate=", within), fmt.Sprint("--allocate=", above))
+	}
+	if feature == Overrun {
+		args = append(args, fmt.Sprint("--allocate=", overrunAllocation(t.devices[0])))
 	}
 	if o, is := optionals[feature]; is {
 		args = append(args, "--device-nodes="+o.directory)
@@ -159,6 +165,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 				},
 			}},
 		},
+	}
+	if feature == Overrun {
+		pod.Spec.Containers[0].Resources.Claims[0].Request = component
 	}
 	if feature == Share && !t.devices[0].limited() {
 		share, _, _ := shareSizes(t.devices[0])

@@ -22,6 +22,7 @@ const (
 	WholeGPU  Feature = "gpu"
 	Partition Feature = "partition"
 	Share     Feature = "share"
+	Overrun   Feature = "overrun"
 	MPS       Feature = "mps"
 	Metrics   Feature = "metrics"
 	Channel   Feature = "channel"

@@ -84,7 +84,7 @@ func (c *checker) run(ctx context.Context) (Result, error) {
 		}
 	}
 	var rows []Row
-	for _, feature := range []Feature{WholeGPU, Partition, Share, MPS, Metrics, Channel, VFIO, Limits} {
+	for _, feature := range []Feature{WholeGPU, Partition, Share, Overrun, MPS, Metrics, Channel, VFIO, Limits} {
 		row, err := c.row(ctx, feature)
 		if err != nil {
 			return Result{}, err
@@ -123,6 +123,8 @@ func (c *checker) row(ctx context.Context, feature Feature) (Row, error) {
 		return c.partition(ctx, *t)
 	case Share:
 		return c.try(ctx, Share, *t, func(p *trial) Row { return judgeShare(t.node, p.device, p.report) })
+	case Overrun:
+		return c.overrun(ctx, *t)
 	case MPS:
 		return c.mps(ctx, *t)
 	default:

@@ -104,6 +104,8 @@ func (r *rig) report() *measure.Report {
 		report.Devices[0].Multiprocessors, report.Devices[0].MemoryBytes = 16, 9984<<20
 	case Share:
 		report.Allocations = []measure.Allocation{{}, {Error: &measure.Error{Code: 2}}}
+	case Overrun:
+		report.Allocations = []measure.Allocation{{}}
 	case MPS:
 		report.Context.Multiprocessors = 66
 	}
@@ -228,7 +230,10 @@ func TestRun(t *testing.T) {
 				}
 				var got []string
 				for _, row := range result.Rows {
-					got = append(got, string(row.Status))
+					// NVML limits the rig's GPU, so that row is always skipped.
+					if row.Feature != Overrun {
+						got = append(got, string(row.Status))
+					}
 				}
 				waits := int(time.Since(started) / time.Minute)
 				if strings.Join(got, " ") != test.want+" skipped skipped pass" || !strings.Contains(result.Text(), test.says) || waits != test.waits {

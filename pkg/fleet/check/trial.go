@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -37,7 +38,9 @@ type trial struct {
 	node   *node
 	pod    *corev1.Pod
 	device device
-	report *measure.Report
+	// allocation is nil if the claim has none any more.
+	allocation *resourceapi.AllocationResult
+	report     *measure.Report
 }
 
 // try runs a row's pod, lets judge look at it while it holds its device, and removes it.
@@ -136,6 +139,7 @@ func (c *checker) observe(ctx context.Context, t target, pod *corev1.Pod, judge 
 	allocated := err == nil && claim.Status.Allocation != nil && len(claim.Status.Allocation.Devices.Results) > 0
 	name := ""
 	if allocated {
+		p.allocation = claim.Status.Allocation
 		name = claim.Status.Allocation.Devices.Results[0].Device
 		if i := slices.IndexFunc(t.node.devices, func(d device) bool { return d.Name == name }); i >= 0 {
 			p.device = t.node.devices[i]
@@ -185,9 +189,7 @@ func (c *checker) look(ctx context.Context, pod *corev1.Pod) (_ *measure.Report,
 		}
 	}
 	if state.Running == nil && state.Terminated == nil {
-		events, err := c.Client.CoreV1().Events(pod.Namespace).List(ctx, metav1.ListOptions{
-			FieldSelector: fields.OneTermEqualSelector("involvedObject.uid", string(pod.UID)).String(),
-		})
+		events, err := c.eventsOf(ctx, pod)
 		if err != nil {
 			return nil, false, fmt.Errorf("the pod has not started, and its Events cannot be read: %w", err)
 		}
@@ -205,6 +207,11 @@ func (c *checker) look(ctx context.Context, pod *corev1.Pod) (_ *measure.Report,
 		return nil, true, fmt.Errorf("the pod ended with status %d and no report: %s", end.ExitCode, strings.TrimSpace(end.Reason+" "+end.Message+" "+string(log)))
 	}
 	return nil, false, errors.New("the pod runs, but a call of CUDA has not returned")
+}
+
+func (c *checker) eventsOf(ctx context.Context, pod *corev1.Pod) (*corev1.EventList, error) {
+	ofPod := fields.OneTermEqualSelector("involvedObject.uid", string(pod.UID))
+	return c.Client.CoreV1().Events(pod.Namespace).List(ctx, metav1.ListOptions{FieldSelector: ofPod.String()})
 }
 
 // findReport is nil if no line of a log is a report. NVIDIA's libraries write to the log too.

@@ -51,6 +51,43 @@ func (s Symbols) RunningProcesses(dev nvml.Device) ([]RunningProcess, nvml.Retur
 	return slices.CompactFunc(processes, func(a, b RunningProcess) bool { return a.GPUInstance == b.GPUInstance && a.PID == b.PID }), result
 }
 
+var errNotInitialized = errors.New("the NVIDIA driver is released, or cannot be used")
+
+// DeviceMemory returns the bytes of the GPU or MIG device with a UUID that programs use, and that they
+// can use in all. Like [NVML.ProcessMemory], it never initialises NVML.
+func (n *NVML) DeviceMemory(uuid string) (used, usable uint64, _ error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.initialized {
+		return 0, 0, errNotInitialized
+	}
+
+	var memory nvml.Memory_v2
+	device, ret := n.handle(uuid)
+	if ret == nvml.SUCCESS {
+		memory, ret = NewSymbols(n.lib).Memory(device)
+	}
+	if ret != nvml.SUCCESS {
+		return 0, 0, fmt.Errorf("NVML does not give the memory of %s: %w", uuid, ret)
+	}
+	return memory.Used, memory.Used + memory.Free, nil
+}
+
+// Memory reads a device's memory. If NVML cannot tell what the NVIDIA driver reserves, Version is 0,
+// and that memory counts as used.
+func (s Symbols) Memory(device nvml.Device) (nvml.Memory_v2, nvml.Return) {
+	if s.Has("nvmlDeviceGetMemoryInfo_v2") {
+		memory, ret := device.GetMemoryInfo_v2()
+		if !slices.Contains([]nvml.Return{nvml.ERROR_NOT_SUPPORTED, nvml.ERROR_FUNCTION_NOT_FOUND, nvml.ERROR_ARGUMENT_VERSION_MISMATCH}, ret) {
+			memory.Version = 2
+			return memory, ret
+		}
+	}
+
+	memory, ret := device.GetMemoryInfo()
+	return nvml.Memory_v2{Total: memory.Total, Free: memory.Free, Used: memory.Used}, ret
+}
+
 // ProcessMemory returns the bytes that each process uses of the GPU or MIG device with a UUID, by
 // the host's process IDs. It never initialises NVML: it fails while the driver
 // is given back, and waits while monitoring is paused.
@@ -58,7 +95,7 @@ func (n *NVML) ProcessMemory(uuid string) (map[int]uint64, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.initialized {
-		return nil, errors.New("the NVIDIA driver is released, or cannot be used")
+		return nil, errNotInitialized
 	}
 	var processes []RunningProcess
 	device, ret := n.handle(uuid)

@@ -131,14 +131,8 @@ type memoryInfo struct {
 
 func (r *reading) memoryInfo() (memoryInfo, nvml.Return) {
 	return once(r, symbolMemory, func() (memoryInfo, nvml.Return) {
-		if r.reader.symbols.Has("nvmlDeviceGetMemoryInfo_v2") {
-			m, ret := r.dev.GetMemoryInfo_v2()
-			if ret != nvml.ERROR_NOT_SUPPORTED && ret != nvml.ERROR_FUNCTION_NOT_FOUND && ret != nvml.ERROR_ARGUMENT_VERSION_MISMATCH {
-				return memoryInfo{m.Total, m.Used, m.Free, m.Reserved, true}, ret
-			}
-		}
-		m, ret := r.dev.GetMemoryInfo()
-		return memoryInfo{total: m.Total, used: m.Used, free: m.Free}, ret
+		m, ret := r.reader.symbols.Memory(r.dev)
+		return memoryInfo{m.Total, m.Used, m.Free, m.Reserved, m.Version != 0}, ret
 	})
 }
 

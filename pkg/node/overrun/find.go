@@ -39,6 +39,9 @@ func (o Overrun) Allowed() (bytes int64) {
 	return bytes
 }
 
+// Excess is the memory that the users have beyond the shares, in bytes.
+func (o Overrun) Excess() int64 { return o.Used() - o.Allowed() }
+
 // String says who uses how much, for a condition or an Event. It names three containers at most.
 func (o Overrun) String() string {
 	var names []string
@@ -63,9 +66,9 @@ func (o Overrun) sharesOf(c Container) []Hold {
 	return slices.DeleteFunc(slices.Clone(o.Shares), func(h Hold) bool { return !slices.Contains(h.Containers, c) })
 }
 
-// excess is how much more a user has than its own shares. It is negative for one that would fit if
+// excessOf is how much more a user has than its own shares. It is negative for one that would fit if
 // it had them to itself.
-func (o Overrun) excess(u User) int64 {
+func (o Overrun) excessOf(u User) int64 {
 	return u.Bytes - Overrun{Shares: o.sharesOf(u.Container)}.Allowed()
 }
 
@@ -90,7 +93,18 @@ func find(holds []Hold, used map[string]int64) []Overrun {
 			(&group{}).spread(u, crowded)
 		}
 	}
-	return p.overruns(crowded)
+	return slices.DeleteFunc(p.overruns(crowded), Overrun.isUpToNVML)
+}
+
+// isUpToNVML reports whether NVML's limit alone keeps the overrun's one container to its shares. That
+// limit counts differently from the lists of processes, and it has the last word.
+func (o Overrun) isUpToNVML() bool {
+	for _, share := range o.Shares {
+		if !share.Limited {
+			return false
+		}
+	}
+	return len(o.Users) == 1
 }
 
 // placement is how the memory of containers is divided among their shares.
@@ -224,7 +238,7 @@ func (p placement) overruns(crowded map[*bin]*group) []Overrun {
 		}
 	}
 	for _, o := range overruns {
-		slices.SortStableFunc(o.Users, func(a, b User) int { return cmp.Compare(o.excess(b), o.excess(a)) })
+		slices.SortStableFunc(o.Users, func(a, b User) int { return cmp.Compare(o.excessOf(b), o.excessOf(a)) })
 	}
 	return overruns
 }

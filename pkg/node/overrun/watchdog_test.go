@@ -27,6 +27,10 @@ type node struct {
 	noProc              bool
 	// looks and reads count the calls of Holds and Memory, and changes those of any status.
 	looks, reads, changes int
+	// device returns the device's own figures. By default, they are those of a GPU of 80Gi.
+	device func() (used, usable uint64, _ error)
+	// killed are the processes that the watchdog wanted killed, in order.
+	killed []int
 }
 
 // onNode runs a test in which process 1 is in the container a, and process 2 in b.
@@ -46,11 +50,25 @@ func onNode(t *testing.T, holds []Hold, test func(*node)) {
 				}
 				return memory, err
 			},
+			DeviceMemory: func(string) (used, usable uint64, _ error) {
+				n.mu.Lock()
+				defer n.mu.Unlock()
+				if n.device != nil {
+					return n.device()
+				}
+				for _, bytes := range n.memory {
+					used += bytes
+				}
+				return used, 80 * gi, nil
+			},
 			ContainerOf: func(pid int) (id string, ok bool) {
 				n.set(func() { id, ok = n.containers[pid], !n.noProc })
 				return id, ok
 			},
 			Stepped: func(before, now View) {
+				for _, k := range now.Kills {
+					n.set(func() { n.killed = append(n.killed, k.PID) })
+				}
 				for key, s := range now.Shares {
 					if s.Status != before.Shares[key].Status {
 						n.set(func() { n.changes++ })
