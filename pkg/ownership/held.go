@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -35,6 +36,16 @@ func (p *Published) Held(claims []*resourceapi.ResourceClaim) []Owner {
 	}
 	Sort(owners)
 	return compact(owners)
+}
+
+// HeldOnNode is [Published.Held] for the devices of one pool, which it first learns from the node's model.
+func (p *Published) HeldOnNode(pool string, model *devicemodel.Model, claims []*resourceapi.ResourceClaim) []Owner {
+	for _, o := range p.Held(claims) {
+		if device, ok := model.HeldDevice(o.Device.Name); ok {
+			p.Learn(pool, device)
+		}
+	}
+	return slices.DeleteFunc(p.Held(claims), func(o Owner) bool { return o.Device.Pool != pool })
 }
 
 // owner is the hold of one result of a claim's allocation.

@@ -191,6 +191,10 @@ const (
 	ConditionMemoryLibrary = "MemoryLibrary"
 )
 
+// ConditionFreeMemory is the type of a condition that a GPUNode has only while processes without a claim
+// hold much memory of a free GPU. It does not decide the stage.
+const ConditionFreeMemory = "FreeMemory"
+
 // Stages are all values of a GPUNode's stage, the worst first.
 var Stages = []string{StageUnknown, StageHardware, StageDriver, StagePlugin, StageSlices, StageProbe, StageExporter, StageReady}
 

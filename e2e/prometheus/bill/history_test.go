@@ -60,7 +60,7 @@ type pod struct {
 // running is when its process exists.
 func (p *pod) running() period { return period{p.from + 1500*time.Millisecond, p.to - second} }
 
-// claim is held from its Prepare until its Unprepare.
+// claim is held from its pod's arrival on the node until its Unprepare.
 type claim struct {
 	period
 	namespace, name string
@@ -73,6 +73,8 @@ type claim struct {
 	id      int
 	admin   bool
 	pod     *pod
+	// waits is how long its pod waits on the node before the kubelet prepares it. The period includes that.
+	waits time.Duration
 }
 
 // exporterLife is one process of the exporter. Prometheus knows its address from found on.
@@ -98,6 +100,8 @@ type history struct {
 	slowReading time.Duration
 	// The GPUs of wholeGPU and sharedGPU do not answer while lost, and are not listed while leftOut.
 	lost, leftOut periods
+	// All GPUs are in excludeDevices during these periods. Claims keep them.
+	excluded periods
 	// Prometheus does not scrape during an outage.
 	outages periods
 	// interruptions are the faults whose time the manual says may go unbilled.
@@ -234,6 +238,12 @@ func (h *history) add(where lane, n int, l load, p period) {
 		c.namespace = "monitoring"
 		c.part = 0
 		most = 0
+	}
+
+	// Some pods wait for a volume. They must not be prepared while the kubelet cannot.
+	if waits := h.between(minute, hour); p.to-p.from > 2*waits && h.random.IntN(8) == 0 && h.whenKubeletCan(p.from+waits) == p.from+waits {
+		c.waits = waits
+		p.from += waits
 	}
 
 	x := &pod{period: p, name: fmt.Sprintf("pod-%d", h.next), uid: fmt.Sprintf("%08x-0000-4000-8000-000000000001", h.next), pid: h.next}

@@ -17,6 +17,7 @@ import (
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
@@ -47,7 +48,9 @@ type node struct {
 	api    *fake.Clientset
 	gpus   []inventory.GPU
 	models [gpus]*devicemodel.Model
-	socket string
+	// excludedModels are the models while all GPUs are excluded.
+	excludedModels [gpus]*devicemodel.Model
+	socket         string
 
 	mu        sync.Mutex
 	held      map[*claim]ownership.Owner
@@ -95,6 +98,8 @@ func play(t *testing.T, h *history, more func(*node) []event) {
 				policy.Sharing.Replicas = 4
 			}
 			n.models[gpu] = devicemodel.Build(hardware, policy.ForDriver(driver))
+			policy.Exclude = []string{hardware.GPUs[gpu].UUID}
+			n.excludedModels[gpu] = devicemodel.Build(hardware, policy.ForDriver(driver))
 		}
 
 		events := append(n.events(), more(n)...)
@@ -133,8 +138,9 @@ func (n *node) events() []event {
 
 	for _, c := range n.h.claims {
 		all = append(all, event{c.from - 300*time.Millisecond, func() {
+			must(n.t, n.api.Tracker().Create(claimResource, n.claimObject(c), c.namespace))
 			must(n.t, n.api.Tracker().Create(podResource, podObject(c, false), c.namespace))
-		}}, event{c.from, func() { n.prepare(c) }}, event{c.from + 2*second, func() {
+		}}, event{c.from + c.waits, func() { n.prepare(c) }}, event{c.from + c.waits + 2*second, func() {
 			must(n.t, n.api.Tracker().Update(podResource, podObject(c, true), c.namespace))
 		}}, event{c.to, func() { n.unprepare(c) }})
 	}
@@ -151,7 +157,24 @@ func (n *node) background(f func(context.Context)) (end func()) {
 
 func (n *node) startPlugin() {
 	n.stopPlugin()
-	o := ownershipnode.New(ownershipnode.Options{NodeName: nodeName, Client: n.api, Socket: n.socket, Held: func() ([]ownership.Owner, error) {
+	allocated := func(claims []*resourceapi.ResourceClaim) (owners []ownership.Owner) {
+		for _, c := range n.h.claims {
+			if i := slices.IndexFunc(claims, func(o *resourceapi.ResourceClaim) bool { return o.Name == c.name }); i >= 0 {
+				owners = append(owners, ownership.NewPublished(driver, nil).HeldOnNode(nodeName, n.modelOf(c), claims[i:i+1])...)
+			}
+		}
+		return owners
+	}
+
+	// A new process describes the recorded devices anew.
+	n.mu.Lock()
+	for c, before := range n.held {
+		before.Device = n.owner(c).Device
+		n.held[c] = before
+	}
+	n.mu.Unlock()
+
+	o := ownershipnode.New(ownershipnode.Options{NodeName: nodeName, Client: n.api, Socket: n.socket, Allocated: allocated, Held: func() ([]ownership.Owner, error) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		for _, p := range n.running {
@@ -196,6 +219,7 @@ func podObject(c *claim, started bool) *corev1.Pod {
 		NodeName: nodeName, ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &c.name}},
 		Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
 	}
+	o.Status.Phase = corev1.PodPending
 	if started {
 		o.Status = corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{{
 			Name: "main", ContainerID: "containerd://" + strconv.Itoa(p.pid), State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}},
@@ -225,7 +249,9 @@ func (n *node) owner(c *claim) ownership.Owner {
 	}
 
 	published := ownership.NewPublished(driver, nil)
-	published.Learn(nodeName, device)
+	if known, ok := n.modelOf(c).HeldDevice(device.API.Name); ok {
+		published.Learn(nodeName, known)
+	}
 	o.Device = published.Device(nodeName, device.API.Name, share, o.Consumed)
 	if c.profile != "" {
 		o.Device.UUID = "MIG-" + string(uid)
@@ -235,12 +261,35 @@ func (n *node) owner(c *claim) ownership.Owner {
 	return o
 }
 
-func (n *node) prepare(c *claim) {
+func (n *node) modelOf(c *claim) *devicemodel.Model {
+	if n.h.excluded.have(n.now()) {
+		return n.excludedModels[c.gpu]
+	}
+	return n.models[c.gpu]
+}
+
+// claimObject is the claim as kube-scheduler leaves it.
+func (n *node) claimObject(c *claim) *resourceapi.ResourceClaim {
 	o := n.owner(c)
+	result := resourceapi.DeviceRequestAllocationResult{Request: o.Request, Driver: driver, Pool: nodeName, Device: o.Device.Name, AdminAccess: &c.admin}
+	if o.Device.ShareID != "" {
+		result.ShareID = &o.Device.ShareID
+		result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{}
+		for name, amount := range o.Consumed {
+			result.ConsumedCapacity[resourceapi.QualifiedName(name)] = resource.MustParse(amount)
+		}
+	}
+
 	object := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: c.name, UID: o.Claim.UID}}
 	object.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: c.pod.name, UID: types.UID(c.pod.uid)}}
-	must(n.t, n.api.Tracker().Create(claimResource, object, c.namespace))
-	n.plugin.Learn(object)
+	object.Status.Allocation = &resourceapi.AllocationResult{AllocationTimestamp: new(metav1.Now())}
+	object.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{result}
+	return object
+}
+
+func (n *node) prepare(c *claim) {
+	o := n.owner(c)
+	n.plugin.Learn(n.claimObject(c))
 
 	n.mu.Lock()
 	n.held[c] = o

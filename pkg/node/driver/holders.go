@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,7 +18,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
-	"apportion.dev/apportion/pkg/ownership"
 )
 
 const (
@@ -27,9 +25,9 @@ const (
 	// publishing does not slow down a burst of pods, but no later than maxSettling after the first.
 	settling    = 100 * time.Millisecond
 	maxSettling = time.Second
-	// pendingInterval is the time between two looks at pending pods, and at claims that overlap.
+	// overlapInterval is the time between two looks at claims that overlap.
 	// It is also how long the API server may take to answer.
-	pendingInterval = 5 * time.Second
+	overlapInterval = 5 * time.Second
 	// waitingInterval is how often the other claims that wait are read.
 	waitingInterval = time.Minute
 )
@@ -46,7 +44,7 @@ const (
 // only its prepared devices until one of the claims is deallocated, even across a restart.
 //
 // Claims cannot be watched by node. So holders knows those that are prepared, those that Prepare has
-// refused, and those of pods that are pending on the node. Any of them may have been deallocated
+// refused, and those that the owners find waiting. Any of them may have been deallocated
 // since, which matters only where they overlap: there it asks the API server. A node whose pods
 // start normally makes no request. It runs on a goroutine of its own.
 type holders struct {
@@ -54,7 +52,6 @@ type holders struct {
 	client  typedresource.ResourceClaimsGetter
 	view    *current.View
 	records claimRecords
-	pods    nodePods
 	warn    func(reason, format string, args ...any)
 
 	// changed has a value when there is something to look at, and news are the claims that have been
@@ -71,13 +68,6 @@ type holders struct {
 	// they did.
 	overlap bool
 	twice   map[string]bool
-	// pending has the unprepared claims of pending pods, with true for those that have been read.
-	pending map[podClaim]bool
-}
-
-type podClaim struct {
-	pod   types.UID
-	claim types.NamespacedName
 }
 
 // wake has the claims looked at again. It does not block, because a pod is waiting.
@@ -129,7 +119,7 @@ func (h *holders) prepared() allocations {
 
 // run reports the devices of claims after each change, until ctx ends.
 func (h *holders) run(ctx context.Context, report func(follow.ClaimsChanged)) {
-	often, seldom := time.NewTicker(pendingInterval), time.NewTicker(waitingInterval)
+	often, seldom := time.NewTicker(overlapInterval), time.NewTicker(waitingInterval)
 	defer often.Stop()
 	defer seldom.Stop()
 	var settled <-chan time.Time
@@ -147,7 +137,6 @@ func (h *holders) run(ctx context.Context, report func(follow.ClaimsChanged)) {
 			settled = nil
 			report(h.look(ctx))
 		case <-often.C:
-			h.findPending(ctx)
 			if h.overlap {
 				h.wake()
 			}
@@ -211,7 +200,7 @@ func (h *holders) look(ctx context.Context) follow.ClaimsChanged {
 
 // readAgain returns what the claims have now, and what they had where the API server does not say.
 func (h *holders) readAgain(ctx context.Context, claims allocations) allocations {
-	ctx, cancel := context.WithTimeout(ctx, pendingInterval)
+	ctx, cancel := context.WithTimeout(ctx, overlapInterval)
 	defer cancel()
 	now := maps.Clone(claims)
 	for uid, a := range claims {
@@ -227,46 +216,4 @@ func (h *holders) readAgain(ctx context.Context, claims allocations) allocations
 		now[uid] = a
 	}
 	return now
-}
-
-// findPending reads, once, each claim of a pending pod that was unprepared at the last call too. The
-// kubelet does not ask for the claims of a pod that waits for a volume, for example.
-func (h *holders) findPending(ctx context.Context) {
-	pods, _ := h.pods() // Pods that may be out of date only cause a read.
-	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return pod.Status.Phase != corev1.PodPending })
-	before := h.pending
-	h.pending = map[podClaim]bool{}
-	if len(pods) == 0 || !h.withdraws() {
-		return
-	}
-	known := map[types.NamespacedName]bool{}
-	for _, a := range h.prepared() {
-		known[types.NamespacedName{Namespace: a.Namespace, Name: a.Name}] = true
-	}
-	ctx, cancel := context.WithTimeout(ctx, pendingInterval)
-	defer cancel()
-	for _, pod := range pods {
-		for _, name := range ownership.ClaimsOf(pod) {
-			key := podClaim{pod.UID, types.NamespacedName{Namespace: pod.Namespace, Name: name}}
-			if known[key.claim] {
-				continue
-			}
-			read, seen := before[key]
-			if seen && !read {
-				read = h.readPending(ctx, key.claim)
-			}
-			h.pending[key] = read
-		}
-	}
-}
-
-// readPending returns false if the claim has to be read again.
-func (h *holders) readPending(ctx context.Context, name types.NamespacedName) bool {
-	claim, err := h.client.ResourceClaims(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})
-	if err != nil {
-		klog.FromContext(ctx).V(2).Info("The claim of a pending pod could not be read", "claim", name, "reason", err)
-		return apierrors.IsNotFound(err)
-	}
-	h.noteWaiting(claim)
-	return true
 }

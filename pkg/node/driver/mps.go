@@ -22,8 +22,8 @@ func (c Config) mpsClient() *mps.Client {
 }
 
 // mpsEdits are what a container needs to use the MPS daemon of the GPU.
-func (c Config) mpsEdits(gpu string, m prepare.MPS) specs.ContainerEdits {
-	return mps.Edits(c.MPSDir(), gpu, m.Percent, m.PinnedBytes)
+func (c Config) mpsEdits(gpu string, shmOwner types.UID, m prepare.MPS) specs.ContainerEdits {
+	return mps.Edits(c.MPSDir(), gpu, shmOwner, m.Percent, m.PinnedBytes)
 }
 
 func (c Config) mpsHook(gpu string, requests int) *specs.Hook {

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -21,14 +22,16 @@ type useTracker struct {
 	// watchdog is nil without ownership.
 	watchdog *overrun.Watchdog
 	gone     func() gone
+	// occupied is [memoryWatcher.latest].
+	occupied func() map[string]uint64
 	// labelsChanged wakes the writer of the labels of remainders. It is nil without packing.
 	labelsChanged chan<- struct{}
 
 	use atomic.Pointer[devicemodel.Use]
 }
 
-func newUseTracker(in inputs, c core, gone func() gone) *useTracker {
-	t := &useTracker{records: c.records, view: in.view, watchdog: c.overruns.watchdog, gone: gone}
+func newUseTracker(in inputs, c core, gone func() gone, occupied func() map[string]uint64) *useTracker {
+	t := &useTracker{records: c.records, view: in.view, watchdog: c.overruns.watchdog, gone: gone, occupied: occupied}
 	if in.config.Packing {
 		t.labelsChanged = c.node.changed
 	}
@@ -48,10 +51,19 @@ func (t *useTracker) withUse(claims follow.ClaimsChanged) follow.ClaimsChanged {
 
 	claims.Use = useOf(records, t.view.Load().Model)
 	claims.Gone = t.gone().evict
-	claims.Overrun = overrunDevices(t.watchdog.View())
-	for _, name := range claims.Overrun {
+	claims.Last = overrunDevices(t.watchdog.View())
+	for _, name := range claims.Last {
 		claims.Use[name] = 1 // It has no remainder to offer.
 	}
+
+	// A GPU that is in use cannot be partitioned either.
+	occupied := t.occupied()
+	for _, device := range t.view.Load().Model.Devices {
+		if len(occupied) > 0 && occupied[device.Name.Whole().String()] > 0 {
+			claims.Last = append(claims.Last, device.API.Name)
+		}
+	}
+	claims.Last = slices.Compact(slices.Sorted(slices.Values(claims.Last)))
 
 	t.use.Store(&claims.Use)
 	if t.labelsChanged != nil {

@@ -15,8 +15,12 @@
 // Below the supervisor's folder, each GPU has one named by its UUID, with
 //
 //	pipe  the daemon's sockets, /tmp/nvidia-mps in containers, read-only there
-//	shm   shared memory, a tmpfs of bounded size, /dev/shm in containers
+//	shm   the server's /dev/shm
 //	log   the daemon's log directory; in the foreground it writes to the supervisor's log instead
+//
+// Beside it lies the GPU's shared memory, a tmpfs of bounded size, with the server's directory and one
+// for each claim. A claim's directory is /dev/shm in its containers, and has hard links to the server's
+// files cuda.shm.*, and nothing else of the server or of other claims.
 //
 // An isolated daemon (see [Options.Isolate]) has a mount namespace, in which these
 // folders are where the containers see them. So the paths of its sockets stay below
@@ -33,8 +37,7 @@
 //   - The percentage and the memory limit of MPS ("pinned device memory") are in the
 //     container's environment, where a process can raise its own, up to the daemon's
 //     [Limits]. Only a limit that is set through NVML holds against that.
-//   - Clients of a GPU share one /dev/shm: a client that runs as root, or as the same
-//     user, can read and change what another one puts there.
+//   - All clients of a server can write its files cuda.shm.*.
 //   - A process that reaches the control socket can send the daemon commands, such as
 //     "quit". The supervisor starts such a daemon again; its clients are lost.
 //   - With [Options.MultiUser], the daemon's server runs as root and serves all users. Without it,

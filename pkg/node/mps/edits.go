@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"k8s.io/apimachinery/pkg/types"
 	"tags.cncf.io/container-device-interface/specs-go"
 )
 
@@ -38,9 +39,15 @@ func ControlSocket(dir, gpu string) string { return filepath.Join(dir, gpu, pipe
 // A process can be the client of one daemon only, and sees only that daemon's GPU. So a container
 // can use MPS on one GPU only, and then no other GPU.
 //
-// The container's /dev/shm becomes the one that the daemon's clients share, even if the pod has a
-// volume there.
-func Edits(dir, gpu string, percent int, pinned int64) specs.ContainerEdits {
+// The container's /dev/shm becomes that of the claim, even if the pod has a volume there. If claim is
+// empty, it becomes the server's, which all such containers of the GPU share.
+func Edits(dir, gpu string, claim types.UID, percent int, pinned int64) specs.ContainerEdits {
+	f := folder{path: filepath.Join(dir, gpu)}
+	shm := f.sub(shmFolder)
+	if claim != "" {
+		shm = f.shmOf(claim)
+	}
+
 	env := []string{"CUDA_MPS_PIPE_DIRECTORY=" + pipeInside}
 	if percent > 0 {
 		env = append(env, fmt.Sprintf("CUDA_MPS_ACTIVE_THREAD_PERCENTAGE=%d", percent))
@@ -54,11 +61,11 @@ func Edits(dir, gpu string, percent int, pinned int64) specs.ContainerEdits {
 		Env: env,
 		Mounts: []*specs.Mount{
 			{
-				HostPath: filepath.Join(dir, gpu, pipeFolder), ContainerPath: pipeInside,
+				HostPath: f.sub(pipeFolder), ContainerPath: pipeInside,
 				Type: "bind", Options: []string{"ro", "nosuid", "nodev", "noexec", "bind"},
 			},
 			{
-				HostPath: filepath.Join(dir, gpu, shmFolder), ContainerPath: shmInside,
+				HostPath: shm, ContainerPath: shmInside,
 				Type: "bind", Options: []string{"rw", "nosuid", "nodev", "noexec", "bind"},
 			},
 		},

@@ -11,13 +11,19 @@ import (
 )
 
 // ErrUnavailable says that a GPU cannot have an MPS daemon here: the supervisor is not deployed,
-// the NVIDIA driver has no MPS, or the daemon ends as soon as it is started. Waiting does not help,
-// so a caller that can do without MPS may go on without it. A slow daemon, or a supervisor that
-// does not answer now, gives a different error.
+// the NVIDIA driver has no MPS, or the daemon has never done anything but exit. Waiting does not help,
+// so a caller that can do without MPS may go on without it. A slow daemon, a failure that may pass, or
+// a supervisor that does not answer now, gives a different error.
 var ErrUnavailable = errors.New("MPS is not available")
 
 func unavailable(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, fmt.Errorf(format, args...))
+}
+
+// isLasting reports whether a daemon's start would fail in the same way the next time. A shortage of
+// processes, memory or files would not.
+func isLasting(err error) bool {
+	return errors.Is(err, errExited) || errors.Is(err, errNoInterpreter) || errors.Is(err, errNoPropagation)
 }
 
 // claimName admits more than the UIDs that Kubernetes makes, but nothing that has a

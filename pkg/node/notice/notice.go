@@ -62,7 +62,7 @@ func Of(d Device) (all []Notice) {
 		}
 
 		if volume := h.sharedMemory(); volume != "" {
-			tell("SharedMemoryReplaced", fmt.Sprintf("In container %s, MPS replaces the volume %s at /dev/shm with a directory that all its clients on the GPU share; mount the volume elsewhere", h.Container, volume))
+			tell("SharedMemoryReplaced", fmt.Sprintf("In container %s, MPS replaces the volume %s at /dev/shm with a directory of its own; mount the volume elsewhere", h.Container, volume))
 		}
 		// The kubelet rounds the start down to a second.
 		if started, runs := h.started(); runs && (d.MPSDown || d.MPSSince.After(started.Add(time.Second))) {

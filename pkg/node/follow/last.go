@@ -8,12 +8,12 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
-// overrunLast moves the named devices into a slice of their own at the end, so that kube-scheduler
+// publishLast moves the named devices into a slice of their own at the end, so that kube-scheduler
 // takes them only if nothing else on the node fits. A taint would shield the offender from preemption,
-// and have autoscalers buy machines. The move costs a generation of the pool; the watchdog keeps a
-// verdict for half a minute, which bounds how often.
-func overrunLast(published []devicemodel.Slice, overrun []string) []devicemodel.Slice {
-	if len(overrun) == 0 {
+// and have autoscalers buy machines. The move costs a generation of the pool; a verdict lasts
+// for ten seconds or more, which bounds how often.
+func publishLast(published []devicemodel.Slice, names []string) []devicemodel.Slice {
+	if len(names) == 0 {
 		return published
 	}
 
@@ -22,7 +22,7 @@ func overrunLast(published []devicemodel.Slice, overrun []string) []devicemodel.
 	for i, slice := range published {
 		result[i].Devices = nil
 		for _, d := range slice.Devices {
-			if slices.Contains(overrun, d.Name) {
+			if slices.Contains(names, d.Name) {
 				last = append(last, d)
 			} else {
 				result[i].Devices = append(result[i].Devices, d)
