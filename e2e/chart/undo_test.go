@@ -16,7 +16,7 @@ import (
 var (
 	undoStep = regexp.MustCompile("[Aa]pply((?:,? (?:and )?`\\w+: [^`]+`)+)")
 	codeSpan = regexp.MustCompile("`([^`]+)`")
-	deletion = regexp.MustCompile("delete `([\\w.]+)` and `([\\w.]+)` from the saved values")
+	deletion = regexp.MustCompile("delete `([\\w.]+)`(?: and `([\\w.]+)`)? from the saved values")
 )
 
 const (
@@ -30,7 +30,7 @@ var leftByUndo = map[string]struct{ values, explanation string }{
 	"driver-upgrades.md": {withOperator, operatorStays},
 	"health.md":          {"healthEffects: {lost: NoSchedule}", "which is the default"},
 	"host-devices.md":    {fmt.Sprintf(classConfig, "hostDevices: {use: [], allowed: []}"), "The DeviceClass keeps"},
-	"memory.md":          {withOperator + fmt.Sprintf(classConfig, "memory: {overrun: Report, limitPercent: 100}"), operatorStays + ", and the DeviceClass keeps"},
+	"memory.md":          {withOperator + fmt.Sprintf(classConfig, "memory: {limitPercent: 100}"), operatorStays + ", and the DeviceClass keeps"},
 	"operator.md":        {"operator: {enabled: true, fleet: {profiles: []}}", operatorStays},
 	"replicas.md":        {"operator: {enabled: true, fleet: {profiles: []}}", operatorStays},
 	"large-clusters.md":  {"operator: {enabled: true, fleet: {profiles: []}}", operatorStays},
