@@ -41,6 +41,7 @@ func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
 	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.[wW]arn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go", "pkg/node/nodewriter/*.go"))
 	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "pkg/node/notice/notice.go"))
 	maps.Copy(inCode, found(t, `const \w+ = "(\w+)"`, "pkg/protocol/nodeproblem/events.go"))
+	maps.Copy(inCode, found(t, `\w+ += "(\w+)"`, "pkg/protocol/podevent/podevent.go"))
 	maps.Copy(inCode, map[string]bool{MigrationFenced: true, MigrationDraining: true, MigrationMigrated: true})
 
 	inManual := map[string]bool{}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestResolve(t *testing.T) {
-	defaults := MemorySettings{Enforcement: EnforcementPreferred, Overrun: OverrunReport}
+	defaults := MemorySettings{Enforcement: EnforcementPreferred, Overrun: OverrunKill}
 	for name, test := range map[string]struct {
 		configs []string
 		want    Settings
@@ -19,11 +19,11 @@ func TestResolve(t *testing.T) {
 		"MPS by mention": {[]string{gpu(`"sharing":{"mps":{}}`)}, Settings{Memory: defaults, MPS: &MPSSettings{Enforcement: EnforcementPreferred}}},
 		"null is no mention": {
 			[]string{gpu(`"sharing":{"mps":{"enforcement":"Required"}},"memory":{"enforcement":"Required"}`), gpu(`"sharing":{"mps":null},"memory":{"enforcement":null}`)},
-			Settings{Memory: MemorySettings{Enforcement: EnforcementRequired, Overrun: OverrunReport}, MPS: &MPSSettings{Enforcement: EnforcementRequired}},
+			Settings{Memory: MemorySettings{Enforcement: EnforcementRequired, Overrun: OverrunKill}, MPS: &MPSSettings{Enforcement: EnforcementRequired}},
 		},
 		"the claim's default does not undo what the class says": {
 			[]string{gpu(`"memory":{"enforcement":"Required"}`), gpu(`"memory":{"softLimit":"1Gi"}`)},
-			Settings{Memory: MemorySettings{Enforcement: EnforcementRequired, Overrun: OverrunReport, SoftLimit: quantity("1Gi")}},
+			Settings{Memory: MemorySettings{Enforcement: EnforcementRequired, Overrun: OverrunKill, SoftLimit: quantity("1Gi")}},
 		},
 		"later wins, field by field": {
 			[]string{
@@ -32,7 +32,7 @@ func TestResolve(t *testing.T) {
 				gpu(`"sharing":{"mps":{"enforcement":"Preferred"}},"memory":{"softLimit":"2Gi"}`),
 			},
 			Settings{
-				Memory:    MemorySettings{Enforcement: EnforcementPreferred, Overrun: OverrunReport, SoftLimit: quantity("2Gi")},
+				Memory:    MemorySettings{Enforcement: EnforcementPreferred, Overrun: OverrunKill, SoftLimit: quantity("2Gi")},
 				TimeSlice: TimeSliceShort,
 				MPS:       &MPSSettings{Enforcement: EnforcementPreferred, ActiveThreadPercentage: ptr.To[int32](25), PinnedDeviceMemoryLimit: quantity("4Gi")},
 			},
@@ -43,7 +43,7 @@ func TestResolve(t *testing.T) {
 		},
 		"switched off by the claim": {
 			[]string{mig(`"sharing":{"mps":{"activeThreadPercentage":50}}`), mig(`"sharing":{"mps":{"enforcement":"None"}},"memory":{"enforcement":"None"}`)},
-			Settings{Memory: MemorySettings{Enforcement: EnforcementNone, Overrun: OverrunReport}, MPS: &MPSSettings{Enforcement: EnforcementNone, ActiveThreadPercentage: ptr.To[int32](50)}},
+			Settings{Memory: MemorySettings{Enforcement: EnforcementNone, Overrun: OverrunKill}, MPS: &MPSSettings{Enforcement: EnforcementNone, ActiveThreadPercentage: ptr.To[int32](50)}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -95,15 +95,15 @@ func TestOnlyTheClassSaysWhatAnOverrunLeadsTo(t *testing.T) {
 		class, claim []string
 		want         Overrun
 	}{
-		"by default":                      {nil, nil, "Report"},
+		"by default":                      {nil, nil, "Kill"},
 		"the class evicts":                {[]string{evict, mig(`"memory":{}`)}, nil, "Evict"},
 		"within the class, later counts":  {[]string{evict, report}, nil, "Report"},
-		"a claim cannot ask for eviction": {nil, []string{evict}, "Report"},
+		"a claim cannot ask for eviction": {nil, []string{evict}, "Kill"},
 		"nor avoid it":                    {[]string{evict, mig(`"enforcementOverride":"Allowed"`)}, []string{report}, "Evict"},
 		"nor by asking for no limit":      {[]string{evict}, []string{none}, "Evict"},
-		"nor avoid the report":            {nil, []string{none}, "Report"},
+		"nor avoid the report":            {nil, []string{none}, "Kill"},
 		"the class wants no limit":        {[]string{evict, none}, nil, ""},
-		"but its claim does":              {[]string{none}, []string{mig(`"memory":{"enforcement":"Preferred"}`)}, "Report"},
+		"but its claim does":              {[]string{none}, []string{mig(`"memory":{"enforcement":"Preferred"}`)}, "Kill"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := Resolve(decodeAll(t, test.class), decodeAll(t, test.claim))

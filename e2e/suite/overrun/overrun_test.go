@@ -75,7 +75,7 @@ func TestAContainerAboveItsShareIsReportedAndEvicted(t *testing.T) {
 		t.Errorf("the status does not say that an overrun is evicted: %s", c.Message)
 	}
 
-	t.Log("The chart's class only reports.")
+	t.Log("The chart's class only reports an overrun that harms nobody.")
 	r.claim("reported", shareOf(workload.GPUClass))
 	r.pod("reported", "reported", "5Gi")
 	started := r.running("reported")

@@ -1,0 +1,68 @@
+package overrun
+
+import (
+	"strings"
+	"testing"
+
+	"apportion.dev/apportion/build/image"
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/shell"
+)
+
+// allocates creates a pod that takes memory of its GPU. spec and resources are fields in YAML.
+func allocates(r shell.Rig, name, memory, spec, resources string) {
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {terminationGracePeriodSeconds: 1, %s
+		volumes: [{name: machine, hostPath: {path: %s}}],
+		containers: [{name: main, image: %q, imagePullPolicy: Never, volumeMounts: [{name: machine, mountPath: %[3]s}], resources: {%[5]s},
+		command: [apportion, fake, allocate, --machine=%[3]s, --gpu=visible, --hold, %[6]s]}]}}`, name, spec, cluster.MachineDir, image.DriverName, resources, memory)
+}
+
+func TestWithDefaultValues(t *testing.T) {
+	r := shell.Start(t, "shares", cluster.NodeSpec{Name: nodeName, FakeGPUs: "h100-sxm5-80gb:2"})
+	r.Install("{fake: {driverVersion: 580.95.05}}")
+	pod := func(component string) string {
+		return strings.TrimPrefix(strings.TrimSpace(r.Do("kubectl get pods -n apportion-system -o name -l app.kubernetes.io/component="+component)), "pod/")
+	}
+
+	r.Step("the check sees a process killed", func(r shell.Rig) {
+		r.Await(`overrun +pass`, "apportion check --timeout 3m")
+		r.Await(`apportion_overrun_kills_total\{result="success"\} 1\n`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod("kubelet-plugin")+":8080/proxy/metrics")
+	})
+
+	r.Step("a pod that waits for a volume is billed", func(r shell.Rig) {
+		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: waits, namespace: default}, spec: {volumes: [{name: missing, configMap: {name: missing}}],
+			containers: [{name: main, image: %q, volumeMounts: [{name: missing, mountPath: /missing}], resources: {limits: {nvidia.com/gpu: 1}}}]}}`, cluster.BusyboxImage)
+		r.Await(`apportion_allocated_gpu_seconds_total\{.*[{,]pod="waits".*\} [1-9]`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod("exporter")+":9400/proxy/metrics")
+		r.Do("kubectl delete pod waits")
+	})
+
+	r.Step("a GPU whose memory is held without a claim comes last", func(r shell.Rig) {
+		const gpus = `kubectl get resourceslices -o jsonpath={.items[*].spec.devices[?(@.attributes.type.string=="gpu")].attributes.uuid.string}`
+		uuids := strings.Fields(r.Do(gpus))
+		r.Do("kubectl exec -n apportion-system " + pod("kubelet-plugin") + " -- apportion fake --machine " + cluster.MachineDir + " set --gpu " + uuids[0] + " --process pid=1,memory=70Gi,name=python --memory-used 70Gi")
+
+		r.Await(`FreeMemory: MemoryWithoutClaim.*gpu-`+uuids[0][4:12], "apportion doctor")
+		r.Await("71680 MiB", "kubectl get events --field-selector reason=MemoryWithoutClaim")
+		r.Await("^"+uuids[1]+" "+uuids[0]+"$", gpus)
+		allocates(r, "job", "40Gi", "", "limits: {nvidia.com/gpu: 1}")
+		r.Await(uuids[1], "apportion owners --pod job -n default -o wide")
+	})
+}
+
+func TestPodsWithOneShareMustFitTogetherUnderNVMLsLimit(t *testing.T) {
+	r := shell.Start(t, "together", cluster.NodeSpec{Name: nodeName, FakeGPUs: "h100-sxm5-80gb:1"})
+	r.Install("{fake: {driverVersion: " + cluster.LimitingDriver + "}}")
+	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: team, namespace: default},
+		spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev, capacity: {requests: {memory: 19Gi}}}}]}}}`)
+	for _, name := range []string{"a", "b", "c", "d"} {
+		allocates(r, name, "18Gi", "restartPolicy: Never, resourceClaims: [{name: gpu, resourceClaimName: team}],", "claims: [{name: gpu}]")
+	}
+	r.Do("kubectl wait --for=condition=Ready --timeout=3m pods --all")
+	r.Await("resourceclaim/team", "kubectl get events --field-selector reason=MemoryOverrun")
+	r.Await("LimitedByNVML", "kubectl get resourceclaim team -o yaml")
+
+	allocates(r, "neighbor", "15Gi", "", "limits: {apportion.dev/gpu-memory: 19Gi}")
+	r.Await("OverrunKilled", "kubectl get events --field-selector reason=OverrunKilled")
+	r.Await(`neighbor`, "kubectl get pods -o jsonpath={.items[?(@.status.containerStatuses[0].ready==true)].metadata.name}")
+	r.Await(`^pod/[a-d]\n$`, "kubectl get pods --field-selector status.phase=Failed -o name")
+}
