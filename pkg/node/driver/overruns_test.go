@@ -80,7 +80,7 @@ func TestOverrunsOfAGPUAndOfAPartitionAreReported(t *testing.T) {
 			for _, label := range m.Label {
 				name += " " + label.GetValue()
 			}
-			if strings.Contains(name, "overrun") || strings.Contains(name, "watched") {
+			if strings.Contains(name, "overrun_bytes") || strings.Contains(name, "watched") {
 				series[name] = m.GetGauge().GetValue()
 			}
 		}

@@ -17,6 +17,8 @@ func TestAReadingThatANewerOneOvertakesIsRepeated(t *testing.T) {
 
 	for _, underWay := range []chan follow.Reread{nil, make(chan follow.Reread)} {
 		loop := &hardwareLoop{preparer: preparer, fence: &fencing{}, loans: loans{preparer: preparer}, found: make(chan inventory.Node, 1), reread: underWay}
+		loop.source = &directedSource{}
+		loop.source.(*directedSource).newest.Store(&inventory.Node{})
 		loop.found <- inventory.Node{}
 		loop.next(t.Context())
 		if want := underWay != nil; loop.readTwice != want {
