@@ -67,6 +67,10 @@ func renderAll(chartDir string, r Release, values map[string]any) ([]*helmreleas
 	if err != nil {
 		return nil, nil, err
 	}
+	// No registry has the default image. Test clusters import it.
+	if image, found := chart.Values["image"].(map[string]any); found {
+		image["pullPolicy"] = "Never"
+	}
 	version, err := common.ParseKubeVersion(cmp.Or(r.KubeVersion, kubeVersion))
 	if err != nil {
 		return nil, nil, err

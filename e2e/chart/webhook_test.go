@@ -20,6 +20,7 @@ import (
 	"k8s.io/apiserver/pkg/admission/plugin/webhook/matchconditions"
 	"k8s.io/apiserver/pkg/cel/environment"
 	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 )
 
@@ -77,7 +78,7 @@ func TestWebhookIsOne(t *testing.T) {
 				t.Errorf("who has the rights (-want +got):\n%s", diff)
 			}
 			for _, webhook := range configuration.Webhooks {
-				if s := webhook.ClientConfig.Service; s.Namespace != test.release.Namespace || s.Name != test.name || *s.Path != "/validate" && *s.Path != "/warn" {
+				if s := webhook.ClientConfig.Service; s.Namespace != test.release.Namespace || s.Name != test.name || !slices.Contains([]string{"/validate", "/warn", "/site-rules", "/bound"}, *s.Path) {
 					t.Errorf("webhook %s calls %+v", webhook.Name, s)
 				}
 			}
@@ -110,12 +111,13 @@ func TestWebhookWithCertManager(t *testing.T) {
 			"Certificate apportion-webhook", "Certificate apportion-webhook-ca", "Issuer apportion-webhook", "Issuer apportion-webhook-self-signed"}},
 		{"{enabled: true, issuerRef: {kind: ClusterIssuer, name: internal}}", "ClusterIssuer", "internal", []string{"Certificate apportion-webhook"}},
 	} {
-		objects := component(t, decode(t, mustRender(t, release, "webhook: {certManager: "+test.values+"}")), "webhook")
+		objects := component(t, decode(t, mustRender(t, release, "webhook: {siteRules: {enabled: false}, certManager: "+test.values+"}")), "webhook")
 		if n := len(every[*rbacv1.Role](objects)) + len(every[*corev1.Secret](objects)); n > 0 {
 			t.Errorf("%d roles and Secrets", n)
 		}
 		for _, rule := range only[*rbacv1.ClusterRole](t, objects).Rules {
-			if !slices.Equal(rule.APIGroups, []string{"resource.k8s.io"}) {
+			readsNodes := slices.Equal(rule.Resources, []string{"nodes"}) && slices.Equal(rule.Verbs, []string{"get"})
+			if !slices.Equal(rule.APIGroups, []string{"resource.k8s.io"}) && !readsNodes {
 				t.Errorf("it may %v", rule)
 			}
 		}
@@ -168,14 +170,19 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 		got := map[string]webhookRule{}
 		for _, w := range only[*admissionv1.ValidatingWebhookConfiguration](t, decode(t, mustRender(t, release, values))).Webhooks {
 			got[w.Name] = webhookRule{w.Rules, *w.FailurePolicy, *w.TimeoutSeconds}
-			if *w.MatchPolicy != admissionv1.Equivalent || *w.SideEffects != admissionv1.SideEffectClassNone {
+			if ptr.Deref(w.MatchPolicy, admissionv1.Equivalent) != admissionv1.Equivalent || *w.SideEffects != admissionv1.SideEffectClassNone {
 				t.Errorf("webhook %s: other versions are %s, side effects %s", w.Name, *w.MatchPolicy, *w.SideEffects)
 			}
 		}
 		classes := rule("deviceclasses", admissionv1.ClusterScope, admissionv1.Create, admissionv1.Update)
 		quotas := rule("resourcequotas limitranges", admissionv1.NamespacedScope, admissionv1.Create, admissionv1.Update)
 		quotas[0].APIGroups = []string{""}
+		pods := rule("pods", admissionv1.NamespacedScope, admissionv1.Create)
+		pods[0].APIGroups = []string{""}
 		want := map[string]webhookRule{
+			"site-policies.gpu.apportion.dev":          {pods, admissionv1.Ignore, 5},
+			"bound-pods.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
+			"site-quotas.gpu.apportion.dev":            {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
 			"quota-warnings.gpu.apportion.dev":         {quotas, admissionv1.Ignore, 5},
 			"warnings.gpu.apportion.dev":               {append(rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), classes...), admissionv1.Ignore, 5},
 			"resourceclaims.gpu.apportion.dev":         {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), policy, 5},
@@ -211,6 +218,10 @@ func TestWebhookIsOffThePathOfOthers(t *testing.T) {
 		},
 		"resourceclaims.gpu.apportion.dev":         claims(`{spec: `, `}`),
 		"resourceclaimtemplates.gpu.apportion.dev": claims(`{spec: {spec: `, `}}`),
+		"site-quotas.gpu.apportion.dev": {
+			`{spec: {devices: {requests: [{exactly: {deviceClassName: gpu.apportion.dev}}]}}}`:          false,
+			`{spec: {devices: {requests: [{firstAvailable: [{deviceClassName: mig.apportion.dev}]}]}}}`: true,
+		},
 		"deviceclasses.gpu.apportion.dev": {
 			`{spec: {}}`:                         false,
 			`{spec: {config: []}}`:               false,
@@ -257,4 +268,24 @@ func versioned(t *testing.T, text string) *admission.VersionedAttributes {
 		t.Fatal(err)
 	}
 	return versioned
+}
+
+func TestTurningTheSiteRulesOffRemovesTheirPermission(t *testing.T) {
+	release := Release{Name: "apportion", Namespace: "apportion-system"}
+	on := string(mustRender(t, release, ""))
+	off := string(mustRender(t, release, "webhook: {siteRules: {enabled: false}}"))
+	for _, part := range []string{"resources: [pods], verbs: [create]", "path: /site-rules"} {
+		if !strings.Contains(on, part) || strings.Contains(off, part) {
+			t.Errorf("%q must be there only while the check is on", part)
+		}
+	}
+}
+
+func TestNoImageIsPulledFromADomainThatWeDoNotControl(t *testing.T) {
+	for _, policy := range []string{"IfNotPresent", "Always"} {
+		values := map[string]any{"image": map[string]any{"pullPolicy": policy}}
+		if _, err := Render("../../deployments/helm/apportion", Release{Name: "a", Namespace: "a"}, values); err == nil || !strings.Contains(err.Error(), "Set image.repository") {
+			t.Errorf("with %s, the error is %v", policy, err)
+		}
+	}
 }

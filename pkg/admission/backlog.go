@@ -22,12 +22,19 @@ type backlog struct {
 	byNamespace map[string]int
 }
 
+func newBacklog() *backlog { return &backlog{byNamespace: map[string]int{}} }
+
+// tryAgain is a refusal that Kubernetes' clients retry by themselves.
+func tryAgain(request *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
+	status := apierrors.NewTooManyRequests("too many GPU requests are waiting to be checked; try again", 1).Status()
+	return &admissionv1.AdmissionResponse{UID: request.UID, Result: &status}
+}
+
 // decide lets a review of some bytes wait for its decision, or asks its client to try again.
 func (b *backlog) decide(ctx context.Context, request *admissionv1.AdmissionRequest, bytes int, decide decision) (*admissionv1.AdmissionResponse, error) {
 	needed := 1 + bytes/placeBytes
 	if !b.add(request.Namespace, needed) {
-		status := apierrors.NewTooManyRequests("too many claims are waiting to be checked against a quota; try again", 1).Status()
-		return &admissionv1.AdmissionResponse{UID: request.UID, Result: &status}, nil
+		return tryAgain(request), nil
 	}
 
 	defer b.add(request.Namespace, -needed)

@@ -1,9 +1,11 @@
 package admission
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,4 +42,26 @@ func TestAClientThatStallsIsDisconnected(t *testing.T) {
 			must(t, errors.Join(client.Close(), server.Shutdown(t.Context())))
 		})
 	}
+}
+
+func TestClientsThatStallDoNotDelayAReview(t *testing.T) {
+	withTeam(t, func(r team) {
+		for _, length := range []int64{100, -1, 1 << 20} {
+			for range 64 {
+				body, sender := io.Pipe()
+				defer func() { r.must(sender.Close()) }()
+				request := httptest.NewRequestWithContext(r.Context(), http.MethodPost, quotaPath, body)
+				request.Header.Set("Content-Type", "application/json")
+				request.ContentLength = length
+				go r.handler.ServeHTTP(httptest.NewRecorder(), request)
+			}
+		}
+		synctest.Wait()
+
+		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+		defer cancel()
+		if got := r.review(ctx, claimOf(r.T, "pod", 1)); got == nil || !got.Allowed {
+			r.Errorf("the answer is %v", got)
+		}
+	})
 }

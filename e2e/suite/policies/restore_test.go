@@ -3,6 +3,7 @@ package policies
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,8 +39,15 @@ func TestTheGuidesRestore(t *testing.T) {
 
 		r.Must(backup.UnmarshalJSON([]byte(r.Do("kubectl get -n team -o json " + inVelerosOrder))))
 		r.Do("kubectl delete namespace team")
-		restore(r, backup)
-		followDoctor(r)
+
+		// Velero leaves out what has this label. Other tools do not, which the next test shows.
+		ofVelero := backup.DeepCopy()
+		ofVelero.Items = slices.DeleteFunc(ofVelero.Items, func(object unstructured.Unstructured) bool {
+			return object.GetLabels()["velero.io/exclude-from-backup"] == "true"
+		})
+		restore(r, *ofVelero)
+		awaitTeam(r)
+		r.Await("^gpunode.*/a\n$", "kubectl get gpunodes -o name -l velero.io/exclude-from-backup=true")
 	})
 	if !saved {
 		return

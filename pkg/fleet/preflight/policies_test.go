@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +23,8 @@ func TestWhichPoliciesMissPodsWithClaims(t *testing.T) {
 		{"a JSON pointer", kyverno, `rules: [{mutate: {patchesJson6902: '[{op: test, path: /spec/containers/0/resources/limits/nvidia.com~1gpu, value: 1}]'}}]`, true},
 		{"Rego", "templates.gatekeeper.sh/v1", `targets: [{rego: 'deny { input.review.object.spec.containers[_].resources.limits["nvidia.com/gpu"] }'}]`, true},
 		{"a parameter", "constraints.gatekeeper.sh/v1beta1", `parameters: {names: [nvidia.com/gpu]}`, true},
+		{"a prefix", kubernetes, `validations: [{expression: "c.resources.limits.all(name, !name.startsWith('nvidia.com/'))"}]`, true},
+		{"a prefix of labels", kubernetes, `validations: [{expression: "object.metadata.labels.all(name, !name.startsWith('nvidia.com/'))"}]`, false},
 		{"a label", kyverno, `rules: [{validate: {pattern: {spec: {nodeSelector: {nvidia.com/gpu.product: "?*"}, containers: [{resources: {limits: {cpu: "?*"}}}]}}}}]`, false},
 		{"the taint", kyverno, `rules: [{match: {resources: {kinds: [Pod]}}, mutate: {patchStrategicMerge: {spec: {tolerations: [{key: nvidia.com/gpu}]}}}}]`, false},
 		{"claims too", kubernetes, `validations: [{expression: '!has(object.spec.resourceClaims) && !("nvidia.com/gpu" in c.resources.limits)'}]`, false},
@@ -34,15 +35,17 @@ func TestWhichPoliciesMissPodsWithClaims(t *testing.T) {
 		}
 
 		var found policies
-		if err := found.add(policy); err != nil || (len(found.byLimits) > 0) != test.named {
-			t.Errorf("%s: got %q and %v", test.name, found.byLimits, err)
+		mutates := strings.Contains(test.spec, "mutate:")
+		if err := found.add(policy); err != nil || (len(found.missed) > 0) != (test.named && mutates) {
+			t.Errorf("%s: got %q and %v", test.name, found.missed, err)
 		}
-	}
-}
 
-func TestPreflightSaysThatItCannotSeeIntoWebhooks(t *testing.T) {
-	findings := Check(named(t, "Karpenter")).Findings
-	if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Severity == Note && strings.Contains(f.Message, "cannot see into") }) {
-		t.Errorf("the findings are %v", findings)
+		found = policies{}
+		if err := unstructured.SetNestedField(policy.Object, "request.userInfo.username != 'admin'", "spec", "condition"); err != nil {
+			t.Fatal(err)
+		}
+		if err := found.add(policy); err != nil || (len(found.missed) > 0) != test.named {
+			t.Errorf("%s, depending on the requester: got %q and %v", test.name, found.missed, err)
+		}
 	}
 }

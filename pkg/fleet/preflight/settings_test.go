@@ -88,8 +88,8 @@ func TestManyHarmlessPodsDoNotHideOneThatWillBeRejected(t *testing.T) {
 
 func TestChecksDoNotContradictEachOther(t *testing.T) {
 	const quota = nodeWithTenSlots + "\n- {kind: ResourceQuota, metadata: {name: gpus}, spec: {hard: {%s: 1}}}"
-	wantInReport(t, fmt.Sprintf(quota, "nvidia.com/gpu"), "limits nothing", "!keep limiting")
-	wantInReport(t, fmt.Sprintf(quota, "requests.nvidia.com/gpu"), "!limits nothing", "keep limiting")
+	wantInReport(t, fmt.Sprintf(quota, "nvidia.com/gpu"), "limits nothing", "!lack a key")
+	wantInReport(t, fmt.Sprintf(quota, "requests.nvidia.com/gpu"), "!limits nothing", "lack a key")
 
 	wantInReport(t, nodeWithTenSlots+`
 - {kind: Pod, metadata: {name: embed}, spec: {nodeName: a, schedulerName: hami-scheduler, containers: [{resources: {limits: {nvidia.com/gpu: 1}}}]}}`,

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/chartpod"
 	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/util/kubebugs"
@@ -27,11 +28,26 @@ func Doubt(pod *corev1.Pod, e *simulate.Explanation, in *simulate.Input, now tim
 		return e.Doubt
 	}
 
+	if dead := deadHolders(pod, in, now); dead != "" {
+		return dead
+	}
+
 	// Volcano and KAI can place pods with claims, and have advice of their own.
 	if cause := awaitedRetry(pod, in, now); cause != "" || !e.Fits() || kubescheduler.Needs(pod) != "" {
 		return cause
 	}
 	return cmp.Or(OwnScheduler(pod, in), lostResource(pod, e.SchedulerMessage, in, now))
+}
+
+// deadHolders is empty unless a dead node takes room in a quota of the pod's namespace.
+func deadHolders(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
+	holders := kubebugs.DeadHolders{}
+	for _, other := range in.Pods {
+		if other.Namespace == pod.Namespace && pod.Spec.NodeName == "" {
+			holders.Add(other, now)
+		}
+	}
+	return strings.Join(holders.Advice(in.Quotas, chartpod.ReadyNodes(in.Nodes)), ". ")
 }
 
 // OwnScheduler names a pod's scheduler as the likely cause. It is empty for kube-scheduler.

@@ -13,6 +13,15 @@ import (
 // A crash loop is ready for a moment after each restart.
 const SettleTime = 2 * time.Minute
 
+// ReadyNodes has [NodeReady] of each node, by its name.
+func ReadyNodes(nodes []*corev1.Node) map[string]bool {
+	ready := map[string]bool{}
+	for _, node := range nodes {
+		ready[node.Name] = NodeReady(node)
+	}
+	return ready
+}
+
 // NodeReady reports whether a node's kubelet reports, so that the status of its pods is current.
 func NodeReady(node *corev1.Node) bool {
 	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {

@@ -31,7 +31,7 @@ func (d DeviceQuotas) Refuse(spec resourceapi.ResourceClaimSpec) bool {
 		// Of a request's alternatives, the largest counts for each class.
 		most := map[string]int64{}
 		for _, way := range gpurequest.Choices(request) {
-			most[way.DeviceClassName] = max(most[way.DeviceClassName], mostDevices(way))
+			most[way.DeviceClassName] = max(most[way.DeviceClassName], gpurequest.MostDevices(way))
 		}
 		for class, count := range most {
 			for _, key := range d.Installation.QuotaKeys(class) {
@@ -44,7 +44,7 @@ func (d DeviceQuotas) Refuse(spec resourceapi.ResourceClaimSpec) bool {
 		for key, count := range requested {
 			hard, limited := quota.Status.Hard[key]
 			used := quota.Status.Used[key]
-			if limited && len(quota.Spec.Scopes) == 0 && quota.Spec.ScopeSelector == nil && hard.CmpInt64(used.Value()+count) < 0 {
+			if limited && !gpurequest.IsScoped(quota.Spec) && hard.CmpInt64(used.Value()+count) < 0 {
 				return true
 			}
 		}

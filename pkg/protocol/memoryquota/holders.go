@@ -5,13 +5,32 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/util/natural"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
+
+// Counted returns the claims without those that only abandoned pods hold. Otherwise, the pods of a dead
+// node would keep their replacements from starting.
+func Counted(claims []*resourceapi.ResourceClaim, pods []*corev1.Pod, now time.Time) []*resourceapi.ResourceClaim {
+	abandoned := map[types.UID]bool{}
+	for _, pod := range pods {
+		if podstatus.Abandoned(pod, now) {
+			abandoned[pod.UID] = true
+		}
+	}
+
+	inUse := func(by resourceapi.ResourceClaimConsumerReference) bool { return !abandoned[by.UID] }
+	return slices.DeleteFunc(slices.Clone(claims), func(claim *resourceapi.ResourceClaim) bool {
+		return len(claim.Status.ReservedFor) > 0 && !slices.ContainsFunc(claim.Status.ReservedFor, inUse)
+	})
+}
 
 // namedHolders is how many holders a refusal names.
 const namedHolders = 3

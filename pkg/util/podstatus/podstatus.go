@@ -80,3 +80,19 @@ func RuntimeRefusal(pod *corev1.Pod) string {
 	}
 	return ""
 }
+
+// AbandonedAt is when Kubernetes' quotas stop counting a deleted pod that has not ended, as on a dead node.
+// It is zero for any other pod. A user can shorten the grace period, so this allows a kubelet that works
+// at least 30 seconds to end the pod.
+func AbandonedAt(pod *corev1.Pod) time.Time {
+	if pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil || pod.Spec.NodeName == "" || Ended(pod) {
+		return time.Time{}
+	}
+	return pod.DeletionTimestamp.Add(time.Duration(max(30, *pod.DeletionGracePeriodSeconds)) * time.Second)
+}
+
+// Abandoned reports whether the time of [AbandonedAt] has passed.
+func Abandoned(pod *corev1.Pod, now time.Time) bool {
+	at := AbandonedAt(pod)
+	return !at.IsZero() && now.After(at)
+}

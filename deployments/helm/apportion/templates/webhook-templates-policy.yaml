@@ -14,7 +14,7 @@ spec:
   validations:
     - expression: >-
         object.metadata.name.endsWith(".limits.{{ .Values.driverName }}") ==
-        (request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "apportion.webhook" . }}")
+        ({{ include "apportion.isTheWebhook" . }})
       reason: Forbidden
       message: names that end in .limits.{{ .Values.driverName }} are reserved for Apportion's webhook, which may use no others
 ---
