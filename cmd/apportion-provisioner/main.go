@@ -55,6 +55,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	nodeflags.AddLabels(flags, &o.policy)
 	o.sharing.Add(flags)
 	flags.BoolVar(&c.ExtendedResources, "extended-resources", true, "Also launch nodes for pods that ask for nvidia.com/gpu, where a DeviceClass serves that name. If false, Karpenter launches those nodes.")
+	flags.BoolVar(&c.InitializeOnly, "initialize-only", false, "Launch and delete nothing. Only mark Karpenter's GPU nodes as initialized while no pod holds a GPU there, so that Karpenter can remove them.")
 	flags.BoolVar(&c.Consolidate, "consolidate", false, "Remove a node if all of its pods fit on other nodes. The pods are evicted.")
 	flags.DurationVar(&c.ConsolidateAfter, "consolidate-after", 15*time.Minute, "Minimum age of a node that --consolidate removes.")
 	flags.StringVar(&c.LeaseNamespace, "lease-namespace", "", "Namespace of the Lease for leader election. If empty, no leader is elected, so run only one provisioner.")

@@ -107,6 +107,8 @@ type Options struct {
 	Devices func(*corev1.Node, allocator.Template) allocator.Template
 	// FillOrder installs the chart with fillOrder.enabled.
 	FillOrder bool
+	// Defaults leaves the provisioner disabled, so that it may only mark nodes as initialized.
+	Defaults bool
 }
 
 // New starts the control plane and Karpenter, and installs the chart.
@@ -132,8 +134,12 @@ func NewWith(t *testing.T, options Options) Rig {
 	source := r.goTool("list", "-C", karpenterModule, "-m", "-f={{.Dir}}", "sigs.k8s.io/karpenter")
 	r.Kubectl("", "create", "-f", source+"/pkg/apis/crds", "-f", source+"/kwok/apis/crds")
 	r.Kubectl("", "wait", "--for=condition=Established", "crd", "--all")
-	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: "apportion", Namespace: "default"}, object{
-		"provisioner": object{"enabled": true}, "webhook": object{"enabled": false}, "fillOrder": object{"enabled": options.FillOrder},
+	var apis []string
+	if options.Defaults {
+		apis = []string{"resource.k8s.io/v1", "karpenter.sh/v1"}
+	}
+	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: "apportion", Namespace: "default", APIVersions: apis}, object{
+		"provisioner": object{"enabled": !options.Defaults}, "webhook": object{"enabled": false}, "fillOrder": object{"enabled": options.FillOrder},
 	})
 	r.Must(err)
 	r.Kubectl(string(manifests), "create", "-f", "-", "-f", root+"/e2e/kwok/testdata/pools.yaml")

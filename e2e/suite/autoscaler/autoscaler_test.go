@@ -28,12 +28,14 @@ func TestAutoscalers(t *testing.T) {
 	r.Install(values)
 
 	r.Step("a migration by hand", func(r shell.Rig) {
-		migrate(r, func() { r.Do("kubectl annotate node a " + noScaleDown + "=true") }, func() { r.Do("kubectl label node a " + offLabel + "=false") })
+		migrate(r, func() { r.Do("kubectl label node a --overwrite " + offLabel + "=false") })
+		r.Await("^$", protection)
 	})
-	r.Do("kubectl annotate node a " + noScaleDown + "-")
+	r.Await("^$", "kubectl get resourceclaims -A -o name")
 	r.Do("kubectl label node a " + offLabel + "-")
 	r.Step("by the operator", func(r shell.Rig) {
-		migrate(r, func() { r.Install(values + "operator: {enabled: true}") }, func() {
+		r.Install(values + "operator: {enabled: true}")
+		migrate(r, func() {
 			r.Do(`kubectl patch gpufleet ` + fleet.FleetName + ` --type=merge -p {"spec":{"migration":{"mode":"Replace"}}}`)
 		})
 		r.Await("^$", protection)
@@ -67,7 +69,7 @@ func runAvoiding(r shell.Rig, node, name string, replicas int) {
 }
 
 // migrate moves node a, which has four pods, while node b has one free GPU.
-func migrate(r shell.Rig, protect, move func()) {
+func migrate(r shell.Rig, move func()) {
 	machine, err := r.Machine("a").Summary()
 	r.Must(err)
 	if _, err := r.Try("kubectl get daemonset -n kube-system nvidia-device-plugin-a"); err != nil {
@@ -80,12 +82,14 @@ func migrate(r shell.Rig, protect, move func()) {
 	runAvoiding(r, "b", "old", 4)
 	runAvoiding(r, "a", "new", 3)
 
-	r.Await(`(?s)BLOCKS MIGRATION +cluster-autoscaler.*exit status 4`, "apportion preflight")
-	if !look(r).removes("a") {
+	r.Await("true", protection)
+	unprotected := look(r)
+	info, err := unprotected.snapshot.GetNodeInfo("a")
+	r.Must(err)
+	delete(info.Node().Annotations, noScaleDown)
+	if !unprotected.removes("a") {
 		r.Error("cluster-autoscaler no longer miscounts these pods, so the protection can go")
 	}
-	protect()
-	r.Await("true", protection)
 	r.Do("apportion preflight")
 
 	bothStayUntil(r, "Fenced")

@@ -54,7 +54,6 @@ func TestWhatClusterAutoscalerMakesOfAPool(t *testing.T) {
 	gpus := map[string]string{"gpus": "true"}
 	r := shell.Start(t, "ca-pools", cluster.NodeSpec{Name: "works", FakeGPUs: "t4:1", Labels: gpus}, cluster.NodeSpec{Name: "late", FakeGPUs: "t4:1", Labels: gpus}, cluster.NodeSpec{Name: "cpu"})
 	r.Do("kubectl create configmap -n kube-system cluster-autoscaler-status")
-	r.Await("WARNING +node-selector", "apportion preflight -o values")
 
 	r.Must(r.Cluster.LoadDriver(t.Context()))
 	r.CreateMachine(cluster.NodeSpec{Name: "late", FakeGPUs: "t4:1"})
@@ -75,24 +74,18 @@ func TestWhatClusterAutoscalerMakesOfAPool(t *testing.T) {
 		}))
 	})
 
-	r.Step("a node with an empty pool is unused", func(r shell.Rig) {
+	r.Step("a node without GPUs counts by its CPUs", func(r shell.Rig) {
 		cpus := r.Do("kubectl get node cpu -o jsonpath={.status.allocatable.cpu}")
 		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: busy, namespace: default}, spec: {nodeName: cpu,
 			containers: [{name: main, image: %q, command: [sleep, 1d], resources: {requests: {cpu: 1}}}]}}`, cluster.BusyboxImage)
 		r.Await("Running", "kubectl get pod busy")
-		r.Await("as unused.*: cpu\\. ", "apportion doctor")
-		if used := look(r).utilization("cpu"); used != 0 {
-			r.Errorf("the utilization is %v, so the manual's warning can go", used)
-		}
-
-		values["nodeSelector"] = map[string]any{"gpus": "true"}
-		r.Must(r.Cluster.ApplyChart(r.Context(), values))
+		r.Await("^NoGPUs/True$", `kubectl get gpunode cpu -o jsonpath={.status.blockedBy}/{.status.conditions[?(@.type=="Slices")].status}`)
 		r.Await("^$", "kubectl get resourceslices -o name --field-selector spec.nodeName=cpu")
 		if used := fmt.Sprint(1 / look(r).utilization("cpu")); used != cpus {
-			r.Errorf("without the pool, the pod takes one of %s CPUs, want of %s", used, cpus)
+			r.Errorf("the pod takes one of %s CPUs, want of %s", used, cpus)
 		}
-		if said, _ := r.Try("apportion doctor"); strings.Contains(said, "as unused") {
-			r.Errorf("doctor still warns: %s", said)
+		if said, _ := r.Try("apportion doctor"); strings.Contains(said, "cluster-autoscaler") {
+			r.Errorf("doctor warns: %s", said)
 		}
 	})
 }

@@ -27,6 +27,8 @@ const (
 	state  = "nvidia.com/gpu-driver-upgrade-state"
 	skip   = "nvidia.com/gpu-driver-upgrade.skip"
 	paused = "paused-for-driver-upgrade"
+	// discovered is the label that Node Feature Discovery gives a node with NVIDIA GPUs.
+	discovered = "feature.node.kubernetes.io/pci-10de.present"
 )
 
 // Each mode has its own labels, and removes those of the other.
@@ -46,13 +48,24 @@ func installNVIDIA(r shell.Rig) nvidia {
 	r.Await("condition met", "kubectl wait --for=condition=Established crd/clusterpolicies.nvidia.com")
 
 	n := nvidia{r}
-	n.Do("kubectl label nodes --all nvidia.com/gpu.present=true")
+	n.Do("kubectl label nodes --all --overwrite nvidia.com/gpu.present=true " + discovered + "=true")
 	n.changeMode(draMode, policyMode)
 	return n
 }
 
 func (n nvidia) changeMode(from, to []string) {
-	n.Do("kubectl label nodes --all " + deploy + strings.Join(from, "- "+deploy) + "- " + deploy + strings.Join(to, "=true "+deploy) + "=true")
+	n.Do("kubectl label nodes --all " + deploy + strings.Join(from, "- "+deploy) + "-")
+	n.labelNodes(to)
+}
+
+// labelNodes sets the missing labels of a mode, and respects any value. It clears them on a node that
+// Node Feature Discovery has not labeled yet.
+func (n nvidia) labelNodes(mode []string) {
+	for _, component := range mode {
+		label := deploy + component
+		n.Do("kubectl label nodes --selector=!" + discovered + " " + label + "-")
+		n.Do("kubectl label nodes --overwrite --selector=" + discovered + ",!" + label + " " + label + "=true")
+	}
 }
 
 // configure writes the ClusterPolicy, and acts on it.

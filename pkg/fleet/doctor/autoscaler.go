@@ -2,43 +2,45 @@ package doctor
 
 import (
 	"context"
+	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/fleet/autoscaler"
 )
 
-// checkEmptyPools warns of nodes whose CPU and memory cluster-autoscaler ignores, because they have a
-// ResourceSlice. A kubelet plugin that runs on a node without GPUs always publishes one.
+// checkEmptyPools warns before an upgrade from 0.14.0, which published a pool on nodes without GPUs.
+// Unlike the chart's hook, it also finds a cluster-autoscaler in a namespace of its own.
 func (c *cluster) checkEmptyPools(ctx context.Context) (Findings, error) {
-	// The GPUNode of a node that the kubelet plugin has left can stay.
-	runsPlugin := map[string]bool{}
-	for _, pod := range c.plugins {
-		runsPlugin[pod.Spec.NodeName] = true
-	}
-
-	var nodes []string
-	for _, node := range c.gpuNodes {
-		if node.Status.BlockedBy == string(fleet.NoGPUs) && runsPlugin[node.Name] {
-			nodes = append(nodes, node.Name)
-		}
-	}
-	if len(nodes) == 0 {
+	// One node is enough, because all run the same release.
+	first := slices.IndexFunc(c.gpuNodes, func(node fleet.GPUNode) bool { return autoscaler.HasNoGPUs(node) && c.runsPlugin(node.Name) })
+	if first < 0 {
 		return Findings{}, nil
 	}
+	node := c.gpuNodes[first].Name
 
 	// Most clusters have no autoscaler, so a missing permission is not worth a warning.
-	_, err := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "cluster-autoscaler-status", metav1.GetOptions{})
-	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+	namespace, err := autoscaler.Find(ctx, c.Client.CoreV1(), autoscaler.AllNamespaces)
+	if apierrors.IsForbidden(err) {
 		return Findings{}, nil
 	}
-	if err != nil {
+	if namespace == "" {
 		return Findings{}, err
 	}
 
-	return Findings{Warnings: []string{"cluster-autoscaler counts these nodes without GPUs as unused, because they have Apportion's empty ResourceSlice: " + display.Some(nodes, 10) +
-		". It drains them whenever their pods fit elsewhere. Changing the nodeSelector while cluster-autoscaler runs can halt it, " +
-		"so follow docs/guides/cluster-autoscaler.md#keep-apportion-off-nodes-without-gpus"}}, nil
+	list, err := c.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: resourceapi.ResourceSliceSelectorNodeName + "=" + node})
+	if err != nil || !slices.ContainsFunc(list.Items, func(s resourceapi.ResourceSlice) bool { return len(s.Spec.Devices)+len(s.Spec.SharedCounters) == 0 }) {
+		return Findings{}, err
+	}
+	return Findings{Warnings: []string{"Nodes without GPUs, such as " + node + ", have the empty ResourceSlice of Apportion 0.14.0. " +
+		"An upgrade removes it, which can halt the cluster-autoscaler in namespace " + namespace + ", so follow " + autoscaler.PoolSteps}}, nil
+}
+
+// runsPlugin is false for a node that the kubelet plugin has left, whose GPUNode can stay.
+func (c *cluster) runsPlugin(node string) bool {
+	return slices.ContainsFunc(c.plugins, func(pod corev1.Pod) bool { return pod.Spec.NodeName == node })
 }

@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -15,8 +18,13 @@ func TestNodesWithoutGPUsUnderClusterAutoscaler(t *testing.T) {
 		change func(*apiServer)
 		warns  bool
 	}{
-		"cluster-autoscaler runs":     {func(*apiServer) {}, true},
-		"it does not run":             {func(s *apiServer) { s.missing = status }, false},
+		"cluster-autoscaler runs": {func(*apiServer) {}, true},
+		"it does not run":         {func(s *apiServer) { s.missing = status }, false},
+		"it runs elsewhere": {func(s *apiServer) {
+			s.missing = status
+			s.objects["configmaps"] = []runtime.Object{&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "scaler", Name: status}}}
+		}, true},
+		"the node has no pool":        {func(s *apiServer) { s.objects["resourceslices"] = nil }, false},
 		"its status is forbidden":     {func(s *apiServer) { s.forbidden = status }, false},
 		"the kubelet plugin has left": {func(s *apiServer) { s.objects["pods"] = s.objects["pods"][:1] }, false},
 	} {
@@ -26,6 +34,7 @@ func TestNodesWithoutGPUsUnderClusterAutoscaler(t *testing.T) {
 			fleet.NoGPUs.Condition(fleet.StageHardware, metav1.ConditionFalse, ""), fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, ""),
 		}}
 		b.Summarize()
+		s.objects["resourceslices"] = append(s.objects["resourceslices"], &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{NodeName: new("b")}})
 		test.change(s)
 
 		result := s.check("")
@@ -33,7 +42,7 @@ func TestNodesWithoutGPUsUnderClusterAutoscaler(t *testing.T) {
 		if strings.Contains(warnings, "cluster-autoscaler") != test.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
-		if test.warns && (!result.Report().Ready || !strings.Contains(warnings, "ResourceSlice: b. ")) {
+		if test.warns && (!result.Report().Ready || !strings.Contains(warnings, "such as b,")) {
 			t.Errorf("%s: ready is %t, and the warnings are %q", name, result.Report().Ready, warnings)
 		}
 	}

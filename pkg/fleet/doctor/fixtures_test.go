@@ -11,12 +11,14 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/node/gpunode"
@@ -79,6 +81,8 @@ func fieldsOf(object runtime.Object) fields.Set {
 	case *corev1.Pod:
 		set["spec.nodeName"] = o.Spec.NodeName
 		set["status.phase"] = string(o.Status.Phase)
+	case *resourceapi.ResourceSlice:
+		set["spec.nodeName"] = ptr.Deref(o.Spec.NodeName, "")
 	case *corev1.Event:
 		set["type"] = o.Type
 		set["reason"] = o.Reason

@@ -21,7 +21,9 @@ func TestFinishedPodsCountOnlyIfTheyWouldHaveTemplates(t *testing.T) {
 	} {
 		s, o := state{}.snapshot(t)
 		s.Version.GitVersion = "v1.36.5"
-		s.Autoscaler = test.autoscaler
+		if test.autoscaler {
+			s.Autoscaler = "kube-system"
+		}
 		pod := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodSucceeded}}
 		pod.Namespace = "sweep"
 		pod.Spec.Containers = []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{test.limit: resource.MustParse("1")}}}}

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ func TestAClusterWithoutGPUsDoesNotLookPerfect(t *testing.T) {
 	}
 	r.Found.Context = "staging"
 	text, err := r.Text()
-	if err != nil || !regexp.MustCompile(`(?s)^Context +staging\nGPU nodes +0 of 1\nDevice plugin +none\nApportion +not installed\n.*No node shows a GPU yet`).MatchString(text) {
+	if err != nil || !regexp.MustCompile(`(?s)^Context +staging\nGPU nodes +0 of 1\nDevice plugin +none\nAutoscaler +cluster-autoscaler not found\nApportion +not installed\n.*No node shows a GPU yet`).MatchString(text) {
 		t.Errorf("%v:\n%s", err, text)
 	}
 }
@@ -50,29 +51,13 @@ func TestANodeSelectorIsProposed(t *testing.T) {
 	}
 }
 
-func TestTheValuesOfAnAutoscaledClusterLackANodeSelector(t *testing.T) {
-	for name, test := range map[string]struct {
-		autoscaler     bool
-		gpuNodes, cpus int
-		warns          bool
-	}{
-		"both kinds of node":        {true, 1, 1, true},
-		"the GPU groups are empty":  {true, 0, 1, true},
-		"all nodes have GPUs":       {true, 1, 0, false},
-		"the cluster is not scaled": {false, 1, 1, false},
-	} {
-		s, o := state{}.snapshot(t)
-		s.Autoscaler = test.autoscaler
-		s.Nodes = make([]corev1.Node, test.gpuNodes+test.cpus)
-		if test.gpuNodes > 0 {
-			s.Nodes[0].Name = "gpu"
-			s.Nodes[0].Labels = map[string]string{"feature.node.kubernetes.io/pci-10de.present": "true"}
-		}
-
-		// This is the standard error of -o values.
-		problems := strings.Join(strings.Fields(Check(s, o).Problems()), " ")
-		if warns := strings.Contains(problems, "WARNING node-selector") && strings.Contains(problems, "count it as unused"); warns != test.warns {
-			t.Errorf("%s: %q", name, problems)
+func TestAnAutoscalerThatIsNotFoundHasNotPassed(t *testing.T) {
+	s, o := named(t, "priorities")
+	for namespace, want := range map[string]string{"": "cluster-autoscaler not found", "scaler": "cluster-autoscaler in namespace scaler"} {
+		s.Autoscaler = namespace
+		r := Check(s, o)
+		if rows := fmt.Sprint(r.foundRows()); !strings.Contains(rows, want) || slices.Contains(r.Passed, ClusterAutoscaler) {
+			t.Errorf("the report begins with %s, and these checks have passed: %v", rows, r.Passed)
 		}
 	}
 }

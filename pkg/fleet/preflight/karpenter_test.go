@@ -75,7 +75,7 @@ func TestEachSettingThatKarpentersDRALacksIsNamed(t *testing.T) {
 		{"shares by number", []string{"name: shared", "name: counted"}, Warning, "nvidia-consumable-capacity=memory"},
 		{"a limit on GPUs", []string{"nodes: 20", "nvidia.com/gpu: 20"}, Warning, "Add nodes or cpu"},
 		{"a pool that only allows GPUs", []string{`"all"`, `"none"`, "instance-family", "other"}, Warning, "Set requests.counts=all"},
-		{"neither way is chosen", []string{gateOn, gateOff, matches, "device.driver"}, MigrationBlocker, "provisioner.enabled=true"},
+		{"neither way is chosen", []string{gateOn, gateOff, matches, "device.driver"}, MigrationBlocker, "provisioner.initializeNodes=true"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			findings := karpenterFindings(karpenterSnapshot(t, test.replacements...))

@@ -58,7 +58,7 @@ func (c *cluster) fillOrder() []Finding {
 	stays := func(node *corev1.Node) bool {
 		return isMoving(node) && node.Labels["karpenter.sh/nodepool"] == "" && node.Labels[packing.FillOrderLabel] == ""
 	}
-	if c.Autoscaler || len(refs("Node", c.moving, stays)) < 2 {
+	if c.hasAutoscaler() || len(refs("Node", c.moving, stays)) < 2 {
 		return nil
 	}
 

@@ -47,7 +47,7 @@ func TestTheFillOrderIsAdvisedForLargePodsOnNodesThatStay(t *testing.T) {
 		"advised":            func(*Snapshot) {},
 		"a small pod":        func(s *Snapshot) { s.Pods[0].Spec.Containers[0].Resources.Limits = gpus("1") },
 		"one node":           func(s *Snapshot) { s.Nodes = s.Nodes[:1] },
-		"cluster-autoscaler": func(s *Snapshot) { s.Autoscaler = true },
+		"cluster-autoscaler": func(s *Snapshot) { s.Autoscaler = "kube-system" },
 		"Karpenter":          func(s *Snapshot) { s.Nodes[0].Labels = map[string]string{"karpenter.sh/nodepool": "gpus"} },
 	} {
 		s, o := state{}.snapshot(t)

@@ -13,18 +13,34 @@ import (
 // gatePreemption lets kube-scheduler 1.38 preempt for some claims (KEP-5690).
 const gatePreemption = "DRAPreemption"
 
-// preemption finds pods whose priority would get them a GPU from the device plugin, but not from DRA.
-// It leaves the values alone: evicting pods is for an administrator to turn on.
-func (c *cluster) preemption() []Finding {
+// urgentPods are those whose priority would get them a GPU from the device plugin, but not from DRA.
+func (c *cluster) urgentPods() []string {
 	pods := slices.DeleteFunc(c.podsOfDRA(), func(pod *corev1.Pod) bool { return !c.ofKubeScheduler(pod) })
-	if len(pods) == 0 || slices.ContainsFunc(c.Pods, c.preempts) {
+	if len(pods) == 0 {
 		return nil
 	}
 	priority := func(pod *corev1.Pod) int32 { return ptr.Deref(pod.Spec.Priority, 0) }
 	lowest := priority(slices.MinFunc(pods, func(a, b *corev1.Pod) int { return cmp.Compare(priority(a), priority(b)) }))
-	urgent := refs("Pod", pods, func(pod *corev1.Pod) bool {
+	return refs("Pod", pods, func(pod *corev1.Pod) bool {
 		return priority(pod) > lowest && ptr.Deref(pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) != corev1.PreemptNever
 	})
+}
+
+// canPreempt reports whether the values may turn preemption on. The descheduler and cluster-autoscaler
+// each need a setting for its taint first.
+func (c *cluster) canPreempt() bool {
+	return len(c.Deschedulers) == 0 && !c.hasAutoscaler() && c.Unread[AutoscalerStatus] == ""
+}
+
+func (c *cluster) preemption() []Finding {
+	if slices.ContainsFunc(c.Pods, c.preempts) {
+		return nil
+	}
+	urgent := c.urgentPods()
+	if !c.installed && c.canPreempt() {
+		return found(Note, urgent, "These pods have a higher priority than other pods with GPUs. The suggested values turn on Apportion's preemption, so that they still get a GPU on a full cluster (docs/guides/making-room.md).", "")
+	}
+
 	scheduler := "kube-scheduler does not preempt pods to free a GPU that DRA manages"
 	if c.Gates[gatePreemption] {
 		scheduler = "Even with the feature gate " + gatePreemption + ", kube-scheduler preempts no pod for nvidia.com/gpu, and frees no GPU that can be shared"

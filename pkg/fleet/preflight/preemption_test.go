@@ -35,9 +35,11 @@ func TestPreemptionIsRecommendedUntilItIsOn(t *testing.T) {
 		{"tenant", "enabled", []string{"Warning preemption: Pod default/serve"}},
 		{"apportion-system", "enabled", nil},
 	} {
-		r := Check(withPods(t, "priorities", corev1.Pod{
+		s, o := withPods(t, "priorities", corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Namespace: test.namespace, Name: "operator", Labels: map[string]string{"apportion.dev/preemption": test.label}},
-		}))
+		})
+		s.Deschedulers = []string{"kube-system"}
+		r := Check(s, o)
 		findings := aboutPreemption(r)
 		wantFindings(t, findings, test.want...)
 		if len(findings) > 0 && !strings.Contains(findings[0].Remedy, "preemption.enabled=true") || r.Values["preemption"] != nil {
@@ -61,8 +63,20 @@ func TestPreemptionIsRecommendedAfterTheMigrationToo(t *testing.T) {
 // In Kubernetes 1.38, dynamicresources/preemption.go leaves out extended resources and shares.
 func TestTheSchedulersOwnPreemptionDoesNotServeTheDevicePluginsPods(t *testing.T) {
 	s, o := named(t, "priorities")
+	s.Autoscaler = "kube-system"
 	s.Gates = map[string]bool{"DRAPreemption": true}
 	if findings := aboutPreemption(Check(s, o)); len(findings) != 1 || !strings.Contains(findings[0].Message, "Even with the feature gate DRAPreemption") {
 		t.Errorf("the findings are %v", findings)
+	}
+}
+
+func TestTheValuesKeepPrioritiesPreempting(t *testing.T) {
+	for name, want := range map[string]bool{"priorities": true, "clean and installed": false} {
+		r := Check(named(t, name))
+		preemption, _ := r.Values["preemption"].(map[string]any)
+		if enabled := preemption["enabled"] == true; enabled != want {
+			t.Errorf("%s: the values are %v", name, r.Values)
+		}
+		wantFindings(t, aboutPreemption(r))
 	}
 }

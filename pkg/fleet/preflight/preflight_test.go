@@ -81,7 +81,7 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 			s.DaemonSets = append(s.DaemonSets, decode[appsv1.DaemonSet](t, data))
 		case "ConfigMap":
 			if meta.Name == "cluster-autoscaler-status" {
-				s.Autoscaler = true
+				s.Autoscaler = "kube-system"
 			} else {
 				s.ConfigMaps = append(s.ConfigMaps, decode[corev1.ConfigMap](t, data))
 			}
@@ -232,7 +232,7 @@ func TestNoFindingVanishesSilentlyWithASource(t *testing.T) {
 	for source, drop := range map[Source]func(*Snapshot){
 		Nodes: func(s *Snapshot) { s.Nodes = nil }, Pods: func(s *Snapshot) { s.Pods = nil },
 		Namespaces: func(s *Snapshot) { s.Namespace = nil }, ConfigMaps: func(s *Snapshot) { s.ConfigMaps = nil },
-		AutoscalerStatus: func(s *Snapshot) { s.Autoscaler = false }, ResourceQuotas: func(s *Snapshot) { s.Quotas = nil },
+		AutoscalerStatus: func(s *Snapshot) { s.Autoscaler = "" }, ResourceQuotas: func(s *Snapshot) { s.Quotas = nil },
 		DaemonSets: func(s *Snapshot) { s.DaemonSets = nil }, DeviceClasses: func(s *Snapshot) { s.Classes = nil },
 		ResourceSlices: func(s *Snapshot) { s.Pools = nil }, ClusterPolicies: func(s *Snapshot) { s.ClusterPolicies = nil },
 		NodePools: func(s *Snapshot) { s.NodePools = nil }, ClusterQueues: func(s *Snapshot) { s.ClusterQueues = nil },
@@ -477,7 +477,7 @@ func TestALabeledNodeOutsideTheAutoscalersGroupsIsReported(t *testing.T) {
 	} {
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a", Labels: map[string]string{key: "nvidia"}}}
 		c := &cluster{gpuNodes: []*corev1.Node{node}, platform: platform{name: test.platform}}
-		c.Autoscaler = true
+		c.Autoscaler = "kube-system"
 
 		got := c.clusterAutoscaler()[0]
 		if !strings.Contains(got.Message, "not autoscaled stops the scaling of all") || !strings.Contains(got.Remedy, test.remedy) {

@@ -56,18 +56,21 @@ func TestWhichNodesHaveAnEmptyPool(t *testing.T) {
 	for name, test := range map[string]struct {
 		gpus  []string
 		setUp func(*rig)
+		want  bool
 	}{
-		"an earlier release left an empty pool": {[]string{"t4"}, leftBehind()},
-		"an earlier process left devices":       {[]string{"t4"}, leftBehind(resourceapi.Device{Name: "gpu-0"})},
-		"all GPUs are excluded":                 {[]string{"t4"}, func(r *rig) { r.config.Policy.Exclude = []string{"Tesla T4"} }},
-		"the machine has no GPU":                {nil, func(r *rig) { r.must(r.machine.SetDriverVersion("none")) }},
+		"an earlier release left an empty pool":        {[]string{"t4"}, leftBehind(), true},
+		"an earlier process left devices":              {[]string{"t4"}, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
+		"all GPUs have left the bus":                   {nil, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
+		"0.14.0 left a pool on a machine without GPUs": {nil, leftBehind(), false},
+		"all GPUs are excluded":                        {[]string{"t4"}, func(r *rig) { r.config.Policy.Exclude = []string{"Tesla T4"} }, true},
+		"the machine has no GPU":                       {nil, func(r *rig) { r.must(r.machine.SetDriverVersion("none")) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newProbedRig(t, fakeroot.UVMLoaded, test.gpus...)
 			test.setUp(r)
 			r.start()
-			r.wantPool(true)
+			r.wantPool(test.want)
 		})
 	}
 }

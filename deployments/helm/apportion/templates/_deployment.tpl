@@ -28,6 +28,12 @@ metadata:
 
 {{/* An account that may read what a plan depends on. It ends in the rules of its ClusterRole. */}}
 {{- define "apportion.plannerAccount" -}}
+{{ include "apportion.account" . }}
+  {{- include "apportion.plannerRules" . | nindent 2 }}
+{{- end }}
+
+{{/* An account without permissions. It ends where the rules of its ClusterRole begin. */}}
+{{- define "apportion.account" -}}
 apiVersion: v1
 kind: ServiceAccount
 {{ include "apportion.metadataOf" . }}
@@ -44,7 +50,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 {{ include "apportion.clusterMetadataOf" . }}
 rules:
-  {{- include "apportion.plannerRules" . | nindent 2 }}
 {{- end }}
 
 {{/* A Deployment with the file of instance types. It ends in the arguments of its container. */}}
@@ -63,7 +68,7 @@ apiVersion: apps/v1
 kind: Deployment
 {{ include "apportion.metadataOf" . }}
 spec:
-  replicas: {{ $own.replicas }}
+  replicas: {{ $own.enabled | ternary $own.replicas 1 }}
   selector:
     matchLabels:
       {{- include "apportion.selectorLabelsOf" . | nindent 6 }}

@@ -1,5 +1,15 @@
-{{- if .Values.provisioner.enabled }}
+{{- if include "apportion.runsProvisioner" . }}
 {{- $name := include "apportion.nameOf" (list . "provisioner") }}
+{{- if not .Values.provisioner.enabled }}
+{{ include "apportion.account" (list . "provisioner") }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses, resourceslices], verbs: [list]}
+  - {apiGroups: [karpenter.sh], resources: [nodepools, nodeclaims], verbs: [list]}
+  - {apiGroups: [karpenter.sh], resources: [nodeclaims/status], verbs: [patch]}
+---
+{{- end }}
 # The provisioner marks Karpenter's own nodes as initialized if they wait for a resource that DRA
 # serves. This allows it those two marks, and nothing else on such nodes and NodeClaims.
 apiVersion: admissionregistration.k8s.io/v1
@@ -17,14 +27,16 @@ spec:
   matchConditions:
     - name: is-the-provisioner
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
+    {{- if .Values.provisioner.enabled }}
     - name: initializes
       expression: request.resource.resource == "nodeclaims" || {{ include "apportion.initializesNode" . }}
+    {{- end }}
   variables:
     - {name: now, expression: dyn(object)}
     - {name: old, expression: dyn(oldObject)}
   validations:
     - expression: >-
-        request.resource.resource != "nodes" ||
+        request.resource.resource != "nodes" || {{ include "apportion.initializesNode" . }} &&
         variables.old.metadata.?labels[?"karpenter.sh/registered"].hasValue() && variables.now.spec == variables.old.spec &&
         ["finalizers", "ownerReferences", "annotations"].all(field, variables.now.metadata[?field] == variables.old.metadata[?field]) &&
         size(variables.now.metadata.labels) == size(variables.old.metadata.labels) + 1 &&
@@ -55,4 +67,13 @@ spec:
 {{- /* True in CEL for a request that gives a node Karpenter's label "initialized". */}}
 {{- define "apportion.initializesNode" -}}
 request.resource.resource == "nodes" && object.metadata.?labels[?"karpenter.sh/initialized"].hasValue() && !oldObject.metadata.?labels[?"karpenter.sh/initialized"].hasValue()
+{{- end }}
+
+{{- /* Not empty if the provisioner's pod runs: in full, or only to mark nodes where Karpenter is installed
+and its own DRA support is not set up. */}}
+{{- define "apportion.runsProvisioner" -}}
+{{- $v := .Values }}
+{{- $ownSupport := and (eq $v.driverName "gpu.nvidia.com") (eq $v.requests.counts "all") }}
+{{- $marks := and $v.provisioner.initializeNodes $v.extendedResourceName (not $ownSupport) (.Capabilities.APIVersions.Has "karpenter.sh/v1") }}
+{{- if or $v.provisioner.enabled $marks }}true{{ end }}
 {{- end }}

@@ -1,14 +1,18 @@
-{{- if .Values.provisioner.enabled }}
 {{- $it := list . "provisioner" }}
 {{- $name := include "apportion.nameOf" $it }}
+{{- if include "apportion.runsProvisioner" . }}
 {{ include "apportion.plannerDeployment" $it }}
             {{- if not .Values.newNodes.instanceTypes }}
             - --instance-types=
             {{- end }}
+            {{- if .Values.provisioner.enabled }}
             - --lease-namespace={{ .Release.Namespace }}
             - --extended-resources={{ .Values.provisioner.extendedResources }}
             - --consolidate={{ .Values.provisioner.consolidate }}
             - --consolidate-after={{ .Values.provisioner.consolidateAfter }}
+            {{- else }}
+            - --initialize-only
+            {{- end }}
             - --logging-format={{ .Values.logging.format }}
             - -v={{ .Values.logging.verbosity }}
           command: [/usr/bin/apportion-provisioner]
@@ -26,6 +30,8 @@
             httpGet: {path: /healthz, port: 8081}
             periodSeconds: 30
             timeoutSeconds: 5
+{{- end }}
+{{- if .Values.provisioner.enabled }}
 ---
 {{ include "apportion.plannerAccount" $it }}
   {{- /* To read the pools' settings, and to create nodes, record their pods and delete them. */}}

@@ -1,6 +1,7 @@
 {{- $used := list .Values.priorityClassName }}
 {{- $operator := dict "enabled" (include "apportion.runsOperator" .) "priorityClassName" .Values.operator.priorityClassName }}
-{{- range list .Values.webhook $operator .Values.provisioner .Values.map }}
+{{- $provisioner := dict "enabled" (include "apportion.runsProvisioner" .) "priorityClassName" .Values.provisioner.priorityClassName }}
+{{- range list .Values.webhook $operator $provisioner .Values.map }}
 {{- if .enabled }}{{ $used = append $used .priorityClassName }}{{ end }}
 {{- end }}
 {{- $classes := list }}

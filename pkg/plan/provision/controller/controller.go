@@ -48,6 +48,8 @@ const (
 // Options say what a provisioner works with.
 type Options struct {
 	provision.Options
+	// InitializeOnly has it do nothing but mark Karpenter's idle GPU nodes as initialized.
+	InitializeOnly bool
 	// LeaseNamespace is where the leader is elected; empty to run without an election.
 	LeaseNamespace string
 	// MetricsAddress is where /metrics is served, and HealthAddress /healthz and /readyz; "0" for nowhere.
@@ -124,9 +126,13 @@ func Run(ctx context.Context, config *rest.Config, o Options) error {
 	if err != nil {
 		return err
 	}
+	lead := c.lead
+	if o.InitializeOnly {
+		lead = c.onlyInitialize
+	}
 	defer c.metrics.unregister()
 	if err := errors.Join(c.metrics.register(), m.AddHealthzCheck("rounds", c.rounds.Check), m.AddHealthzCheck("plans", c.plans.Check),
-		m.AddReadyzCheck("cluster", c.blind.Check), m.Add(manager.RunnableFunc(c.lead))); err != nil {
+		m.AddReadyzCheck("cluster", c.blind.Check), m.Add(manager.RunnableFunc(lead))); err != nil {
 		return err
 	}
 	return m.Start(ctx)
@@ -141,7 +147,7 @@ func (c *controller) lead(ctx context.Context) (err error) {
 	}
 	return c.cache.Run(ctx, func(ctx context.Context) error {
 		defer c.planners.Wait()
-		go c.initializeNodes(ctx)
+		go c.initializeNodes(ctx, allNodes{c.cache})
 		return loop.Start(ctx)
 	})
 }

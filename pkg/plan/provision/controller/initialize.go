@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -16,6 +17,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 // initializeInterval is how often Karpenter's own nodes are looked at.
@@ -24,13 +26,34 @@ const initializeInterval = 10 * time.Second
 // uninitializedNodes selects the nodes of Karpenter's own that it has not initialized.
 const uninitializedNodes = karpenterv1.RegisteredLabel + ",!" + karpenterv1.InitializedLabel + ",!" + provision.OwnLabel
 
+// nodeReader reads what the Initializer needs of a cluster.
+type nodeReader interface {
+	// skips reports whether a node is not to be looked at now.
+	skips(node string) bool
+	// read returns the nodes with their slices, the DeviceClasses and the pending pods.
+	read(ctx context.Context, nodes []string) (simulate.Input, error)
+}
+
+// allNodes reads from the planner's cache.
+type allNodes struct{ *live.Cache }
+
+func (a allNodes) skips(string) bool { return !a.StaleSince().IsZero() }
+
+func (a allNodes) read(_ context.Context, nodes []string) (simulate.Input, error) {
+	objects, err := a.Objects(append(nodes, live.Unplaced)...)
+	if err != nil {
+		return simulate.Input{}, err
+	}
+	return objects.Input, nil
+}
+
 // initializeNodes does what the Initializer says until ctx ends.
-func (c *controller) initializeNodes(ctx context.Context) {
+func (c *controller) initializeNodes(ctx context.Context, reader nodeReader) {
 	// A pass that wrote is followed by one that looks at the NodeClaims whatever the nodes say:
 	// Karpenter may write conditions from a cache that lacks the new ones.
 	again := true
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
-		todo, err := c.toInitialize(ctx, again)
+		todo, err := c.toInitialize(ctx, reader, again)
 		for _, step := range todo {
 			switch failure := c.initialize(ctx, step); {
 			case failure == nil:
@@ -47,13 +70,17 @@ func (c *controller) initializeNodes(ctx context.Context) {
 	}, initializeInterval)
 }
 
-func (c *controller) toInitialize(ctx context.Context, always bool) ([]provision.Initialization, error) {
+func (c *controller) toInitialize(ctx context.Context, reader nodeReader, always bool) ([]provision.Initialization, error) {
 	// The API server answers this from its cache, and mostly with nothing.
 	found, err := c.typed.CoreV1().Nodes().List(ctx, metav1.ListOptions{LabelSelector: uninitializedNodes, ResourceVersion: "0"})
 	if err != nil {
 		return nil, fmt.Errorf("list nodes: %w", err)
 	}
-	if len(found.Items) == 0 && !always || !c.cache.StaleSince().IsZero() {
+	var names []string
+	for _, node := range found.Items {
+		names = append(names, node.Name)
+	}
+	if names = slices.DeleteFunc(names, reader.skips); len(names) == 0 && !always {
 		return nil, nil
 	}
 	claims, err := list[karpenterv1.NodeClaim](ctx, c.dynamic.Resource(karpenterv1.NodeClaims), "!"+provision.OwnLabel)
@@ -64,20 +91,17 @@ func (c *controller) toInitialize(ctx context.Context, always bool) ([]provision
 	if err != nil {
 		return nil, fmt.Errorf("list NodePools: %w", err)
 	}
-	parts := []string{live.Unplaced}
-	for _, node := range found.Items {
-		parts = append(parts, node.Name)
-	}
 	for _, claim := range claims {
-		if !claim.Is(karpenterv1.Initialized) {
-			parts = append(parts, claim.Status.NodeName)
+		if node := claim.Status.NodeName; node != "" && !claim.Is(karpenterv1.Initialized) && !reader.skips(node) {
+			names = append(names, node)
 		}
 	}
-	objects, err := c.cache.Objects(parts...)
+	slices.Sort(names)
+	input, err := reader.read(ctx, slices.Compact(names))
 	if err != nil {
 		return nil, err
 	}
-	return c.initializer.Check(&provision.Cluster{Now: c.now(), Input: objects.Input, NodeClaims: claims, NodePools: pools}), nil
+	return c.initializer.Check(&provision.Cluster{Now: c.now(), Input: input, NodeClaims: claims, NodePools: pools}), nil
 }
 
 func (c *controller) initialize(ctx context.Context, step provision.Initialization) error {
