@@ -28,7 +28,7 @@ spec:
             adminAccess: true
             selectors:
               - cel:
-                  expression: device.attributes["gpu.apportion.dev"].productName.startsWith("NVIDIA A100")
+                  expression: device.attributes["gpu.apportion.dev"].?productName.orValue("").startsWith("NVIDIA A100")
             capacity:
               requests:
                 memory: "0"

@@ -16,7 +16,7 @@ spec:
             deviceClassName: gpu.apportion.dev
             selectors:
               - cel:
-                  expression: device.attributes["gpu.apportion.dev"].productName.startsWith("NVIDIA H100")
+                  expression: device.attributes["gpu.apportion.dev"].?productName.orValue("").startsWith("NVIDIA H100")
 ---
 apiVersion: v1
 kind: Pod

@@ -19,7 +19,7 @@ spec:
             deviceClassName: gpu.apportion.dev
             selectors:
               - cel:
-                  expression: device.attributes["gpu.apportion.dev"].memoryEnforcement == "nvml"
+                  expression: device.attributes["gpu.apportion.dev"].?memoryEnforcement.orValue("") == "nvml"
             capacity:
               requests:
                 memory: 10Gi

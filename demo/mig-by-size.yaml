@@ -17,7 +17,7 @@ spec:
             deviceClassName: mig.apportion.dev
             selectors:
               - cel:
-                  expression: device.capacity["gpu.apportion.dev"].memory.compareTo(quantity("18Gi")) >= 0
+                  expression: device.capacity["gpu.apportion.dev"].?memory.orValue(quantity("0")).compareTo(quantity("18Gi")) >= 0
 ---
 apiVersion: v1
 kind: Pod

@@ -81,10 +81,12 @@ func deviceProblem(result resourceapi.DeviceRequestAllocationResult, published [
 
 		for _, taint := range slice.Spec.Devices[i].Taints {
 			tolerated := slices.ContainsFunc(result.Tolerations, func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) })
+			// These keep only new claims away.
+			harmless := taint.Key == result.Driver+"/"+devicemodel.TaintCordoned || taint.Key == result.Driver+"/"+devicemodel.TaintOutOfService
 			switch problem, _ := nodeproblem.Of(deviceset.NotReadyReason(result.Driver, taint)); {
 			case problem.StopsPods:
 				return problem.Summary + "; " + problem.Remedy
-			case !tolerated && taint.Effect != resourceapi.DeviceTaintEffectNone && taint.Key != result.Driver+"/"+devicemodel.TaintCordoned:
+			case !tolerated && taint.Effect != resourceapi.DeviceTaintEffectNone && !harmless:
 				return fmt.Sprintf("it has the taint %s, which `apportion doctor %s` explains", taint, result.Pool)
 			}
 		}

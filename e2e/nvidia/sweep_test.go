@@ -76,6 +76,8 @@ type sweep struct {
 	*node
 	// healthy are the metrics that are not 0 without a fault.
 	healthy []series
+	// healthyFacts are what must return after each round; nil if the faults last.
+	healthyFacts map[string]string
 	// partitions are the UUIDs of those that claims hold all the time.
 	partitions []string
 	// unfinished are the claims that are not unprepared yet.
@@ -126,6 +128,7 @@ func TestEachControlFails(t *testing.T) {
 					s := startSweep(m, test.idle)
 					if once {
 						s.forbidTaint("health=", 0, 1, 2, 3, 4, 5, 6, 7)
+						s.healthyFacts = s.facts()
 					}
 
 					first := s.callsOf(test.activity)
@@ -273,6 +276,9 @@ func (s *sweep) try(do activity, faults []fault) map[call]int {
 	calls := s.takeCalls()
 	s.repair()
 	s.awaitRecovery()
+	if s.healthyFacts != nil {
+		s.awaitFacts(s.healthyFacts)
+	}
 	return calls
 }
 

@@ -2,6 +2,7 @@
 package gpu
 
 import (
+	"fmt"
 	"regexp"
 	"time"
 )
@@ -27,3 +28,11 @@ var uuid = regexp.MustCompile(`^GPU-[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-
 // IsUUID says whether s has the form of a GPU's UUID ("GPU-4f3a1b2c-..."), as NVML writes it. A
 // MIG device's UUID begins with "MIG-".
 func IsUUID(s string) bool { return uuid.MatchString(s) }
+
+// HangsWithMixedMIG reports whether an NVIDIA driver, such as 570.133.20, can hang on a node that has GPUs
+// both in and out of MIG mode (NVIDIA/gpu-operator, issue 1361).
+func HangsWithMixedMIG(version string) bool {
+	var major, minor int
+	_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
+	return err == nil && major == 570 && minor >= 124 && minor <= 158
+}

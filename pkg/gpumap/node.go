@@ -254,6 +254,9 @@ func (b *board) judge(g *GPU, driver string, closed bool) {
 		for _, t := range d.Taints {
 			g.Taints = append(g.Taints, (&corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)}).ToString())
 			g.Emptying = g.Emptying || t.Key == cordon.TaintKey(driver)
+			if t.Key == driver+"/"+devicemodel.TaintOutOfService {
+				g.Note = "An administrator has taken this GPU out of service, so it gets no new claims."
+			}
 			g.Note = cmp.Or(g.Note, noteOn(deviceset.NotReadyReason(driver, t)))
 			if action := health.Action(t.Value); t.Key == driver+"/"+devicemodel.TaintHealth && health.Worse(worst, action) != worst {
 				worst, g.Health = action, &Health{State: action.State(), Action: t.Value}

@@ -195,6 +195,10 @@ const (
 // hold much memory of a free GPU. It does not decide the stage.
 const ConditionFreeMemory = "FreeMemory"
 
+// ConditionPartitions is the type of a condition that a GPUNode has only while it offers no new partitions,
+// because its NVIDIA driver can hang with them.
+const ConditionPartitions = "Partitions"
+
 // Stages are all values of a GPUNode's stage, the worst first.
 var Stages = []string{StageUnknown, StageHardware, StageDriver, StagePlugin, StageSlices, StageProbe, StageExporter, StageReady}
 

@@ -17,8 +17,8 @@ func testPolicies(t *testing.T, r *rig) {
 	for _, text := range []string{
 		`{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: no-gpus}, spec: {
 			matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}]},
-			validations: [{expression: 'object.spec.containers.all(c, !("nvidia.com/gpu" in c.resources.limits))'}]}}`,
-		`{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: two}, spec: {rules: [{validate: {pattern: {resources: {limits: {nvidia.com/gpu: "<3"}}}}}]}}`,
+			validations: [{expression: 'request.userInfo.username == "admin" || object.spec.containers.all(c, !("nvidia.com/gpu" in c.resources.limits))'}]}}`,
+		`{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: two}, spec: {rules: [{mutate: {patchStrategicMerge: {resources: {limits: {(nvidia.com/gpu): "<3"}}}}}]}}`,
 		`{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: labels}, spec: {rules: [{validate: {pattern: {metadata: {labels: {team: "?*"}}}}}]}}`,
 		`{apiVersion: constraints.gatekeeper.sh/v1beta1, kind: GPULimit, metadata: {name: four}, spec: {parameters: {name: nvidia.com/gpu}}}`,
 	} {
@@ -26,7 +26,7 @@ func testPolicies(t *testing.T, r *rig) {
 		must(t, yaml.Unmarshal([]byte(text), &policy))
 		r.create(t, &policy)
 	}
-	r.want(t, nil, "Warning admission-policies: ClusterPolicy two, GPULimit four, ValidatingAdmissionPolicy no-gpus")
+	r.want(t, nil, "Warning admission-policies: ClusterPolicy two, ValidatingAdmissionPolicy no-gpus")
 
 	// This role lacks the three rules for policies.
 	const remove = `{"op": "remove", "path": "/rules/9"}`

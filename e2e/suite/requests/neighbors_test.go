@@ -69,7 +69,7 @@ func limitRanges(p plane) {
 		p.want("created", "", "create namespace "+namespace)
 		for j, rule := range test.ranges {
 			warning := "(?s)created.*LimitRange.*docs/guides/quotas.md"
-			if rule == unneeded {
+			if rule == unneeded || strings.HasSuffix(rule, "default: {nvidia.com/gpu: 0}") {
 				warning = "created\n$"
 			}
 			p.want(warning, fmt.Sprintf("{apiVersion: v1, kind: LimitRange, metadata: {name: r%d}, spec: {limits: [{type: Container, %s}]}}", j, rule), "create --warnings-as-errors -f - -n "+namespace)
@@ -131,9 +131,14 @@ func otherWebhook(p plane) {
 		"later-count":       {again: "Never", adds: "nvidia.com/gpu=1", limits: share, devices: "1Gi"},
 		"later-other-count": {again: "Never", adds: "nvidia.com/gpu=2", limits: share, rejection: "a webhook or an edit added this"},
 		"later-count-twice": {again: "IfNeeded", adds: "nvidia.com/gpu=1", limits: share, diagnosis: "in addition to its claim"},
+		"later-count-again": {again: "IfNeeded", adds: "nvidia.com/gpu=1", limits: share, rejection: "devices count as GPUs in its limits"},
 		"later-line":        {again: "Never", adds: "apportion.dev/gpu-memory=2Gi", diagnosis: "never translated into a claim. Delete the pod"},
 	} {
 		p.want("created", "", "create namespace "+name)
+		if name == "later-count-twice" {
+			// Elsewhere, the check of the site's rules refuses this pod.
+			p.want("labeled", "", "label namespace "+name+" apportion.dev/site-rules=ignore")
+		}
 		p.want("created", fmt.Sprintf(configuration, name, test.again, server.URL, test.adds, authority), "create -f -")
 		p.await("mutated", podText("probe", ""), "create --dry-run=server -o yaml -f - -n "+name)
 
@@ -150,11 +155,10 @@ func otherWebhook(p plane) {
 
 func ineffectiveQuotas(p plane) {
 	p.want("created", "", "create namespace ineffective")
-	for name, flags := range map[string]string{"memory": "requests.apportion.dev/gpu-memory=10Gi", "scoped": "requests.nvidia.com/gpu=1 --scopes=NotTerminating"} {
-		key, _, _ := strings.Cut(flags, "=")
-		for _, command := range []string{"create quota -n ineffective --warnings-as-errors " + name + " --hard=" + flags, "apportion doctor", "apportion preflight -o json"} {
-			p.want("ResourceQuota ineffective/"+name+": "+key+".{0,150}gpu.apportion.dev.deviceclass", "", command)
-		}
+	const create = "create quota -n ineffective --warnings-as-errors "
+	p.want("denied the request.*requests.apportion.dev/gpu-memory.{0,150}gpu.apportion.dev.deviceclass", "", create+"memory --hard=requests.apportion.dev/gpu-memory=10Gi")
+	for _, command := range []string{create + "scoped --hard=requests.nvidia.com/gpu=1 --scopes=NotTerminating", "apportion doctor", "apportion preflight -o json"} {
+		p.want("ResourceQuota ineffective/scoped: requests.nvidia.com/gpu.{0,150}gpu.apportion.dev.deviceclass", "", command)
 	}
 }
 

@@ -13,7 +13,7 @@ func TestTheGuideToLargeClustersKeepsSharingInOnePool(t *testing.T) {
 	examples, err := page.Read("../../../docs/guides/large-clusters.md")
 	r.Must(err)
 	r.Do("kubectl label node a pool=shared")
-	r.Install(examples[len(examples)-1].Text)
+	r.Install(examples[1].Text)
 
 	if first, second := run(r, "first", spec("a", share)), run(r, "second", spec("a", share)); first != second {
 		r.Errorf("the shares are on %s and %s, want one GPU", first, second)

@@ -108,7 +108,7 @@ func (m *Model) Remainders(use Use) (r Remainders) {
 	for i := range m.Devices {
 		d := &m.Devices[i]
 		switch used := use[d.API.Name]; {
-		case gpus[d.GPUUUID] == 0 || d.Withheld || len(d.API.Taints) > 0:
+		case gpus[d.GPUUUID] == 0 || d.Withheld || d.OnlyIfAllocated || len(d.API.Taints) > 0:
 		case d.Partition == nil && d.Replicas == 0 && used > 0 && millionths(used) < full:
 			r.Shares = append(r.Shares, int64(math.Round((1-used)*float64(d.MemoryBytes)/mebibyte))*mebibyte)
 		case d.Partition != nil && used == 0 && left.haveRoom(*d):

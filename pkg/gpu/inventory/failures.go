@@ -42,7 +42,7 @@ func (f failures) with(earliest, seen time.Time, poll time.Duration) failures {
 
 // countFailures sets [GPU.Retrying], [Node.Unlisted] and [Node.LeftOut], and notes whether a reopening
 // may help. readAt has the end of each GPU's reading, by index.
-func (n *NVML) countFailures(node *Node, readAt []time.Time, migFailed bool) {
+func (n *NVML) countFailures(node *Node, readAt []time.Time, doubtful bool) {
 	counted := map[gpuPlace]failures{}
 	retrying := func(gpu GPU, earliest, seen time.Time) bool {
 		place := placeOf(gpu)
@@ -50,7 +50,7 @@ func (n *NVML) countFailures(node *Node, readAt []time.Time, migFailed bool) {
 		return counted[place].count < confirmingFailures
 	}
 
-	n.doubtful = migFailed
+	n.doubtful = doubtful
 	for i := range node.GPUs {
 		gpu := &node.GPUs[i]
 		if !gpu.Unconfirmed || gpu.NotAnswering {

@@ -28,7 +28,7 @@ func (s Symbols) ProcessLists() []func(nvml.Device) ([]nvml.ProcessInfo, nvml.Re
 	return lists
 }
 
-// overrunsProcessLists says whether the library would write beyond go-nvml's buffer. Drivers 535.43
+// overrunsProcessLists says whether the library may write beyond go-nvml's buffer. Drivers 535.43
 // to 535.86 have longer entries in the same version of the calls (NVIDIA/go-nvml, issue 75). Later
 // ones have a call of their own for those.
 func (s Symbols) overrunsProcessLists() bool {
@@ -36,7 +36,7 @@ func (s Symbols) overrunsProcessLists() bool {
 		return false
 	}
 	version, ret := s.lib.SystemGetDriverVersion()
-	return ret == nvml.SUCCESS && natural.Compare(version, "535") >= 0 && natural.Compare(version, "535.98") < 0
+	return ret != nvml.SUCCESS || (natural.Compare(version, "535") >= 0 && natural.Compare(version, "535.98") < 0)
 }
 
 // Processes returns the host's IDs of the processes on each of some GPUs, by UUID. Like any

@@ -1,11 +1,14 @@
 package driver
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
@@ -70,6 +73,10 @@ func TestWhichNodesHaveAnEmptyPool(t *testing.T) {
 			r := newProbedRig(t, fakeroot.UVMLoaded, test.gpus...)
 			test.setUp(r)
 			r.start()
+			if !test.want {
+				// The helper looks at a slice that it has not written only after 30 seconds.
+				r.must(wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, 2*time.Minute, true, func(context.Context) (bool, error) { return len(r.sliceObjects()) == 0, nil }))
+			}
 			r.wantPool(test.want)
 		})
 	}

@@ -27,6 +27,9 @@ const (
 // should run another with [RoleStandBy], without a restart of its container.
 var ErrYielded = handover.ErrYielded
 
+// ErrYieldedInTrial is the [ErrYielded] after which the next driver must keep [Config.Trial].
+var ErrYieldedInTrial = handover.ErrYieldedInTrial
+
 func newHandover(c Config) *handover.Handover {
 	return handover.New(handover.Options{
 		Dir: c.Dir(), Socket: c.pluginSocket(), Trial: c.Trial, AwaitKubelet: c.Role == RoleTakeOver,
@@ -45,7 +48,9 @@ func (d *Driver) takeLock(ctx context.Context, kubelet *listener) (*os.File, err
 		// Its sockets may have the same names as the other driver's, so it must not listen.
 		return d.handover.Lock(ctx, handover.Waiting{})
 	case d.config.Role == RoleStandBy:
-		probes := &listener{listen: func() (func(), error) { return startServers(ctx, podServers(d.config, d.Metrics, passingProbes())) }}
+		probes := &listener{listen: func() (func(), error) {
+			return startServers(ctx, podServers(d.config, d.Metrics, standbyProbes(d.config)))
+		}}
 		defer probes.stop()
 		return d.handover.Lock(ctx, handover.Waiting{Listen: probes.start, HasYielded: true})
 	default:
@@ -54,10 +59,16 @@ func (d *Driver) takeLock(ctx context.Context, kubelet *listener) (*os.File, err
 	}
 }
 
-// passingProbes answers the probes of a standby: the DaemonSet controller deletes an old pod that is not ready.
-func passingProbes() healthpb.HealthServer {
-	passing := health.NewServer()
-	passing.SetServingStatus("liveness", healthpb.HealthCheckResponse_SERVING)
-	passing.SetServingStatus("readiness", healthpb.HealthCheckResponse_SERVING)
-	return passing
+// standbyProbes answers the probes of a standby. The DaemonSet controller deletes an old pod that is not
+// ready, and also the old pod beside a new one that is ready. So a standby is ready unless it owes a trial.
+func standbyProbes(c Config) healthpb.HealthServer {
+	readiness := healthpb.HealthCheckResponse_SERVING
+	if c.Trial > 0 {
+		readiness = healthpb.HealthCheckResponse_NOT_SERVING
+	}
+
+	probes := health.NewServer()
+	probes.SetServingStatus("liveness", healthpb.HealthCheckResponse_SERVING)
+	probes.SetServingStatus("readiness", readiness)
+	return probes
 }

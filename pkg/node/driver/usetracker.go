@@ -77,7 +77,7 @@ func useOf(records []*prepare.Record, model *devicemodel.Model) devicemodel.Use 
 	for _, record := range records {
 		for i := range record.Devices {
 			held := &record.Devices[i]
-			if device, known := model.Device(held.Device); known && !held.AdminAccess {
+			if device, known := model.HeldDevice(held.Device); known && !held.AdminAccess {
 				use.Add(device, func(capacity string) resource.Quantity {
 					amount, _ := resource.ParseQuantity(held.Consumed[capacity]) // None is zero.
 					return amount

@@ -82,6 +82,7 @@ func (h *Handover) Lock(ctx context.Context, waiting Waiting) (*os.File, error) 
 	defer stop()
 
 	if waiting.HasYielded {
+		h.trial.require() // It has a length only for a plugin that has yielded during its trial.
 		if err := letOtherGoFirst(ctx, waiting); err != nil {
 			return nil, err
 		}

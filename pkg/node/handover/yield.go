@@ -3,6 +3,7 @@ package handover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,6 +23,10 @@ import (
 
 // ErrYielded says that another plugin has asked for the node.
 var ErrYielded = errors.New("another plugin takes the node over")
+
+// ErrYieldedInTrial is [ErrYielded] for a plugin whose own trial is not over. An old plugin that has crashed
+// asks for the node too, and that must not make the new one ready.
+var ErrYieldedInTrial = fmt.Errorf("%w during this one's trial", ErrYielded)
 
 // yieldSocket is where the active plugin takes any connection for the request to yield.
 func (h *Handover) yieldSocket() string { return filepath.Join(h.options.Dir, "end.sock") }
@@ -43,7 +48,11 @@ func (h *Handover) ServeYield(ctx context.Context, end func(error)) {
 	})
 
 	if conn, err := listener.Accept(); err == nil {
-		end(errors.Join(ErrYielded, conn.Close()))
+		reason := ErrYielded
+		if !h.trial.passed(time.Now()) {
+			reason = ErrYieldedInTrial
+		}
+		end(errors.Join(reason, conn.Close()))
 	}
 }
 
@@ -63,15 +72,24 @@ func letOtherGoFirst(ctx context.Context, waiting Waiting) error {
 // askToYield asks again and again, as the active plugin may be starting. It waits until the kubelet
 // knows this plugin, or calls would find none.
 func (h *Handover) askToYield(ctx context.Context) {
-	// The trial must also end beside a plugin that cannot yield, because it hangs or is too old.
-	startTrial := sync.OnceFunc(func() { h.trial.restart(time.Now()) })
+	// Whoever takes the lock writes its file. So the trial restarts whenever the other plugin takes the node
+	// back, and still ends beside one that never lets go, because it hangs or is too old.
+	var taken *time.Time
 
 	wait.UntilWithContext(ctx, func(context.Context) {
 		if !h.registration.holds() {
 			return
 		}
 
-		startTrial()
+		var written time.Time
+		if info, err := os.Stat(h.lockFile()); err == nil {
+			written = info.ModTime()
+		}
+		if taken == nil || !taken.Equal(written) {
+			h.trial.restart(time.Now())
+			taken = &written
+		}
+
 		if conn, err := net.Dial("unix", h.yieldSocket()); err == nil {
 			_ = conn.Close() // Nothing was written.
 		}

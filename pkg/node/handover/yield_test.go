@@ -2,9 +2,15 @@ package handover
 
 import (
 	"context"
+	"errors"
+	"net"
+	"os"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 // The polls of a plugin that has waited for long are slow, unless it asks the other to yield.
@@ -17,6 +23,8 @@ func TestAPluginThatYieldsDoesNotGetTheNodeBack(t *testing.T) {
 		for waited := 20 * time.Second; waited < 21*time.Second; waited += 100 * time.Millisecond {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
+				var competing sync.WaitGroup
+				defer competing.Wait()
 				defer stop()
 				options := Options{Dir: t.TempDir()}
 				active, err := New(options).Lock(ctx, Waiting{})
@@ -32,7 +40,7 @@ func TestAPluginThatYieldsDoesNotGetTheNodeBack(t *testing.T) {
 						_ = lock.Close() // The test is over.
 					}
 				}
-				go compete("next", test.next)
+				competing.Go(func() { compete("next", test.next) })
 				time.Sleep(waited)
 
 				// The old process replaces itself, which takes a moment.
@@ -40,12 +48,60 @@ func TestAPluginThatYieldsDoesNotGetTheNodeBack(t *testing.T) {
 					t.Fatal(err)
 				}
 				time.Sleep(30 * time.Millisecond)
-				go compete("old", test.old)
+				competing.Go(func() { compete("old", test.old) })
 
 				if got := <-winner; got != "next" {
 					t.Errorf("in %s, the %s plugin gets the node after %s", name, got, waited)
 				}
 			})
+		}
+	}
+}
+
+func TestTheTrialRestartsWhenTheOldPluginTakesTheNodeBack(t *testing.T) {
+	for takesBack, want := range map[bool]time.Duration{false: time.Minute, true: 100 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			h := New(Options{Dir: t.TempDir(), Trial: time.Minute})
+			if err := os.WriteFile(h.lockFile(), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			h.registration.notify(true)
+			h.trial.require()
+			began := time.Now()
+			go h.askToYield(ctx)
+
+			time.Sleep(40*time.Second - time.Millisecond)
+			if takesBack {
+				if err := os.Chtimes(h.lockFile(), began, began); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(time.Second)
+			if h.trial.passed(began.Add(want-time.Second)) || !h.trial.passed(began.Add(want)) {
+				t.Errorf("the trial does not end after %s", want)
+			}
+		})
+	}
+}
+
+func TestAYieldInTheTrialIsTold(t *testing.T) {
+	for _, inTrial := range []bool{false, true} {
+		h := New(Options{Dir: t.TempDir(), Trial: time.Hour})
+		if inTrial {
+			h.trial.require()
+		}
+		ctx, end := context.WithCancelCause(t.Context())
+		go wait.UntilWithContext(ctx, func(context.Context) {
+			if conn, err := net.Dial("unix", h.yieldSocket()); err == nil {
+				_ = conn.Close() // Nothing was written.
+			}
+		}, time.Millisecond)
+
+		h.ServeYield(ctx, end)
+		if err := context.Cause(ctx); !errors.Is(err, ErrYielded) || errors.Is(err, ErrYieldedInTrial) != inTrial {
+			t.Errorf("in its trial: %t; it ends with %v", inTrial, err)
 		}
 	}
 }

@@ -20,10 +20,11 @@ func TestOnlyAKnownGPUThatIsNotExcludedGetsTheNodeReplaced(t *testing.T) {
 	leftOut := inventory.Node{LeftOut: []string{address}}
 
 	for name, test := range map[string]struct {
-		node    inventory.Node
-		records map[string]health.Record
-		exclude string
-		want    corev1.ConditionStatus
+		node         inventory.Node
+		records      map[string]health.Record
+		exclude      string
+		outOfService []string
+		want         corev1.ConditionStatus
 	}{
 		"never listed":                  {node: leftOut, want: "True"},
 		"left out":                      {node: leftOut, records: lost, want: "False"},
@@ -33,10 +34,12 @@ func TestOnlyAKnownGPUThatIsNotExcludedGetsTheNodeReplaced(t *testing.T) {
 		"listed, excluded by UUID":      {node: listed, records: lost, exclude: uuid, want: "True"},
 		"listed, excluded by address":   {node: listed, records: lost, exclude: address, want: "True"},
 		"excluded, without a driver":    {node: inventory.Node{Problem: "not loaded"}, records: lost, exclude: uuid, want: "Unknown"},
+		"missing, and out of service":   {node: leftOut, records: lost, outOfService: []string{"gpu-22222222"}, want: "True"},
+		"another is out of service":     {node: listed, records: lost, outOfService: []string{"gpu-22222223"}, want: "False"},
 		"bound to VFIO":                 {node: inventory.Node{PCI: []inventory.PCIDevice{{PCIBusID: address, OnVFIO: true}}}, records: lost, want: "True"},
 	} {
 		model := devicemodel.Build(test.node, devicemodel.Policy{Health: test.records, Exclude: strings.Fields(test.exclude)})
-		got := conditionOf(&current.Version{View: follow.View{Node: test.node, Health: test.records, Model: model}})
+		got := conditionOf(&current.Version{View: follow.View{Node: test.node, Health: test.records, Model: model}}, test.outOfService)
 		if got.Status != test.want {
 			t.Errorf("%s: the condition is %s (%s), want %s", name, got.Status, got.Message, test.want)
 		}

@@ -108,3 +108,37 @@ func TestACleanupWaitsForALeftOutGPUOnlyUntilTheNextBoot(t *testing.T) {
 		t.Errorf("after a reboot, the records are %v, %v", records, err)
 	}
 }
+
+// keptOpen cannot remove the partitions of GPU-a.
+type keptOpen struct{ *fakePartitions }
+
+func (k keptOpen) Remove(ctx context.Context, p inventory.Partition) error {
+	if p.GPU == "GPU-a" {
+		return nvml.ERROR_IN_USE
+	}
+	return k.fakePartitions.Remove(ctx, p)
+}
+
+func TestAFailedCleanupWithholdsOnlyItsGPUAndOutlastsAFailedPrepare(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	ofB := partitionOfA("3g.20gb", 0, 4, "")
+	ofB.GPUUUID = "GPU-b"
+	ofB.Partition.GPU = "GPU-b"
+	n.targets["gpu-b-mig-3g-20gb-0"] = ofB
+	n.mustPrepare(t, claim("1", result("gpu-b-mig-3g-20gb-0"), result("gpu-a-mig-3g-20gb-0")))
+	n.Partitions = keptOpen{n.mig}
+	wantWithheld := func() {
+		t.Helper()
+		err := n.Finish(t.Context())
+		if unfinished, _ := errors.AsType[*UnfinishedError](err); unfinished == nil || !slices.Equal(unfinished.GPUs, []string{"GPU-a"}) || len(n.mig.list()) != 1 {
+			t.Fatalf("the cleanup gives %#v, and the partitions are %v", unfinished, n.mig.list())
+		}
+	}
+
+	wantError(t, n.Unprepare(t.Context(), "1"), "undo")
+	wantWithheld()
+
+	_, err := n.Prepare(t.Context(), claim("1", result("gpu-b")))
+	wantError(t, err, "undo")
+	wantWithheld()
+}

@@ -31,13 +31,15 @@ type follower struct {
 	// live is true once everything that may be read was read and is watched.
 	// withoutSlices is true if slices may not be read.
 	live, withoutSlices bool
+	// outages has the first failure of each resource's latest outage.
+	outages map[string]kube.State
 	// changed has room for one.
 	changed chan struct{}
 }
 
 func newFollower(s *Cluster) *follower {
 	return &follower{
-		cluster: s, changed: make(chan struct{}, 1),
+		cluster: s, outages: map[string]kube.State{}, changed: make(chan struct{}, 1),
 		claims: kube.NewSet(kube.SetOptions[*resourceapi.ResourceClaim]{
 			Client: s.Typed, List: s.listClaims(), Prune: ownership.PruneClaim,
 			Watch: s.Typed.ResourceV1().ResourceClaims(s.Options.Namespace).Watch,
@@ -133,7 +135,11 @@ func (f *follower) objects() (objects, error) {
 		case r.state.Err != nil && !f.live:
 			return o, f.cluster.explain(r.state.Err, r.state.Verb, r.name)
 		case r.state.Err != nil:
-			problems = append(problems, fmt.Sprintf("%s may be stale since %s: %s", r.name, r.state.Since.Format(time.TimeOnly), r.state.Err))
+			// Later errors of one outage differ only in a timeout or a port, and would print the table again.
+			if first := f.outages[r.name]; first.Err == nil || !first.Since.Equal(r.state.Since) {
+				f.outages[r.name] = r.state
+			}
+			problems = append(problems, fmt.Sprintf("%s may be stale since %s: %s", r.name, r.state.Since.Format(time.TimeOnly), f.outages[r.name].Err))
 		}
 	}
 	f.live = f.live || claims.Live && pods.Live && slices.Live

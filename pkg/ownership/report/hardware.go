@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
@@ -21,6 +22,8 @@ type hardware struct {
 	gpus []deviceKey
 	// names are the GPUs' names by pool and UUID, in lower case.
 	names map[deviceKey]string
+	// outOfService are the GPUs that take no new claims until an administrator says so.
+	outOfService sets.Set[deviceKey]
 }
 
 // deviceKey tells devices apart, or physical GPUs: a GPU has the name of the device that

@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/util/display"
 )
 
@@ -29,4 +31,19 @@ func (o *Options) withoutClaims(published []*resourceapi.ResourceSlice) string {
 
 	slices.Sort(nodes)
 	return fmt.Sprintf("Pods without a claim use GPUs of %s; `%s doctor` names them", display.Some(slices.Compact(nodes), 3), o.Program)
+}
+
+// outOfService returns the GPUs whose devices have the taint [devicemodel.TaintOutOfService].
+func (o *Options) outOfService(published []*resourceapi.ResourceSlice) sets.Set[deviceKey] {
+	key := o.Driver + "/" + devicemodel.TaintOutOfService
+	gpus := sets.New[deviceKey]()
+	for _, slice := range published {
+		for i := range slice.Spec.Devices {
+			d := &slice.Spec.Devices[i]
+			if slices.ContainsFunc(d.Taints, func(taint resourceapi.DeviceTaint) bool { return taint.Key == key }) {
+				gpus.Insert(deviceKey{slice.Spec.Pool.Name, deviceset.GPUOf(d.Name)})
+			}
+		}
+	}
+	return gpus
 }

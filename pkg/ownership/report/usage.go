@@ -59,6 +59,8 @@ type tally struct {
 	claims, pods sets.Set[types.UID]
 	// gpus are a node's.
 	gpus int
+	// withheld is the unused part of the GPUs that are out of service.
+	withheld float64
 }
 
 func newTally() *tally { return &tally{claims: sets.New[types.UID](), pods: sets.New[types.UID]()} }
@@ -86,10 +88,13 @@ func sumUp(v View, owners []ownership.Owner, by string) Usage {
 		return groups[key]
 	}
 	held := sets.New[deviceKey]()
+	usedOf := map[deviceKey]float64{}
 	for _, owner := range owners {
 		// Pods that are gone use nothing, whatever is still reserved for them.
 		owner.Consumers = slices.DeleteFunc(slices.Clone(owner.Consumers), func(c ownership.Consumer) bool { return c.State == ownership.Gone })
-		held.Insert(v.hardware.gpuOf(owner.Device))
+		gpu := v.hardware.gpuOf(owner.Device)
+		held.Insert(gpu)
+		usedOf[gpu] += owner.Device.Fraction
 		all.add(owner.Claim.UID, owner.Device.Fraction, owner.Consumers)
 		users := split(v, owner, by)
 		for key, pods := range users {
@@ -107,18 +112,29 @@ func sumUp(v View, owners []ownership.Owner, by string) Usage {
 		}
 		return new(rounded(max(0, float64(*gpus)-used)))
 	}
-	if by == ByNode && v.hardware != nil {
-		for gpu := range held {
-			of(groupKey{node: v.hardware.nodeOf(gpu.pool)}).gpus++
+	for gpu := range held {
+		if v.hardware == nil {
+			break
+		}
+
+		var withheld float64
+		if v.hardware.outOfService.Has(gpu) {
+			withheld = max(0, 1-usedOf[gpu])
+		}
+		all.withheld += withheld
+		if by == ByNode {
+			node := of(groupKey{node: v.hardware.nodeOf(gpu.pool)})
+			node.gpus++
+			node.withheld += withheld
 		}
 	}
 	u.total = all.group(u.GPUs)
-	u.Used, u.Free = u.total.Used, free(u.GPUs, all.used)
+	u.Used, u.Free = u.total.Used, free(u.GPUs, all.used+all.withheld)
 	for key, t := range groups {
 		g := t.group(u.GPUs)
 		if by == ByNode && v.hardware != nil {
 			g = t.group(&t.gpus)
-			g.GPUs, g.Free = &t.gpus, free(&t.gpus, t.used)
+			g.GPUs, g.Free = &t.gpus, free(&t.gpus, t.used+t.withheld)
 		}
 		g.Namespace, g.Node = key.namespace, key.node
 		if key.workload != (ownership.Workload{}) {

@@ -86,6 +86,8 @@ type Model struct {
 	Shareable, Replicas bool
 	// MIGCapable is true for a GPU that supports MIG.
 	MIGCapable bool
+	// MayHang is true for such a GPU under an NVIDIA driver that can hang with partitions.
+	MayHang bool
 	// InCluster is false for the devices of instance types.
 	InCluster bool
 }

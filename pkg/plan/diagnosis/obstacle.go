@@ -77,6 +77,8 @@ const (
 	PartitionsRefused State = "partitionsRefused"
 	// BeingEmptied is for one that "apportion defrag" keeps new claims from.
 	BeingEmptied State = "beingEmptied"
+	// OutOfService is for one that an administrator has taken out.
+	OutOfService State = "outOfService"
 	OtherTaint   State = "tainted"
 )
 

@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
+
+	"apportion.dev/apportion/pkg/util/kubebugs"
 )
 
 // Parts of a cluster other than its nodes. No node can have one of these names.
@@ -80,7 +82,7 @@ func NewCache(ctx context.Context, client kubernetes.Interface, changed func(par
 }
 
 func (w *watched) startWatch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-	started, err := w.watch(ctx, o)
+	started, err := kubebugs.AnsweredWatch(w.watch(ctx, o))
 	if err == nil {
 		w.failing.Store(nil)
 	} else {

@@ -115,6 +115,7 @@ var table = map[fleet.Reason]Definition{
 	fleet.ExporterNotRunning: {Summary: "the exporter does not run", Remedy: "check the exporter's pod on the node"},
 	fleet.NoPassthrough:      {Summary: "the GPU cannot be passed through", Remedy: "follow docs/guides/virtual-machines.md", StopsPods: true, Withholds: VFIO},
 	fleet.IMEXNotReady:       {Summary: "the IMEX daemon is not ready", Remedy: "read the log of the node's IMEX pod", StopsPods: true, Withholds: Channels},
+	fleet.DriverMayHang:      {Summary: "the NVIDIA driver can hang with new partitions", Remedy: "upgrade the NVIDIA driver, or set `partitions.allowOnHangingDrivers`"},
 	fleet.MemoryWithoutClaim: {Summary: "processes without a claim hold much of the GPU's memory", Remedy: "find them with `nvidia-smi` on the node, and stop them"},
 	// A share waits five minutes at most, and then starts without its limit.
 	fleet.NoMemoryLibrary: {Summary: "the memory library is missing or invalid", Remedy: "follow docs/guides/memory-library.md"},

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -60,6 +61,7 @@ func ModelOf(d allocator.ExaminedDevice) diagnosis.Model {
 	case devicemodel.TypeGPU, devicemodel.TypeVFIO:
 		m.Type = diagnosis.GPU
 		m.MIGCapable = ptr.Deref(d.Spec.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false)
+		m.MayHang = m.MIGCapable && gpufacts.HangsWithMixedMIG(ptr.Deref(d.Spec.Attributes[devicemodel.AttributeDriverVersion].VersionValue, ""))
 	case devicemodel.TypeMIG:
 		m.Type, m.Profile = diagnosis.Partition, text(d.Spec, devicemodel.AttributeProfile)
 	default:
@@ -246,6 +248,8 @@ func stateOfTaint(taint *resourceapi.DeviceTaint, driver string) diagnosis.State
 		return diagnosis.NotReady
 	case devicemodel.TaintCordoned:
 		return diagnosis.BeingEmptied
+	case devicemodel.TaintOutOfService:
+		return diagnosis.OutOfService
 	}
 	return diagnosis.OtherTaint
 }
