@@ -51,7 +51,6 @@ func (n *node) awaitFacts(want map[string]string) {
 
 // NVML repeats some failures until it is closed. This node has no claim, whose repair could reopen it.
 func TestAnIdleNodeHealsAfterAnyFailedCallAtItsStart(t *testing.T) {
-	t.Parallel()
 	overDouble(t, setup{gpus: 2 * sweepWidth, deadline: 20 * time.Minute}, func(t *testing.T, m *machine) {
 		m.allowPartitions(0, 1, 2, 3)
 		m.takeCalls()

@@ -39,6 +39,7 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
 	inCode := found(t, `(?:Reason|reasonMoved) = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go", "pkg/plan/defrag/apply/move.go")
 	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.[wW]arn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go", "pkg/node/nodewriter/*.go"))
+	maps.Copy(inCode, found(t, `Warn\{Reason: "(\w+)"`, "pkg/node/follow/*.go"))
 	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "pkg/node/notice/notice.go"))
 	maps.Copy(inCode, found(t, `const \w+ = "(\w+)"`, "pkg/protocol/nodeproblem/events.go"))
 	maps.Copy(inCode, found(t, `\w+ += "(\w+)"`, "pkg/protocol/podevent/podevent.go"))

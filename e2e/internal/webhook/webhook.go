@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/cert"
@@ -47,10 +48,20 @@ func Start(t testing.TB, central *cluster.Central, text string) (stop func()) {
 	must(err)
 	address := free.Addr().String()
 
+	// A server may emulate an older release, and then lacks the newer APIs.
+	server, err := discovery.NewDiscoveryClientForConfig(central.Config)
+	must(err)
+	version, err := server.ServerVersion()
+	must(err)
+	release := central.Kubernetes
+	if version.EmulationMinor != version.Minor {
+		release = "1." + version.EmulationMinor + ".0"
+	}
+
 	var values map[string]any
 	root, err := image.FindRepository()
 	must(errors.Join(err, yaml.Unmarshal([]byte(text), &values)))
-	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace, KubeVersion: central.Kubernetes}, values)
+	manifests, err := chart.Render(root+"/deployments/helm/apportion", chart.Release{Name: cluster.DriverRelease, Namespace: cluster.DriverNamespace, KubeVersion: release}, values)
 	must(err)
 	manifests = service.ReplaceAll(manifests, fmt.Appendf(nil, `{url: "https://%s$1", caBundle: %s}`, address, base64.StdEncoding.EncodeToString(certificate)))
 	manifests = fmt.Appendf(nil, "apiVersion: v1\nkind: Namespace\nmetadata: {name: %s}\n%s", cluster.DriverNamespace, manifests)

@@ -55,13 +55,15 @@ func TestAnOldDriverYieldsOnceTheKubeletKnowsTheNewOneAndServesIfThatEnds(t *tes
 
 	next.register()
 	next.eventually("the new driver is active", next.driver.handover.IsActive)
-	if err := <-old.ended; !errors.Is(err, ErrYielded) {
+	if err := <-old.ended; !errors.Is(err, ErrYielded) || errors.Is(err, ErrYieldedInTrial) {
 		t.Errorf("the old driver ends with %v", err)
 	}
 	old.ended <- nil
 	next.wantTrial()
 
+	// The program restarts with these two settings after that error.
 	old.config.Role = RoleStandBy
+	old.config.Trial = 0
 	spare := old.successor("11111111")
 	spare.eventually("it stands by", func() bool { return spare.driver.handover.PassesReadiness(time.Now()) })
 	if _, err := os.Stat(spare.config.registrationSocket()); err == nil {

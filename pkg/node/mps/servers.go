@@ -52,7 +52,7 @@ func (f folder) followServers(ctx context.Context) (stop func(), _ error) {
 			case <-stopped:
 				return
 			case <-watch.Events:
-			case <-watch.Errors: // Events were lost.
+			case <-watch.Errors: //nolint:errcheck // Events were lost, and the next step reads the folder.
 			}
 			link()
 		}
