@@ -18,6 +18,7 @@ import (
 	"apportion.dev/apportion/pkg/ownership/kube"
 	"apportion.dev/apportion/pkg/ownership/report"
 	"apportion.dev/apportion/pkg/plan/live"
+	"apportion.dev/apportion/pkg/util/slicecodec"
 )
 
 // clients are for one cluster.
@@ -78,7 +79,7 @@ func connect(kubeconfig, context string) (*clients, error) {
 	config.QPS, config.Burst = 50, 100
 	metadataClient, err := metadata.NewForConfig(config)
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeProtobuf, runtime.ContentTypeProtobuf+","+runtime.ContentTypeJSON
-	typed, typedErr := kubernetes.NewForConfig(config)
+	typed, typedErr := slicecodec.NewClient(config)
 	gpuNodes, gpuNodesErr := gpunode.NewClient(config)
 	if err := errors.Join(err, typedErr, gpuNodesErr); err != nil {
 		return nil, fmt.Errorf("create a client for the cluster: %w", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 	"time"
 
@@ -44,6 +45,41 @@ func longRun(line *progressLine, memory *memorySaver, run func(cmd *cobra.Comman
 		return stoppable(run)(cmd, args)
 	}
 }
+
+// showingProgress has a command show on a terminal that it is reading, until it prints something.
+func showingProgress(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		out, isFile := cmd.OutOrStdout().(*os.File)
+		notes, _ := cmd.ErrOrStderr().(*os.File)
+		width, _, isTerminal := terminalSize(cmd.ErrOrStderr())
+		if !isFile || !isTerminal {
+			return run(cmd, args)
+		}
+
+		line := &progressLine{}
+		line.start(notes, width)
+		defer line.end()
+		line.set("reading the cluster")
+		cmd.SetOut(endsProgress{out, line})
+		cmd.SetErr(endsProgress{notes, line})
+		return run(cmd, args)
+	}
+	return cmd
+}
+
+// endsProgress erases a line of progress before it writes.
+type endsProgress struct {
+	file *os.File
+	line *progressLine
+}
+
+func (e endsProgress) Write(p []byte) (int, error) {
+	e.line.end()
+	return e.file.Write(p)
+}
+
+func (e endsProgress) Fd() uintptr { return e.file.Fd() }
 
 // A run that is over within progressDelay shows no progress.
 const (

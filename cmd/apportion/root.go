@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -40,7 +39,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 func terminalSize(out io.Writer) (width, height int, ok bool) {
-	file, isFile := out.(*os.File)
+	file, isFile := out.(interface{ Fd() uintptr })
 	if !isFile {
 		return 0, 0, false
 	}
@@ -93,8 +92,8 @@ apportion inventory --fake h100-sxm5-80gb:8`,
 			cmd.AddCommand(c)
 		}
 	}
-	group("Install Commands", newPreflightCommand(s), newConvertCommand(), newCheckCommand(s), newDoctorCommand(s), newSupportBundleCommand(s))
-	group("Cluster Commands", newOwnersCommand(readOnly), newMapCommand(readOnly), newTopCommand(readOnly), newExplainCommand(readOnly.connect), newDefragCommand(s.connect))
+	group("Install Commands", showingProgress(newPreflightCommand(s)), newConvertCommand(), newCheckCommand(s), showingProgress(newDoctorCommand(s)), newSupportBundleCommand(s))
+	group("Cluster Commands", showingProgress(newOwnersCommand(readOnly)), newMapCommand(readOnly), showingProgress(newTopCommand(readOnly)), newExplainCommand(readOnly.connect), newDefragCommand(s.connect))
 	group("Planning Commands", newSimulateCommand(readOnly.connect), newTemplatesCommand(s.connect))
 	group("Node Commands", newInventoryCommand(), newHealthCommand(), newDeviceCommand(), newFakeCommand())
 	cmd.AddCommand(newVersionCommand(), newCheckPodCommand())

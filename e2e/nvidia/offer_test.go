@@ -1,7 +1,10 @@
 package nvidia
 
 import (
+	"maps"
+	"math"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -81,37 +84,57 @@ func TestAPartitionsPrepareMakesFewIoctls(t *testing.T) {
 	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
 		m.allowPartitions(0)
 		n := m.startPlugin()
+		small := func(slices ...int) (names []string) {
+			for _, slice := range slices {
+				names = append(names, partitionName(0, "1g-10gb", slice))
+			}
+			return names
+		}
 
+		held := map[string]*resourceapi.ResourceClaim{}
+		end := func(names []string) {
+			for _, name := range names {
+				if claim := held[name]; claim != nil {
+					n.unprepare(claim)
+					delete(held, name)
+				}
+			}
+		}
 		// A reading of the plugin may fall into a Prepare, so the lowest of three counts is taken.
-		var fewest [7]int
-		for round := range 3 {
-			var claims []*resourceapi.ResourceClaim
-			for slice := range fewest {
-				device := n.device(partitionName(0, "1g-10gb", slice))
-				n.observe(time.Second)
-				m.takeCalls()
-				claims = append(claims, n.prepare(device.Name))
-
-				ioctls := 0
-				for _, count := range m.takeCalls() {
-					ioctls += count
-				}
-				if round == 0 || ioctls < fewest[slice] {
-					fewest[slice] = ioctls
+		measure := func(row string, names []string, before func()) {
+			fewest := slices.Repeat([]int{math.MaxInt}, len(names))
+			for range 3 {
+				end(names)
+				before()
+				for i, name := range names {
+					n.device(name)
+					n.observe(time.Second)
+					m.takeCalls()
+					held[name] = n.prepare(name)
+					fewest[i] = min(fewest[i], sum(slices.Collect(maps.Values(m.takeCalls()))))
 				}
 			}
-			for _, claim := range claims {
-				n.unprepare(claim)
+
+			mean := sum(fewest) / len(fewest)
+			t.Logf("driver %s, %s: %d ioctls on average, of %v", m.Version, row, mean, fewest)
+			if mean >= 270 {
+				t.Errorf("%s: want fewer than 270", row)
 			}
 		}
 
-		total := 0
-		for _, ioctls := range fewest {
-			total += ioctls
-		}
-		t.Logf("The ioctls for the first to the seventh partition, on driver %s: %v", m.Version, fewest)
-		if mean := total / len(fewest); mean > 500 {
-			t.Errorf("a Prepare makes %d ioctls on average, want at most 500", mean)
-		}
+		measure("seven in a row", small(0, 1, 2, 3, 4, 5, 6), func() {})
+		measure("backwards", small(6, 5, 4, 3, 2, 1, 0), func() {})
+		measure("one replaced on a full GPU", small(3), func() {})
+		end(small(0, 1, 2, 3, 4, 5, 6))
+		mixed := append(small(2, 3), partitionName(0, "3g-40gb", 4), partitionName(0, "2g-20gb", 0))
+		measure("mixed profiles", mixed, func() {})
+		measure("after a restart", mixed[1:], n.restartPlugin)
 	})
+}
+
+func sum(counts []int) (total int) {
+	for _, count := range counts {
+		total += count
+	}
+	return total
 }

@@ -24,6 +24,7 @@ import (
 
 	"apportion.dev/apportion/e2e/browser"
 	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/busycluster"
 )
 
 func main() {
@@ -46,7 +47,7 @@ type bench struct {
 }
 
 func run(ctx context.Context, nodes int, keep bool) (err error) {
-	fmt.Printf("%d nodes of 8 H100, %d claims with their pods, %d pods pending; %s/%s, %d CPUs\n", nodes, nodes*claimsPerNode, pendingPods, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
+	fmt.Printf("%d nodes of 8 H100, %d claims with their pods, %d pods pending; %s/%s, %d CPUs\n", nodes, nodes*busycluster.ClaimsPerNode, busycluster.PendingPods, runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	dir, err := os.MkdirTemp("", "mb-") // short, as a cluster's folder must be
 	if err != nil {
 		return err
@@ -57,7 +58,7 @@ func run(ctx context.Context, nodes int, keep bool) (err error) {
 	}
 	defer func() { err = errors.Join(err, central.Stop()) }()
 	b := &bench{client: kubernetes.NewForConfigOrDie(central.Config)}
-	if err := populate(ctx, b.client, nodes); err != nil {
+	if err := busycluster.Populate(ctx, b.client, busycluster.Options{Nodes: nodes}); err != nil {
 		return err
 	}
 	if b.server, err = browser.StartMap(ctx, dir, "--kubeconfig="+central.Kubeconfig()); err != nil {
@@ -110,11 +111,11 @@ func (b *bench) firstPaint() error {
 // updates is from before the request that deletes a claim to the frame without it.
 func (b *bench) updates() error {
 	var took []float64
-	for i := range claimsPerNode {
+	for i := range busycluster.ClaimsPerNode {
 		name := fmt.Sprint("serve-0-", i)
 		shown := fmt.Sprintf(`$('[title*="/%s:"]')`, name)
 		err, start := b.page.Until(shown), time.Now()
-		if err := errors.Join(err, b.client.ResourceV1().ResourceClaims(team(i)).Delete(b.page, name+"-gpu", metav1.DeleteOptions{}), b.page.Until("!"+shown)); err != nil {
+		if err := errors.Join(err, b.client.ResourceV1().ResourceClaims(busycluster.Team(i)).Delete(b.page, name+"-gpu", metav1.DeleteOptions{}), b.page.Until("!"+shown)); err != nil {
 			return err
 		}
 		took = append(took, float64(time.Since(start).Milliseconds()))

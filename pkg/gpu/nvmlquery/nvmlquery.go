@@ -33,15 +33,18 @@ func MayBeRemembered(err error) bool {
 	return errors.Is(err, nvml.ERROR_UNKNOWN) || errors.Is(err, nvml.ERROR_MEMORY)
 }
 
-// MIGDevices yields the result of each index of a GPU's MIG devices that is not empty. most is the
-// result of nvmlDeviceGetMaxMigDeviceCount. NVML gives new devices their indexes before it frees those
-// of destroyed ones, so an index can be twice as high.
+// MIGIndexes is how many indexes a GPU's MIG devices can have. most is the result of
+// nvmlDeviceGetMaxMigDeviceCount. NVML gives new devices their indexes before it frees those of
+// destroyed ones, so an index can be twice as high.
+func MIGIndexes(most int) int { return 2 * most }
+
+// MIGDevices yields the result of each of the [MIGIndexes] that is not empty.
 //
 // NVML visits all partitions of the GPU for each index, under a lock that all GPUs need. So stop as
 // soon as you have what you need.
 func MIGDevices(gpu nvml.Device, most int) iter.Seq2[nvml.Device, nvml.Return] {
 	return func(yield func(nvml.Device, nvml.Return) bool) {
-		for index := range 2 * most {
+		for index := range MIGIndexes(most) {
 			device, ret := gpu.GetMigDeviceHandleByIndex(index)
 			if ret == nvml.ERROR_NOT_FOUND || ret == nvml.ERROR_INVALID_ARGUMENT {
 				continue

@@ -154,7 +154,7 @@ func (w *watched) partOf(name types.NamespacedName) string {
 // Objects decodes some parts, or the whole cluster if none is named. The objects are in the API
 // server's order and belong to the caller, except that devices share maps.
 func (c *Cache) Objects(parts ...string) (*Objects, error) {
-	o, u := &Objects{Warnings: c.Warnings(), BudgetsUnknown: c.budgetsUnknown}, newUnpacker()
+	o, u := &Objects{Warnings: c.Warnings(), BudgetsUnknown: c.budgetsUnknown}, &unpacker{}
 	o.KubernetesVersion = *c.version.Load()
 	for _, w := range c.watched {
 		var items []any

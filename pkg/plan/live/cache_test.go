@@ -175,13 +175,14 @@ func BenchmarkDecodedSlices(b *testing.B) {
 	for _, mode := range []string{"plain", "shared"} {
 		b.Run(mode, func(b *testing.B) {
 			for b.Loop() {
-				before, u, decoded := heap(), newUnpacker(), make([]resourceapi.ResourceSlice, len(encoded))
+				before, u, decoded := heap(), &unpacker{}, make([]resourceapi.ResourceSlice, len(encoded))
 				for i, data := range encoded {
-					if err := decoded[i].Unmarshal(data); err != nil {
-						b.Fatal(err)
-					}
+					decode := decoded[i].Unmarshal
 					if mode == "shared" {
-						u.share(decoded[i].Spec.Devices)
+						decode = func(data []byte) error { return u.slices.Slice(data, &decoded[i]) }
+					}
+					if err := decode(data); err != nil {
+						b.Fatal(err)
 					}
 				}
 				b.ReportMetric((heap()-before)/nodes/1024, "KiB/node")

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -89,6 +90,30 @@ func (p *partialAnswer) tooLarge(choice resourceapi.DeviceSubRequest) string {
 	return ""
 }
 
+// PruneSlice keeps what [InNamespace] reads of a slice: its whole GPUs, and its device with the most memory.
+func PruneSlice(slice *resourceapi.ResourceSlice) *resourceapi.ResourceSlice {
+	pruned := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: slice.Spec.Driver, Pool: slice.Spec.Pool}}
+	if len(slice.Spec.Devices) == 0 {
+		return pruned
+	}
+
+	largest := slices.MaxFunc(slice.Spec.Devices, func(a, b resourceapi.Device) int { return cmp.Compare(memoryOf(&a), memoryOf(&b)) })
+	for _, device := range slice.Spec.Devices {
+		if isWhole(&device) || device.Name == largest.Name {
+			pruned.Spec.Devices = append(pruned.Spec.Devices, device)
+		}
+	}
+	return pruned
+}
+
+func memoryOf(device *resourceapi.Device) int64 {
+	return new(device.Capacity[devicemodel.CapacityMemory].Value).Value()
+}
+
+func isWhole(device *resourceapi.Device) bool {
+	return ptr.Deref(device.Attributes[devicemodel.AttributeType].StringValue, "") == devicemodel.TypeGPU
+}
+
 func (p *partialAnswer) largest() (memory int64, gpus int) {
 	inPool := map[string]int{}
 	for _, slice := range p.Slices {
@@ -97,8 +122,8 @@ func (p *partialAnswer) largest() (memory int64, gpus int) {
 		}
 
 		for _, device := range slice.Spec.Devices {
-			memory = max(memory, new(device.Capacity[devicemodel.CapacityMemory].Value).Value())
-			if ptr.Deref(device.Attributes[devicemodel.AttributeType].StringValue, "") == devicemodel.TypeGPU {
+			memory = max(memory, memoryOf(&device))
+			if isWhole(&device) {
 				inPool[slice.Spec.Pool.Name]++
 			}
 		}

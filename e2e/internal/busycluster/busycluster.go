@@ -1,8 +1,10 @@
-package main
+// Package busycluster fills an API server with GPU nodes, pods and claims that are only objects.
+package busycluster
 
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/google/uuid"
@@ -21,10 +23,20 @@ import (
 )
 
 const (
-	teams         = 20
-	claimsPerNode = 20
-	pendingPods   = 10
+	teams = 20
+	// ClaimsPerNode is true of a cluster that is not mixed.
+	ClaimsPerNode = 20
+	// PendingPods are named "waiting", and are in the first namespaces. Each requests two GPUs.
+	PendingPods = 10
 )
+
+// Options describe a cluster.
+type Options struct {
+	Nodes int
+	// Mixed gives the nodes three products, and fills each differently, with 30 pods. They publish all
+	// partitions, also those without room, which is the most that a reader can get.
+	Mixed bool
+}
 
 var create metav1.CreateOptions
 
@@ -38,19 +50,40 @@ func uses() []busynodes.Use {
 	return []busynodes.Use{whole, whole, whole, shares, shares, small, {Partitions: []busynodes.Partition{{Profile: "3g.40gb"}, {Profile: "3g.40gb", Start: 4}}}, {}}
 }
 
-func team(n int) string { return fmt.Sprint("team-", n%teams) }
+// mixedUses draws what the GPUs of a node hold. At most one is free, so that the pending pods fit nowhere.
+func mixedUses(n int, hasProfiles bool) []busynodes.Use {
+	random := rand.New(rand.NewPCG(uint64(n), 0)) //nolint:gosec // Runs must be repeatable.
+	all := make([]busynodes.Use, busynodes.GPUs)
+	for i := range len(all) - random.IntN(2) {
+		switch kind := random.IntN(8); {
+		case kind < 5:
+			all[i].Whole = true
+		case kind < 7 || !hasProfiles:
+			all[i].Shares = slices.Repeat([]resource.Quantity{resource.MustParse("6Gi")}, 1+random.IntN(3))
+		default:
+			for start := range 1 + random.IntN(6) {
+				all[i].Partitions = append(all[i].Partitions, busynodes.Partition{Profile: "1g.10gb", Start: start})
+			}
+		}
+	}
+	return all
+}
 
-func populate(ctx context.Context, client kubernetes.Interface, nodes int) error {
+// Team is the name of a namespace.
+func Team(n int) string { return fmt.Sprint("team-", n%teams) }
+
+// Populate creates the objects.
+func Populate(ctx context.Context, client kubernetes.Interface, o Options) error {
 	for _, class := range manifests.DriverClasses(catalog.DefaultDriverName) {
 		if _, err := client.ResourceV1().DeviceClasses().Create(ctx, class, create); err != nil {
 			return err
 		}
 	}
 	for n := range teams {
-		_, err := client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: team(n)}}, create)
-		if pod := workload.PodWith("waiting"); err == nil && n < pendingPods {
+		_, err := client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: Team(n)}}, create)
+		if pod := workload.PodWith("waiting"); err == nil && n < PendingPods {
 			pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
-			_, err = client.CoreV1().Pods(team(n)).Create(ctx, pod, create)
+			_, err = client.CoreV1().Pods(Team(n)).Create(ctx, pod, create)
 		}
 		if err != nil {
 			return err
@@ -58,15 +91,22 @@ func populate(ctx context.Context, client kubernetes.Interface, nodes int) error
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(8)
-	for n := range nodes {
-		group.Go(func() error { return addNode(ctx, client, n) })
+	for n := range o.Nodes {
+		group.Go(func() error { return addNode(ctx, client, n, o.Mixed) })
 	}
 	return group.Wait()
 }
 
-func addNode(ctx context.Context, client kubernetes.Interface, n int) error {
+func addNode(ctx context.Context, client kubernetes.Interface, n int, mixed bool) error {
 	name, way := fmt.Sprint("node-", n), busynodes.Way{}
-	inventory, err := busynodes.Inventory()
+	instanceType, held, pods := busynodes.InstanceType, uses(), 0
+	if mixed {
+		instanceType = []string{busynodes.InstanceType, busynodes.InstanceType, busynodes.InstanceType, "p5en.48xlarge", "g6.48xlarge"}[n%5]
+		held = mixedUses(n, instanceType == busynodes.InstanceType)
+		pods = 30
+		way.Unavailable = true
+	}
+	inventory, err := busynodes.InventoryOf(instanceType)
 	if err != nil {
 		return err
 	}
@@ -74,19 +114,34 @@ func addNode(ctx context.Context, client kubernetes.Interface, n int) error {
 		inventory.GPUs[i].UUID = "GPU-" + uuid.NewString()
 	}
 	if _, err := client.CoreV1().Nodes().Create(ctx, &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"karpenter.sh/nodepool": fmt.Sprint("pool-", n/250), corev1.LabelInstanceTypeStable: busynodes.InstanceType}},
-		Status:     corev1.NodeStatus{Capacity: corev1.ResourceList{"pods": resource.MustParse("110")}},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"karpenter.sh/nodepool": fmt.Sprint("pool-", n/250), corev1.LabelInstanceTypeStable: instanceType}},
+		Status: corev1.NodeStatus{
+			Capacity:   corev1.ResourceList{"pods": resource.MustParse("110")},
+			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
+		},
 	}, create); err != nil {
 		return err
 	}
-	for _, slice := range way.Objects(name, way.Slices(inventory, uses())) {
+	// Admission has added the taint not-ready, and no controller removes it.
+	if _, err := client.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, []byte(`{"spec": {"taints": null}}`), metav1.PatchOptions{}); err != nil {
+		return err
+	}
+	for _, slice := range way.Objects(name, way.Slices(inventory, held)) {
 		if _, err := client.ResourceV1().ResourceSlices().Create(ctx, slice, create); err != nil {
 			return err
 		}
 	}
-	for i, result := range way.Results(name, inventory, uses()) {
+	results := way.Results(name, inventory, held)
+	for i := len(results); i < pods; i++ {
+		pod := workload.PodWith(fmt.Sprintf("other-%d-%d", n, i))
+		pod.Spec.NodeName = name
+		if _, err := client.CoreV1().Pods(Team(n+i)).Create(ctx, pod, create); err != nil {
+			return err
+		}
+	}
+	for i, result := range results {
 		result.Request, result.ShareID = "gpu", new(types.UID(uuid.NewString()))
-		if err := addHolder(ctx, client, team(n+i), fmt.Sprintf("serve-%d-%d", n, i), result); err != nil {
+		if err := addHolder(ctx, client, Team(n+i), fmt.Sprintf("serve-%d-%d", n, i), result); err != nil {
 			return err
 		}
 	}
