@@ -363,8 +363,14 @@ spec:
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		stdout, stderr, err := planCommand(t, fakeCluster(t, planObjects()...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
-		if err != nil || stderr != "" {
+		objects := planObjects()
+		for _, object := range objects {
+			if held, is := object.(*resourceapi.ResourceClaim); is && held.Name == "held" {
+				held.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "gpu.apportion.dev"}}}
+			}
+		}
+		stdout, stderr, err := planCommand(t, fakeCluster(t, objects...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
+		if err != nil || strings.Contains(stderr, "team-a/running runs already") != (name != "claim") {
 			t.Fatalf("%s: %v, %s", name, err, stderr)
 		}
 		check(t, stdout, planOfTheCluster)
@@ -420,7 +426,6 @@ func TestExplainWrongly(t *testing.T) {
 		{"explain pod", "POD is missing"},
 		{"explain pods", "POD is missing"},
 		{"explain pod lost --instance-types g6.xlarge", `there is no pod "lost" in namespace default: specify its namespace with -n`},
-		{"explain pod running -n team-a --instance-types g6.xlarge", "pod team-a/running is not pending: it is on node node-a"},
 	} {
 		_, _, err := planCommand(t, fakeCluster(t, planObjects()...), strings.Fields(test.args)...)
 		if err == nil || !strings.Contains(err.Error(), test.want) {

@@ -59,6 +59,7 @@ func TestPendingPods(t *testing.T) {
 	}{
 		{"marks and keys", marksAndKeys}, {"the cluster changes", clusterChanges}, {"a tenant", tenant}, {"many victims with long names", manyVictims},
 		{"no room", noRoom}, {"reserved and being emptied", reservedAndEmptied}, {"free in pieces", freeInPieces}, {"what if", whatIf}, {"a thousand nodes", thousandNodes},
+		{"an old answer", oldAnswer}, {"a holder becomes overdue", becomesOverdue}, {"exact names", exactNames}, {"narrow and wide windows", windows},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			before, _ := page.Seen()

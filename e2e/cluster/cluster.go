@@ -14,6 +14,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -203,6 +204,15 @@ func (c *Cluster) Node(name string) *Node {
 		return c.nodes[i]
 	}
 	return nil
+}
+
+// SignalAPIServer freezes it with SIGSTOP, and thaws it with SIGCONT.
+func (c *Cluster) SignalAPIServer(signal syscall.Signal) error {
+	pid := c.process(apiServer).pid()
+	if pid == 0 {
+		return errors.New("the API server does not run")
+	}
+	return syscall.Kill(pid, signal)
 }
 
 func (c *Cluster) process(name string) process { return process{name: name, dir: c.dir} }

@@ -2,30 +2,39 @@ package promtest
 
 import (
 	"fmt"
+	"math"
+	"os"
+	"regexp"
 	"testing"
 	"time"
 )
 
-func TestTheAlertAboutAnIdleGPU(t *testing.T) {
-	start := time.Now().Add(-observed).Truncate(time.Second)
-	exporter := &scraped{}
-	// The notebook has been idle for 100 minutes at the start, and works from minute 40 on.
-	for minute := range 60 {
-		idle := 0
-		if minute < 40 {
-			idle = (100 + minute) * 60
+// For two hours, each team holds half a GPU. That of team late is idle in the second hour.
+func TestTheGuidesQueryGivesTheIdleHoursOfEachTeam(t *testing.T) {
+	var held, idle scraped
+	start := time.Now().Add(-3 * time.Hour).Truncate(time.Minute)
+	for team, busyFor := range map[string]int{"busy": 7200, "late": 3600, "idle": 0} {
+		labels := fmt.Sprintf(`{namespace=%q,claim="c",device="gpu-0"}`, team)
+		for second := 0; second <= 7200; second += 30 {
+			at := start.Add(time.Duration(second) * time.Second).UnixMilli()
+			fmt.Fprintf(&held.text, "apportion_allocated_gpu_seconds_total%s %d %d\n", labels, second/2, at)
+			fmt.Fprintf(&idle.text, "apportion_idle_seconds%s %d %d\n", labels, max(0, second-busyFor), at)
 		}
-		fmt.Fprintf(&exporter.text, "apportion_idle_seconds{Hostname=\"a\",namespace=\"team\",pod=\"notebook\",claim=\"c\",device=\"gpu-1\"} %d %d\n",
-			idle, start.Add(time.Duration(minute)*time.Minute).UnixMilli())
 	}
-	s := store(t, []*scraped{exporter})
-	for minute, want := range map[int]bool{5: false, 20: false, 21: true, 39: true, 41: false} {
-		firing, err := s.Query(t.Context(), expressionsOfAlerts(t)["ApportionGPUIdle"], start.Add(time.Duration(minute)*time.Minute))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(firing) == 1 != want || want && (firing[0].Labels["pod"] != "notebook" || firing[0].Samples[0].Value != float64(100+minute)*60) {
-			t.Errorf("after %d minutes: %v, want that it fires: %t", minute, firing, want)
+	guide, err := os.ReadFile("../../docs/guides/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	query := regexp.MustCompile("```promql\n([^`]*apportion_idle_seconds[^`]*)").FindSubmatch(guide)[1]
+	all, err := store(t, []*scraped{&held, &idle}).Query(t.Context(), string(query), start.Add(2*time.Hour))
+	if err != nil || len(all) != 2 {
+		t.Fatalf("the query gives %v, %v", all, err)
+	}
+	for _, series := range all {
+		want := map[string]float64{"late": 0.5, "idle": 1}[series.Labels["namespace"]]
+		if got := series.Samples[0].Value; math.Abs(got-want) > 0.02 {
+			t.Errorf("%v has %f idle hours, want %f", series.Labels, got, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// LeadWith makes the summary about the pods of the viewer's manifests, if the plan has other pods too.
+// LeadWith makes the summary about the pods of the viewer's manifests, unless those are all that it is about.
 func (w *WhatIf) LeadWith(pods []*corev1.Pod) {
 	pasted := map[PodName]bool{}
 	for _, pod := range pods {
@@ -17,7 +17,8 @@ func (w *WhatIf) LeadWith(pods []*corev1.Pod) {
 			pasted[PodName{pod.Namespace, pod.Name}] = true
 		}
 	}
-	if len(pasted) == 0 || len(pasted) == w.Plan.Totals.Pods {
+	running := len(pods) - len(pasted)
+	if running == 0 && len(pasted) == w.Plan.Totals.Pods {
 		return
 	}
 
@@ -43,5 +44,11 @@ func (w *WhatIf) LeadWith(pods []*corev1.Pod) {
 	w.Summary = fmt.Sprintf("Your pods: %d on nodes that exist, %d on new nodes, %d not placed", existing, launched, len(unplaced))
 	if rest := len(pasted) - existing - launched - len(unplaced); rest > 0 {
 		w.Summary += fmt.Sprintf(", %d for nodes without GPUs", rest)
+	}
+	if running > 0 {
+		w.Summary += fmt.Sprintf(", %d running already", running)
+	}
+	if objects := len(w.Plan.Unplanned); objects > 0 {
+		w.Summary += fmt.Sprintf("; of your objects, %d cannot be planned", objects)
 	}
 }

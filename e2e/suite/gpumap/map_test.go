@@ -124,7 +124,8 @@ func TestTheMap(t *testing.T) {
 	}{
 		{"pods are where nvidia-smi says", holders}, {"a pending pod", pending}, {"what if", whatIf}, {"reload, back and keys", views},
 		{"idle owners", idleOwners}, {"a claim ends", claimEnds}, {"hostile names", hostile}, {"a lost GPU", lostGPU},
-		{"no errors and no other hosts", clean}, {"two users in the cluster", twoUsers}, {"the server ends", serverEnds},
+		{"no errors and no other hosts", clean}, {"two users in the cluster", twoUsers},
+		{"a changed workload", changedWorkload}, {"a stuck pod", stuckPod}, {"the API server freezes", frozenAPIServer}, {"a wrong token", wrongToken}, {"the server ends", serverEnds},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			own := r
@@ -374,4 +375,7 @@ func twoUsers(r rig) {
 func serverEnds(r rig) {
 	r.must(r.server.Stop(os.Interrupt))
 	r.until(`/does not answer. This is how it was \d+ s ago/.test($('.banner.stale')?.innerText) && $('button.gpu')`)
+	r.press("4")
+	r.click("#simulate")
+	r.asideSays("The map's server does not answer. Check")
 }

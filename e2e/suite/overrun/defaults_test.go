@@ -47,6 +47,27 @@ func TestWithDefaultValues(t *testing.T) {
 		allocates(r, "job", "40Gi", "", "limits: {nvidia.com/gpu: 1}")
 		r.Await(uuids[1], "apportion owners --pod job -n default -o wide")
 	})
+
+	r.Step("explain and doctor name a pod on a lost GPU", func(r shell.Rig) {
+		r.Do("kubectl wait --for=condition=Ready --timeout=3m pod/job")
+		r.Await(`^Nothing is known(?s:.*)Running on node`, "apportion explain job")
+		machine, err := r.Machine(nodeName).Summary()
+		r.Must(err)
+		for _, gpu := range machine.GPUs {
+			r.Must(r.Machine(nodeName).LoseGPU(gpu.UUID))
+		}
+		r.Await("default/job has had a fault of its GPU", "apportion explain job")
+		r.Await(`broken GPU gpu-\w+, or a part of it: default/job`, "apportion doctor")
+	})
+
+	r.Step("explain and doctor say that the webhook cannot be reached", func(r shell.Rig) {
+		r.Do(`kubectl patch service -n apportion-system apportion-webhook --type json -p [{"op":"replace","path":"/spec/ports/0/targetPort","value":8444}]`)
+		r.Do("kubectl rollout restart -n apportion-system deployment/apportion-webhook")
+		r.Await("API server cannot reach the webhook", "apportion doctor")
+		r.Apply(`{apiVersion: apps/v1, kind: Deployment, metadata: {name: ocr, namespace: default}, spec: {selector: {matchLabels: {app: ocr}},
+			template: {metadata: {labels: {app: ocr}}, spec: {containers: [{name: main, image: none, resources: {limits: {apportion.dev/gpu-memory: 1Gi}}}]}}}}`)
+		r.Await(`cannot create a pod(?s:.*)failed\s+calling\s+webhook`, "apportion explain deploy/ocr")
+	})
 }
 
 func TestPodsWithOneShareMustFitTogetherUnderNVMLsLimit(t *testing.T) {
@@ -65,4 +86,8 @@ func TestPodsWithOneShareMustFitTogetherUnderNVMLsLimit(t *testing.T) {
 	r.Await("OverrunKilled", "kubectl get events --field-selector reason=OverrunKilled")
 	r.Await(`neighbor`, "kubectl get pods -o jsonpath={.items[?(@.status.containerStatuses[0].ready==true)].metadata.name}")
 	r.Await(`^pod/[a-d]\n$`, "kubectl get pods --field-selector status.phase=Failed -o name")
+
+	killed := strings.TrimSpace(r.Do("kubectl get pods --field-selector status.phase=Failed -o name"))
+	r.Await("lost a process", "apportion explain "+killed)
+	r.Await("OverrunKilled: pod default/"+strings.TrimPrefix(killed, "pod/"), "apportion doctor")
 }

@@ -44,7 +44,7 @@ func newAPIServer(t *testing.T) *apiServer {
 	s := &apiServer{t: t, objects: map[string][]runtime.Object{}}
 	for _, name := range []string{"a", "b"} {
 		s.add("gpunodes", &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: fleet.GPUNodeStatus{
-			GPUs: 8, Stage: fleet.StageReady, Conditions: []metav1.Condition{{Type: fleet.StageHardware, Status: metav1.ConditionTrue}},
+			GPUs: 8, HealthyGPUs: 8, Stage: fleet.StageReady, Conditions: []metav1.Condition{{Type: fleet.StageHardware, Status: metav1.ConditionTrue}},
 		}})
 		s.add("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NodeStatus{
 			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
@@ -83,6 +83,7 @@ func fieldsOf(object runtime.Object) fields.Set {
 		set["status.phase"] = string(o.Status.Phase)
 	case *resourceapi.ResourceSlice:
 		set["spec.nodeName"] = ptr.Deref(o.Spec.NodeName, "")
+		set["spec.driver"] = o.Spec.Driver
 	case *corev1.Event:
 		set["type"] = o.Type
 		set["reason"] = o.Reason

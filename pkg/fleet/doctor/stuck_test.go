@@ -273,14 +273,14 @@ func TestWithoutEventsThePodsThatAreKnownAreNamed(t *testing.T) {
 	}
 }
 
-// The limits are the requests that the checks of 0.12.0 make for the same objects, and two more for a node.
+// The limits are the pages of the pods and of the claims, and one request for each other list.
 func TestHealthyPodsCostNoMoreRequests(t *testing.T) {
 	s := newAPIServer(t)
 	for i := range 10000 {
 		s.addHolder("team", fmt.Sprint("p", i), []string{"a", "b", "b", "b"}[min(i/100, 3)])
 	}
 
-	for node, most := range map[string]int{"": 50, "a": 26 + 2} {
+	for node, most := range map[string]int{"": 52, "a": 30} {
 		if s.check(node); s.requests > most {
 			t.Errorf("the check of %q makes %d requests, want at most %d", node, s.requests, most)
 		}

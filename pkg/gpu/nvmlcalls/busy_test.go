@@ -44,7 +44,12 @@ func spinningRead(t *testing.T, policy uint32, over *atomic.Bool) nvml.Return {
 		defer func() { _ = random.Close() }() // The file is only read.
 
 		pin(t)
-		if err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: policy}, 0); err != nil {
+		// Under nice, only root may lower the nice value again.
+		attributes, err := unix.SchedGetAttr(0, 0)
+		if err == nil {
+			err = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: policy, Nice: attributes.Nice}, 0)
+		}
+		if err != nil {
 			t.Error(err)
 		}
 

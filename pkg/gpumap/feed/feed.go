@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -71,6 +72,8 @@ type Feed struct {
 	whole chan struct{}
 	// changed is when update last found a change. It belongs to update.
 	changed time.Time
+	// silentSince is when the API server last answered, and nil while it does.
+	silentSince atomic.Pointer[time.Time]
 	// unplaced has the taint rules, and the pods without a node that want devices. It belongs to update.
 	unplaced *live.Objects
 
@@ -122,6 +125,7 @@ func Run(ctx context.Context, o Options, use func(context.Context, *Feed) error)
 			group.Go(func() error { return f.follow(ctx) })
 			group.Go(func() error { f.keepExplaining(ctx); return nil })
 			group.Go(func() error { f.keepMeasuring(ctx); return nil })
+			group.Go(func() error { f.keepAsking(ctx); return nil })
 			return use(ctx, f)
 		})
 	})
@@ -288,7 +292,7 @@ func (f *Feed) mapNode(nodes map[string]*mapped, name string) error {
 }
 
 func (f *Feed) publish(nodes map[string]*mapped) {
-	m := &gpumap.Map{StaleSince: f.cache.StaleSince(), Changed: f.changed, Nodes: []*gpumap.Node{}, Pending: []gpumap.Pending{}}
+	m := &gpumap.Map{StaleSince: f.staleSince(), Changed: f.changed, Nodes: []*gpumap.Node{}, Pending: []gpumap.Pending{}}
 	for _, n := range nodes {
 		if n.node != nil {
 			m.Nodes = append(m.Nodes, n.node)

@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/protocol/podevent"
 )
 
 // Notice is an Event about a pod. Equal ones are the same news.
@@ -48,13 +50,13 @@ func Of(d Device) (all []Notice) {
 	for _, h := range d.Holders {
 		tell := func(reason, message string) { all = append(all, Notice{h.Pod.UID, reason, message}) }
 		if len(d.Offenders) > 0 && !slices.Contains(d.Offenders, h.Pod.UID) {
-			tell("NeighborOverrun", fmt.Sprintf("Another pod uses more than its share of device %s, so this one may run out of memory; ask your administrator", d.Name))
+			tell(podevent.NeighborOverrun, fmt.Sprintf("Another pod uses more than its share of device %s, so this one may run out of memory; ask your administrator", d.Name))
 		}
 		if len(d.Strangers) > 0 {
-			tell("NeighborOverrun", fmt.Sprintf("Another pod uses device %s without a claim, so this one may run out of memory; ask your administrator", d.Name))
+			tell(podevent.NeighborOverrun, fmt.Sprintf("Another pod uses device %s without a claim, so this one may run out of memory; ask your administrator", d.Name))
 		}
 		if d.Bytes > 0 && d.HostBytes > max(0, d.Bytes-d.DriverBytes-d.SharedBytes) {
-			tell("HostProcessUsesMemory", fmt.Sprintf("A process outside pods uses memory of device %s that was allocated to shares, so this pod may run out of memory. "+
+			tell(podevent.HostProcessUsesMemory, fmt.Sprintf("A process outside pods uses memory of device %s that was allocated to shares, so this pod may run out of memory. "+
 				"Ask your administrator to stop that process, or to set sharing.reservedMemory", d.Name))
 		}
 		if !h.MPS {
@@ -66,7 +68,7 @@ func Of(d Device) (all []Notice) {
 		}
 		// The kubelet rounds the start down to a second.
 		if started, runs := h.started(); runs && (d.MPSDown || d.MPSSince.After(started.Add(time.Second))) {
-			tell("MPSDaemonEnded", fmt.Sprintf("The MPS daemon of device %s ended while container %s ran, which ends its work on the GPU; restart the pod", d.Name, h.Container))
+			tell(podevent.MPSDaemonEnded, fmt.Sprintf("The MPS daemon of device %s ended while container %s ran, which ends its work on the GPU; restart the pod", d.Name, h.Container))
 		}
 	}
 	return all

@@ -43,6 +43,7 @@ var exemptAdvice = map[string]string{
 	"resourceText":     "it is about extended resources, which the allocator does not know",
 	"renamedText":      "it is about extended resources, which the allocator does not know",
 	"turnedOffText":    "it names a likely cause, and promises no room",
+	"taintRulesText":   "it promises no room",
 	"prevention":       "it is for later pods",
 }
 

@@ -83,6 +83,14 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now.Add(time.Hour)))
 			c.pod("a-1").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
 		}, want: []string{"Wait: pods that are terminating on a will make room."}},
+		{name: "an overdue pod on another node, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
+			c.node("a", l4, "whole")
+			c.node("b", l4, "4Gi+4Gi")
+			c.asks(whole(1))
+			c.urgent.Spec.PreemptionPolicy = new(corev1.PreemptNever)
+			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now.Add(time.Hour)))
+			c.pod("b-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
+		}, want: []string{"Wait: pods that are terminating on a will make room."}},
 		{name: "equal priority", cluster: func(c *cluster) {
 			c.node("a", l4, "whole")
 			c.asks(whole(1))

@@ -82,9 +82,28 @@ func (a *Answer) rolloutText() string {
 	if a.Predecessor == "" {
 		return ""
 	}
-	return rolloutAdvice(a.Predecessor, "GPU")
+	return rolloutAdvice(a.deployment, a.Predecessor, "GPU")
 }
 
-func rolloutAdvice(predecessor, held string) string {
-	return "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + predecessor + " holds the " + held + " until this pod is ready."
+// DeploymentOf returns the name of a pod's Deployment, if it has one.
+func DeploymentOf(pod *corev1.Pod) string {
+	name, _ := revisionOf(pod)
+	return name
+}
+
+// rolloutAdvice is about a GPU or a quota that an old pod holds. The Deployment is nil if it is not known.
+func rolloutAdvice(deployment *appsv1.Deployment, predecessor, held string) string {
+	advice := "Set `maxSurge: 0` and `maxUnavailable: 1` in its Deployment's strategy: the old pod " + predecessor + " holds the " + held + " until this pod is ready."
+	if deployment == nil {
+		return advice + " If it has those settings already, other pods have taken the room."
+	}
+
+	if update := deployment.Spec.Strategy.RollingUpdate; update == nil || update.MaxSurge == nil || strings.TrimSuffix(update.MaxSurge.String(), "%") != "0" {
+		return advice
+	}
+	remedy := "Give the Deployment a higher priority than theirs"
+	if held == "quota" {
+		remedy = "Raise the quota, or scale those pods down"
+	}
+	return "Other pods have taken the room that an old pod of its Deployment gave up for it. " + remedy + "."
 }

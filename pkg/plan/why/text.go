@@ -43,7 +43,7 @@ func (a *Answer) Text() Text {
 	}
 	t := Text{Summary: "Pod " + a.Namespace + "/" + a.Name + " " + a.verdict() + "."}
 	if a.Problem != "" && a.Predecessor != "" {
-		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.Predecessor, "quota")}}
+		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.deployment, a.Predecessor, "quota")}}
 	}
 	if a.Problem != "" || a.Unexamined {
 		return t

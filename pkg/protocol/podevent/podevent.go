@@ -4,6 +4,10 @@ package podevent
 
 // The reasons of the Events.
 const (
-	MemoryOverrun = "MemoryOverrun"
-	OverrunKilled = "OverrunKilled"
+	MemoryOverrun         = "MemoryOverrun"
+	OverrunKilled         = "OverrunKilled"
+	NeighborOverrun       = "NeighborOverrun"
+	HostProcessUsesMemory = "HostProcessUsesMemory"
+	GPUProblem            = "GPUProblem"
+	MPSDaemonEnded        = "MPSDaemonEnded"
 )

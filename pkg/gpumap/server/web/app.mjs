@@ -50,6 +50,7 @@ function body() {
   if (state.needsToken) {
     return html`<main><form class="sign-in" @submit=${event => { event.preventDefault(); signIn(event.target.token.value); }}>
       <p>Open the whole address that <code>apportion map</code> printed. For a map in the cluster, enter a token that the cluster accepts.</p>
+      ${state.refused ? html`<p class="error" role="alert">The token was refused. Enter it without quotes.</p>` : nothing}
       <label>Token <input name="token" type="password" autocomplete="off" required></label><button class="primary">Show the map</button>
     </form></main>`;
   }
@@ -105,6 +106,8 @@ function onKey(event) {
 
 addEventListener('statechange', () => { frame ||= requestAnimationFrame(draw); });
 addEventListener('keydown', onKey);
+// A browser takes what lies under the panel of a narrow window as visible.
+addEventListener('focusin', ({target}) => target.matches('main :focus-visible') && target.scrollIntoView({block: 'nearest'}));
 addEventListener('dragover', event => event.preventDefault());
 addEventListener('drop', event => {
   if (!event.dataTransfer.files.length) return;

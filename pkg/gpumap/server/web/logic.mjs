@@ -57,12 +57,15 @@ export function matches(view, node, gpu, usage) {
   if (view.state && !inState || view.product && gpu.product !== view.product) return false;
   if (view.namespace && !holds.some(hold => hold.namespace === view.namespace)) return false;
   return !view.q || contains(view.q, [node.name, node.zone, node.pool, node.instanceType, gpu.name, gpu.uuid, gpu.product,
-    ...holds.flatMap(hold => [hold.profile, hold.uuid, ...keysOf(hold)])]);
+    ...holds.flatMap(hold => [hold.profile, hold.uuid, ...keysOf(hold), ...(hold.pods ?? []).map(pod => `${hold.namespace}/${pod.name}`)])]);
 }
 
+// exactly is the search for one name, and not for the longer ones that begin with it.
+export const exactly = name => `"${name}"`;
+
 export function contains(query, texts) {
-  const all = texts.join(' ').toLowerCase();
-  return query.toLowerCase().split(/\s+/).every(word => all.includes(word));
+  const all = ` ${texts.join(' ').toLowerCase()} `;
+  return query.toLowerCase().split(/\s+/).every(word => all.includes(word.replace(/^"|"$/g, ' ')));
 }
 
 // keysOf are what a hold lights up for: workloads, pods and its claim, the widest first.

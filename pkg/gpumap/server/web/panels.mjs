@@ -1,6 +1,6 @@
 // The panels beside the nodes.
 import {html, nothing} from './third_party/lit-html.js';
-import {age, amount, counted, freeWords, gibibytes, holdWords, percent, plannedWords} from './logic.mjs';
+import {age, amount, counted, exactly, freeWords, gibibytes, holdWords, percent, plannedWords} from './logic.mjs';
 import {askWhatIf, clearWhatIf, go, setWhatIf, state} from './state.mjs';
 import {history} from './history.mjs';
 import {answer, folded, lines, link, some, swatch} from './parts.mjs';
@@ -39,7 +39,7 @@ function details() {
   const gpu = node.gpus.find(gpu => gpu.name === state.view.gpu);
   return html`
     ${gpu ? gpuDetails(gpu) : nothing}
-    <h2>Node ${link(node.name, {q: node.name})}</h2>
+    <h2>Node ${link(node.name, {q: exactly(node.name)})}</h2>
     ${facts({Pool: node.pool, Zone: node.zone, Type: node.instanceType, Driver: node.driverVersion, Stage: node.stage, Problem: node.problem, Migration: node.migration, Closed: node.closed})}
     ${node.reserved ? reservation(node.reserved) : nothing}
     <button id="drain" @click=${() => askWhatIf({drain: node.name})}>What if it is drained?</button>`;
@@ -66,7 +66,7 @@ function gpuDetails(gpu) {
 
 function holder(hold) {
   const {namespace} = hold;
-  const jump = (text, key) => link(text, {lit: `${namespace}/${key}`, q: `${namespace}/${key}`});
+  const jump = (text, key) => link(text, {lit: `${namespace}/${key}`, q: exactly(`${namespace}/${key}`)});
   return html`
     <div class="card">
       <h3>${swatch(namespace)}${holdWords(hold)}</h3>
@@ -121,7 +121,13 @@ function whatIf() {
       </div>
     </form>
     <p role="status" id="verdict" tabindex="-1" class=${error ? 'error' : ''}>${busy ? 'Planning…' : error || result?.summary}</p>
-    ${result ? outcome(result) : nothing}`;
+    ${result ? html`${outdated(result)}${outcome(result)}` : nothing}`;
+}
+
+function outdated({question, changed, asked}) {
+  const edited = Object.entries(question).some(([field, value]) => state.whatIf[field] !== value);
+  if (!edited && changed === state.map.changed) return nothing;
+  return html`<p class="age outdated" role="status">This answer is from ${ago(asked)}, and ${edited ? 'the question' : 'the cluster'} has changed since. Simulate again.</p>`;
 }
 
 function outcome({plan, warnings, reasons, answers = [], pasted, overall}) {
@@ -136,7 +142,7 @@ function outcome({plan, warnings, reasons, answers = [], pasted, overall}) {
     ${overall ? html`<h2>With the cluster's other pods</h2><p>${overall}</p>` : nothing}
     ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
     ${section('New nodes', plan.nodeClaims, node => html`<h3>${node.instanceType} <small>${node.labels?.['topology.kubernetes.io/zone']} price ${node.price ?? 'unknown'}</small></h3>${pods(node)}`)}
-    ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: node.name})}</h3>${pods(node)}`)}
+    ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: exactly(node.name)})}</h3>${pods(node)}`)}
     ${section('Would not fit', answers, pod => html`
       <h3>${nameOf(pod)} <small>${pod.alike ? `and ${counted(pod.alike, 'more pod')} like it` : nothing}</small></h3>
       ${answer(pod.text)}${reasons[nameOf(pod)] ? folded('Each place', lines(reasons[nameOf(pod)])) : nothing}`)}

@@ -1,6 +1,6 @@
 // The panel of pending pods.
 import {html, nothing} from './third_party/lit-html.js';
-import {age, amount, counted} from './logic.mjs';
+import {age, amount, counted, exactly} from './logic.mjs';
 import {answer, folded, lines, link, mostItems, some, swatch} from './parts.mjs';
 import {cardsOf, isCurrent, nameOf, stands} from './room.mjs';
 import {go, markedWay, searchAgain, selectedPod, state} from './state.mjs';
@@ -27,7 +27,7 @@ function card(pod, replicas, reserved) {
     <div class="card ${selected ? 'selected' : ''}">
       <h3><button class="link pod" title=${name} aria-pressed=${selected} @click=${() => go({pod: selected ? '' : name, way: ''})}>${swatch(pod.namespace)}${name}</button>
         <small>for ${age(pod.since, Date.now())}${replicas.length ? ', and ' + counted(replicas.length, 'more replica') : nothing}</small></h3>
-      ${reserved ? html`<p class="note">${link(reserved, {q: reserved})} is reserved for it, and preemption is making room there.</p>` : nothing}
+      ${reserved ? html`<p class="note">${link(reserved, {q: exactly(reserved)})} is reserved for it, and preemption is making room there.</p>` : nothing}
       ${why && why.pod !== pod.name ? html`<p>As another replica:</p>` : nothing}
       ${why ? answer(why.text, kind => marker(name, search?.advice?.ways.find(way => way.kind === kind))) : html`<p>Working out why…</p>`}
       ${progress(pod, search, selected)}

@@ -32,9 +32,13 @@ export function wanted(view, map) {
 // A search is {advice or error, changed, asked, answered}: map.changed when it began, and two times in ms.
 export const isCurrent = (search, map) => search.changed === map.changed;
 
+// The advice to wait ends when a pod becomes overdue, which changes no object.
+const waitMs = 10000;
+const mayHaveExpired = (search, now) => now - search.answered >= waitMs && search.advice?.text?.help?.some(help => help.kind === 'wait');
+
 // nextSearch is the pod to ask about now, if any. Searching again takes at most a fifth of the time.
 export function nextSearch(pods, searches, map, now) {
-  const isDue = search => !isCurrent(search, map) && now - search.answered >= Math.max(1000, 4 * pods.length * (search.answered - search.asked));
+  const isDue = search => (!isCurrent(search, map) || mayHaveExpired(search, now)) && now - search.answered >= Math.max(1000, 4 * pods.length * (search.answered - search.asked));
   return pods.find(pod => !searches.has(pod.uid)) ?? pods.find(pod => isDue(searches.get(pod.uid)));
 }
 

@@ -8,6 +8,7 @@ export const state = {
   heard: Date.now(), // when the server last said anything
   lost: false, // whether the stream has failed since
   needsToken: false,
+  refused: false, // whether a token was tried
   searches: new Map(), // for room, by the UIDs of pending pods
   searching: undefined, // the UID that is being asked about
   whatIf: {manifests: sessionStorage.getItem('manifests') ?? '', drain: '', namespace: '', busy: false, answer: null, error: ''},
@@ -43,7 +44,11 @@ export function signIn(token) {
 
 async function request(path, options) {
   const token = sessionStorage.getItem('token');
-  const response = await fetch('api/v1/' + path, {...options, headers: token ? {Authorization: 'Bearer ' + token} : {}});
+  // No header could carry such a token.
+  if (token && /[^ -~]/.test(token)) throw Object.assign(new Error('The token was refused.'), {status: 401});
+  const response = await fetch('api/v1/' + path, {...options, headers: token ? {Authorization: 'Bearer ' + token} : {}}).catch(() => {
+    throw new Error('The map\'s server does not answer. Check that it still runs, and that you can reach it.');
+  });
   if (!response.ok) throw Object.assign(new Error(await response.text()), {status: response.status});
   return response;
 }
@@ -74,7 +79,7 @@ async function follow() {
   try {
     await readEvents();
   } catch (error) {
-    Object.assign(state, {lost: true, needsToken: error.status === 401});
+    Object.assign(state, {lost: true, needsToken: error.status === 401, refused: Boolean(sessionStorage.getItem('token'))});
     changed();
   }
   if (!state.needsToken) setTimeout(follow, 1000);
@@ -137,13 +142,14 @@ export async function askWhatIf(fields) {
   setWhatIf({...fields, busy: true, answer: null, error: ''});
   go({panel: 'what-if'});
   const {manifests, namespace, drain} = state.whatIf;
+  const basis = {question: {manifests, namespace, drain}, changed: state.map?.changed, asked: Date.now()};
   const drained = drain.split(/[\s,]+/).filter(Boolean);
   const query = new URLSearchParams([['namespace', namespace], ...drained.map(node => ['drain', node])]);
   try {
     const answer = await (await request('what-if?' + query, {method: 'POST', body: manifests})).json();
     if (question !== lastQuestion) return;
     sessionStorage.setItem('manifests', manifests);
-    setWhatIf({busy: false, answer: {...answer, drained}});
+    setWhatIf({busy: false, answer: {...answer, ...basis, drained}});
   } catch (error) {
     if (question === lastQuestion) setWhatIf({busy: false, error: error.message});
   }

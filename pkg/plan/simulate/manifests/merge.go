@@ -23,14 +23,15 @@ func isTemplate(slice *resourceapi.ResourceSlice) bool {
 }
 
 // MergeInto adds the objects to a cluster's. If two objects have the same name, the one from the
-// files wins, as if it were applied: a claim keeps its allocation, and a running pod stays where it
-// is.
+// files wins, as if it were applied: a claim keeps its allocation, a workload that has changed gets new
+// pods, and any other running pod stays where it is.
 func (o *Objects) MergeInto(in *simulate.Input) {
 	in.Nodes = merge(in.Nodes, o.Nodes)
 	in.Slices = merge(in.Slices, o.Slices)
 	in.TaintRules = merge(in.TaintRules, o.TaintRules)
 	in.Classes = mergeClasses(in.Classes, o.Classes)
 	o.findUnplanned(in.Classes)
+	o.applyUpdates(in)
 	in.Claims = mergeKeeping(in.Claims, o.Claims, keepAllocation)
 	in.ClaimTemplates = merge(o.domainTemplates, merge(in.ClaimTemplates, o.ClaimTemplates)) // A domain overwrites none.
 	in.Namespaces = merge(in.Namespaces, o.Namespaces)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 
@@ -33,6 +34,8 @@ type Objects struct {
 	Unplanned []Unplanned
 
 	workloads []*workloads.Object
+	// workloadOf is nil until the pods are made.
+	workloadOf func(*corev1.Pod) *workloads.Object
 	// domainTemplates are those that the operator creates for the ComputeDomains.
 	domainTemplates []*resourceapi.ResourceClaimTemplate
 	// described are the kinds of [Options.WorkloadKinds].

@@ -60,8 +60,12 @@ func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where,
 	}
 	isWorkload, namespaced := workloads.Known(gk)
 	isWorkload = isWorkload || slices.ContainsFunc(o.described, func(d workloads.Description) bool { return d.GroupKind() == gk })
-	misspelled := gk.Group == "" && !scheme.Recognizes(meta.GroupVersionKind()) // Such as v1 Deployment.
-	if !isWorkload && !misspelled && workloads.Harmless(gk) {
+	if err := misspelled(meta); err != nil && !isWorkload {
+		return fmt.Errorf("%s: %w", where, err)
+	}
+
+	unknownCore := gk.Group == "" && !scheme.Recognizes(meta.GroupVersionKind())
+	if !isWorkload && !unknownCore && workloads.Harmless(gk) {
 		o.harmless = append(o.harmless, Ignored{Kind: meta.Kind, Name: name})
 		return nil
 	}
@@ -97,6 +101,7 @@ func (o *Objects) makePods(ctx context.Context) error {
 		return err
 	}
 	o.Pods, o.aboutWorkloads, o.workloads = append(o.Pods, result.Pods...), result.Warnings, nil
+	o.workloadOf = result.Whole
 	for _, s := range result.Skipped {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -300,7 +300,7 @@ func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
 		object("Widget", "w", `spec: {resources: {limits: {gpu: "1"}}}`):                                                               "it asks for gpu" + unknown,
 		object("Widget", "w", "spec: {resourceClaims: [{name: g, resourceClaimTemplateName: t}]}"):                                     "it asks for a claim" + unknown,
 		object("sparkoperator.k8s.io/v1beta2 SparkApplication", "w", "spec: {executor: {gpu: {name: nvidia.com/gpu, quantity: 1}}}"):   "it asks for nvidia.com/gpu" + unknown,
-		object("extensions/v1beta1 Deployment", "w", "spec: {template: GPU1}"):                                                         "it asks for nvidia.com/gpu" + unknown + ", or describe the kind with --workload-kinds",
+		object("apps.kruise.io/v1beta1 StatefulSet", "w", "spec: {template: GPU1}"):                                                    "it asks for nvidia.com/gpu" + unknown + ", or describe the kind with --workload-kinds",
 		object("TrainJob", "w", "spec: {runtimeRef: {name: torch}}"):                                                                   "its pods depend on ClusterTrainingRuntime torch, which is not among the files: add it",
 		object("Rollout", "w", "spec: {workloadRef: {kind: Deployment, name: d}}"):                                                     "its pods depend on Deployment d, which is not among the files: add it",
 		object("LLMInferenceService", "w, annotations: {serving.kserve.io/exp-dra-device-class: c}", "spec: {}"):                       "its claims come from experimental annotations: specify resourceClaims in its template instead",

@@ -22,6 +22,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/volumes"
 	"apportion.dev/apportion/pkg/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/util/display"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // Snapshot is the input, read once for all plans that are made of it.
@@ -93,7 +94,8 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 		TopologyKeys: []string{corev1.LabelTopologyZone},
 	}
 	for _, pod := range in.Pods {
-		if pod.DeletionTimestamp != nil && !settings.KeepTerminating {
+		stays := settings.KeepTerminating || (settings.KeepOverdue && podstatus.Overdue(pod, settings.Now))
+		if pod.DeletionTimestamp != nil && !stays {
 			s.departing[pod.UID] = true
 		}
 	}
@@ -111,9 +113,17 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 		return nil, err
 	}
 	s.Claims = podclaims.NewIndex(s.Input.Pods, s.Input.Claims, s.Input.ClaimTemplates, s.Input.Classes)
+	for _, pod := range s.Input.Pods {
+		if pod.Spec.NodeName != "" && !s.departing[pod.UID] && !podstatus.Ended(pod) {
+			s.Volumes.Reserve(pod)
+		}
+	}
 	for _, pod := range pendingPods(s.Input) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
+		}
+		if pending == InOrder && len(pod.Spec.SchedulingGates) == 0 {
+			s.Volumes.Reserve(pod)
 		}
 		s.Pending = append(s.Pending, s.NewPod(pod))
 	}

@@ -20,11 +20,13 @@ type Index struct {
 	claims  map[string]*corev1.PersistentVolumeClaim
 	volumes map[string]*corev1.PersistentVolume
 	classes map[string]*storagev1.StorageClass
+	// soleUsers has the name of the pod that has each claim with the mode ReadWriteOncePod.
+	soleUsers map[string]string
 }
 
 // NewIndex keeps the objects, which must not be changed.
 func NewIndex(claims []*corev1.PersistentVolumeClaim, volumes []*corev1.PersistentVolume, classes []*storagev1.StorageClass) *Index {
-	x := &Index{map[string]*corev1.PersistentVolumeClaim{}, map[string]*corev1.PersistentVolume{}, map[string]*storagev1.StorageClass{}}
+	x := &Index{map[string]*corev1.PersistentVolumeClaim{}, map[string]*corev1.PersistentVolume{}, map[string]*storagev1.StorageClass{}, map[string]string{}}
 	for _, c := range claims {
 		x.claims[c.Namespace+"/"+c.Name] = c
 	}
@@ -35,6 +37,20 @@ func NewIndex(claims []*corev1.PersistentVolumeClaim, volumes []*corev1.Persiste
 		x.classes[c.Name] = c
 	}
 	return x
+}
+
+// Reserve gives a pod those of its claims that only one pod may use, unless another has them.
+func (x *Index) Reserve(pod *corev1.Pod) {
+	for _, v := range pod.Spec.Volumes {
+		if v.PersistentVolumeClaim == nil {
+			continue
+		}
+
+		id := pod.Namespace + "/" + v.PersistentVolumeClaim.ClaimName
+		if claim := x.claims[id]; claim != nil && x.soleUsers[id] == "" && slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteOncePod) {
+			x.soleUsers[id] = pod.Name
+		}
+	}
 }
 
 // Attachment is a volume of a CSI driver.
@@ -64,6 +80,9 @@ func (x *Index) Of(pod *corev1.Pod) Needs {
 		}
 		if problem := x.add(&n, id, claim); problem != "" && n.Problem == "" {
 			n.Problem = "PersistentVolumeClaim " + name + " " + problem
+		}
+		if user := x.soleUsers[id]; user != "" && user != pod.Name && n.Problem == "" {
+			n.Problem = "pod " + user + " uses its PersistentVolumeClaim " + name + ", whose access mode ReadWriteOncePod allows no other"
 		}
 	}
 	return n

@@ -2,6 +2,7 @@ package workloads
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -52,6 +53,9 @@ type Result struct {
 	// Skipped are the objects that may ask for more than Pods have, in the order of the input.
 	Skipped  []Skipped
 	Warnings []string
+	// Whole returns the workload that answers for a pod, of a cluster or of Pods, if Pods has all of that
+	// workload's pods. It is nil for a periodic workload, whose next run comes beside the earlier ones.
+	Whole func(*corev1.Pod) *Object
 }
 
 // Skipped is an object that pods are missing for, if it asks for GPUs.
@@ -127,7 +131,23 @@ func Expand(ctx context.Context, in *Input) (*Result, error) {
 			return nil, fmt.Errorf("%s: %s: %w", p.Where, p.Object, err)
 		}
 	}
+
+	e.result.Whole = func(pod *corev1.Pod) *Object {
+		o := e.maker(e.owners(pod))
+		if r := readings[o]; r == nil || r.finished || r.unknown != "" || e.replaced[o] || e.kindOf(o).periodic || len(e.made[o]) > 0 {
+			return nil
+		}
+		return o
+	}
 	return &e.result, nil
+}
+
+// HasReplicas says whether the object sets the number of its pods. Otherwise an autoscaler may.
+func (o *Object) HasReplicas() bool {
+	var object struct {
+		Spec struct{ Replicas *int64 }
+	}
+	return json.Unmarshal(o.JSON, &object) == nil && object.Spec.Replicas != nil
 }
 
 func (e *expansion) read(o *Object) (*reading, []podSet) {

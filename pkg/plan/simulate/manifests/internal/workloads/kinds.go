@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -90,6 +91,9 @@ func Known(gk schema.GroupKind) (known, namespaced bool) {
 	k, known := kinds[gk]
 	return known, !k.clusterScoped
 }
+
+// Kinds are those that are [Known], in no order.
+func Kinds() []schema.GroupKind { return slices.Collect(maps.Keys(kinds)) }
 
 // Groups, with their subgroups, and kinds that may name GPUs as quotas, capacities, rules or records.
 var (

@@ -1,0 +1,89 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/gpu/deviceset"
+	"apportion.dev/apportion/pkg/gpu/health"
+	"apportion.dev/apportion/pkg/protocol/podevent"
+	"apportion.dev/apportion/pkg/util/display"
+)
+
+// checkBrokenGPUs names the pods that hold a GPU which is unhealthy or missing.
+func (c *cluster) checkBrokenGPUs(ctx context.Context) (found Findings, _ error) {
+	isBroken := func(taint resourceapi.DeviceTaint) bool {
+		key, _ := strings.CutPrefix(taint.Key, c.Driver+"/")
+		return key == devicemodel.TaintMissing || (key == devicemodel.TaintHealth && health.Action(taint.Value).IsUnhealthy())
+	}
+
+	for _, node := range c.gpuNodes {
+		if isReady(node.Status) && node.Status.HealthyGPUs == node.Status.GPUs {
+			continue
+		}
+		onNode := fields.Set{resourceapi.ResourceSliceSelectorDriver: c.Driver, resourceapi.ResourceSliceSelectorNodeName: node.Name}
+		published, err := c.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: onNode.String()})
+		if err != nil {
+			return found, err
+		}
+
+		var broken []string
+		for _, slice := range published.Items {
+			for _, device := range slice.Spec.Devices {
+				if slices.ContainsFunc(device.Taints, isBroken) {
+					broken = append(broken, deviceset.GPUOf(device.Name))
+				}
+			}
+		}
+		slices.Sort(broken)
+		for _, gpu := range slices.Compact(broken) {
+			claims, _ := c.allClaims(ctx) // checkPods returns that error.
+			if pods := podsOn(claims, node.Name, func(other string) bool { return other == gpu }); len(pods) > 0 {
+				found.warnOfNode(node.Name, "These pods hold the broken GPU "+gpu+", or a part of it: "+display.Some(pods, 10))
+			}
+		}
+	}
+	return found, nil
+}
+
+// checkOverruns names the pods that have overrun their shares, for as long as their Events last. A tenant
+// can write such Events too, but only in its own namespace.
+func (c *cluster) checkOverruns(ctx context.Context) (found Findings, _ error) {
+	named := map[string]bool{}
+	for _, overrun := range []struct{ reason, what string }{
+		{podevent.OverrunKilled, "lost a process that took the GPU memory of other shares"},
+		{podevent.MemoryOverrun, "has used more GPU memory than its share"},
+	} {
+		events, err := c.Client.CoreV1().Events("").List(ctx, metav1.ListOptions{FieldSelector: "reason=" + overrun.reason})
+		if err != nil {
+			return found, err
+		}
+
+		for _, event := range events.Items {
+			name := event.Namespace + "/" + event.InvolvedObject.Name
+			if event.InvolvedObject.Kind != "Pod" || named[name] {
+				continue
+			}
+			pod, err := c.Client.CoreV1().Pods(event.Namespace).Get(ctx, event.InvolvedObject.Name, metav1.GetOptions{})
+			if apierrors.IsNotFound(err) {
+				continue
+			} else if err != nil {
+				return found, err
+			}
+
+			if pod.UID == event.InvolvedObject.UID && (wholeCluster(c) || pod.Spec.NodeName == c.Node) {
+				named[name] = true
+				found.warnOfNode(pod.Spec.NodeName, fmt.Sprintf("%s: pod %s %s; see apportion explain %[2]s", overrun.reason, name, overrun.what))
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,41 @@
+package doctor
+
+import (
+	"slices"
+	"testing"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+)
+
+func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
+	s := newAPIServer(t)
+	s.objects["gpunodes"][0].(*fleet.GPUNode).Status.HealthyGPUs = 7
+	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: "gpu.apportion.dev", NodeName: new("a")}}
+	for state, device := range map[string]string{"lost": "gpu-11111111", "degraded": "gpu-22222222"} {
+		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: device, Taints: []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health", Value: state}}})
+		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: state}}
+		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: state}}
+		claim.Status.Allocation = &resourceapi.AllocationResult{}
+		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: "gpu.apportion.dev", Pool: "a", Device: device}}
+		s.add("resourceclaims", claim)
+	}
+	s.add("resourceslices", slice)
+
+	if got := s.check("").NodeWarnings["a"]; !slices.Equal(got, []string{"These pods hold the broken GPU gpu-11111111, or a part of it: team/lost"}) {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestCommandsNameTheClusterThatWasChecked(t *testing.T) {
+	found := Findings{Problems: []Problem{{Text: "kubectl get a"}}, Warnings: []string{"kubectl delete b; kubectl delete c"}, NodeWarnings: Warnings{"n": {"kubectl label d"}}}
+	found.addressCommands(Options{Context: "it's new"})
+
+	const kubectl = `kubectl --context 'it'\''s new' `
+	want := []string{kubectl + "get a", kubectl + "delete b; " + kubectl + "delete c", kubectl + "label d"}
+	if got := []string{found.Problems[0].Text, found.Warnings[0], found.NodeWarnings["n"][0]}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
