@@ -34,13 +34,13 @@ func TestEachReasonOfAGPUNodeIsDefined(t *testing.T) {
 	}
 }
 
-func TestTroubleshootingHasAFixForEachReason(t *testing.T) {
-	page := read(t, "docs/troubleshooting.md")
+func TestTheManualHasAFixForEachReason(t *testing.T) {
+	page := read(t, "docs/reference/operator.md")
 	for _, reason := range Reasons() {
-		// The reason is in a table, and the next cell is the last one and has a sentence.
-		row := regexp.MustCompile("(?m)^\\|.*`" + string(reason) + "`[^|\\n]*\\| [^|\\n]{15,}\\. \\|$")
+		// The reason is in a table, whose last cell has a sentence.
+		row := regexp.MustCompile("(?m)^\\| `" + string(reason) + "` \\|[^|\\n]*\\| [^|\\n]{15,}\\. \\|$")
 		if !row.MatchString(page) {
-			t.Errorf("docs/troubleshooting.md has no row with %s and its fix", reason)
+			t.Errorf("docs/reference/operator.md has no row with %s and its fix", reason)
 		}
 	}
 }
