@@ -53,6 +53,9 @@ func TestAWorkloadIsPlannedAsItWillBeAfterItsUpdate(t *testing.T) {
 		{"StatefulSet", "StatefulSet", "replicas: 2, template: GPU2", 1, 1, "0 stay, 2 go and 2 come"},
 		{"StatefulSet", "StatefulSet", "replicas: 0, template: GPU1", 0, 0, "0 stay, 2 go and 0 come"},
 		{"ReplicaSet", "Deployment", "replicas: 1, template: GPU2", 1, 0, "0 stay, 2 go and 1 come"},
+		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {tolerations: [{key: new}], containers: [{name: CONTAINER, resources: ASK1}]}}", 2, 0, "0 stay"},
+		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {nodeSelector: {pool: b}, containers: [{name: CONTAINER, resources: ASK1}]}}", 0, 2, "0 stay"},
+		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {containers: [{name: CONTAINER, resources: ASK1}]}}", 0, 0, "runs already"},
 		{"ReplicaSet", "Deployment", "template: GPU2", 0, 0, "set its number of replicas"},
 		{"StatefulSet", "Deployment", "replicas: 2, template: GPU1", 0, 2, ""},
 	} {
@@ -69,7 +72,7 @@ func TestAWorkloadIsPlannedAsItWillBeAfterItsUpdate(t *testing.T) {
 		}
 
 		in := c.Input()
-		files := mustLoad(t, object(test.given, "serve", "spec: {"+test.spec+"}"))
+		files := mustLoad(t, object(test.given, "serve", "spec: {"+strings.ReplaceAll(test.spec, "CONTAINER", container)+"}"))
 		files.MergeInto(in)
 		plan, err := simulate.Make(t.Context(), in, simulate.Options{})
 		if err != nil {
