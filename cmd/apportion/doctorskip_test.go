@@ -29,7 +29,7 @@ func TestDoctorNamesASkipLabelThatIsNoLongerNeeded(t *testing.T) {
 		})
 
 		_, report := asPlugin(t, "doctor", "n", "--context", "gpus", "--kubeconfig", kubeconfig)
-		if strings.Contains(report, "kubectl --kubeconfig '"+kubeconfig+"' --context 'gpus' label node n nvidia.com/gpu-driver-upgrade.skip-") != test.warns {
+		if strings.Contains(report, "kubectl --kubeconfig "+kubeconfig+" --context gpus label node n nvidia.com/gpu-driver-upgrade.skip-") != test.warns {
 			t.Errorf("%s: doctor says: %s", test.name, report)
 		}
 	}

@@ -180,7 +180,7 @@ func TestTheShortGuide(t *testing.T) {
 	a.follow(migration, "With Apportion's operator", later, "migrate=false")
 	a.Do("kubectl delete deployment joined")
 	a.hasReturned(later)
-	a.Await("kubectl label node "+later+" apportion.dev/migrate-", "apportion doctor "+later)
+	a.Await(`kubectl --kubeconfig \S+ label node `+later+" apportion.dev/migrate-", "apportion doctor "+later)
 	a.Await(`apportion.dev/migrate=false[^-]*- Node `+later, "apportion preflight")
 }
 

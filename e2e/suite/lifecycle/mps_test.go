@@ -19,6 +19,7 @@ func refusedForMPS(t *testing.T, output string, err error) {
 
 func (r *release) changesBesideMPS(t *testing.T) {
 	r.deploy(t, current)
+	r.kubectl(t, "delete", "resourceclaimtemplate", "mps", "--ignore-not-found") // The test of the previous release leaves it.
 	const request = `gpu.apportion.dev, capacity: {requests: {memory: 10Gi, computePercent: "25"}}`
 	must(t, r.cluster.Apply(t.Context(), fmt.Appendf(nil, podWithDevice, "mps", request, cluster.BusyboxImage, "")))
 	r.awaitPod(t, "mps")

@@ -84,7 +84,7 @@ func restore(r shell.Rig, backup unstructured.UnstructuredList) {
 }
 
 func followDoctor(r shell.Rig) {
-	command := regexp.MustCompile(`kubectl delete resourceclaims -n team( \S+){3}\n`).FindString(r.Await("(?s).*without an owner.*", "apportion doctor"))
+	command := regexp.MustCompile(`kubectl --kubeconfig \S+ delete resourceclaims -n team( \S+){3}\n`).FindString(r.Await("(?s).*without an owner.*", "apportion doctor"))
 	if command == "" {
 		r.Fatalf("doctor does not name the three claims:\n%s", r.Do("apportion doctor"))
 	}

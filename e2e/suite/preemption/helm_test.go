@@ -65,7 +65,7 @@ func (r *rig) testDoctor(t *testing.T) {
 	r.leaveReservation(t)
 	text := r.apportion(t, "doctor")
 	t.Log("\n" + text)
-	commands := regexp.MustCompile(`(?m)^  (kubectl taint .*)$`).FindStringSubmatch(text)
+	commands := regexp.MustCompile(`(?m)^  (kubectl (?:--kubeconfig \S+ )?taint .*)$`).FindStringSubmatch(text)
 	if commands == nil || !strings.Contains(text, "team/train") {
 		t.Fatal("it names no pod or no command")
 	}
