@@ -72,7 +72,7 @@ func (c checker) want(t *testing.T, statuses string, texts ...string) {
 	if strings.Contains(statuses, "fail") || !strings.Contains(statuses, "pass") {
 		wantExit = 3
 	}
-	if strings.Join(features, " ") != "gpu partition share mps metrics channel vfio limits" || strings.Join(got, " ") != statuses+" skipped skipped pass" || exit != wantExit {
+	if strings.Join(features, " ") != "gpu partition share overrun mps metrics channel vfio limits" || strings.Join(got, " ") != statuses+" skipped skipped pass" || exit != wantExit {
 		t.Errorf("the rows %v are %v and the exit status is %d, want %s and %d", features, got, exit, statuses, wantExit)
 	}
 	for _, text := range texts {
@@ -124,11 +124,11 @@ func TestTheCheck(t *testing.T) {
 	c := newChecker(t)
 	newSpace(t) // Nothing may be left on the nodes.
 	t.Run("skips only the limit on driver 580", func(t *testing.T) {
-		c.want(t, "pass pass skipped pass pass", "driver 615 or newer")
+		c.want(t, "pass pass skipped pass pass pass", "driver 615 or newer")
 	})
 	t.Run("passes on driver 615", func(t *testing.T) {
 		withDriver(t, limitingDriver)
-		c.want(t, "pass pass pass pass pass")
+		c.want(t, "pass pass pass skipped pass pass")
 	})
 	t.Run("cleans up after Ctrl-C", func(t *testing.T) { c.interrupt(t, os.Interrupt) })
 	t.Run("cleans up after SIGTERM", func(t *testing.T) { c.interrupt(t, syscall.SIGTERM) })
@@ -191,17 +191,17 @@ func TestTheCheckFindsFaults(t *testing.T) {
 	t.Run("a limit that is not enforced", func(t *testing.T) {
 		must(t, machine.SetLimitsEnforced(false))
 		defer func() { must(t, machine.SetLimitsEnforced(true)) }()
-		c.want(t, "pass pass fail pass pass", "its limit is not enforced")
+		c.want(t, "pass pass fail skipped pass pass", "its limit is not enforced")
 	})
 	t.Run("a partition that is too small", func(t *testing.T) {
 		must(t, machine.SetSmallPartitions(true))
 		defer func() { must(t, machine.SetSmallPartitions(false)) }()
-		c.want(t, "pass fail pass pass pass", "8 of 16 published multiprocessors")
+		c.want(t, "pass fail pass skipped pass pass", "8 of 16 published multiprocessors")
 	})
 	t.Run("a dead MPS server", func(t *testing.T) {
 		must(t, machine.SetMPSServerDead(true))
 		defer func() { must(t, machine.SetMPSServerDead(false)) }()
-		c.want(t, "pass pass pass fail pass", "CUDA_ERROR_MPS_CONNECTION_FAILED", "-c mps")
+		c.want(t, "pass pass pass skipped fail pass", "CUDA_ERROR_MPS_CONNECTION_FAILED", "-c mps")
 	})
 	t.Run("no nvidia-uvm", func(t *testing.T) {
 		must(t, machine.SetUVM(fakeroot.UVMBroken))
@@ -215,7 +215,7 @@ func TestTheCheckFindsFaults(t *testing.T) {
 		}
 		awaitCheckedGPUs(t.Context(), t, "tainted", func(d resourceapi.Device) bool { return len(d.Taints) > 0 })
 		wantGPUNode(t, checkedNode, "CDISpecFailed")
-		c.want(t, "fail skipped skipped skipped skipped", "nvidia-uvm")
+		c.want(t, "fail skipped skipped skipped skipped skipped", "nvidia-uvm")
 		// Another node's working GPUs do not hide it.
 		if output, exit := apportion(t, string(c), "check"); exit != 3 || !firstRowFails(output, "nvidia-uvm") || !strings.Contains(output, "node-b") {
 			t.Errorf("without a node, the check ends with %d and prints\n%s", exit, output)
@@ -240,7 +240,7 @@ func TestTheCheckLeavesGPUsToOthers(t *testing.T) {
 			s.start(usesClaim(name, name))
 			s.running(name)
 		}
-		c.want(t, "skipped skipped skipped skipped skipped", "no suitable GPU is free")
+		c.want(t, "skipped skipped skipped skipped skipped skipped", "no suitable GPU is free")
 	})
 	t.Run("after it was killed", func(t *testing.T) {
 		const timeout = 10 * time.Second
