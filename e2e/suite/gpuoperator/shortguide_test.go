@@ -82,7 +82,10 @@ func (t terminal) installApportion(nodes []cluster.NodeSpec) {
 	standIns := fmt.Sprintf(`docker() { :; }; git() { :; }
 		helm() { command helm "$@" --values fake.yaml --set image.repository=%s,image.tag=%s,image.pullPolicy=Never; }
 		`, repository, tag)
-	t.run(standIns + t.read(shortGuide, "1. Install Apportion", firstScript))
+	const step = "1. Install Apportion"
+	t.run(t.read(shortGuide, step, firstScript))
+	t.run(standIns + t.read("install.md", "Install the chart", firstScript))
+	t.run(t.read(shortGuide, step, "and run `(.*?)`"))
 }
 
 const restrictedByDefault = `

@@ -13,9 +13,9 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
-// manifestOfGuide returns the block of docs/guides/locked-down.md that begins with a file's name.
-func manifestOfGuide(r shell.Rig, file string) []byte {
-	guide, err := os.ReadFile("../../../docs/guides/locked-down.md")
+// manifestOfGuide returns the block of a guide that begins with a file's name.
+func manifestOfGuide(r shell.Rig, page, file string) []byte {
+	guide, err := os.ReadFile("../../../docs/guides/" + page)
 	r.Must(err)
 	return regexp.MustCompile("(?s)```yaml\n# " + file + "\n(.*?)```").FindSubmatch(guide)[1]
 }
@@ -62,8 +62,8 @@ func TestTheGuidesPolicies(t *testing.T) {
 
 func noGPUs(r shell.Rig, namespace string) {
 	createNamespace(r, namespace)
-	_, err := r.Cluster.RunKubectl(r.Context(), manifestOfGuide(r, "no-gpus.yaml"), "apply", "-n", namespace, "-f", "-")
-	r.Must(err)
+	quota := strings.NewReplacer("team-a", namespace, "devices: 4", "devices: 0").Replace(string(manifestOfGuide(r, "quotas.md", "quotas.yaml")))
+	r.Must(r.Cluster.Apply(r.Context(), []byte(quota)))
 	r.Await(`devices +0 +0`, "kubectl describe quota -n "+namespace)
 	r.Apply(`{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: own, namespace: %s},
 		spec: {spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: gpu.apportion.dev}}]}}}}`, namespace)
@@ -89,7 +89,7 @@ func atMostTwo(r shell.Rig) {
 		tooMany   = "at most two GPUs"
 		twoClaims = "a pod may have one claim"
 	)
-	r.Must(r.Cluster.Apply(r.Context(), manifestOfGuide(r, "two-gpus.yaml")))
+	r.Must(r.Cluster.Apply(r.Context(), manifestOfGuide(r, "locked-down.md", "two-gpus.yaml")))
 	for _, namespace := range []string{"plain", "converted"} {
 		createNamespace(r, namespace)
 		r.Do("kubectl label namespace " + namespace + " gpus=capped")

@@ -229,8 +229,7 @@ func quotas(p plane) {
 	steps, err := page.Read("../../../docs/guides/quotas.md")
 	p.must(err)
 	p.want("created", "", "create namespace team-a")
-	p.want("created", "", "create namespace team-b")
-	p.want("(?s)created.*created\n$", steps[slices.IndexFunc(steps, func(s page.Step) bool { return s.File == "quotas.yaml" })].Text, "apply -f -")
+	p.want("created\n$", steps[slices.IndexFunc(steps, func(s page.Step) bool { return s.File == "quotas.yaml" })].Text, "apply -f -")
 
 	const claim = `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {name: c}, spec: {devices: {requests: [{name: gpu, exactly: {deviceClassName: %s, count: %d}}]}}}`
 	p.await("created", fmt.Sprintf(claim, "gpu.apportion.dev", 4), "create --dry-run=server -n team-a -f -")
@@ -245,9 +244,7 @@ func quotas(p plane) {
 		p.Errorf("the chart has the classes %q", classes)
 	}
 	for _, class := range classes {
-		for _, team := range []string{"team-a", "team-b"} {
-			p.await("exceeded quota", fmt.Sprintf(claim, class[1], 9), "create --dry-run=server -f - -n "+team)
-		}
+		p.await("exceeded quota", fmt.Sprintf(claim, class[1], 9), "create --dry-run=server -f - -n team-a")
 	}
 }
 
