@@ -385,6 +385,9 @@ func (p *process) Read(ctx context.Context, _ inventory.Node, began time.Time) g
 	for i := range p.gpus {
 		sample.Devices = append(sample.Devices, p.readGPU(i)...)
 	}
+	for i := range sample.Devices {
+		sample.Devices[i].EnergyDelay = time.Since(began).Truncate(second)
+	}
 	p.last = sample.Devices
 	return sample
 }

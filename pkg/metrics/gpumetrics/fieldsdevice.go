@@ -69,7 +69,7 @@ func powerFields() []field {
 	return []field{
 		gauge("DCGM_FI_DEV_POWER_USAGE", "Power draw in watts.", limit("nvmlDeviceGetPowerUsage", nvml.Device.GetPowerUsage)).standardField(),
 		gauge("DCGM_FI_DEV_POWER_USAGE_INSTANT", "Power draw at this moment, not averaged, in watts.", instant),
-		counter("DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION", "Energy consumed since the driver was loaded, in millijoules.", parts(symbolEnergy, nvml.Device.GetTotalEnergyConsumption)(func(mJ uint64) float64 { return float64(mJ) })).standardField(),
+		counter("DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION", "Energy consumed since the driver was loaded, in millijoules.", energyCounter()).standardField(),
 		gauge("DCGM_FI_DEV_POWER_MGMT_LIMIT", "Configured power limit, in watts.", limit("nvmlDeviceGetPowerManagementLimit", nvml.Device.GetPowerManagementLimit)),
 		gauge("DCGM_FI_DEV_ENFORCED_POWER_LIMIT", "Enforced power limit, which is the lowest of all limits that apply, in watts.", limit("nvmlDeviceGetEnforcedPowerLimit", nvml.Device.GetEnforcedPowerLimit)),
 		gauge("DCGM_FI_DEV_POWER_MGMT_LIMIT_DEF", "Default power limit, in watts.", limit("nvmlDeviceGetPowerManagementDefaultLimit", nvml.Device.GetPowerManagementDefaultLimit).once()),

@@ -38,6 +38,8 @@ type Reader struct {
 
 	// mu is held while the hardware is read.
 	mu sync.Mutex
+	// began is when the present reading began.
+	began time.Time
 	// symbols remembers for one reading which functions the library has, usable which fields
 	// these allow, gpmUsable whether they allow GPM.
 	symbols   inventory.Symbols
@@ -113,6 +115,7 @@ func (r *Reader) Fields() []Field {
 func (r *Reader) Read(ctx context.Context, node inventory.Node, now time.Time) Sample {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.began = time.Now()
 	sample := Sample{Time: now}
 	logger := klog.FromContext(ctx)
 	if r.closed {

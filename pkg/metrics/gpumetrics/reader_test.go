@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -39,6 +40,25 @@ func TestFunctionsThatTheLibraryLacksAreNotCalled(t *testing.T) {
 			t.Errorf("device %+v", d)
 		}
 	}
+}
+
+func TestASlowReadingSaysWhenItReadTheEnergy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := plainDevice(&fieldNumbers{})
+		d.GetTotalEnergyConsumptionFunc = func() (uint64, nvml.Return) {
+			time.Sleep(7 * time.Second)
+			return 1, nvml.SUCCESS
+		}
+		d.GetTemperatureFunc = func(nvml.TemperatureSensors) (uint32, nvml.Return) {
+			time.Sleep(time.Minute)
+			return 40, nvml.SUCCESS
+		}
+
+		r := newReader(t, newMock(map[string]*mock.Device{uuid0: d}), "DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION", "DCGM_FI_DEV_GPU_TEMP")
+		if delay := readOne(t, r, oneGPU(), time.Now()).EnergyDelay; delay != 7*time.Second {
+			t.Errorf("the counter came after 7s, and the delay is %s", delay)
+		}
+	})
 }
 
 func TestOlderNamesOfFunctionsAreTaken(t *testing.T) {

@@ -28,6 +28,8 @@ type reading struct {
 	now             time.Time
 	// since is the start of the period over which values were measured, zero if none was.
 	since time.Time
+	// energyDelay is how long the reading had lasted when the counter of energy was read.
+	energyDelay time.Duration
 	// lost is true once a call reported that the GPU is lost or hangs; no more are made.
 	lost bool
 	// blocked is true for a partition that NVML cannot read until it is opened again.
@@ -153,7 +155,11 @@ func (r *reading) utilization() (nvml.Utilization, nvml.Return) {
 
 // energy is in millijoules.
 func (r *reading) energy() (uint64, nvml.Return) {
-	return once(r, symbolEnergy, r.dev.GetTotalEnergyConsumption)
+	return once(r, symbolEnergy, func() (uint64, nvml.Return) {
+		millijoules, ret := r.dev.GetTotalEnergyConsumption()
+		r.energyDelay = time.Since(r.reader.began).Truncate(time.Second)
+		return millijoules, ret
+	})
 }
 
 // fieldValue is the sum of a field's NVML values, or its growth per second.

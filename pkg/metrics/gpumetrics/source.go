@@ -75,6 +75,14 @@ func parts[T any](symbol string, read func(nvml.Device) (T, nvml.Return)) func(p
 	}
 }
 
+// energyCounter is the counter by which energy is charged too.
+func energyCounter() source {
+	return source{symbols: []string{symbolEnergy}, number: func(r *reading) (float64, nvml.Return) {
+		millijoules, ret := r.energy()
+		return float64(millijoules), ret
+	}}
+}
+
 // label is a text that one call on the GPU's handle gives.
 func label(symbol string, read func(nvml.Device) (string, nvml.Return)) source {
 	return source{symbols: []string{symbol}, fixed: true, text: func(r *reading) (string, nvml.Return) { return read(r.gpuDev) }}

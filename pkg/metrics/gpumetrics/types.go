@@ -108,6 +108,8 @@ type Device struct {
 	// EnergyMillijoules is what the GPU has drawn since its driver was loaded. A
 	// partition has none.
 	EnergyMillijoules *uint64
+	// EnergyDelay is how long after the sample's time NVML gave that counter, in whole seconds.
+	EnergyDelay time.Duration
 	// SMUtil is the fraction of time the device was busy, 0 to 1: for a GPU NVML's utilization
 	// over its last sampling period, for a partition what GPM measured since the last Read.
 	SMUtil *float64
