@@ -41,7 +41,7 @@ func longRun(line *progressLine, memory *memorySaver, run func(cmd *cobra.Comman
 		defer line.end()
 		ctx, cancel := context.WithCancel(cmd.Context())
 		defer cancel()
-		go memory.run(ctx)
+		go memory.run(ctx, planningHeap)
 		return stoppable(run)(cmd, args)
 	}
 }

@@ -13,8 +13,11 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
-// heapGoal is the size in bytes that the heap should keep to, if what is in use allows it.
-const heapGoal = 768 << 20
+// The sizes in bytes that the heap should keep to, if what is in use allows it.
+const (
+	planningHeap = 768 << 20
+	ownersHeap   = 384 << 20
+)
 
 // manyPending is the number of pods from which a plan makes so much garbage that to collect it more
 // often would multiply its CPU time.
@@ -37,7 +40,7 @@ func (s *memorySaver) planFor(pods []*corev1.Pod) {
 // run collects garbage more often while the heap is large, until ctx ends. By default the heap
 // grows to twice what is in use, and the dump of a large cluster is hundreds of MiB. A fixed limit
 // would have the collector run without pause for a still larger input.
-func (s *memorySaver) run(ctx context.Context) {
+func (s *memorySaver) run(ctx context.Context, goal uint64) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
@@ -51,7 +54,7 @@ func (s *memorySaver) run(ctx context.Context) {
 		case <-ticker.C:
 		}
 		metrics.Read(inUse)
-		next := garbagePercent(inUse[0].Value.Uint64())
+		next := garbagePercent(inUse[0].Value.Uint64(), goal)
 		if s.off.Load() {
 			next = 100
 		}
@@ -63,6 +66,6 @@ func (s *memorySaver) run(ctx context.Context) {
 }
 
 // garbagePercent is how much the heap may grow between collections, from 20 to 100 percent.
-func garbagePercent(inUse uint64) int {
-	return int(min(max(100*heapGoal/max(inUse, 1), 120), 200)) - 100
+func garbagePercent(inUse, goal uint64) int {
+	return int(min(max(100*goal/max(inUse, 1), 120), 200)) - 100
 }

@@ -114,6 +114,10 @@ func (o *ownersOptions) complete(cmd *cobra.Command) error {
 }
 
 func (o *ownersOptions) run(cmd *cobra.Command) error {
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	go new(memorySaver).run(ctx, ownersHeap)
+
 	source, err := o.source(cmd.Context(), cmd.ErrOrStderr())
 	if err != nil {
 		return err

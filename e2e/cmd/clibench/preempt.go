@@ -30,7 +30,7 @@ func (b *bench) preempt(ctx context.Context, program string) (err error) {
 
 	cmd := exec.CommandContext(ctx, program, "--kubeconfig="+b.central.Kubeconfig(), "--manage-fleet=false", "--lease-namespace=default", //nolint:gosec // The caller names the programs.
 		"--preemption", "--preemption-dry-run", "--metrics-address=0", "--health-address=0")
-	cmd.Env = []string{}
+	cmd.Env = []string{"GOGC=50"} // As in the chart.
 	return b.report(ctx, "the operator, until one preemption is planned", cmd, func() error {
 		if err := cmd.Start(); err != nil {
 			return err

@@ -229,6 +229,7 @@ func (s counterSets) charges(d *resourceapi.Device) ([]charge, error) {
 		if !ok {
 			return nil, fmt.Errorf("counter set %s not found", consumption.CounterSet)
 		}
+		result = slices.Grow(result, len(consumption.Counters))
 		for name, c := range consumption.Counters {
 			index, ok := set[name]
 			if !ok {
