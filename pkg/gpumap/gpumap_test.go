@@ -237,3 +237,10 @@ func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {
 
 	same(t, []string{"own/model on n", "Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed", "all"}, append(w.Pasted, w.Summary, w.Overall))
 }
+
+func TestAWhatIfOfRunningPodsDoesNotLeadWithOtherPods(t *testing.T) {
+	w := gpumap.WhatIf{Summary: "all", Plan: &simulate.Plan{Totals: simulate.Totals{Pods: 1}}}
+	w.LeadWith([]*corev1.Pod{{Spec: corev1.PodSpec{NodeName: "n"}}})
+
+	same(t, "Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 running already", w.Summary)
+}

@@ -2,10 +2,15 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes/fake"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -26,6 +31,22 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 
 	if got := s.check("").NodeWarnings["a"]; !slices.Equal(got, []string{"These pods hold the broken GPU gpu-11111111, or a part of it: team/lost"}) {
 		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestDoctorNamesOnlyTheOverrunningPodsThatStillExist(t *testing.T) {
+	objects := []runtime.Object{}
+	for name, uid := range map[string]types.UID{"notebook": "notebook", "recreated": "earlier", "gone": "gone"} {
+		meta := metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID(name)}
+		objects = append(objects, &corev1.Event{ObjectMeta: meta, InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: name, UID: uid}})
+		if name != "gone" {
+			objects = append(objects, &corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: "a"}})
+		}
+	}
+
+	found, err := (&cluster{Options: Options{Client: fake.NewClientset(objects...)}}).checkOverruns(t.Context())
+	if got := found.NodeWarnings["a"]; err != nil || len(got) != 1 || !strings.Contains(got[0], "pod team/notebook") {
+		t.Errorf("the warnings are %q, and the error is %v", got, err)
 	}
 }
 
