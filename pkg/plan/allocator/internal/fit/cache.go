@@ -30,6 +30,7 @@ type Cache struct {
 
 	mu          sync.Mutex
 	contents    map[string]*Content
+	capacities  map[string]capacitySet
 	expressions map[string]*expression
 	filters     map[string]*Filter
 	numbers     map[string]uint64
@@ -45,6 +46,7 @@ func NewCache() *Cache {
 	return &Cache{
 		compile:     dracel.GetCompiler(dracel.Features{EnableConsumableCapacity: true}).CompileCELExpression,
 		contents:    make(map[string]*Content),
+		capacities:  make(map[string]capacitySet),
 		expressions: make(map[string]*expression),
 		filters:     make(map[string]*Filter),
 		numbers:     make(map[string]uint64),

@@ -40,6 +40,13 @@ type Capacity struct {
 	spec  resourceapi.DeviceCapacity
 }
 
+// capacitySet is shared by all contents that have these capacities. GPUs of one product differ only in
+// their attributes. Nothing modifies it.
+type capacitySet struct {
+	serial uint64
+	all    []Capacity
+}
+
 // SelectorError is the error of a CEL expression that fails on a device.
 type SelectorError struct {
 	error
@@ -55,11 +62,15 @@ type selected struct {
 // Content interns the content of a driver's device.
 func (c *Cache) Content(driver string, d *resourceapi.Device) *Content {
 	key := make([]byte, 0, 1024)
-	key = appendContent(key, driver, d)
+	capacities := intern(c, &c.capacities, cachedContents, appendCapacities(key, d), func() capacitySet {
+		return capacitySet{c.nextSerial(), capacitiesOf(d)}
+	})
+
+	key = appendContent(binary.AppendUvarint(key, capacities.serial), driver, d)
 	return intern(c, &c.contents, cachedContents, key, func() *Content {
 		return &Content{
 			Serial:     c.nextSerial(),
-			Capacities: capacitiesOf(d),
+			Capacities: capacities.all,
 			input: dracel.Device{
 				Driver: driver, AllowMultipleAllocations: d.AllowMultipleAllocations,
 				Attributes: d.Attributes, Capacity: d.Capacity,
@@ -130,7 +141,7 @@ func (c *Content) grow() {
 	}
 }
 
-// appendContent encodes all that selectors and capacity requests can see, in a fixed order.
+// appendContent encodes all that selectors can see except the capacities, in a fixed order.
 // Strings are prefixed with their lengths, so different contents have different encodings.
 func appendContent(key []byte, driver string, d *resourceapi.Device) []byte {
 	key = appendText(key, driver)
@@ -140,6 +151,10 @@ func appendContent(key []byte, driver string, d *resourceapi.Device) []byte {
 		key = appendText(key, string(name))
 		key = appendAttribute(key, d.Attributes[name])
 	}
+	return key
+}
+
+func appendCapacities(key []byte, d *resourceapi.Device) []byte {
 	for _, name := range slices.Sorted(maps.Keys(d.Capacity)) {
 		spec := d.Capacity[name]
 		key = appendText(key, string(name))
