@@ -48,8 +48,6 @@ func (r *release) fillOrderAndBack(t *testing.T, values ...string) {
 			must(t, step.Compare(r.kubectl(t, strings.Fields(step.Command)[1:]...)))
 		}
 	}
-	labels := []string{"get", "nodes", "--output=jsonpath={.items[*].metadata.labels}"}
-	before := r.kubectl(t, labels...)
 
 	r.holders = map[string]types.UID{}
 	r.runWithGPUs(t, 1, "small-0")
@@ -59,6 +57,11 @@ func (r *release) fillOrderAndBack(t *testing.T, values ...string) {
 	r.runWithGPUs(t, 1, "small-0", "small-1")
 	r.runWithGPUs(t, 8, "large")
 	r.awaitOutput(t, "node-b node-a node-a", "get", "pods", "--output=jsonpath={..nodeName}")
+
+	// The labels that nodes get for their claims outlast the rollback too.
+	r.awaitOutput(t, "off-for-claims off-for-claims", "get", "nodes", `--output=jsonpath={.items[*].metadata.labels.nvidia\.com/gpu\.deploy\.mig-manager}`)
+	labels := []string{"get", "nodes", "--output=jsonpath={.items[*].metadata.labels}"}
+	before := r.kubectl(t, labels...)
 
 	r.deploy(t, current, values...)
 	r.awaitOutput(t, "", "run", "p", "--image=none", "--dry-run=server", "--output=jsonpath={.spec.affinity}")
