@@ -76,7 +76,7 @@ func noGPUs(r shell.Rig, namespace string) {
 		"two":       podSpec("", "{name: a, resourceClaimTemplateName: own}, {name: b, resourceClaimTemplateName: own}"),
 	} {
 		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: %s}, spec: %s}`, name, namespace, spec)
-		r.Await("exceeded quota: no-gpus", "kubectl events -n "+namespace+" --for=pod/"+name)
+		r.Await("exceeded quota: gpus", "kubectl events -n "+namespace+" --for=pod/"+name)
 		r.Await("^Pending$", "kubectl get pod -o jsonpath={.status.phase}{.spec.nodeName} -n "+namespace+" "+name)
 	}
 	if refusal := create(r, namespace, claim("{name: gpu, exactly: {deviceClassName: gpu.apportion.dev}}")); !strings.Contains(refusal, "exceeded quota") {
