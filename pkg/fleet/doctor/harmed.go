@@ -81,7 +81,7 @@ func (c *cluster) checkOverruns(ctx context.Context) (found Findings, _ error) {
 
 			if pod.UID == event.InvolvedObject.UID && (wholeCluster(c) || pod.Spec.NodeName == c.Node) {
 				named[name] = true
-				found.warnOfNode(pod.Spec.NodeName, fmt.Sprintf("%s: pod %s %s; see apportion explain %[2]s", overrun.reason, name, overrun.what))
+				found.warnOfNode(pod.Spec.NodeName, fmt.Sprintf("%s: pod %s %s; see apportion explain %s -n %s", overrun.reason, name, overrun.what, pod.Name, pod.Namespace))
 			}
 		}
 	}

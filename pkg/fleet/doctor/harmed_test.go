@@ -45,7 +45,7 @@ func TestDoctorNamesOnlyTheOverrunningPodsThatStillExist(t *testing.T) {
 	}
 
 	found, err := (&cluster{Options: Options{Client: fake.NewClientset(objects...)}}).checkOverruns(t.Context())
-	if got := found.NodeWarnings["a"]; err != nil || len(got) != 1 || !strings.Contains(got[0], "pod team/notebook") {
+	if got := found.NodeWarnings["a"]; err != nil || len(got) != 1 || !strings.HasSuffix(got[0], "apportion explain notebook -n team") {
 		t.Errorf("the warnings are %q, and the error is %v", got, err)
 	}
 }
