@@ -136,7 +136,9 @@ func digestOf(templates []Template) (digest, error) {
 		fmt.Fprintf(hash, "%q%q%q", t.Driver, t.Pool, t.Bindings)
 		writeHeld(hash, t.Held)
 		for _, slice := range t.Slices {
-			data, err := (&resourceapi.ResourceSliceSpec{Devices: slice.Devices, SharedCounters: slice.SharedCounters}).Marshal()
+			// Marshal stores the text of each quantity in it, and other goroutines may be reading the templates.
+			spec := resourceapi.ResourceSliceSpec{Devices: slice.Devices, SharedCounters: slice.SharedCounters}
+			data, err := spec.DeepCopy().Marshal()
 			if err != nil {
 				return digest{}, err
 			}

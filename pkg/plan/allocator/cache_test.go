@@ -1,9 +1,11 @@
 package allocator
 
 import (
+	"reflect"
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 )
 
 func TestInstanceTypesThatTwoLoopsDidNotAskForAreForgotten(t *testing.T) {
@@ -33,5 +35,17 @@ func TestTemplatesThatAreMadeAnewAreFoundByContent(t *testing.T) {
 	}
 	if first := look("a"); look("a") != first || look("b") == first {
 		t.Error("equal templates were compiled again, or others were not")
+	}
+}
+
+// The map's explanations and searches read the same templates at once.
+func TestReadingTemplatesDoesNotWriteToThem(t *testing.T) {
+	policy := &resourceapi.CapacityRequestPolicy{Default: resource.NewQuantity(1<<30, resource.BinarySI)}
+	before := policy.DeepCopy()
+	device := resourceapi.Device{Name: "a", Capacity: map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{"memory": {RequestPolicy: policy}}}
+
+	NewCache().templateSet([]Template{{Driver: "d", Slices: []TemplateSlice{{Devices: []resourceapi.Device{device}}}}})
+	if !reflect.DeepEqual(policy, before) {
+		t.Errorf("the default is %#v, and was %#v", policy.Default, before.Default)
 	}
 }
