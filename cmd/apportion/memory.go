@@ -16,7 +16,7 @@ import (
 // The sizes in bytes that the heap should keep to, if what is in use allows it.
 const (
 	planningHeap = 768 << 20
-	ownersHeap   = 336 << 20
+	ownersHeap   = 384 << 20
 )
 
 // manyPending is the number of pods from which a plan makes so much garbage that to collect it more
