@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -97,19 +96,16 @@ func (c *cluster) checkLeftPods(ctx context.Context) (found Findings, _ error) {
 
 // checkNVIDIANodes takes Apportion's pods by node, and reports those whose GPUs NVIDIA's driver offers.
 func (c *cluster) checkNVIDIANodes(ctx context.Context, pods map[string][]string) (found Findings, _ error) {
-	for _, node := range slices.Sorted(maps.Keys(pods)) {
-		selector := fields.Set{resourceapi.ResourceSliceSelectorNodeName: node, resourceapi.ResourceSliceSelectorDriver: drivername.NVIDIA}
-		published, err := c.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: selector.String()})
-		if err != nil {
-			return found, err
+	offering := sets.New[string]()
+	err := c.eachSlice(ctx, drivername.NVIDIA, sets.KeySet(pods), func(node string, slice *resourceapi.ResourceSlice) {
+		if len(slice.Spec.Devices) > 0 && drivername.IsNVIDIADevice(slice.Spec.Driver, slice.Spec.Devices[0].Name) {
+			offering.Insert(node)
 		}
+	})
 
-		if slices.ContainsFunc(published.Items, func(slice resourceapi.ResourceSlice) bool {
-			return len(slice.Spec.Devices) > 0 && drivername.IsNVIDIADevice(slice.Spec.Driver, slice.Spec.Devices[0].Name)
-		}) {
-			found.addProblem(fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
-				node, strings.Join(slices.Compact(slices.Sorted(slices.Values(pods[node]))), ", ")))
-		}
+	for _, node := range sets.List(offering) {
+		found.addProblem(fmt.Sprintf("Node %s runs NVIDIA's DRA driver, which can give the GPUs of Apportion's pods to other pods; delete these pods: %s",
+			node, strings.Join(slices.Compact(slices.Sorted(slices.Values(pods[node]))), ", ")))
 	}
-	return found, nil
+	return found, err
 }

@@ -9,7 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
@@ -25,33 +25,33 @@ func (c *cluster) checkBrokenGPUs(ctx context.Context) (found Findings, _ error)
 		return key == devicemodel.TaintMissing || (key == devicemodel.TaintHealth && health.Action(taint.Value).IsUnhealthy())
 	}
 
+	suspects := sets.New[string]()
 	for _, node := range c.gpuNodes {
-		if isReady(node.Status) && node.Status.HealthyGPUs == node.Status.GPUs {
-			continue
+		if !isReady(node.Status) || node.Status.HealthyGPUs != node.Status.GPUs {
+			suspects.Insert(node.Name)
 		}
-		onNode := fields.Set{resourceapi.ResourceSliceSelectorDriver: c.Driver, resourceapi.ResourceSliceSelectorNodeName: node.Name}
-		published, err := c.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: onNode.String()})
-		if err != nil {
-			return found, err
-		}
+	}
 
-		var broken []string
-		for _, slice := range published.Items {
-			for _, device := range slice.Spec.Devices {
-				if slices.ContainsFunc(device.Taints, isBroken) {
-					broken = append(broken, deviceset.GPUOf(device.Name))
-				}
+	broken := map[string][]string{}
+	err := c.eachSlice(ctx, c.Driver, suspects, func(node string, slice *resourceapi.ResourceSlice) {
+		for _, device := range slice.Spec.Devices {
+			if slices.ContainsFunc(device.Taints, isBroken) {
+				broken[node] = append(broken[node], deviceset.GPUOf(device.Name))
 			}
 		}
-		slices.Sort(broken)
-		for _, gpu := range slices.Compact(broken) {
+	})
+
+	// The warnings are kept by node, so the order of the nodes does not show.
+	for node, gpus := range broken {
+		slices.Sort(gpus)
+		for _, gpu := range slices.Compact(gpus) {
 			claims, _ := c.allClaims(ctx) // checkPods returns that error.
-			if pods := podsOn(claims, node.Name, func(other string) bool { return other == gpu }); len(pods) > 0 {
-				found.warnOfNode(node.Name, "These pods hold the broken GPU "+gpu+", or a part of it: "+display.Some(pods, 10))
+			if pods := podsOn(claims, node, func(other string) bool { return other == gpu }); len(pods) > 0 {
+				found.warnOfNode(node, "These pods hold the broken GPU "+gpu+", or a part of it: "+display.Some(pods, 10))
 			}
 		}
 	}
-	return found, nil
+	return found, err
 }
 
 // checkOverruns names the pods that have overrun their shares, for as long as their Events last. A tenant

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,17 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 
 	if got := s.check("").NodeWarnings["a"]; !slices.Equal(got, []string{"These pods hold the broken GPU gpu-11111111, or a part of it: team/lost"}) {
 		t.Errorf("the warnings are %q", got)
+	}
+
+	// When many nodes fail at once, the answer is the same, and takes no request for each of them.
+	forOne := s.requests
+	for i := range 200 {
+		name := fmt.Sprint("failed-", i)
+		s.add("gpunodes", &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: name}})
+		s.add("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}})
+	}
+	if got := s.check("").NodeWarnings["a"]; len(got) != 1 || !strings.HasSuffix(got[0], "team/lost") || s.requests > forOne {
+		t.Errorf("the warnings are %q, after %d requests in place of %d", got, s.requests, forOne)
 	}
 }
 
