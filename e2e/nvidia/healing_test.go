@@ -57,18 +57,24 @@ func TestAnIdleNodeHealsAfterAnyFailedCallAtItsStart(t *testing.T) {
 		n := m.startPlugin("--poll-interval=1s")
 		n.observe(3 * time.Second)
 		healthy := n.facts()
-		calls := slices.DeleteFunc(slices.Collect(maps.Keys(m.takeCalls())), func(c call) bool { return c.command == otherCall || c.pid != n.plugin.PID() })
+		counts := m.takeCalls()
+		maps.DeleteFunc(counts, func(c call, _ int) bool { return c.command == otherCall || c.pid != n.plugin.PID() })
 		noError(t, n.plugin.Kill())
 
-		for _, faults := range plan(calls, rand.New(rand.NewPCG(1, 0)), true) {
-			t.Logf("faults: %v", faults)
-			for _, f := range faults {
-				m.inject(f)
+		// One command can read several facts, such as the MIG mode and then the brand, so its later calls fail too.
+		for spared := range 4 {
+			maps.DeleteFunc(counts, func(_ call, count int) bool { return count <= spared })
+			for _, faults := range plan(slices.Collect(maps.Keys(counts)), rand.New(rand.NewPCG(1, 0)), true) {
+				t.Logf("faults after %d calls: %v", spared, faults)
+				for _, f := range faults {
+					f.spared = spared
+					m.inject(f)
+				}
+				n := m.startPlugin("--poll-interval=1s")
+				m.repair()
+				n.awaitFacts(healthy)
+				noError(t, n.plugin.Kill())
 			}
-			n := m.startPlugin("--poll-interval=1s")
-			m.repair()
-			n.awaitFacts(healthy)
-			noError(t, n.plugin.Kill())
 		}
 	})
 }

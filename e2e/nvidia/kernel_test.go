@@ -169,6 +169,8 @@ type fault struct {
 	delay   time.Duration
 	// once has each process meet the fault only once.
 	once bool
+	// spared is the number of calls that pass before the fault begins.
+	spared int
 }
 
 func (f fault) String() string { return fmt.Sprintf("%s=%#x@%d", f.command, f.status, f.gpu) }
@@ -188,7 +190,7 @@ func (m *machine) inject(f fault) {
 	if f.once {
 		once = 1
 	}
-	m.control("fault", f.gpu, uint32(f.command), f.status, f.delay.Milliseconds(), once)
+	m.control("fault", f.gpu, uint32(f.command), f.status, f.delay.Milliseconds(), once, f.spared)
 }
 
 // silence has each call that needs the GPU's firmware time out. The real module waits 6 seconds.

@@ -103,12 +103,19 @@ func TestMIG(t *testing.T) {
 	}
 }
 
+// allPlacementsReadable ends the failure of migGPU's third profile, for which each reading would be a full one.
+func allPlacementsReadable(*nvml.GpuInstanceProfileInfo) ([]nvml.GpuInstancePlacement, nvml.Return) {
+	return []nvml.GpuInstancePlacement{{Start: 0, Size: 1}}, nvml.SUCCESS
+}
+
 // A node that makes partitions all the time reads all its GPUs after each.
 func TestAnEventDoesNotReadAgainWhatAGPUIs(t *testing.T) {
 	instances := map[uint32][]nvml.GpuInstanceInfo{}
 	dev := migGPU(nvml.DEVICE_MIG_ENABLE, instances, nil)
+	dev.GetGpuInstancePossiblePlacementsFunc = allPlacementsReadable
 	n := NewNVML(Options{Library: newFakeLibrary(dev), SysFS: sysFS("0000:07:00.0")})
-	want := snapshot(t, n)
+	snapshot(t, n)
+	want := snapshot(t, n) // The second reading confirms the profiles.
 	// The mock panics if it is called for these.
 	dev.GetNameFunc, dev.GetGpuInstanceProfileInfoFunc, dev.GetNvLinkStateFunc = nil, nil, nil
 	instances[19] = []nvml.GpuInstanceInfo{{Id: 2, ProfileId: 19, Placement: nvml.GpuInstancePlacement{Start: 0, Size: 1}}}
@@ -116,6 +123,24 @@ func TestAnEventDoesNotReadAgainWhatAGPUIs(t *testing.T) {
 	got, _, err := n.look(t.Context(), nil, false)
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Errorf("after an event: %v, node (-want +got):\n%s", err, diff)
+	}
+}
+
+// Driver 535 answers so if a call times out while it reads the profile.
+func TestAProfileThatIsNotSupportedOnlyOnceIsFoundByTheNextReading(t *testing.T) {
+	dev := migGPU(nvml.DEVICE_MIG_ENABLE, nil, nil)
+	dev.GetGpuInstancePossiblePlacementsFunc = allPlacementsReadable
+	answer := dev.GetGpuInstanceProfileInfoFunc
+	dev.GetGpuInstanceProfileInfoFunc = func(int) (nvml.GpuInstanceProfileInfo, nvml.Return) {
+		dev.GetGpuInstanceProfileInfoFunc = answer
+		return nvml.GpuInstanceProfileInfo{}, nvml.ERROR_NOT_SUPPORTED
+	}
+	n := NewNVML(Options{Library: newFakeLibrary(dev), SysFS: sysFS("0000:07:00.0")})
+	first := snapshot(t, n).GPUs[0].MIG.Profiles
+
+	next, _, err := n.look(t.Context(), nil, false)
+	if err != nil || len(first) != 2 || len(next.GPUs[0].MIG.Profiles) != 3 {
+		t.Errorf("the first reading has the profiles %v, and the next is %+v (%v)", first, next, err)
 	}
 }
 

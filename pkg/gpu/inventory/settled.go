@@ -29,9 +29,11 @@ const settledFor = 10 * time.Minute
 // linksEvery is how often a poll reads the links, of which an H100 has 18.
 const linksEvery = time.Minute
 
-// settled describes the last full reading of a GPU, in which every call was answered.
+// settled describes the last full reading of a GPU.
 type settled struct {
-	at         time.Time
+	at time.Time
+	// failed says that a call failed in it, so that the next poll repeats it.
+	failed     bool
 	migEnabled *bool
 	links      []linkState
 	// linksAt is when the links were last read.
@@ -46,8 +48,8 @@ type linkState struct {
 
 // stillSettled reports whether the facts of the GPU's last full reading still hold.
 func (g *gpuReading) stillSettled() bool {
-	before, complete := g.pass.settled[g.gpu.UUID]
-	if !complete || time.Since(before.at) > settledFor {
+	before := g.pass.settled[g.gpu.UUID]
+	if before.failed || time.Since(before.at) > settledFor {
 		return false
 	}
 
@@ -68,11 +70,13 @@ func (g *gpuReading) stillSettled() bool {
 	})
 }
 
-// settle remembers a full reading. One in which a call failed is repeated at the next poll.
+// settle remembers a full reading, unless the very next reading must repeat it. That is so if it lacks
+// a fact whose failure NVML may remember. It is also so if the number of MIG profiles has changed,
+// because driver 535 reports a profile as not supported if a call times out while it is read.
 func (g *gpuReading) settle() {
-	if g.failed || g.unnamed {
+	if g.lacking || len(g.gpu.MIG.Profiles) != len(g.pass.known[g.gpu.PCIBusID].MIG.Profiles) {
 		delete(g.pass.settled, g.gpu.UUID)
 		return
 	}
-	g.pass.settled[g.gpu.UUID] = settled{at: time.Now(), migEnabled: g.gpu.MIG.Enabled, links: g.links, linksAt: time.Now()}
+	g.pass.settled[g.gpu.UUID] = settled{at: time.Now(), failed: g.failed, migEnabled: g.gpu.MIG.Enabled, links: g.links, linksAt: time.Now()}
 }

@@ -72,6 +72,7 @@ func TestAnIdleSourceRepeatsNoSearchAndNoFixedFact(t *testing.T) {
 	must(t, err)
 	source, await := poll(t, m)
 	await("the first reading", func(inventory.GPU) bool { return true })
+	read(t, source) // The second reading confirms the profiles.
 
 	must(t, m.CountCalls())
 	calls := map[string]int{}
