@@ -115,7 +115,8 @@ func TestNewPodsStartOnANodeThatHasBeenDrainingForSixMinutes(t *testing.T) {
 
 	r.run(plugin)
 	r.wantCapacity(1, 2, 1)
-	r.wantGPUNode("Fenced DevicePlugin true")
+	// The kubelet plugin has set the label that keeps a device plugin away, which this one ignores.
+	r.wantGPUNode("Switching DevicePlugin true")
 }
 
 // rig is a cluster of one node with five GPUs and the driver.

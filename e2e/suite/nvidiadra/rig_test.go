@@ -26,8 +26,8 @@ type rig struct {
 
 const (
 	gpus = "t4:3"
-	// fakeValues are all that the tests add to the values of preflight.
-	fakeValues = `echo 'fake: {enabled: true, gpus: "` + gpus + `"}' >> values.yaml`
+	// fakeValues are all that the tests add to the values of preflight. The nodes have no registry to pull from.
+	fakeValues = `echo 'fake: {enabled: true, gpus: "` + gpus + `"}' >> values.yaml && echo 'image: {pullPolicy: Never}' >> values.yaml`
 )
 
 func start(t *testing.T, name string) rig {

@@ -142,7 +142,7 @@ func TestTheDocumentedStepsGiveAPodItsGPU(t *testing.T) {
 	p.awaitRefusal(t, "insufficient quota to match these scopes", append(pod, `--overrides={"spec": {"priorityClassName": "system-node-critical"}}`)...)
 	p.awaitRefusal(t, `violates PodSecurity "baseline`, append(pod, "--privileged")...)
 
-	p.shell(t, installCommands(t)+" --set fake.enabled=true,fake.gpus=t4:2,fake.layout="+fromChart)
+	p.shell(t, installCommands(t)+" --set image.pullPolicy=Never,fake.enabled=true,fake.gpus=t4:2,fake.layout="+fromChart)
 	for _, node := range nodes {
 		p.applyFor(t, node.name, "testdata/workload.yaml")
 	}
