@@ -113,7 +113,7 @@ func without(r *rig) {
 	r.Must(err)
 	for manifest := range strings.SplitSeq(string(manifests), "\n---\n") {
 		if strings.Contains(manifest, "\nkind: MutatingAdmissionPolicy") {
-			r.Kubectl(manifest, "create", "-f", "-")
+			r.Kubectl(manifest, "apply", "-f", "-") // The rig has installed some of them.
 		}
 	}
 	tolerates := func(pod *corev1.Pod) bool {
