@@ -9,9 +9,11 @@ import (
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
-// allocates creates a pod that takes memory of its GPU. spec and resources are fields in YAML.
+// allocates creates a pod that takes memory of its GPU, without the memory library. spec and resources are
+// fields in YAML.
 func allocates(r shell.Rig, name, memory, spec, resources string) {
-	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {terminationGracePeriodSeconds: 1, %s
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default, annotations: {apportion.dev/memory-library: "false"}},
+		spec: {terminationGracePeriodSeconds: 1, %s
 		volumes: [{name: machine, hostPath: {path: %s}}],
 		containers: [{name: main, image: %q, imagePullPolicy: Never, volumeMounts: [{name: machine, mountPath: %[3]s}], resources: {%[5]s},
 		command: [apportion, fake, allocate, --machine=%[3]s, --gpu=visible, --hold, %[6]s]}]}}`, name, spec, cluster.MachineDir, image.DriverName, resources, memory)
@@ -27,6 +29,24 @@ func TestWithDefaultValues(t *testing.T) {
 	r.Step("the check sees a process killed", func(r shell.Rig) {
 		r.Await(`overrun +pass`, "apportion check --timeout 3m")
 		r.Await(`apportion_overrun_kills_total\{result="success"\} 1\n`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod("kubelet-plugin")+":8080/proxy/metrics")
+	})
+
+	r.Step("the plugin's log says what was killed and why", func(r shell.Rig) {
+		const share = "limits: {apportion.dev/gpu-memory: 19Gi}"
+		// With the second GPU in use, both shares are on one.
+		allocates(r, "whole", "1Gi", "", "limits: {nvidia.com/gpu: 1}")
+		allocates(r, "server", "72Gi", "restartPolicy: Never,", share)
+		r.Await("pod/server", "kubectl get events --field-selector reason=MemoryOverrun")
+		allocates(r, "neighbor", "1Gi", "", share)
+		r.Await("^137$", "kubectl get pod server -o jsonpath={.status.containerStatuses[0].state.terminated.exitCode}")
+		r.Await(`Process \d+ \("apportion"\), which used 73728Mi, was killed`, "kubectl events --for=pod/server")
+
+		logs := "kubectl logs -n apportion-system --all-containers " + pod("kubelet-plugin")
+		r.Await(`Process killed .*pod="default/server" container="main" pid=[1-9]\d* program="apportion" .*processBytes=77309411328 .*allowedBytes=20401094656 deviceReservedBytes=40802189312 deviceUsedBytes=[1-9]`, logs)
+		if strings.Contains(r.Do(logs), "--gpu=visible") {
+			r.Error("the log has the arguments of the killed process")
+		}
+		r.Do("kubectl delete pod whole server neighbor")
 	})
 
 	r.Step("a pod that waits for a volume is billed", func(r shell.Rig) {

@@ -187,11 +187,13 @@ func (r *rig) claim(name string, request resourceapi.ExactDeviceRequest) {
 	r.must(err)
 }
 
-// pod creates a pod that allocates memory of its claim's device at once, and keeps it.
+// pod creates a pod that allocates memory of its claim's device at once, and keeps it. It declines the
+// memory library, which would refuse an overrun.
 func (r *rig) pod(name, claim, memory string) {
 	r.t.Helper()
 	pod := workload.UsesClaim(name, claim)
 	pod.Labels = map[string]string{"name": name}
+	pod.Annotations = map[string]string{"apportion.dev/memory-library": "false"}
 	pod.Spec.Volumes = []corev1.Volume{{Name: "machine", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: cluster.MachineDir}}}}
 	c := &pod.Spec.Containers[0]
 	c.Image, c.ImagePullPolicy = image.DriverName, corev1.PullNever

@@ -2,15 +2,18 @@ package driver
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/fake/fakegpu"
+	"apportion.dev/apportion/pkg/node/overrun"
 )
 
 // wantOverrun waits for the reason of a claim's condition MemoryOverrun, empty for no condition.
@@ -95,6 +98,16 @@ func TestOverrunsOfAGPUAndOfAPartitionAreReported(t *testing.T) {
 	if listed := o.driver.Status().Overruns; listed != nil {
 		t.Errorf("the GPUNode lists %v, although no class asks for eviction", listed)
 	}
+
+	// The share of a pod that is being deleted is leaving, and no other.
+	deleted := started(newPod("modest", "claim-modest"))
+	deleted.DeletionTimestamp = &metav1.Time{Time: time.Now()}
+	o.setPod(deleted)
+	o.eventually("only the share of the terminating pod is leaving", func() bool {
+		holds, err := o.active().overruns.holds()
+		leaving := slices.DeleteFunc(holds, func(h overrun.Hold) bool { return !h.Leaving })
+		return err == nil && len(leaving) == 1 && leaving[0].Claim.Name == "claim-modest"
+	})
 
 	// What the last plugin said does not outlive it.
 	o.stop()

@@ -2,10 +2,13 @@ package overrun
 
 import (
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"apportion.dev/apportion/pkg/ownership"
 )
 
 // byDefault is a share with the default settings. Its size is in GiB.
@@ -42,6 +45,7 @@ func TestWhichProcessIsKilled(t *testing.T) {
 	reported := func(h *Hold) { h.Kill = false }
 	underMPS := func(h *Hold) { h.MPS = true }
 	limited := func(h *Hold) { h.Limited = true }
+	leaving := func(h *Hold) { h.Leaving = true }
 	elsewhereUnderMPS := changed(byDefault("v", 20, "a"), func(h *Hold) {
 		h.UUID = "GPU-2"
 		h.MPS = true
@@ -63,6 +67,10 @@ func TestWhichProcessIsKilled(t *testing.T) {
 		"an excess of 1 GiB":                   {[]Hold{a, byDefault("t", 60, "b")}, memory{1: 21 * gi}, nil},
 		"an excess above 1 GiB":                {[]Hold{a, byDefault("t", 60, "b")}, memory{1: 21*gi + 1}, []int{1}},
 		"it is terminating":                    {[]Hold{terminating(a, 0), b}, memory{1: 70 * gi}, nil},
+		"the neighbor is leaving":              {[]Hold{a, changed(b, leaving)}, memory{1: 70 * gi, 2: 5 * gi}, nil},
+		"it takes only a leaving pod's memory": {[]Hold{a, changed(b, leaving), c}, memory{1: 60 * gi}, nil},
+		"it also takes a staying pod's memory": {[]Hold{a, changed(b, leaving), c}, memory{1: 60*gi + 1}, []int{1}},
+		"two containers fit in their share":    {[]Hold{byDefault("s", 60, "a", "b"), c}, memory{1: 50 * gi, 2: 10 * gi}, nil},
 		"its class or its record says Report":  {[]Hold{changed(a, reported), b}, memory{1: 70 * gi}, nil},
 		"one of its two shares says Report":    {[]Hold{a, changed(byDefault("u", 1, "a"), reported), b}, memory{1: 70 * gi}, nil},
 		"it is a client of MPS":                {[]Hold{changed(a, underMPS), b}, memory{1: 70 * gi}, nil},
@@ -123,25 +131,181 @@ func TestAKillNeedsTwoReadingsInARow(t *testing.T) {
 	})
 }
 
-func TestTheNextKillWaitsUntilNVMLHasDroppedTheLast(t *testing.T) {
+// afterAKill runs a test in which process 1 has just been killed, and process 2 is the next offender.
+func afterAKill(t *testing.T, test func(*node)) {
 	onNode(t, []Hold{byDefault("s", 20, "a"), byDefault("t", 20, "b"), byDefault("u", 40)}, func(n *node) {
 		n.use(1, 40*gi)
 		n.use(2, 30*gi)
 		n.killedAfter(6, 1)
+		test(n)
+	})
+}
 
-		// The process has ended, so its container is no longer known, and one reading fails.
-		n.set(func() {
-			delete(n.containers, 1)
-			n.memoryErr = errors.New("busy")
-		})
+func TestTheNextKillWaitsUntilTheLastProcessHasEnded(t *testing.T) {
+	afterAKill(t, func(n *node) {
+		n.set(func() { n.memoryErr = errors.New("busy") })
 		n.killedAfter(3, 1)
 		n.set(func() { n.memoryErr = nil })
-		n.killedAfter(60, 1)
+		n.killedAfter(15, 1)
 
 		n.set(func() { delete(n.memory, 1) })
 		n.killedAfter(3, 1)
 		n.killedAfter(3, 1, 2)
 	})
+}
+
+func TestAKilledProcessWhoseMemoryStaysDoesNotProtectLaterOffenders(t *testing.T) {
+	t.Run("it is in no container", func(t *testing.T) {
+		afterAKill(t, func(n *node) {
+			n.set(func() { delete(n.containers, 1) })
+			n.killedAfter(3, 1)
+			n.killedAfter(3, 1, 2)
+		})
+	})
+	t.Run("its parent does not reap it", func(t *testing.T) {
+		afterAKill(t, func(n *node) {
+			n.killedAfter(30, 1)
+			n.killedAfter(3, 1, 2)
+			n.killedAfter(600, 1, 2)
+		})
+	})
+}
+
+func TestTheMemoryOfAnEndedProcessIsOnlyReported(t *testing.T) {
+	onNode(t, []Hold{evicting(byDefault("s", 20, "a")), byDefault("t", 20, "b")}, func(n *node) {
+		n.use(1, 70*gi)
+		n.after(3, NoneSeen)
+
+		// Process 1 ends, and the container starts a program that fits.
+		n.set(func() { n.containers = map[int]string{3: "a"} })
+		n.use(3, 5*gi)
+		n.after(600, Above)
+		n.killedAfter(0)
+
+		// An unrelated process of the container gets the ID.
+		n.set(func() { n.containers[1] = "a" })
+		n.after(60, NoneSeen)
+		n.killedAfter(0)
+	})
+}
+
+func TestAStandingOverrunEndsBeforeANewNeighborStarts(t *testing.T) {
+	server := byDefault("s", 19, "a")
+	for name, test := range map[string]struct {
+		before, now uint64
+		want        []int
+	}{
+		"it takes the neighbor's memory":  {72 * gi, 72 * gi, []int{1}},
+		"it leaves room for the neighbor": {61 * gi, 61 * gi, nil},
+		"it has just freed its memory":    {72 * gi, 19 * gi, nil},
+		"it has just begun":               {19 * gi, 72 * gi, nil},
+		"it has just grown":               {30 * gi, 72 * gi, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onNode(t, []Hold{server}, func(n *node) {
+				n.use(1, test.before)
+				n.killedAfter(60)
+
+				n.use(1, test.now)
+				n.set(func() { n.holds = []Hold{server, byDefault("t", 19)} })
+				n.wakeOften()
+				n.killedAfter(0, test.want...)
+			})
+		})
+	}
+}
+
+// wakeOften stands for many claims that are prepared at one moment.
+func (n *node) wakeOften() {
+	for range 5 {
+		n.watchdog.Wake()
+		synctest.Wait()
+	}
+}
+
+func TestNewClaimsNeitherHastenNorDelayTheConfirmation(t *testing.T) {
+	onNode(t, []Hold{byDefault("s", 20, "a"), byDefault("t", 20, "b")}, func(n *node) {
+		n.use(1, 70*gi)
+		n.after(3, NoneSeen)
+		n.wakeOften()
+		n.after(1, NoneSeen)
+		n.killedAfter(0)
+
+		n.after(1, Above)
+		n.killedAfter(0, 1)
+	})
+}
+
+func TestANewClaimAddsNoReadingWithoutAnOverrun(t *testing.T) {
+	onNode(t, []Hold{byDefault("s", 20, "a")}, func(n *node) {
+		n.wakeOften()
+		n.wantCount("calls of NVML", &n.reads, 1)
+	})
+}
+
+// Processes grow, shrink and end while claims are prepared. Each kill is compared with a plain sum.
+func TestNoProcessIsKilledWhileTheContainersOfItsShareFit(t *testing.T) {
+	holds := []Hold{byDefault("s", 20, "a", "b"), byDefault("t", 20, "c"), byDefault("u", 40)}
+	containers := map[int]string{1: "a", 2: "a", 3: "b", 4: "c", 5: "c"}
+	inShareWith := map[int][]int{1: {1, 2, 3}, 2: {1, 2, 3}, 3: {1, 2, 3}, 4: {4, 5}, 5: {4, 5}}
+	random := rand.New(rand.NewPCG(1, 2))
+
+	onNode(t, holds, func(n *node) {
+		n.set(func() { n.containers = containers })
+		kills := 0
+		for range 3000 {
+			n.use(1+random.IntN(len(containers)), random.Uint64N(16*gi))
+			if random.IntN(3) == 0 {
+				n.watchdog.Wake()
+			}
+			time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
+			synctest.Wait()
+
+			var killed []int
+			n.set(func() { killed = n.killed[kills:] })
+			for _, victim := range killed {
+				var sum uint64
+				for _, pid := range inShareWith[victim] {
+					sum += n.memory[pid]
+				}
+				if sum <= 20*gi {
+					t.Errorf("process %d was killed while the processes used %v", victim, n.memory)
+				}
+
+				kills++
+				n.set(func() { delete(n.memory, victim) })
+				time.Sleep(interval) // NVML drops the ID before it is used again.
+				synctest.Wait()
+			}
+		}
+
+		if kills < 100 {
+			t.Errorf("only %d processes were killed, which is too few for this test", kills)
+		}
+	})
+}
+
+func TestAShareIsLeavingOnceNoPodStays(t *testing.T) {
+	type states = []ownership.PodState
+	for name, test := range map[string]struct {
+		pods states
+		want bool
+	}{
+		"its pod has not started":      {states{ownership.Waiting}, false},
+		"its pod runs":                 {states{ownership.Running}, false},
+		"its pod is being deleted":     {states{ownership.Terminating}, true},
+		"its pod has ended":            {states{ownership.Gone}, true},
+		"its pod was deleted by force": {nil, true},
+		"a second pod will use it":     {states{ownership.Terminating, ownership.Waiting}, false},
+	} {
+		var owner ownership.Owner
+		for _, state := range test.pods {
+			owner.Consumers = append(owner.Consumers, ownership.Consumer{State: state})
+		}
+		if got := IsLeaving(&owner); got != test.want {
+			t.Errorf("%s: leaving is %v, want %v", name, got, test.want)
+		}
+	}
 }
 
 func TestAShareUnderNVMLsLimitIsReadOnlyOnceItHasTwoContainers(t *testing.T) {

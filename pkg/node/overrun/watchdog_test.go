@@ -65,7 +65,7 @@ func onNode(t *testing.T, holds []Hold, test func(*node)) {
 				n.set(func() { id, ok = n.containers[pid], !n.noProc })
 				return id, ok
 			},
-			Stepped: func(before, now View) {
+			Stepped: func(_ context.Context, before, now View) {
 				for _, k := range now.Kills {
 					n.set(func() { n.killed = append(n.killed, k.PID) })
 				}
