@@ -29,11 +29,11 @@ func (o *fakeOptions) allocateCommand() *cobra.Command {
 		Short: "Allocate GPU memory, and compute, as a process in a container does",
 		Long: `Allocates amounts of the GPU's memory one after the other, for the cgroup that the
 command runs in, and frees them at its end. It ends with exit status 3 at the first
-amount that is refused: because of the cgroup's limit, or because the GPU is full. In
-a container it needs the machine's directory, writable, and the GPU's device node.
---gpu may also be the UUID of a MIG device, or "visible": the first GPU or MIG device
-whose device nodes are in /dev. With --sm-percent it keeps the device busy as long as
-it runs; then no SIZE is needed.`,
+amount that is refused: by the cgroup's limit, by the container's share, or by a full
+GPU. In a container it needs the machine's directory, writable, and the GPU's device
+node. --gpu may also be the UUID of a MIG device, or "visible": the first GPU or MIG
+device whose device nodes are in /dev. With --sm-percent it keeps the device busy as
+long as it runs; then no SIZE is needed.`,
 		Example: `apportion fake allocate --gpu 0 9Gi 2Gi
 apportion fake allocate --gpu visible --sm-percent 40 --hold 9Gi`,
 	}, func(m *fakegpu.Machine, sizes []string) (string, error) {

@@ -174,6 +174,18 @@ func cuMemAlloc_v2(to *C.ulonglong, bytes C.size_t) C.int {
 	})
 }
 
+//export cuMemFree_v2
+func cuMemFree_v2(address C.ulonglong) C.int {
+	return inContext(func(c *cudaContext) error {
+		bytes := c.memory.remove(uint64(address))
+		if bytes == 0 {
+			return errInvalidValue
+		}
+		c.used -= bytes
+		return c.allocator.Free(bytes)
+	})
+}
+
 //export cuMemcpyDtoH_v2
 func cuMemcpyDtoH_v2(to unsafe.Pointer, from C.ulonglong, bytes C.size_t) C.int {
 	return inContext(func(c *cudaContext) error {

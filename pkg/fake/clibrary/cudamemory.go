@@ -19,6 +19,17 @@ func (m *deviceMemory) add(bytes uint64) uint64 {
 	return start
 }
 
+// remove returns the bytes of the allocation that starts at an address, or 0. The address is not used again.
+func (m *deviceMemory) remove(start uint64) uint64 {
+	for i, s := range m.allocations {
+		if s.start == start {
+			m.allocations[i].bytes = 0
+			return s.bytes
+		}
+	}
+	return 0
+}
+
 // has says whether the bytes from an address on are in one allocation.
 func (m *deviceMemory) has(address, bytes uint64) bool {
 	return slices.ContainsFunc(m.allocations, func(s span) bool {

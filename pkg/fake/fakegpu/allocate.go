@@ -53,6 +53,8 @@ type allocation struct {
 	// BusyPercent is the percentage of time the process keeps the device busy. It is in one of
 	// the process's allocations, or in a zero-byte one.
 	BusyPercent uint32 `json:"busyPercent,omitempty"`
+	// Share is the name of the [share] that it counts against, if any.
+	Share string `json:"share,omitempty"`
 	// MPSServer is as in [Process].
 	MPSServer uint32 `json:"mpsServer,omitempty"`
 }

@@ -69,7 +69,7 @@ func (a *Allocator) device() string {
 }
 
 // Allocate takes bytes of the device's memory. It is ErrOutOfMemory if that is more
-// than the cgroup's limit or the device has left.
+// than the cgroup's limit, the container's share or the device has left.
 func (a *Allocator) Allocate(bytes uint64) error {
 	return a.change("allocate memory of", func(v gpuView) error {
 		for _, limit := range v.bindingLimits(a.cgroups) {
@@ -81,9 +81,28 @@ func (a *Allocator) Allocate(bytes uint64) error {
 		if bytes > memory.Free {
 			return &OutOfMemoryError{Asked: bytes, Used: memory.Used + memory.Reserved, Limit: memory.Total}
 		}
-		a.add(v, allocation{Bytes: bytes})
+		a.add(v, allocation{Bytes: bytes, Share: a.share(v).name})
 		return nil
 	})
+}
+
+// Free gives back one allocation of that many bytes.
+func (a *Allocator) Free(bytes uint64) error {
+	return a.change("free memory of", func(v gpuView) error {
+		i := slices.IndexFunc(v.Allocations, func(own allocation) bool { return own.Holder == a.holder.Name() && own.Bytes == bytes })
+		if i < 0 {
+			return inputErrorf("the process has no allocation of %d bytes", bytes)
+		}
+		v.Allocations = slices.Delete(v.Allocations, i, i+1)
+		return nil
+	})
+}
+
+func (a *Allocator) share(v gpuView) share {
+	if m, ok := v.migDevice(a.migDevice); ok {
+		return v.share(&m.gi.ID)
+	}
+	return v.share(nil)
 }
 
 func (a *Allocator) deviceMemory(v gpuView) nvml.Memory_v2 {

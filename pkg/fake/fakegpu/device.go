@@ -121,8 +121,10 @@ func (v gpuView) GetMemoryInfo() nvml.Memory {
 
 const mebibyte = 1 << 20
 
-// GetMemoryInfo_v2 gives the GPU's memory in bytes.
-func (v gpuView) GetMemoryInfo_v2() nvml.Memory_v2 {
+// GetMemoryInfo_v2 gives the GPU's memory in bytes, as this process sees it.
+func (v gpuView) GetMemoryInfo_v2() nvml.Memory_v2 { return v.within(v.share(nil), v.memory()) }
+
+func (v gpuView) memory() nvml.Memory_v2 {
 	total := v.product.Memory.TotalMiB * mebibyte
 	reserved := v.product.Memory.ReservedMiB * mebibyte
 	used := min(max(v.Load.MemoryBytes, memoryOf(v.Load.Processes))+v.allocated(), total-reserved)

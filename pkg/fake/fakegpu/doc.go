@@ -16,8 +16,8 @@
 // Programs allocate memory of a GPU or a MIG device with an [Allocator], and keep it
 // busy. What a cgroup may allocate can be limited through NVML from driver 615 on; limits
 // follow the cgroup's folder, not its name, and memory and work end with the process
-// that has them. Power, energy, utilization and what GPM measures follow from the load
-// and the work of processes over time.
+// that has them. A container with the memory library's files sees a device of its share's size.
+// Power, energy, utilization and what GPM measures follow from the load and the work of processes over time.
 //
 // Faults are methods: a lost GPU, a property that fails, an XID, a recovery action that the
 // driver asks for, memory to be repaired, an unfinished fabric, another driver version, a GPU plugged in or pulled out, a MIG partition made by hand,

@@ -121,7 +121,7 @@ func (v migView) GetMemoryInfo_v2() nvml.Memory_v2 {
 		}
 	}
 	used = min(used, total)
-	return nvml.Memory_v2{Total: total, Used: used, Free: total - used}
+	return v.within(v.share(&v.gi.ID), nvml.Memory_v2{Total: total, Used: used, Free: total - used})
 }
 
 func (v migView) GetMemoryInfo() nvml.Memory {

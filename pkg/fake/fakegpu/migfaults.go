@@ -46,7 +46,7 @@ func (m *Machine) CUDAPartition(uuid string) (CUDAPartition, error) {
 
 func (v migView) cudaPartition() CUDAPartition {
 	p := CUDAPartition{
-		GPU: v.gpuView.uuid, Name: v.GetName(), Multiprocessors: v.compute.Multiprocessors, MemoryBytes: v.profile.MemoryMiB * mebibyte,
+		GPU: v.gpuView.uuid, Name: v.GetName(), Multiprocessors: v.compute.Multiprocessors, MemoryBytes: v.GetMemoryInfo_v2().Total,
 	}
 	if v.state.MIG.SmallPartitions {
 		p.Multiprocessors /= 2

@@ -80,7 +80,7 @@ func (m *Machine) Summary() (Summary, error) {
 }
 
 func (v gpuView) summary(index int) GPUSummary {
-	memory := v.GetMemoryInfo_v2()
+	memory := v.memory()
 	g := GPUSummary{
 		Index: index, Slot: v.Slot, Minor: v.GetMinorNumber(), Product: v.product.Name, ProductName: v.product.ProductName,
 		UUID: v.uuid, PCIBusID: v.slot.PCIBusID(), NUMANode: v.slot.NUMANode(), State: "ok", Failures: v.Failures, Condition: v.Condition,

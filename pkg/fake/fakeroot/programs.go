@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path"
 	"strings"
+
+	"apportion.dev/apportion/pkg/protocol/sharefile"
 )
 
 // smiTemplate is nvidia-smi as a shell script: it must run in any container that
@@ -42,6 +44,7 @@ func smiScript(m Machine) string {
 	cuda := CUDAVersion(m.DriverVersion)
 	script := strings.ReplaceAll(smiTemplate, "@DRIVER@", m.DriverVersion)
 	script = strings.ReplaceAll(script, "@CUDA@", fmt.Sprintf("%d.%d", cuda/1000, cuda%1000/10))
+	script = strings.ReplaceAll(script, "@SHARES@", path.Dir(sharefile.DeviceDir("gpu", nil)))
 	return strings.ReplaceAll(script, "@DEVICES@\n", smiLines(m))
 }
 

@@ -10,6 +10,16 @@ devices() {
 END
 }
 
+# lower_memory lowers memory to the MiB of the container's shares of the GPU, as the memory library does.
+lower_memory() {
+	sum=0
+	for file in "@SHARES@/$uuid"/*; do
+		[ -r "$file" ] && read -r bytes <"$file" || return 0
+		sum=$((sum + bytes / 1048576))
+	done
+	[ "$sum" -ge "$memory" ] || memory=$sum
+}
+
 # each calls "$1" for every GPU and MIG device whose device node is here.
 each() {
 	index=0 shown=no
@@ -53,6 +63,7 @@ row() {
 	if [ "$state" = lost ]; then
 		memory=lost
 	else
+		lower_memory
 		memory="${memory}MiB"
 	fi
 	printf '| %3s  %-46s %-14s %10s |\n' "$index" "$name" "$address" "$memory"
@@ -142,7 +153,11 @@ query() {
 	for field in $2; do
 		case "$field" in
 		name) value=$name ;;
-		memory.total) value=$(devices | grep -F "|$uuid|" | cut -d '|' -f 6) ;;
+		memory.total)
+			memory=$(devices | grep -F "|$uuid|" | cut -d '|' -f 6)
+			lower_memory
+			value=$memory
+			;;
 		driver_version) value=$driver ;;
 		*) value='[N/A]' ;;
 		esac
