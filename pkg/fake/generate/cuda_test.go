@@ -147,6 +147,15 @@ func TestCUDAShowsTheGPUWhoseNodeIsThereAndRunsTheKernel(t *testing.T) {
 	}
 }
 
+func TestCUDAGivesBackWhatIsFreed(t *testing.T) {
+	run := allocating(1 << 30)
+	run.AllocateAndFree = true
+	r := runCUDA(t, newMachine(t, "t4"), run)
+	if r.Error != nil || r.Free.After != r.Free.Before || r.Free.Last != r.Free.Before-1<<30 {
+		t.Errorf("got %+v and %v", r.Free, r.Error)
+	}
+}
+
 func TestCUDARunsTheKernelThatItIsGiven(t *testing.T) {
 	m := newMachine(t, "t4")
 	// Only thread 0 multiplies by 0.

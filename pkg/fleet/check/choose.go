@@ -2,7 +2,6 @@ package check
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -114,14 +112,6 @@ var needs = map[Feature][]need{
 	}, {
 		func(_ *node, d device) bool { return d.memory() > 0 },
 		"GPUs whose memory is not known are shared by count, without limits", "",
-	}, {
-		func(n *node, d device) bool {
-			return d.limited() || usesLibrary(n, d) || major(n.status.DriverVersion) >= gpu.MemoryLimitsSince
-		},
-		"the memory limits of shares are not enforced", fmt.Sprintf("limits need NVIDIA driver %d or newer, or the memory library (docs/guides/memory-library.md)", gpu.MemoryLimitsSince),
-	}, {
-		func(n *node, d device) bool { return d.limited() || usesLibrary(n, d) },
-		"the memory limits of shares are not enforced", "the Node's Event MemoryLimitsUnavailable says why",
 	}},
 	Overrun: {needWhole, {
 		func(n *node, d device) bool { return sharedByMemory(n, d) && overrunShare(d) <= d.memory()/4 },

@@ -67,9 +67,9 @@ func TestChoose(t *testing.T) {
 		},
 		{"only partitions", WholeGPU, one(small(1)), nil, "skipped: no GPU is offered whole"},
 		{"no shares", Share, one(h100(1, func(d *resourceapi.Device) { d.AllowMultipleAllocations = nil })), nil, "skipped: no GPU offers shares"},
-		{"no limits", Share, one(h100(1, with("memoryEnforcement", word("none")))), nil, "skipped: the memory limits of shares are not enforced"},
+		{"without NVML's limits", Share, one(h100(1, with("memoryEnforcement", word("none")))), nil, "a: gpu-00000001"},
 		{
-			"the node that comes closest", Share, []*node{nodeWith("a", h100(1)), nodeWith("b", h100(1, with("memoryEnforcement", word("none"))))},
+			"the node that comes closest", Share, []*node{nodeWith("a", h100(1)), nodeWith("b", h100(1, func(d *resourceapi.Device) { d.AllowMultipleAllocations = nil }))},
 			usedBy(holding("a", "gpu-00000001")), "skipped: no suitable GPU is free",
 		},
 		{"Pascal", MPS, one(h100(1, with("cudaComputeCapability", resourceapi.DeviceAttribute{VersionValue: new("6.1.0")}))), nil, "skipped: GPUs before Volta do not support MPS compute limits"},

@@ -93,11 +93,12 @@ func judgeShare(n *node, d device, r *measure.Report) Row {
 	within, above := r.Allocations[0], r.Allocations[1]
 	got := fmt.Sprintf("a share of %s got %s", display.MiB(share), display.MiB(within.Bytes))
 	if !d.limited() {
+		if err := r.CheckLibrary(share); err != nil {
+			return failed(n.doctor()+"; if the node is ready, "+reportIt, "under the memory library, %v", err)
+		}
 		got = "under the memory library, " + got
 	}
 	switch {
-	case !d.limited() && r.Context.TotalBytes != share:
-		return failed(n.doctor()+", and check that the file is HAMi-core", "the memory library is not in effect: CUDA reports %s for a share of %s", display.MiB(r.Context.TotalBytes), display.MiB(share))
 	case within.Error != nil:
 		return failed(`look for a process outside Kubernetes with "nvidia-smi" on the node; if there is none, `+reportIt,
 			"a share of %s was refused %s: %v", display.MiB(share), display.MiB(within.Bytes), within.Error)

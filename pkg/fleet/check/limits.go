@@ -5,33 +5,17 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
-
-// requestInLimits replaces the claim of a row's pod by an entry in its limits.
-func requestInLimits(pod *corev1.Pod, name corev1.ResourceName, bytes uint64) {
-	pod.Spec.ResourceClaims = nil
-	resources := &pod.Spec.Containers[0].Resources
-	resources.Claims = nil
-	resources.Limits = corev1.ResourceList{name: *resource.NewQuantity(int64(bytes), resource.BinarySI)}
-}
 
 // sharedByMemory reports whether a share that is requested in limits can get the device.
 func sharedByMemory(n *node, d device) bool {
 	shares := d.Capacity[devicemodel.CapacityShares].Value
 	return d.whole() && shares.Value() > 1 && devicemodel.ScaleOf(&d.Device, n.driver).Replicas == 0
-}
-
-// usesLibrary reports whether a share of the device should get the memory library if NVML does not limit it.
-func usesLibrary(n *node, d device) bool {
-	underMPS := n.hasFlag("MPS_LIMIT_SHARES")
-	return meta.FindStatusCondition(n.status.Conditions, fleet.ConditionMemoryLibrary) != nil && sharedByMemory(n, d) && !underMPS
 }
 
 // limits sends a request in limits through the API server and the webhook, as a dry run. It needs no free GPU.
@@ -49,7 +33,9 @@ func (c *checker) limits(ctx context.Context) (Row, error) {
 		name = gpurequest.ShareMemory
 	}
 	pod := newPod(Limits, target{node: n}, "apportion-check-limits", c.Timeout)
-	requestInLimits(pod, name, 1024*mebibyte)
+	pod.Spec.ResourceClaims = nil
+	pod.Spec.Containers[0].Resources.Claims = nil
+	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{name: resource.MustParse("1Gi")}
 
 	pods := c.Client.CoreV1().Pods(pod.Namespace)
 	admitted, err := pods.Create(ctx, pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})

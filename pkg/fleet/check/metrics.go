@@ -18,6 +18,12 @@ import (
 // ownerMetric says who holds a device. Unlike DCGM's fields it cannot be turned off.
 const ownerMetric = "apportion_device_owner_info"
 
+// usedMetric is NVML's figure for the memory of a container's processes.
+const usedMetric = "apportion_share_memory_used_bytes"
+
+// valueLabel has the value of a gauge. Prometheus keeps such names from exporters.
+const valueLabel = "__value__"
+
 // series are the labels of a series, with its metric as __name__.
 type series map[string]string
 
@@ -30,7 +36,7 @@ func parseMetrics(text []byte) ([]series, error) {
 	var all []series
 	for name, family := range families {
 		for _, metric := range family.GetMetric() {
-			s := series{model.MetricNameLabel: name}
+			s := series{model.MetricNameLabel: name, valueLabel: strconv.FormatFloat(metric.GetGauge().GetValue(), 'f', -1, 64)}
 			for _, label := range metric.GetLabel() {
 				s[label.GetName()] = label.GetValue()
 			}
@@ -71,6 +77,14 @@ func (c *checker) scrape(ctx context.Context, n *node) ([]series, error) {
 		return nil, err
 	}
 	return parseMetrics(text)
+}
+
+func (c *checker) canScrape(ctx context.Context, n *node) bool {
+	if !ready(n.exporter) {
+		return false
+	}
+	_, err := c.scrape(ctx, n)
+	return err == nil
 }
 
 // unreadable is the row of an exporter that is ready and cannot be scraped. What only keeps the

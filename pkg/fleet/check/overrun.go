@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	configapi "apportion.dev/apportion/api/resource"
 	"apportion.dev/apportion/api/resource/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/protocol/podevent"
@@ -57,11 +56,8 @@ func (c *checker) overrun(ctx context.Context, t target) (Row, error) {
 		if row, ok := judgeCUDA(p.node, p.report); !ok {
 			return row
 		}
-		if a := p.allocation; a != nil {
-			settings, err := configapi.SettingsFor(p.node.driver, a.Devices.Config, a.Devices.Results[0], false)
-			if err == nil && settings.Memory.Overrun != v1alpha1.OverrunKill {
-				return skipped("", "the DeviceClass does not have overruns killed")
-			}
+		if memory, ok := p.memorySettings(); ok && memory.Overrun != v1alpha1.OverrunKill {
+			return skipped("", "the DeviceClass does not have overruns killed")
 		}
 
 		took := fmt.Sprintf("%s in a share of %s", display.MiB(overrunAllocation(p.device)), display.MiB(overrunShare(p.device)))

@@ -18,7 +18,7 @@ import (
 	"apportion.dev/apportion/api/resource/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
-	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/sharefile"
 )
 
 // component is the label of the check's pods and claims, and the name of their container and request.
@@ -33,11 +33,6 @@ const mebibyte = 1 << 20
 // that takes the sum above it. CUDA's context also counts against the share, and has half of it.
 // The sum is five eighths of the GPU, so nothing but the limit refuses it.
 func shareSizes(gpu device) (share, within, above uint64) {
-	// A request in limits, for the memory library, may land beside other shares. So it tries little beyond its own.
-	if !gpu.limited() {
-		return 2048 * mebibyte, 512 * mebibyte, 1600 * mebibyte
-	}
-
 	eighth := gpu.memory() / 8 / mebibyte * mebibyte
 	return 4 * eighth, 2 * eighth, 3 * eighth
 }
@@ -96,11 +91,14 @@ func demands(feature Feature, driver string, d device) (amounts map[resourceapi.
 	switch feature {
 	case Share:
 		share, _, _ := shareSizes(d)
-		return map[resourceapi.QualifiedName]resource.Quantity{
+		amounts = map[resourceapi.QualifiedName]resource.Quantity{
 			devicemodel.CapacityMemory: *resource.NewQuantity(int64(share), resource.BinarySI),
 			// With all of these the scheduler puts nobody beside the check, whose pod may exceed its share.
 			devicemodel.CapacityShares: d.Capacity[devicemodel.CapacityShares].Value,
-		}, &v1alpha1.GPUConfig{Memory: &v1alpha1.Memory{Enforcement: v1alpha1.EnforcementRequired}}
+		}
+		if d.limited() {
+			return amounts, &v1alpha1.GPUConfig{Memory: &v1alpha1.Memory{Enforcement: v1alpha1.EnforcementRequired}}
+		}
 	case MPS:
 		mps := &v1alpha1.MPS{Enforcement: v1alpha1.EnforcementRequired, ActiveThreadPercentage: new(int32(mpsPercent))}
 		return amounts, &v1alpha1.GPUConfig{Sharing: &v1alpha1.Sharing{MPS: mps}}
@@ -117,6 +115,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 	if feature == Share {
 		_, within, above := shareSizes(t.devices[0])
 		args = append(args, fmt.Sprint("--allocate=", within), fmt.Sprint("--allocate=", above))
+	}
+	if feature == Share && !t.devices[0].limited() {
+		args = append(args, "--allocate-and-free")
 	}
 	if feature == Overrun {
 		args = append(args, fmt.Sprint("--allocate=", overrunAllocation(t.devices[0])))
@@ -166,13 +167,6 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 			}},
 		},
 	}
-	if feature == Overrun {
-		pod.Spec.Containers[0].Resources.Claims[0].Request = component
-	}
-	if feature == Share && !t.devices[0].limited() {
-		share, _, _ := shareSizes(t.devices[0])
-		requestInLimits(pod, gpurequest.ShareMemory, share)
-	}
 	for key := range strings.FieldsSeq(plugin.Annotations["apportion.dev/common-labels"]) {
 		pod.Labels[key] = plugin.Labels[key]
 	}
@@ -183,6 +177,10 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 	}
 	if machine := argument(container(plugin.Spec.InitContainers, "fake-machine"), "--machine"); machine != "" {
 		mountFakeMachine(pod, machine)
+	}
+	if feature == Overrun {
+		pod.Spec.Containers[0].Resources.Claims[0].Request = component
+		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, sharefile.Annotation, "false")
 	}
 	return pod
 }

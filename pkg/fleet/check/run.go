@@ -122,7 +122,7 @@ func (c *checker) row(ctx context.Context, feature Feature) (Row, error) {
 	case Partition:
 		return c.partition(ctx, *t)
 	case Share:
-		return c.try(ctx, Share, *t, func(p *trial) Row { return judgeShare(t.node, p.device, p.report) })
+		return c.share(ctx, *t)
 	case Overrun:
 		return c.overrun(ctx, *t)
 	case MPS:
@@ -179,11 +179,7 @@ func (c *checker) metrics(ctx context.Context, t target) (Row, error) {
 // Without it, the evidence of its removal is that the kubelet lets the pod go, which it does only
 // after Unprepare has succeeded.
 func (c *checker) partition(ctx context.Context, t target) (Row, error) {
-	witness := false
-	if ready(t.node.exporter) {
-		_, err := c.scrape(ctx, t.node)
-		witness = err == nil
-	}
+	witness := c.canScrape(ctx, t.node)
 	var ran *trial
 	var owner series
 	row, err := c.try(ctx, Partition, t, func(p *trial) Row {

@@ -36,6 +36,8 @@ type rig struct {
 	waiting []corev1.Event
 	// webhookErr is the answer to a dry run.
 	webhookErr error
+	// shareReport replaces that of the share's pod.
+	shareReport *measure.Report
 	// scrape answers for the exporter.
 	scrape func(scheme string) (string, error)
 }
@@ -103,6 +105,9 @@ func (r *rig) report() *measure.Report {
 	case Partition:
 		report.Devices[0].Multiprocessors, report.Devices[0].MemoryBytes = 16, 9984<<20
 	case Share:
+		if r.shareReport != nil {
+			return r.shareReport
+		}
 		report.Allocations = []measure.Allocation{{}, {Error: &measure.Error{Code: 2}}}
 	case Overrun:
 		report.Allocations = []measure.Allocation{{}}

@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	configapi "apportion.dev/apportion/api/resource"
+	"apportion.dev/apportion/api/resource/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/measure"
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
@@ -41,6 +43,15 @@ type trial struct {
 	// allocation is nil if the claim has none any more.
 	allocation *resourceapi.AllocationResult
 	report     *measure.Report
+}
+
+// memorySettings are those of the pod's claim and its class. It reports whether they are known.
+func (p *trial) memorySettings() (v1alpha1.MemorySettings, bool) {
+	if p.allocation == nil {
+		return v1alpha1.MemorySettings{}, false
+	}
+	settings, err := configapi.SettingsFor(p.node.driver, p.allocation.Devices.Config, p.allocation.Devices.Results[0], false)
+	return settings.Memory, err == nil
 }
 
 // try runs a row's pod, lets judge look at it while it holds its device, and removes it.
@@ -81,9 +92,6 @@ func (c *checker) create(ctx context.Context, feature Feature, t target, pod *co
 	}
 	if err != nil {
 		return fmt.Errorf("create pod %s/%s: %w", pod.Namespace, pod.Name, err)
-	}
-	if len(pod.Spec.ResourceClaims) == 0 {
-		return nil // The webhook has given it a claim.
 	}
 	claim, err := newClaim(feature, t, created)
 	if err == nil && feature == Channel {

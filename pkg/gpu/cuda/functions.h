@@ -19,6 +19,7 @@
 	F(cuCtxSynchronize, (void), ()) \
 	F(cuMemGetInfo_v2, (size_t *unused, size_t *total), (unused, total)) \
 	F(cuMemAlloc_v2, (CUdeviceptr *address, size_t bytes), (address, bytes)) \
+	F(cuMemFree_v2, (CUdeviceptr address), (address)) \
 	F(cuMemcpyDtoH_v2, (void *to, CUdeviceptr from, size_t bytes), (to, from, bytes)) \
 	F(cuModuleLoadDataEx, (CUmodule *module, const void *image, unsigned count, CUjit_option *options, void **values), \
 		(module, image, count, options, values)) \

@@ -141,6 +141,31 @@ func allocate(bytes uint64) (C.CUdeviceptr, *measure.Error) {
 	return address, failure("cuMemAlloc", code)
 }
 
+func freeBytes() (uint64, *measure.Error) {
+	var free, total C.size_t
+	code := C.call_cuMemGetInfo_v2(&free, &total)
+	return uint64(free), failure("cuMemGetInfo", code)
+}
+
+// allocateAndFree makes 200 allocations, and then frees them. They take 417 MiB, and are both smaller and
+// larger than the blocks of 2 MiB into which CUDA packs small ones.
+func allocateAndFree() *measure.Error {
+	addresses := make([]C.CUdeviceptr, 200)
+	for i := range addresses {
+		var err *measure.Error
+		if addresses[i], err = allocate(uint64(i%16+1) << 18); err != nil {
+			return err
+		}
+	}
+
+	for _, address := range addresses {
+		if err := failure("cuMemFree", C.call_cuMemFree_v2(address)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // kernel is [PTX], loaded into the context, with the memory that it writes to.
 type kernel struct {
 	function C.CUfunction

@@ -19,6 +19,8 @@ const (
 
 // Program says what to do after the kernel has run.
 type Program struct {
+	// AllocateAndFree has many small allocations made and freed first, and adds [measure.Free] to the report.
+	AllocateAndFree bool
 	// Allocations are tried one after the other, in bytes.
 	Allocations []uint64
 	// Hold keeps the memory, and the GPU a little busy, until the context ends.
@@ -95,11 +97,32 @@ func (p Program) useDevice(r *measure.Report, d device) (k kernel, err *measure.
 		return k, err
 	}
 	r.Kernel = judge(numbers, input)
+	if !p.AllocateAndFree {
+		p.allocate(r)
+		return k, nil
+	}
+
+	r.Free = &measure.Free{}
+	if r.Free.Before, err = freeBytes(); err != nil {
+		return k, err
+	}
+	if err := allocateAndFree(); err != nil {
+		return k, err
+	}
+	if r.Free.After, err = freeBytes(); err != nil {
+		return k, err
+	}
+
+	p.allocate(r)
+	r.Free.Last, err = freeBytes()
+	return k, err
+}
+
+func (p Program) allocate(r *measure.Report) {
 	for _, bytes := range p.Allocations {
 		_, refused := allocate(bytes)
 		r.Allocations = append(r.Allocations, measure.Allocation{Bytes: bytes, Error: refused})
 	}
-	return k, nil
 }
 
 // keepBusy leaves no kernel running when it returns: an MPS client that ends during one can

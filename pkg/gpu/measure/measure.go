@@ -1,6 +1,6 @@
 // Package measure has what a pod of "apportion check" measured with CUDA, which
-// "apportion check-pod" prints as one line of JSON. It judges nothing, and knows neither CUDA's
-// library nor a cluster.
+// "apportion check-pod" prints as one line of JSON. It knows neither CUDA's library nor a
+// cluster.
 package measure
 
 import "fmt"
@@ -14,6 +14,7 @@ type Report struct {
 	Devices []Device `json:"devices,omitempty"`
 	Context *Context `json:"context,omitempty"`
 	Kernel  *Kernel  `json:"kernel,omitempty"`
+	Free    *Free    `json:"free,omitempty"`
 	// Allocations are in the order in which they were asked for. Each that succeeded is kept
 	// while the next is tried.
 	Allocations []Allocation `json:"allocations,omitempty"`
@@ -76,6 +77,14 @@ type Kernel struct {
 // Correct says whether the kernel ran and every thread computed the right number.
 func (k *Kernel) Correct() bool {
 	return k != nil && k.Threads > 0 && k.Wrong == 0 && k.Result == k.Expected
+}
+
+// Free has the free bytes of cuMemGetInfo before and after many allocations that were freed again, and
+// last of all, with the report's Allocations.
+type Free struct {
+	Before uint64 `json:"before"`
+	After  uint64 `json:"after"`
+	Last   uint64 `json:"last"`
 }
 
 // Allocation is one call of cuMemAlloc.
