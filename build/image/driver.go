@@ -3,6 +3,7 @@ package image
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -138,8 +139,14 @@ func driverFiles(ctx context.Context, repoRoot, outDir string, progress io.Write
 		return nil, err
 	}
 
+	library, err := compileShareLibrary(ctx, repoRoot, outDir, options)
+	if err != nil {
+		return nil, err
+	}
+
 	sbom := filepath.Join(outDir, SBOMFile)
 	return slices.Concat(debian.files, programs, []File{
+		library,
 		{Path: "/usr/share/sbom/" + SBOMFile, Source: sbom, Mode: 0o644},
 		{Path: "/usr/share/doc/apportion/LICENSE", Source: filepath.Join(repoRoot, "LICENSE"), Mode: 0o644},
 	}), writeSBOM(sbom, options.tag(), debian, programs)
@@ -164,6 +171,16 @@ func BuildFakeDriver(ctx context.Context, repoRoot, outDir string, progress io.W
 	if err != nil {
 		return "", err
 	}
+
+	// The tests of upgrades also build 0.15.0, which has no memory library.
+	if _, err := os.Stat(filepath.Join(repoRoot, shareLibraryScript)); !errors.Is(err, os.ErrNotExist) {
+		library, err := compileShareLibrary(ctx, repoRoot, outDir, Options{})
+		if err != nil {
+			return "", err
+		}
+		programs = append(programs, library)
+	}
+
 	spec := driverSpec(Options{}, slices.Concat(shell, programs))
 	spec.Libraries, spec.ExtraLibraries, spec.Uncompressed = true, nvmlLibraries, true
 	return writeDriver(spec, outDir, progress)

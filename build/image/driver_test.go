@@ -22,7 +22,7 @@ import (
 func buildWithStandIns(t *testing.T, options Options) (repo, tarPath string) {
 	t.Helper()
 	standin.Tools(t)
-	repo = t.TempDir()
+	repo = standin.Repository(t)
 	writeFile(t, filepath.Join(repo, "LICENSE"), "the license", 0o644)
 	tarPath, err := BuildDriver(t.Context(), repo, filepath.Join(t.TempDir(), "not", "there", "yet"), io.Discard, options)
 	if err != nil {
@@ -91,6 +91,10 @@ func TestTheImageOfEachArchitectureHasItsProgramsAndSystem(t *testing.T) {
 					t.Errorf("%s has the mode %o", name, mode)
 				}
 			}
+			want["/usr/lib/apportion/libapportion-share.so"] = "memory library by " + c.triplet + "-gcc"
+			if c.arch == runtime.GOARCH {
+				want["/usr/lib/apportion/libapportion-share.so"] = "memory library by gcc"
+			}
 			for path, part := range want {
 				if !strings.Contains(found[path].Content, part) {
 					t.Errorf("%s is %q, want it to have %q", path, found[path].Content, part)
@@ -158,7 +162,7 @@ func TestBuildFakeDriverHasAShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", filepath.Dir(busybox)+":"+os.Getenv("PATH"))
-	tarPath, err := BuildFakeDriver(t.Context(), t.TempDir(), t.TempDir(), &bytes.Buffer{})
+	tarPath, err := BuildFakeDriver(t.Context(), standin.Repository(t), t.TempDir(), &bytes.Buffer{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,6 +184,9 @@ func TestBuildFakeDriverHasAShell(t *testing.T) {
 	}
 	if got := found["/usr/bin/apportion-mps"].Content; !strings.HasSuffix(got, "\napportion-mps for /\n") {
 		t.Errorf("/usr/bin/apportion-mps: %q", got)
+	}
+	if got := found["/usr/lib/apportion/libapportion-share.so"].Content; got != "memory library by gcc\n" {
+		t.Errorf("the memory library is %q", got)
 	}
 	config, err := img.ConfigFile()
 	if err != nil {
@@ -234,5 +241,8 @@ func TestTheDockerfileGivesTheSameImage(t *testing.T) {
 	}
 	if other := layer("example.com/base"); strings.Contains(other, "libc.so") || strings.Contains(other, "etc/passwd") || !strings.Contains(other, "usr/bin/apportion-mps") {
 		t.Error("another base must get the programs, and keep its system")
+	}
+	if !strings.Contains(layer("example.com/base"), "usr/lib/apportion/libapportion-share.so") {
+		t.Error("another base must get the memory library")
 	}
 }

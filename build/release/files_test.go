@@ -39,7 +39,7 @@ func run(t *testing.T, dir string, argv ...string) string {
 func standInSource(t *testing.T, flag, version string) Source {
 	t.Helper()
 	standin.Tools(t)
-	root := t.TempDir()
+	root := standin.Repository(t)
 	run(t, "../..", "cp", flag, "LICENSE", "deployments", "demo", root)
 	return Source{Root: root, Version: version, Archs: Archs(), Progress: io.Discard}
 }
@@ -84,7 +84,7 @@ apportion.yaml: OK
 
 	for archive, want := range map[string]string{
 		"apportion-1.2.3-rc.1-linux-arm64": "LICENSE apportion apportion-cdi-hook apportion-exporter apportion-imex apportion-kubelet-plugin apportion-mps " +
-			"apportion-mps-hook apportion-operator apportion-provisioner apportion-try apportion-webhook libnvidia-ml.so nvidia-cdi-hook pods.yaml share.yaml",
+			"apportion-mps-hook apportion-operator apportion-provisioner apportion-try apportion-webhook libapportion-share.so libnvidia-ml.so nvidia-cdi-hook pods.yaml share.yaml",
 		"apportion-cli-1.2.3-rc.1-darwin-arm64":  "LICENSE apportion kubectl-apportion kubectl_complete-apportion",
 		"apportion-krew-1.2.3-rc.1-darwin-arm64": "LICENSE apportion",
 	} {

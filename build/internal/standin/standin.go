@@ -65,6 +65,23 @@ func Tools(t *testing.T) {
 	}
 }
 
+// Repository returns a new directory with a stand-in for the script that compiles the memory library.
+// Its library is a line that names the compiler.
+func Repository(t *testing.T) string {
+	t.Helper()
+	root := t.TempDir()
+	dir := filepath.Join(root, "pkg/node/sharelib/c")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	const script = "#!/bin/sh\necho \"memory library by $CC\" >\"$1\"\n"
+	if err := os.WriteFile(filepath.Join(dir, "build.sh"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
 // smallProgram writes the least that package debug/buildinfo takes for a Go program: an ELF
 // file with build information.
 func smallProgram(t *testing.T) string {
