@@ -23,7 +23,6 @@ func TestExperimentalFeaturesSaySoWhereUsersMeetThem(t *testing.T) {
 	}{
 		"making-room":      {"preemption", map[string]string{"apportion-operator/preemption.go": `"preemption",`, "apportion/defrag.go": "Short:"}},
 		"provisioner":      {"provisioner", map[string]string{"apportion-provisioner/main.go": "Short:"}},
-		"memory-library":   {"memoryLibrary", map[string]string{"apportion-kubelet-plugin/options.go": `"memory-library",`}},
 		"nvlink":           {"computeDomains", map[string]string{"internal/sharing/sharing.go": `"compute-domains",`}},
 		"virtual-machines": {"passthrough", map[string]string{"internal/sharing/sharing.go": `"passthrough",`}},
 	}

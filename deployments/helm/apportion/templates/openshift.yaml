@@ -4,9 +4,6 @@
 {{- if .Values.computeDomains.enabled }}
 {{- $_ := set $grants "privileged" (append $grants.privileged (include "apportion.nameOf" (list . "imex"))) }}
 {{- end }}
-{{- if and .Values.memoryLibrary.enabled .Values.memoryLibrary.image }}
-{{- $_ := set $grants "privileged" (append $grants.privileged (include "apportion.nameOf" (list . "memory-library"))) }}
-{{- end }}
 {{- if and .Values.webhook.enabled .Values.webhook.hostNetwork }}
 {{- $_ := set $grants "hostnetwork-v2" (list (include "apportion.webhook" .)) }}
 {{- end }}
