@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // kubeconfigFor writes a kubeconfig whose context "gpus", with namespace "team", is a server that
@@ -111,25 +110,6 @@ func TestDoctorChecksThePluginsPods(t *testing.T) {
 		if code != test.code || !strings.Contains(got, test.want) {
 			t.Errorf("%s: exit %d, want %d and %q in %s", test.args, code, test.code, test.want, got)
 		}
-	}
-}
-
-func TestDoctorNamesAPodThatMissedTheMemoryLibrary(t *testing.T) {
-	claim := func(pod, driver, condition string) string {
-		device := fmt.Sprintf(`{"driver":%q,"pool":"n","conditions":[{"type":%q,"status":"False"}]}`, driver, condition)
-		return fmt.Sprintf(`{"metadata":{"namespace":"team"},"status":{"reservedFor":[{"resource":"pods","name":%q}],"devices":[%s,%[2]s]}}`, pod, device)
-	}
-	kubeconfig := kubeconfigFor(t, map[string]string{
-		"/apis/fleet.apportion.dev/v1alpha1/gpunodes": `{"items":[{"metadata":{"name":"n"},"status":{"gpus":2,"stage":"Ready"}}]}`,
-		"/apis/resource.k8s.io/v1/deviceclasses":      `{"items":[{"metadata":{"name":"gpu.apportion.dev","annotations":{"` + gpurequest.SettingsAnnotation + `":"{}"}}}]}`,
-		"/apis/resource.k8s.io/v1/resourceclaims": `{"items":[` + claim("first", "gpu.apportion.dev", "MemoryLibrary") + "," +
-			claim("exempt", "gpu.apportion.dev", "MemoryEnforced") + "," + claim("foreign", "example.com", "MemoryLibrary") + `]}`,
-		"/api/v1/namespaces/closed/pods": "",
-	})
-
-	code, got := asPlugin(t, strings.Fields("doctor -n closed --context gpus --kubeconfig "+kubeconfig)...)
-	if code != 0 || !strings.Contains(got, "n Unlimited: pod team/first started without the memory library") || strings.Count(got, "Unlimited") != 1 {
-		t.Errorf("exit %d: %s", code, got)
 	}
 }
 

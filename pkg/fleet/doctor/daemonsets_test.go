@@ -37,7 +37,6 @@ func TestOnlyOurDaemonSetsThatLackPodsAreCandidates(t *testing.T) {
 		onDelete(daemonSet("paused", "apportion", "kubelet-plugin", 3, 0)),
 		onDelete(daemonSet("imex", "apportion", "imex", 2, 0)),
 		daemonSet("exporter", "apportion", "exporter", 0, 0),
-		daemonSet("library", "apportion", "memory-library", 0, 0),
 		daemonSet("another exporter", "prometheus", "exporter", 0, 0),
 		daemonSet("another driver", "network", "kubelet-plugin", 0, 0),
 	}
@@ -46,7 +45,7 @@ func TestOnlyOurDaemonSetsThatLackPodsAreCandidates(t *testing.T) {
 	for _, set := range maybeRefused(sets) {
 		got = append(got, set.Name)
 	}
-	want := []string{"new node", "update without a new pod", "update without the old pod", "imex", "exporter", "library"}
+	want := []string{"new node", "update without a new pod", "update without the old pod", "imex", "exporter"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the candidates are %q, want %q", got, want)
 	}
