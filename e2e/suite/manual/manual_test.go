@@ -96,10 +96,9 @@ func run(ctx context.Context, dir string, step page.Step) error {
 	return step.Compare(string(output))
 }
 
-// server stands in for vLLM: it gets ready if it has a GPU, and is told 0.9 of 10240Mi in 81559Mi.
+// server stands in for vLLM: it gets ready if it has a GPU.
 const server = `#!/bin/sh -e
 nvidia-smi -L
-echo "$*" | grep -e --gpu-memory-utilization=0.1129
 touch /dev/shm/health
 trap exit TERM
 httpd -f -p 8000 -h /dev/shm &
