@@ -11,6 +11,9 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
+// forTheRunner are the commands that prepare GitHub's machine, and check nothing of the project.
+var forTheRunner = []string{"find /unused -mindepth 2 -delete", "git describe --always --dirty"}
+
 func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
 	must(t, err)
@@ -23,16 +26,17 @@ func TestWorkflowsRunOnlyTargetsOfTheMakefile(t *testing.T) {
 		must(t, err)
 		var workflow struct {
 			Jobs map[string]struct {
-				Steps []struct{ Run string }
+				Strategy struct{ Matrix struct{ Gate []string } }
+				Steps    []struct{ Run string }
 			}
 		}
 		must(t, yaml.Unmarshal(text, &workflow))
 		for _, job := range workflow.Jobs {
 			for _, step := range job.Steps {
 				switch match := call.FindStringSubmatch(step.Run); {
-				case step.Run == "":
-				case step.Run == ".ci/run":
-					targets = append(targets, "check")
+				case step.Run == "" || slices.Contains(forTheRunner, step.Run):
+				case step.Run == "make ${{ matrix.gate }}":
+					targets = append(targets, job.Strategy.Matrix.Gate...)
 				case match == nil:
 					t.Errorf("%s runs %q, which is not one make target", file, step.Run)
 				default:
