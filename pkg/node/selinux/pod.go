@@ -5,8 +5,9 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
+
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // ConfinedUser returns a container of the pod that uses the claim with the runtime's default
@@ -16,21 +17,9 @@ func ConfinedUser(pod *corev1.Pod, claim string) (container string, found bool) 
 	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 		own := ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
 		options := cmp.Or(own.SELinuxOptions, podOptions, &corev1.SELinuxOptions{})
-		if !ptr.Deref(own.Privileged, false) && options.Type == "" && uses(pod, c, claim) {
+		if !ptr.Deref(own.Privileged, false) && options.Type == "" && slices.Contains(podstatus.ClaimsOf(pod, c), claim) {
 			return c.Name, true
 		}
 	}
 	return "", false
-}
-
-func uses(pod *corev1.Pod, c corev1.Container, claim string) bool {
-	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil && extended.ResourceClaimName == claim {
-		return slices.ContainsFunc(extended.RequestMappings, func(m corev1.ContainerExtendedResourceRequest) bool { return m.ContainerName == c.Name })
-	}
-
-	return slices.ContainsFunc(pod.Spec.ResourceClaims, func(entry corev1.PodResourceClaim) bool {
-		// The only error is for a claim that does not exist yet, which is another one.
-		name, _, _ := resourceclaim.Name(pod, &entry)
-		return ptr.Deref(name, "") == claim && slices.ContainsFunc(c.Resources.Claims, func(used corev1.ResourceClaim) bool { return used.Name == entry.Name })
-	})
 }
