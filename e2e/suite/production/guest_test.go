@@ -13,7 +13,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/e2e/cluster"
-	"apportion.dev/apportion/e2e/internal/preload"
 	"apportion.dev/apportion/e2e/internal/shell"
 )
 
@@ -65,11 +64,18 @@ func start(t *testing.T) rig {
 	if err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
-	r.guest, err = r.Cluster.Node("guest").BecomeGuest(t.Context(), tests, preload.Library(t))
+
+	locker := filepath.Join(t.TempDir(), "lockshare")
+	output, err = exec.CommandContext(t.Context(), "gcc", "-o", locker, "testdata/lockshare.c").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+
+	r.guest, err = r.Cluster.Node("guest").BecomeGuest(t.Context(), tests, locker)
 	r.Must(err)
 
 	var values map[string]any
-	r.Must(yaml.Unmarshal([]byte(`{nodeSelector: {gpus: fake}, memoryLibrary: {enabled: true}, webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: native}}}`), &values))
+	r.Must(yaml.Unmarshal([]byte(`{nodeSelector: {gpus: fake}, webhook: {replicas: 1, nodeSelector: {kubernetes.io/hostname: native}}}`), &values))
 	r.Must(r.Cluster.ApplyChart(t.Context(), values))
 	r.mountMachine("kubelet-plugin", "plugin", "mps")
 	r.mountMachine("exporter", "exporter")
@@ -174,8 +180,7 @@ func (r rig) mps() {
 
 // library restarts a container that is not root's and has a read-only root. Each run takes 3 of its 4 GiB.
 func (r rig) library() {
-	const directory = cluster.PluginDir + "/memory-library"
-	r.run("mkdir -p " + directory + "; cp /usr/local/bin/libvgpu.so " + directory + "; chmod -R a+rwX " + cluster.MachineDir)
+	r.run("cp /usr/local/bin/lockshare " + cluster.MachineDir + "; chmod -R a+rwX " + cluster.MachineDir)
 
 	handler := "new-crun"
 	if os.Getenv("E2E_CRUN") == "" {
@@ -184,21 +189,28 @@ func (r rig) library() {
 	}
 	r.Apply(`{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: library}, handler: %s}`, handler)
 	r.limitedByLibrary("library", handler != "crun")
+
+	// A host's policy lets confined containers read, lock and execute the files of this type.
+	for _, file := range []string{"libapportion-share.so", "ld.so.preload", "shares/*"} {
+		r.want("container_file_t", r.run("stat -c %C "+cluster.PluginDir+"/"+file))
+	}
 }
 
 func (r rig) limitedByLibrary(pod string, readOnly bool) {
+	const script = cluster.MachineDir + "/lockshare /etc/apportion-share/shares/*/* && apportion check-pod --allocate=3221225472 --allocate=2147483648"
 	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default}, spec: {runtimeClassName: library, %s, containers: [{name: work, %s,
-		image: "apportion.dev/apportion:dev", command: [apportion, check-pod, --allocate=3221225472, --allocate=2147483648],
+		image: "apportion.dev/apportion:dev", command: [sh, -c, %q],
 		env: [{name: APPORTION_FAKE_MACHINE, value: %s}], securityContext: {runAsUser: 1000, readOnlyRootFilesystem: %t},
-		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, pod, machineVolume, machineMount, cluster.MachineDir, readOnly)
+		resources: {limits: {apportion.dev/gpu-memory: 4Gi}}}]}}`, pod, machineVolume, machineMount, script, cluster.MachineDir, readOnly)
 
 	r.Await("^[1-9]", "kubectl get pod "+pod+" -o jsonpath={..restartCount}")
+	r.Await("ioctl is in /etc/apportion-share/libapportion-share.so\nlocked a share of 4294967296\n", "kubectl logs "+pod)
 	r.Await(`"totalBytes":4294967296.*\{"bytes":3221225472\}.*OUT_OF_MEMORY`, "kubectl logs "+pod)
 }
 
 // strictPolicy cannot be undone without a reboot. Like Bottlerocket's, it refuses every new label.
 func (r rig) strictPolicy() {
-	// A daemon and a copy of the library keep the label that they got before.
+	// A daemon keeps the label that it got before. The next share's file is new, and gets none.
 	r.Do("kubectl delete pod mps library --timeout=15m")
 	r.run(`cd /run; secilc --policyvers=33 -o policy /etc/strict.cil; dd if=policy of=/sys/fs/selinux/load bs=1M; echo 1 >/sys/fs/selinux/enforce`)
 
