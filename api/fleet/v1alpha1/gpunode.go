@@ -186,9 +186,8 @@ const (
 
 // Types of the conditions that a GPUNode has while a feature is on. They do not decide its stage.
 const (
-	ConditionPassthrough   = "Passthrough"
-	ConditionChannels      = "Channels"
-	ConditionMemoryLibrary = "MemoryLibrary"
+	ConditionPassthrough = "Passthrough"
+	ConditionChannels    = "Channels"
 )
 
 // ConditionFreeMemory is the type of a condition that a GPUNode has only while processes without a claim

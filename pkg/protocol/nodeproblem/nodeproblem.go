@@ -117,8 +117,6 @@ var table = map[fleet.Reason]Definition{
 	fleet.IMEXNotReady:       {Summary: "the IMEX daemon is not ready", Remedy: "read the log of the node's IMEX pod", StopsPods: true, Withholds: Channels},
 	fleet.DriverMayHang:      {Summary: "the NVIDIA driver can hang with new partitions", Remedy: "upgrade the NVIDIA driver, or set `partitions.allowOnHangingDrivers`"},
 	fleet.MemoryWithoutClaim: {Summary: "processes without a claim hold much of the GPU's memory", Remedy: "find them with `nvidia-smi` on the node, and stop them"},
-	// A share waits five minutes at most, and then starts without its limit.
-	fleet.NoMemoryLibrary: {Summary: "the memory library is missing or invalid", Remedy: "follow docs/guides/memory-library.md"},
 }
 
 // Of returns the definition of a reason. One that a newer release reports is not known, and holds up a
