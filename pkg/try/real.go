@@ -97,7 +97,7 @@ func (t *trial) run(ctx context.Context, programs string, o host.Options) {
 	for _, r := range requests {
 		t.report.remaining = append(t.report.remaining, r.steps()...)
 	}
-	t.report.remaining = append(t.report.remaining, stepTogether, stepProcesses)
+	t.report.remaining = append(t.report.remaining, stepTogether, stepProcesses, stepLibrary, stepCount)
 
 	if !t.report.step(ctx, stepDriver, func(ctx context.Context) (string, error) { return t.readDriver(ctx, o) }) || !t.report.step(ctx, stepGPU, t.chooseGPU) {
 		return

@@ -83,6 +83,9 @@ func (c *claimTrial) run(ctx context.Context) bool {
 		if computes && c.request == share {
 			c.runBesideAnother(ctx)
 		}
+		if c.request == share {
+			c.testLibrary(ctx)
+		}
 	}
 
 	if c.claim == nil || c.request == share {

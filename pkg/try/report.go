@@ -104,7 +104,7 @@ func (r *report) finish(ctx context.Context) error {
 		r.row(r.remaining[0], notRun, reason)
 	}
 	r.print("\n")
-	r.say("%d passed, %d failed, %d not run. Memory limits and MPS are not part of this test.", r.counts[passed], r.counts[failed], r.counts[notRun])
+	r.say("%d passed, %d failed, %d not run. NVML's memory limits and MPS are not part of this test.", r.counts[passed], r.counts[failed], r.counts[notRun])
 
 	const pattern = "apportion-report-*.txt"
 	file, err := os.CreateTemp(".", pattern)

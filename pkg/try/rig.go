@@ -22,6 +22,7 @@ import (
 	"k8s.io/klog/v2"
 	cdi "tags.cncf.io/container-device-interface/specs-go"
 
+	"apportion.dev/apportion/pkg/node/sharelib"
 	"apportion.dev/apportion/pkg/try/standalone"
 	"apportion.dev/apportion/pkg/util/child"
 )
@@ -75,6 +76,7 @@ func temporaryDirectory() (string, error) {
 // startNode starts a plugin and an exporter. The options name the node and its GPUs.
 func (r *rig) startNode(ctx context.Context, o standalone.Options, exporterFlags ...string) error {
 	o.Program = filepath.Join(r.programs, "apportion-kubelet-plugin")
+	o.Flags = append(o.Flags, "--memory-library-path="+filepath.Join(r.programs, sharelib.File))
 	o.Driver = r.driver
 	o.API = r.api
 	o.Parent = r.dir

@@ -13,6 +13,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"apportion.dev/apportion/pkg/gpu/measure"
 	"apportion.dev/apportion/pkg/try/container"
 	"apportion.dev/apportion/pkg/try/host"
 	"apportion.dev/apportion/pkg/util/display"
@@ -27,7 +28,7 @@ const (
 	freeForTwo = 2 << 30
 )
 
-// together is two shares that use the GPU at the same time.
+// together is a share, and others that use the GPU while it is prepared.
 type together struct {
 	*claimTrial
 	// before and during are NVML's lists of processes.
@@ -61,7 +62,11 @@ func (t *together) testBoth(ctx context.Context) (string, error) {
 	defer programs.Wait()
 	defer end(nil)
 	for _, c := range []*claimTrial{t.claimTrial, second} {
-		if err := t.start(running, c, &programs, end); err != nil {
+		seen, err := t.start(running, c, &programs, end, fmt.Sprint("--allocate=", heldBytes))
+		if err == nil {
+			err = checkResults(seen)
+		}
+		if err != nil {
 			return "", fmt.Errorf("the %s: %w", c.title, err)
 		}
 	}
@@ -76,9 +81,9 @@ func (t *together) testBoth(ctx context.Context) (string, error) {
 }
 
 // start returns when a claim's program has computed and allocated. It calls ended when the program ends.
-func (t *together) start(ctx context.Context, c *claimTrial, programs *sync.WaitGroup, ended func(error)) error {
+func (t *together) start(ctx context.Context, c *claimTrial, programs *sync.WaitGroup, ended func(error), flags ...string) (*measure.Report, error) {
 	// The program's own time limit holds even if this process is killed.
-	args := []string{"check-pod", fmt.Sprint("--allocate=", heldBytes), "--hold-for=1m"}
+	args := append([]string{"check-pod", "--hold-for=1m"}, flags...)
 	output, stdout := io.Pipe()
 	programs.Go(func() {
 		var err error
@@ -92,19 +97,23 @@ func (t *together) start(ctx context.Context, c *claimTrial, programs *sync.Wait
 	})
 
 	line, err := bufio.NewReader(output).ReadBytes('\n')
-	seen, err := c.decode(line, errors.Join(err, output.Close()))
-	if err != nil {
-		return err
+	return c.decode(line, errors.Join(err, output.Close()))
+}
+
+// checkLists fails unless NVML has given both lists of processes.
+func (t *together) checkLists() error {
+	switch err := t.listErr; {
+	case errors.Is(err, nvml.ERROR_NOT_SUPPORTED) || errors.Is(err, nvml.ERROR_NO_PERMISSION):
+		return cannotShow("NVML lists no processes here: " + err.Error())
+	case err != nil:
+		return fmt.Errorf("list the processes: %w", err)
 	}
-	return checkResults(seen)
+	return nil
 }
 
 func (t *together) testProcesses(ctx context.Context) (seen string, verdict error) {
-	switch err := t.listErr; {
-	case errors.Is(err, nvml.ERROR_NOT_SUPPORTED) || errors.Is(err, nvml.ERROR_NO_PERMISSION):
-		return "", cannotShow("NVML lists no processes here: " + err.Error())
-	case err != nil:
-		return "", fmt.Errorf("list the processes: %w", err)
+	if err := t.checkLists(); err != nil {
+		return "", err
 	}
 
 	// NVML may list a process for a moment after it has ended.

@@ -1,0 +1,109 @@
+package try
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"apportion.dev/apportion/pkg/gpu/measure"
+	"apportion.dev/apportion/pkg/node/sharelib"
+	"apportion.dev/apportion/pkg/util/display"
+)
+
+const (
+	stepLibrary = "memory library: CUDA"
+	stepCount   = "memory library: NVML"
+
+	// The share is the smallest that gets the library. Either allocation fits in it beside the context, but not both.
+	libraryBytes = 2 << 30
+	withinBytes  = 768 << 20
+	beyondBytes  = 1280 << 20
+)
+
+// testLibrary runs a program into the limit of another share, which stays prepared. No program is left when it returns.
+func (c *claimTrial) testLibrary(ctx context.Context) {
+	t := &together{claimTrial: c}
+	var seen *measure.Report
+	limited := c.report.step(ctx, stepLibrary, func(ctx context.Context) (_ string, err error) {
+		if seen, err = t.exceedShare(ctx); err != nil {
+			return "", err
+		}
+		return judgeLimit(seen)
+	})
+
+	if limited {
+		c.report.step(ctx, stepCount, func(context.Context) (string, error) { return t.compareCounts(seen) })
+	} else if ctx.Err() == nil {
+		c.report.row(stepCount, notRun, "the library's limit was not shown")
+	}
+}
+
+func (t *together) exceedShare(ctx context.Context) (*measure.Report, error) {
+	free, err := t.host.FreeBytes(ctx, t.gpu.UUID)
+	switch obstacle := sharelib.WhyNotWithDriver(t.facts.DriverVersion.Raw); {
+	case err != nil:
+		return nil, err
+	case obstacle != "":
+		return nil, cannotShow("shares get no library, because " + obstacle)
+	case t.seen == nil:
+		return nil, cannotShow("only a container gets the library, and CUDA ran in none")
+	case t.gpu.UnifiedMemory:
+		return nil, cannotShow("the GPU has no memory of its own")
+	case free < 2*libraryBytes: // The two other shares stay too.
+		return nil, cannotShow("less than 4 GiB of the GPU's memory is free")
+	}
+
+	third := &claimTrial{trial: t.trial, request: request{"share with the library", "library", "apportion.dev/gpu-memory: 2Gi"}}
+	if _, err := third.prepare(ctx); err != nil {
+		return nil, err
+	}
+
+	var programs sync.WaitGroup
+	running, end := context.WithCancelCause(ctx)
+	defer programs.Wait()
+	defer end(nil)
+
+	t.before, t.listErr = t.host.Processes(ctx, t.gpu.UUID)
+	seen, err := t.start(running, third, &programs, end, "--allocate-and-free", fmt.Sprint("--allocate=", withinBytes), fmt.Sprint("--allocate=", beyondBytes))
+	if t.listErr == nil {
+		t.during, t.listErr = t.host.Processes(ctx, t.gpu.UUID)
+	}
+	return seen, err
+}
+
+func judgeLimit(seen *measure.Report) (string, error) {
+	if err := seen.CheckLibrary(libraryBytes); err != nil {
+		return "", err
+	}
+
+	switch tried := seen.Allocations; {
+	case len(tried) != 2:
+		return "", errors.New("the program did not try both allocations")
+	case tried[0].Error != nil:
+		return "", fmt.Errorf("a share of 2Gi was refused %s: %w", display.MiB(withinBytes), tried[0].Error)
+	case tried[1].Error == nil:
+		return "", errors.New("a share of 2Gi got 2Gi beside its context")
+	case tried[1].Error.Code != measure.OutOfMemory:
+		return "", fmt.Errorf("an allocation beyond the share failed, but not for lack of memory: %w", tried[1].Error)
+	}
+	return "a share of 2Gi sees a GPU of 2Gi, is refused more, and gets back what it frees", nil
+}
+
+// compareCounts takes for the program the one process that came with it.
+func (t *together) compareCounts(seen *measure.Report) (string, error) {
+	if err := t.checkLists(); err != nil {
+		return "", err
+	}
+
+	var came []uint64
+	for pid, bytes := range t.during {
+		if _, older := t.before[pid]; !older {
+			came = append(came, bytes)
+		}
+	}
+	if len(came) != 1 || came[0] == 0 {
+		return "", cannotShow("NVML has no figure that is known to be the program's")
+	}
+	return seen.CheckCount(came[0])
+}
