@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -84,11 +83,9 @@ func (b *builder) driver(ctx context.Context, source, name string) (string, erro
 // sourceKey identifies all that the image is made from. Tests are left out: no program has them.
 func sourceKey(source fs.FS) (string, error) {
 	hash := sha256.New()
-	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "internal", "pkg", "build/image"} {
+	for _, root := range []string{"go.mod", "api", "cmd", "deployments", "pkg", "build/image"} {
 		err := fs.WalkDir(source, root, func(path string, entry fs.DirEntry, err error) error {
 			switch {
-			case path == root && errors.Is(err, fs.ErrNotExist): // only the previous release has internal
-				return nil
 			case err != nil:
 				return err
 			case entry.Name() == "testdata":
