@@ -36,6 +36,14 @@ func smallPartition(gpu int) sight {
 	return sight{uuid: partitionUUID(gpu, 7), multiprocessors: 16, memoryMiB: 9984, allowedMiB: 9000, refusedMiB: 1000}
 }
 
+// inShare is the device as the memory library shows it to a share. CUDA's context takes less than 1 GiB of that.
+func (s sight) inShare(mib int) sight {
+	s.memoryMiB = mib
+	s.allowedMiB = mib - 1024
+	s.refusedMiB = 1024
+	return s
+}
+
 func (s sight) program(user uint32) cudaProgram {
 	return cudaProgram{user: user, allocateMiB: []int{s.allowedMiB, s.refusedMiB}}
 }
@@ -82,8 +90,7 @@ func TestCUDASeesExactlyTheDeviceOfItsClaim(t *testing.T) {
 		for _, user := range []uint32{rootUser, nobody} {
 			underMPS.sees(user, quarterOf(0))
 			whole.sees(user, wholeGPU(1))
-			// These drivers have no limit for a share.
-			share.sees(user, wholeGPU(2))
+			share.sees(user, wholeGPU(2).inShare(10240))
 			large.sees(user, sight{uuid: partitionUUID(3, 2), multiprocessors: 60, memoryMiB: 40448, allowedMiB: 39000, refusedMiB: 2000})
 			small.sees(user, smallPartition(3))
 		}
@@ -115,7 +122,7 @@ func TestTheAdvisedMemoryFitsASmallShareUnderMPS(t *testing.T) {
 			p := n.admit(gpuName(0), amounts{"memory": fmt.Sprint(mib, "Mi")})
 			advised := p.advisedMiB()
 
-			want := wholeGPU(0)
+			want := wholeGPU(0).inShare(mib)
 			want.mps = true
 			want.allowedMiB = advised
 			want.refusedMiB = mib - advised
@@ -128,7 +135,7 @@ func TestTheWatchdogNamesThePodAboveItsShare(t *testing.T) {
 	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
 		n := m.startPlugin()
 		// This pod's context and the advised memory must fit its share together.
-		modest := n.admit(gpuName(0), amounts{"memory": "3584Mi"})
+		modest := n.admitDeclining(gpuName(0), amounts{"memory": "3584Mi"})
 		modest.start(cudaProgram{allocateMiB: []int{modest.advisedMiB()}, hold: true}).report()
 
 		for _, cgroup := range []string{
@@ -136,7 +143,7 @@ func TestTheWatchdogNamesThePodAboveItsShare(t *testing.T) {
 			// With the kubelet on systemd, and containerd on cgroupfs.
 			"kubepods-burstable-pod0.slice:cri-containerd:%s",
 		} {
-			greedy := n.admit(gpuName(0), amounts{"memory": "2Gi"})
+			greedy := n.admitDeclining(gpuName(0), amounts{"memory": "2Gi"})
 			greedy.cgroup = cgroup
 			r := greedy.start(cudaProgram{allocateMiB: []int{9000}, hold: true})
 			r.report()
@@ -185,7 +192,7 @@ func TestTheManualsCommandSelectsThePrivilegedContainersDevice(t *testing.T) {
 		selects(whole, wholeGPU(2))
 
 		selects(n.admit(partitionName(3, "1g-10gb", 0), nil), smallPartition(3))
-		selects(n.admit(gpuName(1), amounts{"memory": "10Gi"}), wholeGPU(1))
+		selects(n.admit(gpuName(1), amounts{"memory": "10Gi"}), wholeGPU(1).inShare(10240))
 		selects(whole, wholeGPU(2))
 	})
 }

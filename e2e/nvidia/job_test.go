@@ -36,7 +36,7 @@ func (n *node) checkContainerSees(claim *resourceapi.ResourceClaim, want ...stri
 
 	c := newContainer(n.t, n.driver, spec, buildProgram(n.t, "apportion"))
 	c.config.Process.User = oci.User{UID: nobody, GID: nobody}
-	addDouble(&c.config, c.bundle)
+	noError(n.t, addDouble(&c.config, c.bundle))
 
 	output := c.output(n.t, "nvidia-smi", "-L")
 	if got := uuidPattern.FindAllString(output, -1); !slices.Equal(got, want) {

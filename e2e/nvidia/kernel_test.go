@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
+
+	"apportion.dev/apportion/build/image"
 )
 
 // setup is what a test over the double needs.
@@ -63,7 +65,7 @@ func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 				if needs.upgrade {
 					buildDouble(t, other)
 				}
-				programs := []string{"apportion", "apportion-kubelet-plugin", "apportion-exporter", "nvidia-cdi-hook"}
+				programs := []string{"apportion", "apportion-kubelet-plugin", "apportion-exporter", "nvidia-cdi-hook", image.ShareLibrary}
 				if needs.mps {
 					programs = append(programs, "apportion-mps", "apportion-mps-hook", "apportion-cdi-hook")
 				}

@@ -37,7 +37,7 @@ func (n *node) childOf(parent int, program string) (child int) {
 func TestAKillFreesTheMemoryOfAJobWithWorkers(t *testing.T) {
 	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
 		n := m.startPlugin()
-		developer := n.admit(gpuName(0), amounts{"memory": "19Gi"})
+		developer := n.admitDeclining(gpuName(0), amounts{"memory": "19Gi"})
 		container := developer.start(cudaProgram{setVariables: jobWithWorker})
 		container.report()
 

@@ -36,7 +36,7 @@ func TestADrainedGPUIsWithheldAndKeepsItsPods(t *testing.T) {
 
 		m.smi("drain", "-p", "0000:28:00.0", "-m", "0")
 		n.awaitTaints("", "")
-		n.admit(gpuName(1), amounts{"memory": "8Gi"}).sees(rootUser, wholeGPU(1))
+		n.admit(gpuName(1), amounts{"memory": "8Gi"}).sees(rootUser, wholeGPU(1).inShare(8192))
 		running.end(syscall.SIGTERM)
 	})
 }

@@ -9,7 +9,7 @@ import (
 func TestAPodWithinItsShareGetsItsMemory(t *testing.T) {
 	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
 		n := m.startPlugin()
-		greedy := n.admit(gpuName(0), amounts{"memory": "19Gi"})
+		greedy := n.admitDeclining(gpuName(0), amounts{"memory": "19Gi"})
 		server := greedy.start(cudaProgram{allocateMiB: []int{72000}, hold: true})
 		server.report()
 		n.await("the overrun's Event", func() bool { return greedy.hasEvent("MemoryOverrun") })

@@ -16,6 +16,11 @@ import (
 // Allocate makes a claim that has one published device, as the scheduler gives it
 // to a claim that asks for no capacity, and a pod of the same name that uses it.
 func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceapi.ResourceClaim, error) {
+	return p.AllocateAnnotated(uid, device, nil)
+}
+
+// AllocateAnnotated is [Plugin.Allocate] for a pod with annotations.
+func (p *Plugin) AllocateAnnotated(uid types.UID, device resourceapi.Device, annotations map[string]string) (*resourceapi.ResourceClaim, error) {
 	result := resourceapi.DeviceRequestAllocationResult{Request: "gpu", Driver: p.driver(), Pool: p.Node(), Device: device.Name}
 	if ptr.Deref(device.AllowMultipleAllocations, false) {
 		result.ShareID = &uid
@@ -45,7 +50,7 @@ func (p *Plugin) Allocate(uid types.UID, device resourceapi.Device) (*resourceap
 		return nil, err
 	}
 	_, err := p.api.put("pods", &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: claim.Name, UID: uid},
+		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: claim.Name, UID: uid, Annotations: annotations},
 		Spec: corev1.PodSpec{
 			NodeName: p.Node(), ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim.Name}},
 			Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
