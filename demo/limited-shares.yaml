@@ -1,7 +1,6 @@
-# Two pods with 10 GiB of a GPU each, enforced by NVML: the GPU must be one on which
-# it can limit memory (memoryEnforcement), and a pod whose share could not be limited
-# would not start (Required). The scheduler may choose two nodes; on one node both share a
-# GPU, as it fills one before it takes the next. The claims' status says MemoryEnforced.
+# Two pods with 10 GiB of a GPU each. Each sees a GPU of that size, and cannot allocate more.
+# The scheduler may choose two nodes; on one node both share a GPU, as it fills one before it
+# takes the next. The claims' condition MemoryEnforced says what limits them.
 #
 #   kubectl apply -f demo/limited-shares.yaml
 #   kubectl logs limited-shares-1; kubectl logs limited-shares-2
@@ -17,21 +16,9 @@ spec:
         - name: gpu
           exactly:
             deviceClassName: gpu.apportion.dev
-            selectors:
-              - cel:
-                  expression: device.attributes["gpu.apportion.dev"].?memoryEnforcement.orValue("") == "nvml"
             capacity:
               requests:
                 memory: 10Gi
-      config:
-        - requests: [gpu]
-          opaque:
-            driver: gpu.apportion.dev
-            parameters:
-              apiVersion: resource.apportion.dev/v1alpha1
-              kind: GPUConfig
-              memory:
-                enforcement: Required
 ---
 apiVersion: v1
 kind: Pod
@@ -52,6 +39,7 @@ spec:
         - |
           ls -l /dev/nvidia*
           nvidia-smi -L
+          nvidia-smi
           cat /var/run/kubernetes.io/dra-device-attributes/*/*/*/*.json
           sleep 86400
       resources:
@@ -77,6 +65,7 @@ spec:
         - |
           ls -l /dev/nvidia*
           nvidia-smi -L
+          nvidia-smi
           cat /var/run/kubernetes.io/dra-device-attributes/*/*/*/*.json
           sleep 86400
       resources:

@@ -13,8 +13,6 @@ import (
 // newcomer does, all at once.
 func TestTheDemosOfSharingRun(t *testing.T) {
 	needs(t, partitionsGate, sharesGate)
-	_, _, restore := withLimits(t)
-	defer restore()
 	s := newSpace(t)
 	for _, name := range []string{"mig-by-profile", "mig-by-size", "partition-share-or-gpu", "limited-shares", "share-per-container"} {
 		content, err := os.ReadFile(filepath.Join("..", "..", "demo", name+".yaml"))
@@ -43,10 +41,12 @@ func TestTheDemosOfSharingRun(t *testing.T) {
 		}
 	}
 	one, two := s.resultsOf("limited-shares-1")[0], s.resultsOf("limited-shares-2")[0]
-	if one.Pool != two.Pool || one.Device != two.Device {
+	if one.Pool == two.Pool && one.Device != two.Device {
 		t.Errorf("the limited shares are of %s and %s", one.Device, two.Device)
 	}
-	s.wantEnforced("limited-shares-1", metav1.ConditionTrue)
+	if smi := s.exec("limited-shares-1", work, "nvidia-smi"); !strings.Contains(smi, " 10240MiB ") {
+		t.Errorf("a share of 10Gi sees\n%s", smi)
+	}
 	if r := s.resultsOf("share-per-container"); len(r) != 2 || r[0].Device != r[1].Device {
 		t.Errorf("the containers' shares are %+v", r)
 	}

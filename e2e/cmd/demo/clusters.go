@@ -33,7 +33,7 @@ func start(ctx context.Context, name string) (*cluster.Cluster, error) {
 	if name == kind {
 		install = c.InstallDockerfile
 	}
-	return c, install(ctx, map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}})
+	return c, install(ctx, nil)
 }
 
 // down removes the named cluster; with auto, every one that exists.

@@ -38,6 +38,7 @@ func up(ctx context.Context, name string) error {
 		{kubectl + " get resourceslices -o yaml", "what the nodes publish"},
 		{kubectl + " get resourceclaims -o yaml", "which claim has which device"},
 		{kubectl + " exec mig-by-profile -- nvidia-smi -L", "a pod's view of its partition"},
+		{kubectl + " exec limited-shares-1 -- nvidia-smi", "a share that looks like a GPU of its size"},
 		{"go run ./cmd/apportion owners --kubeconfig=" + c.Kubeconfig(), "the table above"},
 		{"go run ./cmd/apportion check --kubeconfig=" + c.Kubeconfig(), "prove each feature with a pod on a free GPU"},
 		{"demo/*.yaml", "the manifests that run here; change them and apply them again"},

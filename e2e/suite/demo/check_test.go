@@ -42,14 +42,14 @@ func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
 	}
 	helm, err := c.HelmProgram(t.Context())
 	must(t, err)
-	must(t, c.InstallDriver(t.Context(), map[string]any{"fake": map[string]any{"driverVersion": cluster.LimitingDriver}}))
-	must(t, c.Helm(t.Context(), helm, "install", "--set=fake.driverVersion="+cluster.LimitingDriver))
+	must(t, c.InstallDriver(t.Context(), nil))
+	must(t, c.Helm(t.Context(), helm, "install"))
 	kubectl(t, "rollout status daemonset,deployment --timeout=5m")
 	must(t, c.ApplyDemo(t.Context(), filepath.Join(repository, "demo")))
 	program, err := cluster.Program(t.Context(), "apportion")
 	must(t, err)
 
-	const allPassed = "6 passed, 0 failed, 3 skipped."
+	const allPassed = "7 passed, 0 failed, 2 skipped."
 	t.Run("as a command", func(t *testing.T) {
 		started := time.Now()
 		output, err := run(t, "", program, "check", "--kubeconfig", c.Kubeconfig())
