@@ -26,7 +26,7 @@ func TestTryRealReportsTheMissingGPU(t *testing.T) {
 
 		report, err := os.ReadFile(filepath.Join(cmd.Dir, string(regexp.MustCompile(`apportion-report-\d+.txt`).Find(output))))
 		words := strings.Join(strings.Fields(string(report)), " ")
-		for _, want := range []string{d.Version + " is installed, but this machine has no NVIDIA GPU", "0 passed, 1 failed, 14 not run"} {
+		for _, want := range []string{d.Version + " is installed, but this machine has no NVIDIA GPU", "0 passed, 1 failed, 16 not run"} {
 			if !strings.Contains(words, want) {
 				t.Errorf("the report lacks %q (%v):\n%s", want, err, report)
 			}
@@ -52,7 +52,7 @@ func TestTryRealFailsOnlyOnTheKernelsResult(t *testing.T) {
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
 		want := map[string]string{
 			"NVIDIA driver": "pass", "GPU": "pass", "nvidia-smi": "pass", "kubelet plugin": "pass",
-			"two shares: CUDA": "not run", "two shares: NVML": "not run",
+			"two shares: CUDA": "not run", "two shares: NVML": "not run", "memory library: CUDA": "pass", "memory library: NVML": "pass",
 		}
 		claims := []string{"whole GPU", "share"}
 		// Driver 535 cannot turn the MIG mode on for a claim, and reads no temperature or load from the double.

@@ -123,8 +123,8 @@ func awaitCheckedGPUs(ctx context.Context, t *testing.T, what string, right func
 func TestTheCheck(t *testing.T) {
 	c := newChecker(t)
 	newSpace(t) // Nothing may be left on the nodes.
-	t.Run("skips only the limit on driver 580", func(t *testing.T) {
-		c.want(t, "pass pass skipped pass pass pass", "driver 615 or newer")
+	t.Run("passes on driver 580", func(t *testing.T) {
+		c.want(t, "pass pass pass pass pass pass")
 	})
 	t.Run("passes on driver 615", func(t *testing.T) {
 		withDriver(t, limitingDriver)
@@ -187,6 +187,11 @@ func TestTheCheckFindsFaults(t *testing.T) {
 	c := newChecker(t)
 	newSpace(t)
 	_, machine := node(t, checkedNode)
+	t.Run("a memory library without effect", func(t *testing.T) {
+		must(t, machine.SetLimitsEnforced(false))
+		defer func() { must(t, machine.SetLimitsEnforced(true)) }()
+		c.want(t, "pass pass fail pass pass pass", "under the memory library, CUDA reports a total of")
+	})
 	withDriver(t, limitingDriver)
 	t.Run("a limit that is not enforced", func(t *testing.T) {
 		must(t, machine.SetLimitsEnforced(false))

@@ -60,7 +60,7 @@ func TestAReleasesArchiveNeedsNoCheckout(t *testing.T) {
 
 	m := newMachine(t, filepath.Dir(try), "rtx-4090")
 	start := time.Now()
-	wantLines(t, m.run(t, m.command(t), 0), `^15 passed, 0 failed, 0 not run`)
+	wantLines(t, m.run(t, m.command(t), 0), `^17 passed, 0 failed, 0 not run`)
 	t.Logf("--real took %s", time.Since(start))
 
 	// Without a file it runs the sample pods, from whichever directory.

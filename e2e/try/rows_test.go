@@ -25,7 +25,7 @@ func blindExporter(t *testing.T, m *machine) {
 	must(t, m.Fail("0", "temperature", "unknown"))
 	must(t, m.Fail("0", "utilization", "not-supported"))
 	must(t, m.Fail("0", "power", "no-permission"))
-	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: exporter .*neither`, `^FAIL share: exporter`, `^13 passed, 2 failed`)
+	wantLines(t, m.run(t, m.command(t), 1), `^FAIL whole GPU: exporter .*neither`, `^FAIL share: exporter`, `^15 passed, 2 failed`)
 	// Only the exporter reads the power, and only the daemons listen for events.
 	wantLines(t, m.report(t), `^GetTemperature\w*: 999`, `^GetPowerUsage: 4`, `^RegisterEvents: 0`, `^DCGM_FI_DEV_FB_FREE \d+$`, `^name: NVIDIA GeForce`)
 }
@@ -36,13 +36,23 @@ func cannotShow(t *testing.T, m *machine) {
 	must(t, m.SetLoad("0", fakegpu.Load{MemoryBytes: 22600 << 20}))
 	m.replaceProgram(t, "nvidia-smi", "echo a new format")
 	wantLines(t, m.run(t, m.command(t, "--busy"), 0), `^not run nvidia-smi .*cannot be parsed`, `^not run share: exporter .*supports neither`,
-		`^not run two shares: CUDA less than 2 GiB`, `^10 passed, 0 failed, 5 not run`)
+		`^not run two shares: CUDA less than 2 GiB`, `^10 passed, 0 failed, 7 not run`)
 }
 
 func disagreement(t *testing.T, m *machine) {
 	must(t, m.Fail("0", "processes", "unknown"))
 	m.replaceProgram(t, "nvidia-smi", m.DriverRoot()+`/usr/lib/nvidia/nvidia-smi "$@" | sed s/4090/3090/`)
-	wantLines(t, m.run(t, m.command(t, "--busy"), 1), `^FAIL nvidia-smi the name is .*3090`, `^FAIL two shares: NVML`, `^13 passed, 2 failed`)
+	wantLines(t, m.run(t, m.command(t, "--busy"), 1), `^FAIL nvidia-smi the name is .*3090`, `^FAIL two shares: NVML`, `^FAIL memory library: NVML`, `^14 passed, 3 failed`)
+}
+
+func noLimit(t *testing.T, m *machine) {
+	must(t, m.SetLimitsEnforced(false))
+	wantLines(t, m.run(t, m.command(t), 1), `^FAIL memory library: CUDA CUDA reports a total of`, `^not run memory library: NVML`, `^15 passed, 1 failed`)
+}
+
+func unlistedDriver(t *testing.T, m *machine) {
+	must(t, m.SetDriverVersion("610.10.01"))
+	wantLines(t, m.run(t, m.command(t), 0), `^not run memory library: CUDA shares get no library, because`, `^15 passed, 0 failed, 2 not run`)
 }
 
 func programEnds(t *testing.T, m *machine) {
@@ -70,7 +80,7 @@ func borrowed(t *testing.T, m *machine) {
 			t.Errorf("this line is too wide: %s", line)
 		}
 	}
-	wantLines(t, m.run(t, cmd, 0), `^pass GPU GPU 2,`, `^15 passed, 0 failed, 0 not run`)
+	wantLines(t, m.run(t, cmd, 0), `^pass GPU GPU 2,`, `^17 passed, 0 failed, 0 not run`)
 	wantLines(t, m.report(t), `nvidia.com/gpu: 1`)
 }
 

@@ -12,9 +12,7 @@ import (
 func TestAShareMayBurst(t *testing.T) {
 	const config = "{apiVersion: resource.apportion.dev/v1alpha1, kind: GPUConfig, memory: {limitPercent: 500}}"
 	r := shell.Start(t, "burst", cluster.NodeSpec{Name: node, FakeGPUs: "h100-sxm5-80gb:2"})
-	loadSupplier(r)
-	r.Install("{memoryLibrary: {enabled: true, image: '" + supplier + "', path: /libvgpu.so}, memoryQuota: {enabled: true, largestGPU: 80Gi}, deviceClasses: {gpu: {config: " + config + "}}}")
-	r.Await("^True$", `kubectl get gpunodes -o jsonpath={..conditions[?(@.type=="MemoryLibrary")].status}`)
+	r.Install("{memoryQuota: {enabled: true, largestGPU: 80Gi}, deviceClasses: {gpu: {config: " + config + "}}}")
 	r.Do("kubectl label namespace default apportion.dev/memory-quota=true")
 	r.Do("kubectl create quota gpus --hard=limits.apportion.dev/gpu-memory=4Gi")
 
@@ -32,9 +30,9 @@ func TestAShareMayBurst(t *testing.T) {
 			r.Errorf("of a share of 4096 MiB, vLLM would take %.0f", got)
 		}
 	}
-	r.Step("under the library", func(r shell.Rig) { bursts(r, "", "HAMi-core.* 21474836480 bytes.*watchdog.* 20480Mi") })
+	r.Step("under the library", func(r shell.Rig) { bursts(r, "", "library.* 21474836480 bytes.*watchdog.* 20480Mi") })
 	r.Step("under MPS", func(r shell.Rig) {
-		bursts(r, ", apportion.dev/gpu-compute-percent: 50", "MPS limits each process to 21474836480")
+		bursts(r, ", apportion.dev/gpu-compute-percent: 50", "library.* 21474836480 bytes")
 	})
 	r.Step("under NVML", func(r shell.Rig) {
 		r.Must(r.Machine(node).SetDriverVersion(cluster.LimitingDriver))

@@ -61,10 +61,9 @@ func deployments(r shell.Rig) {
 		r.Apply(`{apiVersion: apps/v1, kind: Deployment, metadata: {name: %s, namespace: default},
 			spec: {selector: {matchLabels: {app: %[1]s}}, template: {metadata: {labels: {app: %[1]s}}, spec: %s}}}`, name, spec("node-a", limits))
 	}
-	// Of an H100's 81559Mi.
 	for _, want := range []struct{ amount, env, profile string }{
-		{"20Gi", `BYTES=21474836480\s+\w+FRACTION=0.2511\s+\w+UTILIZATION=0.2259`, "1g.20gb"},
-		{"40Gi", `BYTES=42949672960\s+\w+FRACTION=0.5022`, "3g.40gb"},
+		{"20Gi", `BYTES=21474836480\s+\w+FRACTION=1.0000\s+\w+UTILIZATION=0.9000`, "1g.20gb"},
+		{"40Gi", `BYTES=42949672960\s+\w+FRACTION=1.0000`, "3g.40gb"},
 	} {
 		deploy("share", "apportion.dev/gpu-memory: "+want.amount)
 		deploy("partition", "apportion.dev/partition-memory: "+want.amount)
@@ -82,7 +81,9 @@ func deployments(r shell.Rig) {
 
 func overrun(r shell.Rig) {
 	const twenty = "apportion.dev/gpu-memory: 20Gi"
-	overrun := run(r, "greedy", allocating(spec("node-a", twenty), "visible", "72Gi"))
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: greedy, namespace: default, annotations: {apportion.dev/memory-library: "false"}}, spec: %s}`,
+		allocating(spec("node-a", twenty), "visible", "72Gi"))
+	overrun := r.Await(`GPU-[-\w]+`, "kubectl exec greedy -- nvidia-smi -L")
 	// It takes the only other GPU of the same slice.
 	whole := run(r, "whole", spec("node-a", "nvidia.com/gpu: 1"))
 	r.Await("MemoryOverrun", "kubectl events --for=pod/greedy")
