@@ -28,7 +28,7 @@ func (n *node) fillWithPartitions(gpu int) (claims []*resourceapi.ResourceClaim)
 // startStandby starts a second plugin, as during an update.
 func (n *node) startStandby() *child.Process {
 	n.t.Helper()
-	args := append(n.plugin.Arguments(), "--pod-uid=00000000-0000-4000-a000-000000000001", "--update-role=stand-by")
+	args := append(n.plugin.Arguments(), "--pod-uid=00000000-0000-4000-a000-000000000001", "--update-role=stand-by", "--memory-library-path=")
 	cmd := exec.Command(buildProgram(n.t, "apportion-kubelet-plugin"), args...)
 	cmd.Env = append(child.Environment(), daemonEnvironment()...)
 

@@ -127,11 +127,11 @@ func TestOrdinaryProgramsRunUnderTheMemoryLibrary(t *testing.T) {
 	overDouble(t, setup{gpus: 1, short: true}, func(t *testing.T, m *machine) {
 		share := m.startPlugin().admit(gpuName(0), amounts{"memory": "4Gi"})
 		for script, want := range map[string]string{
-			withoutLibc:                   "^hello\n$",
-			"echo hello | cat":            "^hello\n$",
-			"ls /proc/self/fd":            "^0\n1\n2\n3\n$",
-			"grep -c share /proc/$$/maps": "^[1-9]\n$",
-			"busybox stty":                "^stty: standard input: Inappropriate ioctl for device\n$",
+			withoutLibc:          "^hello\n$",
+			"echo hello | iconv": "^hello\n$",
+			"getconf LONG_BIT":   "^64\n$",
+			// The loader has found the library.
+			"iconv /proc/self/maps | grep -c libapportion-share": "^[1-9]\n$",
 		} {
 			c := share.container(cudaProgram{user: nobody, image: withFiles(withoutLibc), withoutDouble: true})
 			if got := c.output(t, "sh", "-c", script); !regexp.MustCompile(want).MatchString(got) {

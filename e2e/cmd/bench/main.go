@@ -36,7 +36,8 @@ func main() {
 	idle := flag.Duration("idle", 75*time.Second, "how long to count what the API server is asked for while nothing happens; the controller of ResourceSlices looks at them again after a minute")
 	onlyOrders := flag.Bool("orders", false, "only count the writes of slices with each order of publishing")
 	onlyPodCPU := flag.Bool("pod-cpu", false, "only measure the CPU time of a pod's life")
-	beside := flag.String("beside", "", "a directory with the programs of another release, whose CPU time for a pod is measured in the same run")
+	onlyShares := flag.Bool("shares", false, "only measure the Prepare of a share")
+	beside := flag.String("beside", "", "a directory with the programs of another release, whose CPU time for a pod and whose Prepare of a share are measured in the same run")
 	flag.Parse()
 	programs := slices.DeleteFunc([]string{filepath.Dir(*plugin), *beside}, func(dir string) bool { return dir == "" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,10 +47,15 @@ func main() {
 		err = orders(ctx, *plugin, *dir)
 	case *onlyPodCPU && *plugin != "":
 		err = podCPU(ctx, *dir, programs...)
+	case *onlyShares && *plugin != "":
+		err = shares(ctx, *dir, *rounds, programs...)
 	default:
 		err = run(ctx, *plugin, *dir, *rounds, *atOnce, *idle)
 		if err == nil {
 			err = podCPU(ctx, *dir, programs...)
+		}
+		if err == nil {
+			err = shares(ctx, *dir, *rounds, programs...)
 		}
 	}
 	stop()

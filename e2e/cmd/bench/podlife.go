@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"apportion.dev/apportion/pkg/node/sharelib"
 	"apportion.dev/apportion/pkg/try/standalone"
 )
 
@@ -29,14 +30,13 @@ type podCosts struct {
 // podCPU prints the CPU time of a pod's life for the plugin in each directory of programs. They all run at
 // the same time, over the fake NVML in the first directory, so that they can be compared.
 func podCPU(ctx context.Context, dir string, programs ...string) error {
-	library := filepath.Join(programs[0], "libnvidia-ml.so")
 	costs := make([]podCosts, len(programs))
 	errs := make([]error, len(programs))
 
 	var running sync.WaitGroup
 	for i, from := range programs {
 		running.Go(func() {
-			costs[i], errs[i] = measurePods(ctx, filepath.Join(from, "apportion-kubelet-plugin"), library, dir)
+			costs[i], errs[i] = measurePods(ctx, filepath.Join(from, "apportion-kubelet-plugin"), programs[0], dir)
 		})
 	}
 	running.Wait()
@@ -54,32 +54,36 @@ func podCPU(ctx context.Context, dir string, programs ...string) error {
 	return nil
 }
 
-func measurePods(ctx context.Context, program, library, dir string) (costs podCosts, err error) {
+// startBeside starts a plugin with the chart's defaults, and the libraries in the directory first.
+func startBeside(ctx context.Context, program, first, dir string) (p *standalone.Plugin, stop func() error, err error) {
 	work, err := os.MkdirTemp(dir, "pods-")
 	if err != nil {
-		return costs, err
+		return nil, nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
 
 	// The fake machine takes its NVML from the program's directory.
-	for _, file := range []string{program, library} {
-		target, err := filepath.Abs(file)
-		if err != nil {
-			return costs, err
-		}
-		if err := os.Symlink(target, filepath.Join(work, filepath.Base(file))); err != nil {
-			return costs, err
-		}
+	for _, file := range []string{program, filepath.Join(first, "libnvidia-ml.so"), filepath.Join(first, sharelib.File)} {
+		target, absErr := filepath.Abs(file)
+		err = errors.Join(err, absErr, os.Symlink(target, filepath.Join(work, filepath.Base(file))))
 	}
+	if err == nil {
+		p, err = standalone.Start(ctx, standalone.Options{
+			Program: filepath.Join(work, filepath.Base(program)), Parent: work, GPUs: "h100-sxm5-80gb:8",
+			Environment: []string{"GOMAXPROCS=2", "MEMORY_LIBRARY_PATH=" + filepath.Join(work, sharelib.File)},
+		})
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, os.RemoveAll(work))
+	}
+	return p, func() error { return errors.Join(p.Stop(), os.RemoveAll(work)) }, nil
+}
 
-	p, err := standalone.Start(ctx, standalone.Options{
-		Program: filepath.Join(work, filepath.Base(program)), Parent: work, GPUs: "h100-sxm5-80gb:8",
-		Environment: []string{"GOMAXPROCS=2"}, // As in the chart.
-	})
+func measurePods(ctx context.Context, program, first, dir string) (costs podCosts, err error) {
+	p, stop, err := startBeside(ctx, program, first, dir)
 	if err != nil {
 		return costs, err
 	}
-	defer func() { err = errors.Join(err, p.Stop()) }()
+	defer func() { err = errors.Join(err, stop()) }()
 
 	started, err := p.Quiet(ctx, silence)
 	if err != nil {
