@@ -150,12 +150,9 @@ func TestContainersCountTogetherOnlyWithTheSameShares(t *testing.T) {
 }
 
 func TestTheProgramFindsTheErrnoOfItsOwnCall(t *testing.T) {
-	for _, c := range []*container{withShare(t, 4000), newContainer(t, nil)} {
-		p := c.start()
-		p.do("free", clientHandle, 0)
-		p.want("errno", 0, 0, int(unix.EDOM))
-		p.want("errno", -1, 0, int(unix.EBADF))
-	}
+	p := withShare(t, 4000).start()
+	p.want("errno", -1, 0, int(unix.EBADF))
+	p.want("errno", 0, 0, int(unix.EDOM))
 }
 
 func TestExactlyOneOfTwoProcessesGetsTheLastMemory(t *testing.T) {

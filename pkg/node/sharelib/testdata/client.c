@@ -156,7 +156,8 @@ static long answer(const char *name, long a, long b) {
 	if (IS("errno")) {
 		errno = EDOM;
 		create(a, DEVICE, FIRST_MEMORY, CLASS_VIDEO_MEMORY, &(struct memory_params){.bytes = 4096});
-		create(a, DEVICE, SUBDEVICE, CLASS_SUBDEVICE, NULL);
+		// The library looks for this instance's files, and finds none.
+		create(a, SUBDEVICE, REFERENCE, CLASS_INSTANCE_REFERENCE, &(struct instance_reference_params){.id = 9});
 		return errno;
 	}
 	exit(2);
