@@ -49,7 +49,7 @@ func (r *release) restartHolders(t *testing.T) {
 }
 
 // onlyAnnouncedChanges restarts the holders' containers. The changelog of this release must name each
-// value that then differs, and the Event of a claim whose CDI spec was rewritten.
+// value that then differs in the described holders, and the Event of their claims' rewritten CDI specs.
 func (r *release) onlyAnnouncedChanges(t *testing.T, before map[string]sets.Set[string]) {
 	t.Helper()
 	changelog, err := os.ReadFile("../../../CHANGELOG.md")
@@ -69,7 +69,11 @@ func (r *release) onlyAnnouncedChanges(t *testing.T, before map[string]sets.Set[
 
 	repaired := r.kubectl(t, "get", "events", "--field-selector=reason=ClaimRepaired", "--output=jsonpath={..involvedObject.name}")
 	t.Logf("claims with the Event ClaimRepaired: %s", repaired)
-	if repaired != "" && !strings.Contains(announced, "`ClaimRepaired`") {
-		t.Error("the changelog does not name that Event")
+	for _, holder := range slices.Sorted(maps.Keys(before)) {
+		claims := r.kubectl(t, "get", "pod", holder, "--output=jsonpath={.status..resourceClaimName}")
+		isRepaired := sets.New(strings.Fields(repaired)...).HasAny(strings.Fields(claims)...)
+		if isRepaired && !strings.Contains(announced, "`ClaimRepaired`") {
+			t.Errorf("the changelog does not name that Event, which a claim of %s has", holder)
+		}
 	}
 }
