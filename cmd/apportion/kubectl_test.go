@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes/fake"
-
 )
 
 // kubeconfigFor writes a kubeconfig whose context "gpus", with namespace "team", is a server that
