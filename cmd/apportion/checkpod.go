@@ -58,7 +58,7 @@ The exit status is 1 if a call of CUDA failed, unless that was one of the alloca
 		},
 	}
 	cmd.Flags().StringArrayVar(&sizes, "allocate", nil, "Allocate this many `bytes` of GPU memory, in addition to earlier allocations. Can be repeated.")
-	cmd.Flags().BoolVar(&p.AllocateAndFree, "allocate-and-free", false, "Make and free many small allocations first, and report the free memory.")
+	cmd.Flags().BoolVar(&p.AllocateAndFree, "allocate-and-free", os.Getenv("ALLOCATE_AND_FREE") == "true", "Make and free many small allocations first, and report the free memory.")
 	cmd.Flags().BoolVar(&p.Hold, "hold", false, "Keep the memory, and the GPU a little busy, until the process is terminated.")
 	cmd.Flags().DurationVar(&holdFor, "hold-for", 0, "Like --hold, but end after this time at the latest.")
 	cmd.Flags().StringVar(&directory, "device-nodes", "", "Instead of using CUDA, open each device node in this `directory`.")

@@ -116,9 +116,6 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 		_, within, above := shareSizes(t.devices[0])
 		args = append(args, fmt.Sprint("--allocate=", within), fmt.Sprint("--allocate=", above))
 	}
-	if feature == Share && !t.devices[0].limited() {
-		args = append(args, "--allocate-and-free")
-	}
 	if feature == Overrun {
 		args = append(args, fmt.Sprint("--allocate=", overrunAllocation(t.devices[0])))
 	}
@@ -177,6 +174,10 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 	}
 	if machine := argument(container(plugin.Spec.InitContainers, "fake-machine"), "--machine"); machine != "" {
 		mountFakeMachine(pod, machine)
+	}
+	if feature == Share && !t.devices[0].limited() {
+		// The image may be older than this program. It would refuse an unknown flag, but it ignores a variable.
+		pod.Spec.Containers[0].Env = append(pod.Spec.Containers[0].Env, corev1.EnvVar{Name: "ALLOCATE_AND_FREE", Value: "true"})
 	}
 	if feature == Overrun {
 		pod.Spec.Containers[0].Resources.Claims[0].Request = component
