@@ -2,7 +2,7 @@
 //
 // The lock cannot stay held for ever. A forked child, which lacks its parent's other threads, finds the
 // whole state zeroed by the kernel. A signal handler that has interrupted the lock's owner does not wait
-// for it. Only calls to the module take the lock, and the owner waits for nothing but the module.
+// for it. Only calls to the module take the lock, and the owner waits for no other thread.
 #include "library.h"
 #include <linux/futex.h>
 #include <sys/mman.h>

@@ -9,6 +9,7 @@
 //   - A lock that is lost, or that overlaps another, only makes the sum too low.
 #include "library.h"
 #include <sys/random.h>
+#include <time.h>
 
 // A lock's offset consists of a group, a slot and zeros. Containers are in the same group if they have
 // the same shares of the device. Others are not counted, as they may be using a share that this one lacks.
@@ -104,6 +105,14 @@ int64_t room_in(struct share *share) {
 	return share->limit - share->used - others;
 }
 
+// step_back waits for less than a millisecond. Each attempt uses other bits of the random slot, so that two
+// processes do not stay in step.
+static void step_back(struct share *share, int attempt) {
+	enum { BITS = SLOT_BITS / MAX_ATTEMPTS, NANOSECONDS = 100000 };
+	long steps = (share->slot >> (attempt - 1) * BITS) % (1 << BITS);
+	syscall(SYS_nanosleep, &(struct timespec){.tv_nsec = steps * NANOSECONDS}, NULL);
+}
+
 // reserve adds to the process's use if the share has room for it.
 //
 // It looks at the others again once its own lock is set, so two processes cannot both take the last
@@ -117,5 +126,6 @@ bool reserve(struct share *share, int64_t kib) {
 		if (room_in(share) >= 0 || attempt == MAX_ATTEMPTS)
 			return true;
 		add_use(share, -kib);
+		step_back(share, attempt);
 	}
 }
