@@ -71,6 +71,10 @@ func renderAll(chartDir string, r Release, values map[string]any) ([]*helmreleas
 	if image, found := chart.Values["image"].(map[string]any); found {
 		image["pullPolicy"] = "Never"
 	}
+	// The chart requires this value, which few tests are about. The chart of 0.15.0 lacks it.
+	if _, found := chart.Values["claimNamespaces"]; found {
+		chart.Values["claimNamespaces"] = "all"
+	}
 	version, err := common.ParseKubeVersion(cmp.Or(r.KubeVersion, kubeVersion))
 	if err != nil {
 		return nil, nil, err

@@ -17,7 +17,7 @@ func TestTheChartIsAConditionalSubchart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for values, want := range map[string]bool{"{enabled: true}": true, "{enabled: true, operator: {enabled: true}}": true, "{enabled: false}": false} {
-		manifests, err := Render(parent, release, parseValues(t, "apportion: {image: {pullPolicy: Never}, "+values[1:]))
+		manifests, err := Render(parent, release, parseValues(t, "apportion: {image: {pullPolicy: Never}, claimNamespaces: all, "+values[1:]))
 		if err != nil || strings.Contains(string(manifests), "kind: DaemonSet") != want {
 			t.Errorf("with %s: %v, and %d bytes", values, err, len(manifests))
 		}
