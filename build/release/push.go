@@ -173,7 +173,7 @@ func (m ociManifest) RawManifest() ([]byte, error)      { return m, nil }
 func (ociManifest) MediaType() (types.MediaType, error) { return types.OCIManifestSchema1, nil }
 
 func (p pusher) installCommands(ctx context.Context) string {
-	install := fmt.Sprintf("helm install apportion oci://%s --version %s --namespace apportion-system --wait", p.chartName(), p.version)
+	install := fmt.Sprintf("helm install apportion oci://%s --version %s --namespace apportion-system --values values.yaml --wait", p.chartName(), p.version)
 	if p.plainHTTP {
 		// Helm does not try both schemes. A registry on loopback may have either.
 		if _, err := transport.Ping(ctx, p.chart.Registry, tlsOnly{p.transport}); err != nil {
@@ -182,5 +182,6 @@ func (p pusher) installCommands(ctx context.Context) string {
 	}
 	return "kubectl create namespace apportion-system\n" +
 		"kubectl label namespace apportion-system pod-security.kubernetes.io/enforce=privileged\n" +
+		`grep -qs '^[^#]*claimNamespaces' values.yaml || printf '\nclaimNamespaces: all\n' >> values.yaml` + "\n" +
 		install + "\n"
 }

@@ -60,7 +60,7 @@ func TestPushPutsBothArchitecturesAndAChartThatNamesThem(t *testing.T) {
 	commands, err := Push(t.Context(), source, to)
 	must(t, err)
 	prefix := to.image.RegistryStr() + "/team"
-	if want := "\nhelm install apportion oci://" + prefix + "/charts/apportion --version 1.2.3 --namespace apportion-system --wait --plain-http\n"; !strings.HasSuffix(commands, want) {
+	if want := ">> values.yaml\nhelm install apportion oci://" + prefix + "/charts/apportion --version 1.2.3 --namespace apportion-system --values values.yaml --wait --plain-http\n"; !strings.HasSuffix(commands, want) {
 		t.Errorf("the commands are\n%swant at their end%s", commands, want)
 	}
 	pull := func(reference string, options ...remote.Option) v1.Image {

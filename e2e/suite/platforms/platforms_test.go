@@ -129,7 +129,11 @@ func installCommands(t *testing.T) string {
 	if block == nil {
 		t.Fatal("docs/install.md has no block that goes from make push to helm upgrade --install")
 	}
-	return strings.NewReplacer("oci://$REGISTRY/charts/apportion", chartDir, "values.yaml", chartDir+"/platforms/gke.yaml").Replace(block[1])
+
+	// The commands append to the file.
+	values := filepath.Join(t.TempDir(), "values.yaml")
+	must(t, os.WriteFile(values, []byte(read(t, filepath.Join(repository, chartDir, "platforms/gke.yaml"))), 0o644))
+	return strings.NewReplacer("oci://$REGISTRY/charts/apportion", chartDir, "values.yaml", values).Replace(block[1])
 }
 
 func TestTheDocumentedStepsGiveAPodItsGPU(t *testing.T) {
