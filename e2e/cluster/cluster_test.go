@@ -137,6 +137,7 @@ func TestDriverValues(t *testing.T) {
 		"exporter":        map[string]any{"podAnnotations": map[string]any{"apportion.dev/image-digest": "0123"}},
 		"logging":         map[string]any{"verbosity": 6},
 		"minReadySeconds": 0,
+		"claimNamespaces": "all",
 	}
 	if diff := cmp.Diff(want, loader.MergeMaps(c.driverValues("0123"), over)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

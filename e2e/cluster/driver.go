@@ -128,6 +128,7 @@ func (c *Cluster) driverValues(digest string) map[string]any {
 	values := map[string]any{
 		// An installation need not wait. Tests of updates set the chart's default.
 		"minReadySeconds": 0,
+		"claimNamespaces": "all",
 		"fake":            map[string]any{"enabled": true, "gpus": strings.Join(gpus, ";")},
 		"podAnnotations":  annotations,
 		"webhook":         map[string]any{"podAnnotations": annotations},

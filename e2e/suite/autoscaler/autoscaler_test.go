@@ -41,7 +41,7 @@ func TestAutoscalers(t *testing.T) {
 		r.Await("^$", protection)
 	})
 
-	r.Do("kubectl label namespace default apportion.dev/translate-counts=true")
+	r.Do("kubectl label namespace default apportion.dev/translate-counts=true apportion.dev/allow-claims=true")
 	r.Step("nodes come and go", scale)
 	r.Step("the guide's query", query)
 }

@@ -137,6 +137,7 @@ func TestTheShortGuide(t *testing.T) {
 	a.Must(deviceplugin.WaitAllocatable(t.Context(), a.Client, nodeA, deviceplugin.GPU, 3))
 
 	term.installApportion(options.Nodes)
+	a.Do("kubectl label namespace default apportion.dev/allow-claims=true")
 	a.Await(`gpu.apportion.dev.deviceclass.resource.k8s.io/devices: \d+/20`, "kubectl get quota")
 	a.awaitMigration(nodeA, "Fenced")
 	a.awaitMigration(nodeB, "Fenced")
