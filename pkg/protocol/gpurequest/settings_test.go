@@ -31,6 +31,26 @@ func TestTheLabelOfANamespaceMattersOnlyInLabeledMode(t *testing.T) {
 	}
 }
 
+func TestCountsAreTranslatedOnlyWhereClaimsAreAllowed(t *testing.T) {
+	for _, test := range []struct {
+		choice, counts, allowed, translated string
+		want                                bool
+	}{
+		{choice: "all", counts: "all", want: true},
+		{choice: "labeled", counts: "all"},
+		{choice: "labeled", counts: "all", allowed: "true", want: true},
+		{choice: "labeled", counts: "labeled", allowed: "true"},
+		{choice: "labeled", counts: "labeled", allowed: "false", translated: "true"},
+		{choice: "labeled", counts: "labeled", allowed: "true", translated: "true", want: true},
+	} {
+		in := installed(t, `{"counts": "`+test.counts+`"}`)
+		in.Class.Annotations["apportion.dev/claim-namespaces"] = test.choice
+		if got := in.CountsIn(map[string]string{"apportion.dev/allow-claims": test.allowed, "apportion.dev/translate-counts": test.translated}); got != test.want {
+			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}
+
 func TestResourcesOfOtherClassesAreNotTranslated(t *testing.T) {
 	classes := parse[[]*resourceapi.DeviceClass](t, `
 - {metadata: {name: theirs}, spec: {extendedResourceName: nvidia.com/mig-2g.20gb}}
