@@ -180,7 +180,7 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 		pods := rule("pods", admissionv1.NamespacedScope, admissionv1.Create)
 		pods[0].APIGroups = []string{""}
 		want := map[string]webhookRule{
-			"site-policies.gpu.apportion.dev":          {pods, admissionv1.Ignore, 5},
+			"pod-quotas.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
 			"bound-pods.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
 			"site-quotas.gpu.apportion.dev":            {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
 			"quota-warnings.gpu.apportion.dev":         {quotas, admissionv1.Ignore, 5},
@@ -274,7 +274,7 @@ func TestTurningTheSiteRulesOffRemovesTheirPermission(t *testing.T) {
 	release := Release{Name: "apportion", Namespace: "apportion-system"}
 	on := string(mustRender(t, release, ""))
 	off := string(mustRender(t, release, "webhook: {siteRules: {enabled: false}}"))
-	for _, part := range []string{"resources: [pods], verbs: [create]", "path: /site-rules"} {
+	for _, part := range []string{"resources: [resourcequotas], verbs: [list]", "path: /site-rules"} {
 		if !strings.Contains(on, part) || strings.Contains(off, part) {
 			t.Errorf("%q must be there only while the check is on", part)
 		}

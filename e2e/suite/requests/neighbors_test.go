@@ -131,14 +131,9 @@ func otherWebhook(p plane) {
 		"later-count":       {again: "Never", adds: "nvidia.com/gpu=1", limits: share, devices: "1Gi"},
 		"later-other-count": {again: "Never", adds: "nvidia.com/gpu=2", limits: share, rejection: "a webhook or an edit added this"},
 		"later-count-twice": {again: "IfNeeded", adds: "nvidia.com/gpu=1", limits: share, diagnosis: "in addition to its claim"},
-		"later-count-again": {again: "IfNeeded", adds: "nvidia.com/gpu=1", limits: share, rejection: "devices count as GPUs in its limits"},
 		"later-line":        {again: "Never", adds: "apportion.dev/gpu-memory=2Gi", diagnosis: "never translated into a claim. Delete the pod"},
 	} {
 		p.want("created", "", "create namespace "+name)
-		if name == "later-count-twice" {
-			// Elsewhere, the check of the site's rules refuses this pod.
-			p.want("labeled", "", "label namespace "+name+" apportion.dev/site-rules=ignore")
-		}
 		p.want("created", fmt.Sprintf(configuration, name, test.again, server.URL, test.adds, authority), "create -f -")
 		p.await("mutated", podText("probe", ""), "create --dry-run=server -o yaml -f - -n "+name)
 
