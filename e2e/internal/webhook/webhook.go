@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"apportion.dev/apportion/e2e/chart"
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/pkg/admission"
+	"apportion.dev/apportion/pkg/protocol/allowclaims"
 )
 
 // Account is the webhook's.
@@ -86,6 +88,9 @@ func Start(t testing.TB, central *cluster.Central, text string) (stop func()) {
 	const probe = "apiVersion: v1\nkind: Pod\nmetadata: {name: probe}\nspec: {containers: [{name: a, image: a, resources: {limits: {apportion.dev/partition-memory: 1Gi}}}]}"
 	must(cluster.Eventually(ctx, "the webhook translates", func(ctx context.Context) (bool, error) {
 		pod, err := central.RunKubectl(ctx, []byte(probe), "create", "--dry-run=server", "--validate=false", "--output=yaml", "--filename=-")
+		if err != nil && strings.Contains(err.Error(), allowclaims.Refusal("default")) {
+			return true, nil // Only a translated pod gets that refusal.
+		}
 		return bytes.Contains(pod, []byte("resourceClaims")), err
 	}))
 	return stop

@@ -48,6 +48,44 @@ func BenchmarkBinding(b *testing.B) {
 	b.ReportMetric(median(times[1])/median(times[0]), "ratio")
 }
 
+// BenchmarkCreation has objects take turns, and compares the medians of the time to create one. The
+// policy of claimNamespaces reads only the claims of a namespace without the label, so that claim is
+// one which it admits.
+func BenchmarkCreation(b *testing.B) {
+	p := startLabeled(b, "")
+	p.allow("default")
+	creates := map[string]func() error{}
+	for name, limits := range map[string]string{"count": "nvidia.com/gpu: 1", "share": share} {
+		pod := p.parse(podText("", limits))
+		pod.GenerateName = name
+		creates[name] = func() error {
+			_, err := p.client.CoreV1().Pods("default").Create(b.Context(), pod, metav1.CreateOptions{})
+			return err
+		}
+	}
+	for name, namespace := range map[string]string{"claim": "default", "claim-under-policy": "web"} {
+		creates[name] = func() error {
+			_, err := p.client.ResourceV1().ResourceClaims(namespace).Create(b.Context(), claimForCounts("owner"), metav1.CreateOptions{})
+			return err
+		}
+	}
+
+	times := map[string][]float64{}
+	for b.Loop() {
+		for name, create := range creates {
+			began := time.Now()
+			p.must(create())
+			times[name] = append(times[name], time.Since(began).Seconds()*1000)
+		}
+	}
+
+	for name := range creates {
+		b.ReportMetric(median(times[name]), "ms/"+name)
+	}
+	b.ReportMetric(median(times["share"])/median(times["count"]), "share/count")
+	b.ReportMetric(median(times["claim-under-policy"])/median(times["claim"]), "policy/none")
+}
+
 // Run it with E2E_KUBERNETES=1.36.5 and -benchtime=5000x. From 1.37, no webhook matches pods/status.
 func BenchmarkStatusUpdatesWithoutGPUs(b *testing.B) {
 	for _, name := range []string{"with-the-webhook", "without-it", "with-the-webhook", "without-it"} {
