@@ -37,6 +37,7 @@ var lacksLabel = "denied request: " + allowclaims.Refusal("web") + `\s*$`
 // startLabeled returns once the policies refuse the namespace web, whose tenant may write pods and claims.
 func startLabeled(t testing.TB, values string) plane {
 	p := startPlane(t, "{claimNamespaces: labeled, "+values+"}")
+	p.want("created", "", "create -f ../../../deployments/helm/apportion/crds")
 	p.createNamespace("web")
 	p.want("created", "", "create role tenant -n web --verb=* --resource=pods,resourceclaims,resourceclaimtemplates")
 	p.want("created", "", "create rolebinding tenant -n web --role=tenant --serviceaccount=web:default")
