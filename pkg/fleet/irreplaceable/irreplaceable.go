@@ -85,7 +85,8 @@ func (f *Finder) Add(pod *corev1.Pod) {
 // uncounted predicts the webhook's check of quotas for the claims that a replacement would get.
 func (f *Finder) uncounted(pod *corev1.Pod, labels map[string]string) string {
 	in := f.installation
-	if in == nil || in.NoSiteRules || labels[gpurequest.SiteRulesLabel] == "ignore" {
+	isExempt := labels[gpurequest.SiteRulesLabel] == "ignore" || pod.Namespace == f.rule.OwnNamespace
+	if in == nil || in.NoSiteRules || isExempt {
 		return ""
 	}
 

@@ -120,6 +120,7 @@ func TestClassLacksQuotaKey(t *testing.T) {
 		{"quota of another namespace", func(w *world) { w.Quotas[0].Namespace = "other" }, false},
 		{"named claim", (*world).namesClaim, false},
 		{"exempt namespace", func(w *world) { w.labels["apportion.dev/site-rules"] = "ignore" }, false},
+		{"Apportion's namespace", func(w *world) { w.Rule.OwnNamespace = "team" }, false},
 		{"check is off", func(w *world) { w.Installation.NoSiteRules = true }, false},
 		{"no webhook", func(w *world) { w.Installation = nil }, false},
 		{"quota on memory is not enforced", onMemory, true},

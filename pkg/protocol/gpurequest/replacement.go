@@ -8,6 +8,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/protocol/allowclaims"
+	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 )
 
 // ReplacementNeedsLabel reports whether a new pod from the same manifest would need a namespace that may
@@ -15,7 +16,7 @@ import (
 // because the webhook leaves them alone in other namespaces. Only Volcano cannot do without the conversion.
 func ReplacementNeedsLabel(rule allowclaims.Rule, pod *corev1.Pod, claims []*resourceapi.ResourceClaim) bool {
 	r := recordOf(pod)
-	if !r.hasOnlyCounts() || pod.Spec.SchedulerName == "volcano" {
+	if !r.hasOnlyCounts() || kubescheduler.OfVolcano(pod) {
 		return rule.CoversPod(&pod.Spec) || slices.ContainsFunc(claims, rule.CoversClaim)
 	}
 
