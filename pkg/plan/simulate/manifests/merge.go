@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
@@ -34,7 +35,7 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	o.applyUpdates(in)
 	in.Claims = mergeKeeping(in.Claims, o.Claims, keepAllocation)
 	in.ClaimTemplates = merge(o.domainTemplates, merge(in.ClaimTemplates, o.ClaimTemplates)) // A domain overwrites none.
-	in.Namespaces = merge(in.Namespaces, o.Namespaces)
+	in.Namespaces = mergeKeeping(in.Namespaces, o.Namespaces, keepLabels)
 	in.DaemonSets = merge(in.DaemonSets, o.DaemonSets)
 	in.Volumes = merge(in.Volumes, o.Volumes)
 	in.StorageClasses = merge(in.StorageClasses, o.StorageClasses)
@@ -74,6 +75,11 @@ func keepAllocation(claim, cluster *resourceapi.ResourceClaim) {
 	if claim.Status.Allocation == nil {
 		claim.UID, claim.Status = cluster.UID, cluster.Status
 	}
+}
+
+// keepLabels leaves a namespace from the files the labels that an administrator has given it.
+func keepLabels(namespace, cluster *corev1.Namespace) {
+	namespace.Labels = labels.Merge(cluster.Labels, namespace.Labels)
 }
 
 // keepPlace leaves a pod from the files on the node where it runs.
