@@ -12,6 +12,10 @@ import (
 	"slices"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"apportion.dev/apportion/pkg/plan/noderules"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -93,5 +97,22 @@ func TestPruningChangesNoPlanOfGeneratedClusters(t *testing.T) {
 			noderules.Cases[rules[random.IntN(len(rules))]](&c)
 		}
 		planTwice(t, &c.Input)
+	}
+}
+
+func TestTheCacheKeepsWhichNamespacesMayUseClaims(t *testing.T) {
+	for own, refused := range map[string]int{"system": 1, "default": 0} {
+		cluster := plantest.New(t)
+		cluster.AddNode(plantest.Node{Name: "a", Product: plantest.L4, GPUs: 1})
+		cluster.AddPod(plantest.Pod{Name: "web", Wants: plantest.Share("1Gi")})
+		in := cluster.Input()
+		in.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "default"}}}
+		class := slices.IndexFunc(in.Classes, func(c *resourceapi.DeviceClass) bool { return c.Name == plantest.Driver })
+		in.Classes[class].Annotations = map[string]string{"apportion.dev/claim-namespaces": "labeled", "apportion.dev/release-namespace": own}
+		in.Classes = pruned(in.Classes)
+
+		if got := planTwice(t, in).Totals.NotPlaced; got != refused {
+			t.Errorf("with Apportion in namespace %s, %d pods have no place, want %d", own, got, refused)
+		}
 	}
 }

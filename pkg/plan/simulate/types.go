@@ -127,6 +127,7 @@ const (
 	ObstacleCritical       = eviction.ObstacleCritical
 	ObstacleGroup          = eviction.ObstacleGroup
 	ObstacleLocalData      = eviction.ObstacleLocalData
+	ObstacleNamespace      = eviction.ObstacleNamespace
 	ObstacleQuota          = eviction.ObstacleQuota
 	ObstacleRetries        = eviction.ObstacleRetries
 	ObstacleChanged        = eviction.ObstacleChanged

@@ -18,8 +18,8 @@ const (
 	Label = "apportion.dev/allow-claims"
 
 	// The chart's class for GPUs has these annotations, with the Rule's Choice and OwnNamespace.
-	choiceAnnotation    = "apportion.dev/claim-namespaces"
-	namespaceAnnotation = "apportion.dev/release-namespace"
+	ChoiceAnnotation    = "apportion.dev/claim-namespaces"
+	NamespaceAnnotation = "apportion.dev/release-namespace"
 )
 
 // Choice is the chart's value claimNamespaces.
@@ -46,9 +46,9 @@ type Rule struct {
 // RuleOf returns the rule of a driver's installation, or of any if the name is empty.
 func RuleOf(driver string, classes []*resourceapi.DeviceClass) Rule {
 	for _, class := range classes {
-		choice := Choice(class.Annotations[choiceAnnotation])
+		choice := Choice(class.Annotations[ChoiceAnnotation])
 		if choice != "" && (driver == "" || class.Name == driver) {
-			return Rule{Choice: choice, Driver: class.Name, OwnNamespace: class.Annotations[namespaceAnnotation], Classes: classes}
+			return Rule{Choice: choice, Driver: class.Name, OwnNamespace: class.Annotations[NamespaceAnnotation], Classes: classes}
 		}
 	}
 	return Rule{Driver: driver, Classes: classes}
@@ -133,6 +133,19 @@ func (r Rule) serves(class string) bool {
 // Refusal is the sentence with which the policies refuse a namespace.
 func Refusal(namespace string) string {
 	return "namespace " + namespace + " may use GPU shares, partitions by size and claims only if an administrator gives it the label " + Label + "=true"
+}
+
+// IsQuotedIn reports whether a message, such as an Event's, has the [Refusal] of a namespace. Kubernetes
+// passes a policy's refusal on only as text.
+func IsQuotedIn(message, namespace string) bool {
+	return strings.Contains(message, Refusal(namespace))
+}
+
+// RefusedScheduler reports whether the policies refused the scheduler's last attempt to allocate a pod's claims.
+func RefusedScheduler(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && IsQuotedIn(c.Message, pod.Namespace)
+	})
 }
 
 // Command allows some namespaces to use claims.

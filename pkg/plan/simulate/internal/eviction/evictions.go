@@ -25,6 +25,7 @@ type Evictions struct {
 	statefulSets map[types.UID]*appsv1.StatefulSet
 	// overMemory names the quota on GPU memory that might refuse a pod's replacement.
 	overMemory map[types.UID]string
+	claimRule  quota.ClaimRule
 }
 
 // NewEvictions reads a cluster, which it never changes.
@@ -32,7 +33,7 @@ func NewEvictions(in *model.Input) *Evictions {
 	e := &Evictions{
 		schedulers: kubescheduler.Of(in.Classes...), quotas: map[string][]*corev1.ResourceQuota{},
 		jobs: map[types.UID]*batchv1.Job{}, statefulSets: map[types.UID]*appsv1.StatefulSet{},
-		overMemory: quota.MemoryAgainstReplacements(in),
+		overMemory: quota.MemoryAgainstReplacements(in), claimRule: quota.ClaimRuleOf(in),
 	}
 	for _, q := range in.Quotas {
 		e.quotas[q.Namespace] = append(e.quotas[q.Namespace], q)
@@ -65,6 +66,9 @@ func (e *Evictions) MoveObstacle(rules MoveRules, pod *corev1.Pod, node *corev1.
 	}
 	if name := cmp.Or(quota.AgainstReplacement(e.quotas[pod.Namespace], pod), e.overMemory[pod.UID]); name != "" {
 		return Obstacle{ObstacleQuota, name}
+	}
+	if e.claimRule.RefusesReplacement(pod) {
+		return Obstacle{ObstacleNamespace, pod.Namespace}
 	}
 	return Obstacle{}
 }

@@ -37,7 +37,7 @@ type Input struct {
 	// Pods are all pods. Those that have no node and are not finished are planned for;
 	// those on nodes take what they request.
 	Pods []*corev1.Pod
-	// Namespaces are for the selectors of affinity between pods.
+	// Namespaces are for the selectors of affinity between pods, and say who may use claims.
 	Namespaces []*corev1.Namespace
 	// DaemonSets take their part of new nodes.
 	DaemonSets     []*appsv1.DaemonSet

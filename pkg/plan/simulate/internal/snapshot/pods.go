@@ -20,6 +20,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/podclaims"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/topology"
+	"apportion.dev/apportion/pkg/protocol/allowclaims"
 	"apportion.dev/apportion/pkg/protocol/drivername"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/protocol/kubescheduler"
@@ -134,8 +135,29 @@ func (s *Snapshot) ReadPod(pod *corev1.Pod) *PodInfo {
 			break
 		}
 	}
-	p.Problem = Brief(cmp.Or(p.Problem, s.overMemory[p.Name]))
+	p.Problem = Brief(cmp.Or(p.Problem, s.refusedClaims(p), s.overMemory[p.Name]))
 	return p
+}
+
+// refusedClaims is empty unless the pod needs claims that its namespace may not use.
+func (s *Snapshot) refusedClaims(p *PodInfo) string {
+	if !s.claimRule.Restricts(p.Name.Namespace) {
+		return ""
+	}
+
+	// A count needs no claim on a node whose device plugin offers it.
+	claims := p.Claims
+	offersCount := func(n *NodeInfo) bool {
+		return slices.ContainsFunc(p.Extended, func(name corev1.ResourceName) bool { return !new(n.Node.Status.Allocatable[name]).IsZero() })
+	}
+	if p.ExtendedClaim != nil && !slices.ContainsFunc(s.Nodes, offersCount) {
+		claims = append(slices.Clone(claims), p.ExtendedClaim)
+	}
+
+	if !s.claimRule.Refuses(p.Pod, claims) {
+		return ""
+	}
+	return allowclaims.Refusal(p.Name.Namespace)
 }
 
 // unservedShare explains a request for part of a GPU that is no claim. It is empty if the pod has

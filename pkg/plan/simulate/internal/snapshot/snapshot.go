@@ -60,6 +60,7 @@ type Snapshot struct {
 	// overMemory has the refusal for each pending pod that holdBackOverMemory holds back.
 	overMemory map[types.NamespacedName]string
 	memory     quota.Memory
+	claimRule  quota.ClaimRule
 	stopwatch  stopwatch
 	// Work counts how often a pod was compared with a node.
 	Work     int
@@ -91,7 +92,7 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 		families: map[digest]*Family{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
 		NamedKeys: sets.New[string](), stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
 		classes: map[digest]*Class{}, hardware: map[hardwareKey]*Hardware{}, departing: map[types.UID]bool{},
-		TopologyKeys: []string{corev1.LabelTopologyZone},
+		TopologyKeys: []string{corev1.LabelTopologyZone}, claimRule: quota.ClaimRuleOf(in),
 	}
 	for _, pod := range in.Pods {
 		stays := settings.KeepTerminating || (settings.KeepOverdue && podstatus.Overdue(pod, settings.Now))
