@@ -1,0 +1,95 @@
+package doctor
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+
+	"apportion.dev/apportion/pkg/protocol/drivername"
+)
+
+const (
+	teamRefusal = "namespace team may use GPU shares, partitions by size and claims only if an administrator gives it the label apportion.dev/allow-claims=true"
+	byPolicy    = "ValidatingAdmissionPolicy 'apportion-allowed-claims' with binding 'apportion-allowed-claims' denied request: "
+	allowTeam   = "kubectl label --overwrite namespace team apportion.dev/allow-claims=true"
+)
+
+func labeledClass(counts string) *resourceapi.DeviceClass {
+	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: drivername.Default, Annotations: map[string]string{
+		"apportion.dev/claim-namespaces": "labeled", "apportion.dev/release-namespace": "system", "apportion.dev/requests": `{"counts":"` + counts + `"}`,
+	}}}
+}
+
+func TestNamespacesWithoutTheLabel(t *testing.T) {
+	template := []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: new("abc.limits." + drivername.Default)}}
+	count := []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}}}}
+	const pending = `pods are refused: web. The API server says: "` + teamRefusal
+	const withheld = "because they may not use claims: team."
+
+	for name, test := range map[string]struct {
+		counts, label, event, scheduler string
+		spec                            corev1.PodSpec
+		want                            string
+	}{
+		"refused at creation":           {spec: corev1.PodSpec{ResourceClaims: template}, event: byPolicy + teamRefusal, want: pending},
+		"refused by a quota":            {spec: corev1.PodSpec{ResourceClaims: template}, event: "exceeded quota"},
+		"refused at allocation":         {scheduler: byPolicy + teamRefusal, want: pending},
+		"no room":                       {scheduler: "0/2 nodes are available"},
+		"running share":                 {spec: corev1.PodSpec{NodeName: "a", ResourceClaims: template}, want: "could not be replaced"},
+		"running count":                 {spec: corev1.PodSpec{NodeName: "a", Containers: count}},
+		"all counts, with a GPU pod":    {counts: "all", spec: corev1.PodSpec{Containers: count}, want: withheld},
+		"all counts, without a GPU pod": {counts: "all"},
+		"labeled for counts":            {counts: "labeled", label: "true", want: withheld},
+		"not labeled for counts":        {counts: "labeled", spec: corev1.PodSpec{Containers: count}},
+	} {
+		for _, allowed := range []string{"", "true"} {
+			s := newAPIServer(t)
+			s.add("deviceclasses", labeledClass(test.counts))
+			s.add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{
+				"apportion.dev/allow-claims": allowed, "apportion.dev/translate-counts": test.label,
+			}}})
+			s.add("pods", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "web", UID: "web"}, Spec: test.spec, Status: corev1.PodStatus{
+				Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: test.scheduler}},
+			}})
+			s.add("events", &corev1.Event{
+				ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, InvolvedObject: corev1.ObjectReference{UID: "web"}, Reason: "FailedResourceClaimCreation", Message: test.event,
+			})
+
+			got := strings.Join(s.check("").Warnings, "\n")
+			wanted := test.want != "" && allowed == ""
+			if strings.Contains(got, allowTeam) != wanted || (wanted && !strings.Contains(got, test.want)) {
+				t.Errorf("%s, with the label %q: got %q", name, allowed, got)
+			}
+		}
+	}
+}
+
+func TestThePolicysRefusalShowsThatTheWebhookAnswers(t *testing.T) {
+	for _, test := range []struct {
+		pod, message string
+		checked      bool
+	}{
+		{"apportion-doctor-x7k2p", byPolicy + teamRefusal, true},
+		{"", `User "jo" cannot create resource "pods"`, false},
+	} {
+		client := fake.NewClientset(labeledClass(""))
+		client.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, apierrors.NewForbidden(corev1.Resource("pods"), test.pod, errors.New(test.message))
+		})
+
+		c := &cluster{Options: Options{Client: client, Driver: drivername.Default}}
+		found, err := c.checkWebhookAnswers(t.Context())
+		if (err == nil) != test.checked || len(found.Problems) > 0 {
+			t.Errorf("%s: got %v and %v", test.message, found.Problems, err)
+		}
+	}
+}
