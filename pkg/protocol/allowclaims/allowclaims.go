@@ -59,6 +59,15 @@ func (r Rule) Allows(namespace string, labels map[string]string) bool {
 	return r.Choice != Labeled || namespace == r.OwnNamespace || labels[Label] == "true"
 }
 
+// AwaitsDecision reports whether the rule refuses a namespace although no administrator has denied it
+// with the value "false". A terminating namespace starts no more pods, and needs no decision.
+func (r Rule) AwaitsDecision(namespace *corev1.Namespace) bool {
+	if namespace.DeletionTimestamp != nil {
+		return false
+	}
+	return !r.Allows(namespace.Name, namespace.Labels) && namespace.Labels[Label] != "false"
+}
+
 // CoversPod reports whether a pod's own fields need an allowed namespace: it names a template that the
 // webhook has generated, or requests one of the driver's classes by name. Its claims may need one too.
 func (r Rule) CoversPod(pod *corev1.PodSpec) bool {
