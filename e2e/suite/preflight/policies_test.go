@@ -15,9 +15,9 @@ func testPolicies(t *testing.T, r *rig) {
 	r.define(t, "kyverno.io/v1", "ClusterPolicy", "clusterpolicies")
 	r.define(t, "constraints.gatekeeper.sh/v1beta1", "GPULimit", "gpulimits")
 	for _, text := range []string{
-		`{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: no-gpus}, spec: {
+		`{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: whole-only}, spec: {
 			matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}]},
-			validations: [{expression: 'request.userInfo.username == "admin" || object.spec.containers.all(c, !("nvidia.com/gpu" in c.resources.limits))'}]}}`,
+			validations: [{expression: 'object.spec.containers.all(c, !c.?resources.?limits.orValue({}).exists(name, name.startsWith("nvidia.com/mig-")))'}]}}`,
 		`{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: two}, spec: {rules: [{mutate: {patchStrategicMerge: {resources: {limits: {(nvidia.com/gpu): "<3"}}}}}]}}`,
 		`{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: labels}, spec: {rules: [{validate: {pattern: {metadata: {labels: {team: "?*"}}}}}]}}`,
 		`{apiVersion: constraints.gatekeeper.sh/v1beta1, kind: GPULimit, metadata: {name: four}, spec: {parameters: {name: nvidia.com/gpu}}}`,
@@ -26,7 +26,12 @@ func testPolicies(t *testing.T, r *rig) {
 		must(t, yaml.Unmarshal([]byte(text), &policy))
 		r.create(t, &policy)
 	}
-	r.want(t, nil, "Warning admission-policies: ClusterPolicy two, ValidatingAdmissionPolicy no-gpus")
+	r.want(t, nil, "Warning admission-policies: ClusterPolicy two")
+	values, notes := r.run(t, auditor, 0, "-o", "values")
+	const rules = "  - ClusterPolicy two\n  - GPULimit four\n  - ValidatingAdmissionPolicy whole-only\n"
+	if !strings.Contains(values, "claimNamespaces: labeled\n") || !strings.Contains(notes, rules) {
+		t.Errorf("the values are\n%s\nand the notes\n%s", values, notes)
+	}
 
 	// This role lacks the three rules for policies.
 	const remove = `{"op": "remove", "path": "/rules/9"}`

@@ -321,5 +321,8 @@ func testFiles(t *testing.T, r *rig) {
 	}
 	r.want(t, nil, "MigrationBlocker extended-resource: Node a", "Warning fewer-pods: Node a")
 	r.kubectl(t, objects, "apply", "-f", "-")
-	r.want(t, nil, "Warning fewer-pods: Node a")
+	report := r.want(t, nil, "Warning fewer-pods: Node a")
+	if !slices.Contains(report.Passed, preflight.AdmissionPolicies) || report.Values["claimNamespaces"] != "labeled" {
+		t.Errorf("the chart's policies are taken for the site's, or its choice is lost: %+v", report)
+	}
 }

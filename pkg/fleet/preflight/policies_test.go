@@ -8,7 +8,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestWhichPoliciesMissPodsWithClaims(t *testing.T) {
+func TestWhichPoliciesAreRulesOnCounts(t *testing.T) {
 	const (
 		kubernetes = "admissionregistration.k8s.io/v1"
 		kyverno    = "kyverno.io/v1"
@@ -27,7 +27,9 @@ func TestWhichPoliciesMissPodsWithClaims(t *testing.T) {
 		{"a prefix of labels", kubernetes, `validations: [{expression: "object.metadata.labels.all(name, !name.startsWith('nvidia.com/'))"}]`, false},
 		{"a label", kyverno, `rules: [{validate: {pattern: {spec: {nodeSelector: {nvidia.com/gpu.product: "?*"}, containers: [{resources: {limits: {cpu: "?*"}}}]}}}}]`, false},
 		{"the taint", kyverno, `rules: [{match: {resources: {kinds: [Pod]}}, mutate: {patchStrategicMerge: {spec: {tolerations: [{key: nvidia.com/gpu}]}}}}]`, false},
-		{"claims too", kubernetes, `validations: [{expression: '!has(object.spec.resourceClaims) && !("nvidia.com/gpu" in c.resources.limits)'}]`, false},
+		{"claims too", kubernetes, `validations: [{expression: '!has(object.spec.resourceClaims) && !("nvidia.com/gpu" in c.resources.limits)'}]`, true},
+		{"a prefix of partitions", kubernetes, `validations: [{expression: 'object.spec.containers.all(c, !c.?resources.?limits.orValue({}).exists(name, name.startsWith("nvidia.com/mig-")))'}]`, true},
+		{"a change of converted pods too", kyverno, `rules: [{preconditions: [apportion.dev/requested, 'limits."nvidia.com/gpu"'], mutate: {}}]`, true},
 	} {
 		policy := &unstructured.Unstructured{}
 		if err := yaml.Unmarshal([]byte("{apiVersion: "+test.api+", kind: Policy, metadata: {name: p}, spec: {"+test.spec+"}}"), policy); err != nil {
@@ -35,17 +37,17 @@ func TestWhichPoliciesMissPodsWithClaims(t *testing.T) {
 		}
 
 		var found policies
-		mutates := strings.Contains(test.spec, "mutate:")
-		if err := found.add(policy); err != nil || (len(found.missed) > 0) != (test.named && mutates) {
-			t.Errorf("%s: got %q and %v", test.name, found.missed, err)
+		misses := test.named && strings.Contains(test.spec, "mutate:") && !strings.Contains(test.spec, "apportion.dev/requested")
+		if err := found.add(policy); err != nil || (len(found.onCounts) > 0) != test.named || (len(found.mutating) > 0) != misses {
+			t.Errorf("%s: got %+v and %v", test.name, found, err)
 		}
 
-		found = policies{}
-		if err := unstructured.SetNestedField(policy.Object, "request.userInfo.username != 'admin'", "spec", "condition"); err != nil {
-			t.Fatal(err)
-		}
-		if err := found.add(policy); err != nil || (len(found.missed) > 0) != test.named {
-			t.Errorf("%s, depending on the requester: got %q and %v", test.name, found.missed, err)
+		for chart, ofSite := range map[string]bool{"apportion-0.16.0": false, "apportion-policies-1.0.0": true} {
+			found = policies{}
+			policy.SetLabels(map[string]string{"helm.sh/chart": chart})
+			if err := found.add(policy); err != nil || (len(found.onCounts) > 0) != (test.named && ofSite) {
+				t.Errorf("%s, of the chart %s: got %+v and %v", test.name, chart, found, err)
+			}
 		}
 	}
 }

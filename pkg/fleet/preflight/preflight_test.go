@@ -62,6 +62,7 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 	if st.Namespace != "" {
 		o.Namespace = st.Namespace
 	}
+	s.Namespaces = []corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "default"}}}
 	var pools poolSums
 	for _, data := range st.Objects {
 		switch meta := decode[metav1.PartialObjectMetadata](t, data); meta.Kind {
@@ -76,7 +77,14 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 				s.Pods = append(s.Pods, pod)
 			}
 		case "Namespace":
-			s.Namespace = new(decode[corev1.Namespace](t, data))
+			s.Namespaces = append(s.Namespaces, decode[corev1.Namespace](t, data))
+			if meta.Name == o.Namespace {
+				s.Namespace = new(decode[corev1.Namespace](t, data))
+			}
+		case "ResourceClaim":
+			s.Claims = append(s.Claims, decode[resourceapi.ResourceClaim](t, data))
+		case "ResourceClaimTemplate":
+			s.Templates = append(s.Templates, decode[resourceapi.ResourceClaimTemplate](t, data))
 		case "DaemonSet":
 			s.DaemonSets = append(s.DaemonSets, decode[appsv1.DaemonSet](t, data))
 		case "ConfigMap":
@@ -231,7 +239,7 @@ func TestWhatWasNotReadIsNotClean(t *testing.T) {
 func TestNoFindingVanishesSilentlyWithASource(t *testing.T) {
 	for source, drop := range map[Source]func(*Snapshot){
 		Nodes: func(s *Snapshot) { s.Nodes = nil }, Pods: func(s *Snapshot) { s.Pods = nil },
-		Namespaces: func(s *Snapshot) { s.Namespace = nil }, ConfigMaps: func(s *Snapshot) { s.ConfigMaps = nil },
+		Namespaces: func(s *Snapshot) { s.Namespace, s.Namespaces = nil, nil }, ConfigMaps: func(s *Snapshot) { s.ConfigMaps = nil },
 		AutoscalerStatus: func(s *Snapshot) { s.Autoscaler = "" }, ResourceQuotas: func(s *Snapshot) { s.Quotas = nil },
 		DaemonSets: func(s *Snapshot) { s.DaemonSets = nil }, DeviceClasses: func(s *Snapshot) { s.Classes = nil },
 		ResourceSlices: func(s *Snapshot) { s.Pools = nil }, ClusterPolicies: func(s *Snapshot) { s.ClusterPolicies = nil },

@@ -48,6 +48,8 @@ type Finding struct {
 	Count   int      `json:"count,omitempty"`
 	// Remedy is the way out.
 	Remedy string `json:"remedy,omitempty"`
+	// Command applies the remedy to all objects. It may be empty.
+	Command string `json:"command,omitempty"`
 }
 
 // found is a finding about objects, or none if there are no objects.

@@ -57,6 +57,10 @@ func (f Finding) write(out *strings.Builder) {
 	if f.Remedy != "" {
 		paragraph(out, "  Fix: ", f.Remedy)
 	}
+	if f.Command != "" {
+		// It stays on one line, so that it can be pasted.
+		out.WriteString("    " + f.Command + "\n")
+	}
 	out.WriteString("\n")
 }
 
@@ -66,8 +70,8 @@ func (u Unchecked) write(out *strings.Builder) {
 	out.WriteString("\n")
 }
 
-// Problems is the blockers, the warnings about what the values lack, and
-// what was not checked, for a terminal; empty if there is none of these.
+// Problems is the blockers, the warnings about what the values lack, the findings that concern the value
+// claimNamespaces, and what was not checked, for a terminal; empty if there is none of these.
 func (r Report) Problems() string {
 	var out strings.Builder
 	blockers := r.Blockers()
@@ -75,7 +79,9 @@ func (r Report) Problems() string {
 		f.write(&out)
 	}
 	for _, f := range r.Findings {
-		if f.Severity == Warning && !f.Ignored && slices.Contains([]Name{HAMi, UnrequestedGPUs, NVIDIADRADriver, NodeSelector}, f.Check) {
+		lacking := f.Severity == Warning && slices.Contains([]Name{HAMi, UnrequestedGPUs, NVIDIADRADriver, NodeSelector}, f.Check)
+		aboutClaims := slices.Contains([]Name{AdmissionPolicies, ClaimNamespaces, IrreplaceablePods}, f.Check)
+		if !f.Ignored && (lacking || aboutClaims) {
 			f.write(&out)
 		}
 	}
