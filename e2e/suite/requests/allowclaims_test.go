@@ -2,6 +2,8 @@ package requests
 
 import (
 	"fmt"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -9,6 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/webhook"
@@ -37,9 +40,9 @@ var lacksLabel = "denied request: " + allowclaims.Refusal("web") + `\s*$`
 // startLabeled returns once the policies refuse the namespace web, whose tenant may write pods and claims.
 func startLabeled(t testing.TB, values string) plane {
 	p := startPlane(t, "{claimNamespaces: labeled, "+values+"}")
-	p.want("created", "", "create -f ../../../deployments/helm/apportion/crds")
+	p.enableDoctor()
 	p.createNamespace("web")
-	p.want("created", "", "create role tenant -n web --verb=* --resource=pods,resourceclaims,resourceclaimtemplates")
+	p.want("created", "", "create role tenant -n web --verb=* --resource=pods,events,replicasets,resourcequotas,resourceclaims,resourceclaimtemplates")
 	p.want("created", "", "create rolebinding tenant -n web --role=tenant --serviceaccount=web:default")
 	p.await("yes", "", "auth can-i create pods -n web"+asTenant)
 	p.awaitRefusals("web")
@@ -66,6 +69,22 @@ func (p plane) awaitRefusalOf(pod string) {
 	p.Helper()
 	p.await(allowclaims.Refusal("web"), "", "get events -n web -o jsonpath={.items[*].message} --field-selector=involvedObject.name="+pod)
 	p.want("^$", "", "get pod -n web -o jsonpath={.spec.nodeName} "+pod)
+}
+
+// tenantIsTold runs explain as a member of the namespace, who may read neither its labels nor the classes.
+func (p plane) tenantIsTold(about string) {
+	config, err := clientcmd.LoadFromFile(p.central.Kubeconfig())
+	p.must(err)
+	config.AuthInfos[config.Contexts[config.CurrentContext].AuthInfo].Impersonate = tenant
+	path := filepath.Join(p.TempDir(), "kubeconfig")
+	p.must(clientcmd.WriteToFile(*config, path))
+
+	program, err := cluster.Program(p.Context(), "apportion")
+	p.must(err)
+	output, err := exec.CommandContext(p.Context(), program, "explain", "-n", "web", about, "--kubeconfig", path).CombinedOutput()
+	if !strings.Contains(strings.Join(strings.Fields(string(output)), " "), allowclaims.Refusal("web")) {
+		p.Errorf("explain %s tells the tenant: %s (%v)", about, output, err)
+	}
 }
 
 func named(name, pod string) string { return strings.Replace(pod, "name: a}", "name: "+name+"}", 1) }
@@ -210,8 +229,14 @@ func TestRunningPodsDoNotDependOnTheLabel(t *testing.T) {
 		p.want(wasCreated, pod, "create -n web -f -")
 		p.awaitRefusalOf(name)
 		p.want(allowclaims.Refusal("web"), "", "apportion explain -n web "+name)
+		p.tenantIsTold(name)
 	}
-	p.want(allowclaims.Command([]string{"web"}), "", "apportion doctor")
+	p.must(p.central.StartControllers("replicaset-controller"))
+	p.want("created", `{apiVersion: apps/v1, kind: ReplicaSet, metadata: {name: serve}, spec: {selector: {matchLabels: {app: serve}},
+  template: {metadata: {labels: {app: serve}}, spec: {containers: [{name: main, image: x, resources: {limits: {`+share+`}}}]}}}}`, "create -n web -f -")
+	p.await(allowclaims.Refusal("web"), "", "apportion explain -n web replicaset/serve")
+	p.tenantIsTold("replicaset/serve")
+	p.want("could not be replaced.* label --overwrite namespace web apportion.dev/allow-claims=true", "", "apportion doctor")
 
 	t.Log("the claims of running pods can be updated, released and deleted")
 	p.want("labeled", "", "label pods,resourceclaims --all -n web a=b"+asTenant)

@@ -23,8 +23,7 @@ import (
 func TestNeighbors(t *testing.T) {
 	p := startPlane(t, "{}")
 	p.schedule()
-	p.want("created", "", "create -f ../../../deployments/helm/apportion/crds")
-	p.await("created", "{apiVersion: fleet.apportion.dev/v1alpha1, kind: GPUNode, metadata: {name: node-a}}", "create -f -")
+	p.enableDoctor()
 
 	for name, run := range map[string]func(plane){
 		"LimitRanges": limitRanges, "another webhook": otherWebhook, "ineffective quotas": ineffectiveQuotas,

@@ -62,6 +62,12 @@ func (p plane) startScheduling() {
 	p.must(p.central.StartControllers("resourceclaim-controller", "namespace-controller", "garbage-collector-controller", "resourcequota-controller"))
 }
 
+// enableDoctor creates a GPUNode, without which doctor takes Apportion for missing.
+func (p plane) enableDoctor() {
+	p.want("created", "", "create -f ../../../deployments/helm/apportion/crds")
+	p.await("created", "{apiVersion: fleet.apportion.dev/v1alpha1, kind: GPUNode, metadata: {name: node-a}}", "create -f -")
+}
+
 // addNode adds a node with eight H100s, which is only an object.
 func (p plane) addNode(name string, labels map[string]string) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
