@@ -68,7 +68,7 @@ func limitRanges(p plane) {
 		p.want("created", "", "create namespace "+namespace)
 		for j, rule := range test.ranges {
 			warning := "(?s)created.*LimitRange.*docs/guides/quotas.md"
-			if rule == unneeded || strings.HasSuffix(rule, "default: {nvidia.com/gpu: 0}") {
+			if rule == unneeded {
 				warning = "created\n$"
 			}
 			p.want(warning, fmt.Sprintf("{apiVersion: v1, kind: LimitRange, metadata: {name: r%d}, spec: {limits: [{type: Container, %s}]}}", j, rule), "create --warnings-as-errors -f - -n "+namespace)
