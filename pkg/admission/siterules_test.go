@@ -143,8 +143,10 @@ func TestTheCheckOfQuotas(t *testing.T) {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
 			for _, action := range s.api.Actions() {
-				if action.GetVerb() != "get" && action.GetVerb() != "list" {
-					t.Errorf("the check writes: %v", action)
+				list, isList := action.(clienttesting.ListActionImpl)
+				fromCache := isList && list.ListOptions.ResourceVersion == "0"
+				if action.GetVerb() != "get" && !fromCache {
+					t.Errorf("the check writes, or waits for a consistent list: %v", action)
 				}
 			}
 		})
