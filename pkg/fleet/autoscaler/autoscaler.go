@@ -1,22 +1,16 @@
-// Package autoscaler finds cluster-autoscaler, and the nodes whose pools it must not see disappear.
+// Package autoscaler finds cluster-autoscaler.
 package autoscaler
 
 import (
 	"context"
-	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
-
-	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
 // Status is the name of the ConfigMap that cluster-autoscaler keeps in its own namespace.
 const Status = "cluster-autoscaler-status"
-
-// PoolSteps is the section of the manual that says how to remove the pools of nodes without GPUs.
-const PoolSteps = "CHANGELOG.md#upgrading-under-cluster-autoscaler"
 
 // Scope says where [Find] looks.
 type Scope int
@@ -53,9 +47,4 @@ func Find(ctx context.Context, core typedcorev1.ConfigMapsGetter, scope Scope) (
 		return "", err
 	}
 	return all.Items[0].Namespace, nil
-}
-
-// HasNoGPUs reports whether a node's kubelet plugin has found no NVIDIA GPU, and remembers none.
-func HasNoGPUs(node fleet.GPUNode) bool {
-	return slices.ContainsFunc(node.Status.Conditions, func(c metav1.Condition) bool { return c.Reason == string(fleet.NoGPUs) })
 }

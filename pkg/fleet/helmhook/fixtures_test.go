@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
-	typedfake "k8s.io/client-go/kubernetes/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
@@ -111,9 +110,8 @@ func newRelease(t *testing.T, funcs interceptor.Funcs, objects ...client.Object)
 	must(t, err)
 	scheme.AddKnownTypeWithName(karpenter.WithKind("NodeClaim"), &unstructured.Unstructured{})
 	scheme.AddKnownTypeWithName(karpenter.WithKind("NodeClaimList"), &unstructured.UnstructuredList{})
-	api := fake.NewClientBuilder().WithScheme(scheme).WithReturnManagedFields().WithObjects(objects...).WithInterceptorFuncs(funcs).
-		WithIndex(&resourceapi.ResourceSlice{}, resourceapi.ResourceSliceSelectorDriver, func(client.Object) []string { return []string{driver} }).Build()
-	return Release{Name: "apportion", Namespace: "system", API: api, ConfigMaps: typedfake.NewClientset().CoreV1()}
+	api := fake.NewClientBuilder().WithScheme(scheme).WithReturnManagedFields().WithObjects(objects...).WithInterceptorFuncs(funcs).Build()
+	return Release{Name: "apportion", Namespace: "system", API: api}
 }
 
 // apply writes a DaemonSet as Helm or the operator does.

@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
-	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
@@ -53,8 +52,6 @@ const fleetFinalizer = "fleet.apportion.dev/claims"
 type Release struct {
 	Name, Namespace string
 	API             client.Client
-	// ConfigMaps is needed only by [Release.PreUpgrade].
-	ConfigMaps typedcorev1.ConfigMapsGetter
 }
 
 // NewClient returns a client for [Release.API].

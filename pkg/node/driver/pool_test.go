@@ -1,14 +1,11 @@
 package driver
 
 import (
-	"context"
 	"testing"
-	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fake/fakeroot"
@@ -61,22 +58,17 @@ func TestWhichNodesHaveAnEmptyPool(t *testing.T) {
 		setUp func(*rig)
 		want  bool
 	}{
-		"an earlier release left an empty pool":        {[]string{"t4"}, leftBehind(), true},
-		"an earlier process left devices":              {[]string{"t4"}, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
-		"all GPUs have left the bus":                   {nil, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
-		"0.14.0 left a pool on a machine without GPUs": {nil, leftBehind(), false},
-		"all GPUs are excluded":                        {[]string{"t4"}, func(r *rig) { r.config.Policy.Exclude = []string{"Tesla T4"} }, true},
-		"the machine has no GPU":                       {nil, func(r *rig) { r.must(r.machine.SetDriverVersion("none")) }, false},
+		"an earlier release left an empty pool": {[]string{"t4"}, leftBehind(), true},
+		"an earlier process left devices":       {[]string{"t4"}, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
+		"all GPUs have left the bus":            {nil, leftBehind(resourceapi.Device{Name: "gpu-0"}), true},
+		"all GPUs are excluded":                 {[]string{"t4"}, func(r *rig) { r.config.Policy.Exclude = []string{"Tesla T4"} }, true},
+		"the machine has no GPU":                {nil, func(r *rig) { r.must(r.machine.SetDriverVersion("none")) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newProbedRig(t, fakeroot.UVMLoaded, test.gpus...)
 			test.setUp(r)
 			r.start()
-			if !test.want {
-				// The helper looks at a slice that it has not written only after 30 seconds.
-				r.must(wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, 2*time.Minute, true, func(context.Context) (bool, error) { return len(r.sliceObjects()) == 0, nil }))
-			}
 			r.wantPool(test.want)
 		})
 	}
