@@ -1,11 +1,14 @@
 package chart
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/fleet/daemonsets"
@@ -34,10 +37,12 @@ func TestTheOperatorMakesWhatThePlainChartHas(t *testing.T) {
 		want := every[*appsv1.DaemonSet](decode(t, mustRender(t, release, test.common+"\n"+test.plain)))
 		for _, set := range want {
 			// Without these Helm could not adopt the set when the operator is turned off, or would delete it.
-			set.Annotations = installer.Keep()
+			set.Annotations = labels.Merge(set.Annotations, installer.Keep())
 			set.Annotations["meta.helm.sh/release-name"], set.Annotations["meta.helm.sh/release-namespace"] = release.Name, release.Namespace
 		}
-		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		// The checksums are those of the templates, before the GPUFleet is applied.
+		checksums := cmpopts.IgnoreMapEntries(func(key, _ string) bool { return test.fleet != "" && strings.HasSuffix(key, "-checksum") })
+		if diff := cmp.Diff(want, got, checksums); err != nil || diff != "" {
 			t.Errorf("%+v: %v (-plain +operator):\n%s", test, err, diff)
 		}
 	}

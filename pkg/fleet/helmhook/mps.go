@@ -35,7 +35,7 @@ func (r Release) refuseToEndMPS(ctx context.Context, now installation, target Ta
 		return nil
 	}
 
-	ways := "set updateStrategy.type=OnDelete and update one node at a time, or "
+	ways := "set updateStrategy.type=OnDelete (with Helm 4, use --wait=legacy in place of --wait) and update one node at a time, or "
 	if isOnDelete(target.Templates.Plugin) {
 		ways = "" // A node that changes its profile gets a new pod anyway.
 	}
@@ -70,7 +70,7 @@ func (r Release) replacedPlugins(ctx context.Context, now installation, target T
 			continue
 		}
 		next := wanted[max(0, slices.IndexFunc(wanted, func(set *appsv1.DaemonSet) bool { return set.Name == live.Name }))]
-		replaces, err := r.replacesPods(ctx, live, next)
+		replaces, err := r.replacesPods(ctx, target, live, next)
 		if err != nil {
 			return nil, err
 		}
@@ -94,13 +94,16 @@ func (r Release) replacedPlugins(ctx context.Context, now installation, target T
 }
 
 // replacesPods reports whether the DaemonSet controller replaces the pods of live once next is applied.
-func (r Release) replacesPods(ctx context.Context, live, next *appsv1.DaemonSet) (bool, error) {
+func (r Release) replacesPods(ctx context.Context, target Target, live, next *appsv1.DaemonSet) (bool, error) {
 	if isOnDelete(next) {
 		return false, nil
 	}
 	hasOutdatedPods := live.Status.UpdatedNumberScheduled < live.Status.DesiredNumberScheduled
 	if live.Name != next.Name || (isOnDelete(live) && hasOutdatedPods) {
 		return true, nil
+	}
+	if target.rendersAsBefore(live, podsChecksum) {
+		return false, nil
 	}
 
 	changed := live.DeepCopy()

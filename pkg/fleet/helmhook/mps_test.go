@@ -36,6 +36,9 @@ func wantRefusalForMPS(t *testing.T, r Release, target Target, want bool) {
 	if !strings.Contains(text(err), "under MPS: team/server;") || !strings.Contains(text(err), "mps.acceptInterruption=true") {
 		t.Errorf("error %v, want one that names team/server alone, and the way on", err)
 	}
+	if strings.Contains(text(err), "OnDelete") && !strings.Contains(text(err), "--wait=legacy") {
+		t.Errorf("the error advises OnDelete, with which Helm's --wait times out: %v", err)
+	}
 }
 
 func TestAChangeThatWouldEndWorkUnderMPS(t *testing.T) {

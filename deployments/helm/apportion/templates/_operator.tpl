@@ -43,11 +43,19 @@ is turned off, and keep it and Argo CD from deleting them as objects that the ch
 {{- $templates := dict }}
 {{- range $name, $file := dict "plugin" "daemonset.yaml" "exporter" "exporter-daemonset.yaml" }}
 {{- with include (print $.Template.BasePath "/" $file) $context | fromYaml }}
-{{- $_ := set .metadata "annotations" $annotations }}
+{{- $_ := set .metadata "annotations" (deepCopy $annotations) }}
 {{- $_ := set $templates $name . }}
 {{- end }}
 {{- end }}
+{{- $_ := merge $templates.plugin.metadata.annotations (include "apportion.podChecksums" $templates.plugin.spec.template | fromYaml) }}
 {{- toYaml $templates }}
+{{- end }}
+
+{{/* The annotations by which the pre-upgrade hook tells a change of the chart from the patches of a
+post-renderer. It takes the kubelet plugin's pod template. */}}
+{{- define "apportion.podChecksums" -}}
+apportion.dev/pods-checksum: {{ toJson . | sha256sum | quote }}
+apportion.dev/placement-checksum: {{ pick .spec "nodeSelector" "affinity" "tolerations" | toJson | sha256sum | quote }}
 {{- end }}
 
 {{/* In CEL: the request is about a pod of apportion-imex. */}}
