@@ -34,7 +34,9 @@ func TestNodesThatAreKeptFromTheDevicePlugin(t *testing.T) {
 - {kind: Node, metadata: {name: starting, labels: {nvidia.com/gpu.present: "true", run: "true"}}}
 - {kind: Node, metadata: {name: joining, creationTimestamp: "2027-01-01T11:58:00Z", labels: {nvidia.com/gpu.present: "true"}}}
 - {kind: Node, metadata: {name: down, labels: {nvidia.com/gpu.present: "true"}}, status: {conditions: [{type: Ready, status: Unknown}]}}
-- {kind: Node, metadata: {name: lent, labels: {nvidia.com/gpu.present: "true", run: "false"}}}
+- {kind: Node, metadata: {name: windows, labels: {nvidia.com/gpu.present: "true", kubernetes.io/os: windows}}}
+- {kind: Node, metadata: {name: kubevirt, labels: {nvidia.com/gpu.present: "true", nvidia.com/gpu.deploy.vfio-manager: "true"}}}
+- {kind: Node, metadata: {name: lent, labels: {nvidia.com/gpu.present: "true", run: "false", kubernetes.io/os: linux, nvidia.com/gpu.deploy.vfio-manager: "false"}}}
 - {kind: Node, metadata: {name: slurm, labels: {nvidia.com/gpu.present: "true", run: "true"}}, spec: {taints: [{key: slurm, effect: NoSchedule}]}}`
 
 	var got []string
@@ -119,4 +121,30 @@ func TestKarpentersPoolsNeedNoSetup(t *testing.T) {
 	wantSaid(t, Karpenter, fmt.Sprintf(pool, "nvidia.com/gpu"), "MigrationBlocker", "Limit nodes or cpu")
 	wantSaid(t, Karpenter, installed, "MigrationBlocker", "provisioner.initializeNodes")
 	wantSaid(t, Karpenter, installed+provisioner, "!NodePool")
+}
+
+func TestASecondModelOnANodeIsNotTakenForReplicas(t *testing.T) {
+	const node = `
+- {kind: Node, metadata: {name: a, labels: {nvidia.com/gpu.count: "2", nvidia.com/gpu.replicas: "%d"}}, status: {allocatable: {nvidia.com/gpu: %d}}}`
+
+	wantSaid(t, Settings, fmt.Sprintf(node, 1, 3), "!Node a")
+	// The values lack the replicas.
+	wantSaid(t, Settings, fmt.Sprintf(node, 4, 8), "MigrationBlocker", "Node a: 8 nvidia.com/gpu, afterwards 2")
+	wantSaid(t, Settings, fmt.Sprintf(node, 4, 12), "MigrationBlocker", "Node a: 12 nvidia.com/gpu, afterwards 3")
+}
+
+func TestOnlyNodesThatMayHaveRDMALoseIt(t *testing.T) {
+	const examined = `feature.node.kubernetes.io/kernel-version.major: "6", `
+	for _, test := range []struct{ labels, resources, want string }{
+		{examined, "", "!Blocker"},
+		{examined, "vpc.amazonaws.com/efa: 0", "!Blocker"},
+		{"", "", "MigrationBlocker"},
+		{examined + `feature.node.kubernetes.io/rdma.available: "true"`, "", "MigrationBlocker"},
+		{examined + `feature.node.kubernetes.io/pci-15b3.present: "true"`, "", "MigrationBlocker"},
+		{examined, "vpc.amazonaws.com/efa: 4", "MigrationBlocker"},
+	} {
+		node := fmt.Sprintf(`
+- {kind: Node, metadata: {name: a, labels: {%s}}, status: {allocatable: {nvidia.com/gpu: 1, %s}}}`, test.labels, test.resources)
+		wantSaid(t, HostDevices, node+fmt.Sprintf(pluginWith, "plugin", "v0.19.2", ""), test.want)
+	}
 }
