@@ -54,7 +54,7 @@ func (c *Converter) readHAMiConfig(configMap, name string, s settings) error {
 		return nil
 	}
 	// The DaemonSet names this file as its config, so it must not count as missing.
-	return c.readConfig(configMap, name, nil)
+	return c.addConfig(c.readConfig(configMap, name, nil))
 }
 
 func (c *Converter) noteHAMiSettings(where string, s settings) {

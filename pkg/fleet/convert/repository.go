@@ -1,11 +1,14 @@
 package convert
 
 import (
+	"bytes"
+	"cmp"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"apportion.dev/apportion/pkg/util/display"
 	"apportion.dev/apportion/pkg/util/userfile"
 )
 
@@ -18,6 +21,8 @@ var (
 	otherName = regexp.MustCompile(`(?i)\b(amd|intel|rocm)\b`)
 	// ownKind matches the objects that are recognized by their content.
 	ownKind = regexp.MustCompile(`\bkind"?:\s*["']?(ClusterPolicy|ClusterQueue|DaemonSet|Node|ResourceQuota|Helm\w+|Application\w*)(List)?\b|\bhelmCharts:`)
+	// patchKey matches the fields by which a kustomization changes the objects of other files.
+	patchKey = regexp.MustCompile(`\b(patches\w*|components|replacements|transformers|behavior)"?:`)
 )
 
 // ReadFound is Read for a file that was found in a tree of directories. It leaves out the files of other
@@ -26,6 +31,9 @@ func (c *Converter) ReadFound(path string, data []byte) error {
 	text, err := userfile.Text(data)
 	if err != nil {
 		text = data
+	}
+	if strings.HasPrefix(filepath.Base(path), "kustomization.") && patchKey.Match(text) {
+		c.overlays = append(c.overlays, filepath.Dir(path))
 	}
 	if sharingText.Match(text) {
 		return c.readSource(path, data)
@@ -42,12 +50,27 @@ func (c *Converter) ReadFound(path string, data []byte) error {
 	}
 
 	// A trial keeps half of a file from being converted.
-	if err := (&Converter{DriverName: c.DriverName}).Read(data); err != nil {
+	trial := Converter{DriverName: c.DriverName}
+	err = trial.Read(data)
+	for _, config := range trial.configs {
+		err = cmp.Or(err, config.fault)
+	}
+	if err != nil {
 		c.skipped++
 		c.notes.add(path, "skipped; %v", err)
 		return nil
 	}
 	return c.readSource(path, data)
+}
+
+// ReadBuilt is ReadFound for each object that kustomize has built from a directory.
+func (c *Converter) ReadBuilt(dir string, data []byte) error {
+	for object := range bytes.SplitSeq(data, []byte("\n---\n")) {
+		if err := c.ReadFound(dir, object); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readSource is Read, and remembers the file if it has settings.
@@ -72,6 +95,9 @@ func (c *Converter) readSource(path string, data []byte) error {
 
 // sourceNotes come before all other notes, because they may show that the whole result is wrong.
 func (c *Converter) sourceNotes() (n notes) {
+	if len(c.overlays) > 0 {
+		n.add("the kustomizations in "+display.Some(c.overlays, 3), "their patches are not applied; to build a kustomization, specify its directory with -f")
+	}
 	if len(c.installers) > 1 {
 		n.add("several files configure a device plugin", "their settings are merged; if they are for different clusters, convert one cluster at a time")
 	}

@@ -352,6 +352,7 @@ func TestUsersTextStaysTextAndFindingsAreBounded(t *testing.T) {
 	s, o := named(t, "the plugin's chart with configs")
 	s.ConfigMaps[0].Data["four"] = `{version: v1, sharing: {timeSlicing: {resources: [{name: "\e[2J\nNo blocker was found.", replicas: -1}]}}}`
 	s.ConfigMaps[0].Data["\x1b[2J"] = "["
+	s.Nodes[0].Labels = map[string]string{"nvidia.com/device-plugin.config": "four"}
 	volcano, _ := named(t, "Volcano")
 	for i := range 25 {
 		pod := volcano.Pods[0]
