@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,6 +14,8 @@ import (
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/cmd/internal/service"
 	"apportion.dev/apportion/pkg/fleet/convert"
+	"apportion.dev/apportion/pkg/plan/simulate/manifests"
+	"apportion.dev/apportion/pkg/util/kustomize"
 	"apportion.dev/apportion/pkg/util/userfile"
 )
 
@@ -27,6 +30,7 @@ func newConvertCommand() *cobra.Command {
 		Long: `Reads the device plugin's configs, ConfigMap, DaemonSet or Helm values, a ClusterPolicy or
 the GPU Operator's Helm values, configs of mig-parted, Nodes, ResourceQuotas and Kueue's
 ClusterQueues. Helm values may be inside a HelmRelease, a HelmChart or an Argo CD Application.
+A directory with a kustomization is built with kubectl.
 
 It prints a GPUFleet, DeviceClasses and rewritten quotas, after a comment for each setting
 that is not converted or that you have to change yourself. It changes nothing.
@@ -48,13 +52,21 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 			}
 			for _, file := range all {
 				read := userfile.ReadFile
+				built := isBuilt(file)
+				if built {
+					read = func(dir string) ([]byte, error) { return kustomize.Build(cmd.Context(), dir) }
+				}
 				if file == "-" {
 					read = func(string) ([]byte, error) { return userfile.Read(cmd.InOrStdin()) }
 				}
 				data, err := read(file)
-				if err == nil && recursive && !slices.Contains(files, file) {
+				switch {
+				case err != nil:
+				case recursive && built:
+					err = converter.ReadBuilt(file, data)
+				case recursive && !slices.Contains(files, file):
 					err = converter.ReadFound(file, data)
-				} else if err == nil {
+				default:
 					err = converter.Read(data)
 				}
 				if err != nil {
@@ -78,10 +90,18 @@ apportion convert -f cluster-policy.yaml --mig-profiles 1g.10gb,3g.40gb`,
 	return cmd
 }
 
-// filesOf puts the manifests of each directory in its place.
+// isBuilt reports whether a path is a directory whose kustomization kubectl can build. kubectl renders
+// no helmCharts, whose values the converter reads from the file itself.
+func isBuilt(path string) bool {
+	text, err := userfile.ReadFile(filepath.Join(path, "kustomization.yaml"))
+	hasCharts := err == nil && bytes.Contains(text, []byte("helmCharts:"))
+	return manifests.HasKustomization(path) && !hasCharts
+}
+
+// filesOf puts the manifests of each directory in its place, unless the directory is built.
 func filesOf(paths []string, recursive bool) (files []string, err error) {
 	for _, path := range paths {
-		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() {
+		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() || isBuilt(path) {
 			files = append(files, path) // Reading it reports the error.
 			continue
 		}
