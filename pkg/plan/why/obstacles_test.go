@@ -153,7 +153,18 @@ func TestWhatIsInTheWay(t *testing.T) {
 			c.node("node-a", l4, "free")
 			c.asks(whole(1))
 			c.urgent.Spec.NodeSelector = map[string]string{"pool": "a"}
-		}, []string{"node-a does not match its node selector or affinity."}},
+		}, []string{"node-a does not match its node selector or affinity. node-a: the label pool does not match."}},
+		{"a node affinity of which one label matches", func(c *cluster) {
+			c.node("node-a", l4, "free")
+			c.Nodes[0].Labels = map[string]string{"pool": "a", "plugin": "false"}
+			c.asks(whole(1))
+			c.urgent.Spec.NodeSelector = map[string]string{"pool": "a"}
+			c.urgent.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
+				NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{
+					{Key: "pool", Operator: corev1.NodeSelectorOpExists}, {Key: "plugin", Operator: corev1.NodeSelectorOpIn, Values: []string{"true"}},
+				}}},
+			}}}
+		}, []string{"node-a does not match its node selector or affinity. node-a: the label plugin does not match."}},
 		{"an incomplete pool", func(c *cluster) {
 			c.node("node-a", l4, "free")
 			c.Slices[0].Spec.Pool.ResourceSliceCount++

@@ -203,7 +203,11 @@ func (d *diagnoser) onNode(ctx context.Context, t *pack.Target) (*diagnosis.Obst
 func (d *diagnoser) nodeObstacle(t *pack.Target, requests corev1.ResourceList) *diagnosis.Obstacle {
 	all := snapshot.NewFilter(d.pod.PodInfo, requests, t.Load).All(t.Site())
 	if len(all) > 0 {
-		return cmp.Or(obstacleOf(all, snapshot.RuleAllocatable, snapshot.RuleOffered, snapshot.RuleDeleted, snapshot.RuleCordon, snapshot.RuleLabels), &all[0].Obstacle)
+		obstacle := cmp.Or(obstacleOf(all, snapshot.RuleAllocatable, snapshot.RuleOffered, snapshot.RuleDeleted, snapshot.RuleCordon, snapshot.RuleLabels), &all[0].Obstacle)
+		if obstacle.Cause == diagnosis.Labels && obstacle.Detail == "" {
+			obstacle.Detail = missedLabel(d.pod.Pod, t.Node)
+		}
+		return obstacle
 	}
 	if reason := d.pod.Filter.Refusal(t.Node.Labels, ""); reason != "" {
 		return &diagnosis.Obstacle{Cause: diagnosis.Other, Detail: snapshot.Brief(reason)}
