@@ -5,8 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/node/fence"
@@ -41,6 +43,7 @@ func TestClaimsKeepTheGPUOperatorAway(t *testing.T) {
 
 func TestWhichLabelsTheGuardSets(t *testing.T) {
 	const layout, state = "nvidia.com/mig.config", "nvidia.com/mig.config.state"
+	const operands = "nvidia.com/gpu.deploy.operands"
 	type labels = map[string]string
 	held := func() ([]*prepare.Record, error) { return []*prepare.Record{{Devices: []prepare.Device{{}}}}, nil }
 	onlyPlugin := labels{pluginLabel: "false"}
@@ -55,6 +58,9 @@ func TestWhichLabelsTheGuardSets(t *testing.T) {
 		"a layout has been applied":      {has: labels{pluginLabel: "false", layout: "all-1g.10gb", state: "success"}, want: labels{migLabel: "off-for-claims"}},
 		"partitions are off":             {want: onlyPlugin, change: func(g *nodeGuard) { g.config.Policy.NoPartitions = true }},
 		"Replace has another label":      {has: labels{migLabel: "false"}, want: labels{"off": "yes"}, change: func(g *nodeGuard) { g.config.FenceUntilLabel = "off=yes" }},
+		"the operands are off":           {has: labels{operands: "false"}},
+		"the operands are on":            {has: labels{operands: "true"}, want: labels{pluginLabel: "false", migLabel: "off-for-claims"}},
+		"no operands, but another label": {has: labels{operands: "false"}, want: labels{"off": "yes"}, change: func(g *nodeGuard) { g.config.FenceUntilLabel = "off=yes" }},
 		"the node is idle":               {change: func(g *nodeGuard) { g.records = func() ([]*prepare.Record, error) { return nil, nil } }},
 		"unreadable records beside a device plugin": {change: func(g *nodeGuard) {
 			g.records = func() ([]*prepare.Record, error) { return nil, os.ErrPermission }
@@ -102,5 +108,57 @@ func TestOnlyOurOwnProtectionEnds(t *testing.T) {
 		if len(changes) != test.removed || changes[noScaleDown] != nil {
 			t.Errorf("%s: the changes are %v", name, changes)
 		}
+	}
+}
+
+func TestWhichWritesOfTheGuardGetAnEvent(t *testing.T) {
+	for name, test := range map[string]struct {
+		apart     time.Duration
+		err       error
+		watchLags bool
+		want      int
+	}{
+		"each is undone at once":   {want: 1},
+		"one is undone every hour": {apart: time.Hour},
+		"the watch lags":           {watchLags: true},
+		"a policy refuses":         {err: apierrors.NewForbidden(corev1.Resource("nodes"), "a", os.ErrPermission), want: 1},
+		"the API server is down":   {err: apierrors.NewServiceUnavailable("down")},
+	} {
+		var streak writeStreak
+		node := &corev1.Node{}
+		events := 0
+		for i := range 20 {
+			if !test.watchLags {
+				node = node.DeepCopy()
+			}
+			if streak.add(node, test.err, time.Unix(0, 0).Add(time.Duration(i)*test.apart)) {
+				events++
+			}
+		}
+		if events != test.want {
+			t.Errorf("%s: got %d Events, want %d", name, events, test.want)
+		}
+	}
+}
+
+func TestTheGuardSlowsDownAgainstAnotherController(t *testing.T) {
+	t.Parallel()
+	r := newFencedRig(t)
+	r.prepare(r.claimOf("running", r.published(2)[0].Name, "15Gi"))
+
+	undone := 0
+	r.eventually("an Event names the label, and the plugin pauses", func() bool {
+		if r.nodeMeta().Labels[pluginLabel] == "false" {
+			undone++
+			r.updateNode(func(n *corev1.Node) { n.Labels[pluginLabel] = "true" })
+		}
+		return r.hasEvent("LabelOverwritten", "node-a", pluginLabel)
+	})
+
+	r.updateNode(func(n *corev1.Node) { n.Labels[pluginLabel] = "true" })
+	start := time.Now()
+	r.eventually("the label still comes back", func() bool { return r.nodeMeta().Labels[pluginLabel] == "false" })
+	if took := time.Since(start); took < 500*time.Millisecond {
+		t.Errorf("after %d undone writes, the next one came within %s", undone, took)
 	}
 }
