@@ -9,9 +9,8 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 )
 
-// The chart's excludeDevices applies to all nodes, where the same address belongs to healthy GPUs.
 const reasonLeftOut = "the NVIDIA kernel module has it, but NVML does not list it; look for RmInitAdapter in the kernel's log, and reboot the node; " +
-	"to do without the GPU, add its address to config.exclude in a GPUFleet profile that selects only this node"
+	"to do without the GPU, add its address to the Node's annotation " + OutOfServiceAnnotation
 
 // skipMissing adds the GPUs that NVML does not list to Skipped. Those with a health record come last.
 func (m *Model) skipMissing(node inventory.Node, policy Policy) {
@@ -28,8 +27,8 @@ func (m *Model) skipMissing(node inventory.Node, policy Policy) {
 		reason, byPolicy := absentOnPurpose(node, gpu, policy)
 		// Without a usable driver, nobody knows which GPUs there are.
 		if !byPolicy && inventory.DriverUsable(node) && record.Status().Action.IsUnhealthy() {
-			reason = fmt.Sprintf("NVML no longer lists it at %s; look for the cause in the kernel's log; to do without the GPU, add its UUID to excludeDevices; "+
-				"if you removed it, run `apportion device clear %s` in the pod of the node's kubelet plugin", cmp.Or(gpu.PCIBusID, "any address"), uuid)
+			reason = fmt.Sprintf("NVML no longer lists it at %s; look for the cause in the kernel's log; to do without the GPU, add its UUID to the Node's annotation %s; "+
+				"if you removed it, run `apportion device clear %s` in the pod of the node's kubelet plugin", cmp.Or(gpu.PCIBusID, "any address"), OutOfServiceAnnotation, uuid)
 		}
 		if reason != "" {
 			recorded = append(recorded, Skipped{UUID: uuid, PCIBusID: gpu.PCIBusID, Reason: reason, ByPolicy: byPolicy})

@@ -35,6 +35,7 @@ func TestOnlyAKnownGPUThatIsNotExcludedGetsTheNodeReplaced(t *testing.T) {
 		"listed, excluded by address":   {node: listed, records: lost, exclude: address, want: "True"},
 		"excluded, without a driver":    {node: inventory.Node{Problem: "not loaded"}, records: lost, exclude: uuid, want: "Unknown"},
 		"missing, and out of service":   {node: leftOut, records: lost, outOfService: []string{"gpu-22222222"}, want: "True"},
+		"out of service by address":     {node: leftOut, records: lost, outOfService: []string{address}, want: "True"},
 		"another is out of service":     {node: listed, records: lost, outOfService: []string{"gpu-22222223"}, want: "False"},
 		"bound to VFIO":                 {node: inventory.Node{PCI: []inventory.PCIDevice{{PCIBusID: address, OnVFIO: true}}}, records: lost, want: "True"},
 	} {
