@@ -198,6 +198,10 @@ const ConditionFreeMemory = "FreeMemory"
 // because its NVIDIA driver can hang with them.
 const ConditionPartitions = "Partitions"
 
+// ConditionOutOfService is the type of a true condition that a GPUNode has only while GPUs are out of service.
+// Its message lists the entries of the annotation apportion.dev/out-of-service that name a GPU of the node.
+const ConditionOutOfService = "OutOfService"
+
 // Stages are all values of a GPUNode's stage, the worst first.
 var Stages = []string{StageUnknown, StageHardware, StageDriver, StagePlugin, StageSlices, StageProbe, StageExporter, StageReady}
 

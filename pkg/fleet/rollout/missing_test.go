@@ -39,3 +39,25 @@ func TestAMigrationDoesNotWaitForANodeWhoseOnlyGPUIsGone(t *testing.T) {
 	w.step("b MigrationStarted")
 	w.is(w.last.WaitingToMove, "[]")
 }
+
+func TestAGPUOutOfServiceHoldsNoUpgradeUp(t *testing.T) {
+	// The node's only GPU is broken, and the node has the new driver.
+	w := upgrading(t)
+	w.a.Status.DriverVersion = "590"
+	w.a.Status.GPUs = 1
+	w.a.Status.HealthyGPUs = 0
+	w.a.set("Hardware", "False", fleet.GPUUnhealthy)
+	w.step("")
+	w.a.set("Hardware", "True", fleet.InOrder)
+	w.a.set("OutOfService", "True", fleet.InOrder)
+	w.step("b UpgradeStarted")
+
+	// A GPU that is not out of service breaks with the new driver.
+	w = upgrading(t)
+	w.a.set("OutOfService", "True", fleet.InOrder)
+	w.step("a UpgradeStarted")
+	w.a.set("Hardware", "False", fleet.GPUUnhealthy)
+	w.installOnA(7)
+	w.a.set("Hardware", "True", fleet.InOrder)
+	w.step("a UpgradeFinished, b UpgradeStarted")
+}

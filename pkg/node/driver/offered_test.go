@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+
+	"apportion.dev/apportion/pkg/node/follow"
 )
 
 func TestNoNewPartitionsOnADriverThatHangs(t *testing.T) {
@@ -43,7 +46,7 @@ func TestAGPUOutOfService(t *testing.T) {
 	}
 
 	const out = "gpu.apportion.dev/out-of-service:NoSchedule"
-	for _, name := range []string{gpu.Name, *gpu.Attributes["uuid"].StringValue} {
+	for _, name := range []string{gpu.Name, devices[0].Name, *gpu.Attributes["resource.kubernetes.io/pciBusID"].StringValue, *gpu.Attributes["uuid"].StringValue} {
 		annotate("")
 		r.wantTaints("", "", "")
 		annotate(name + ", gpu-0")
@@ -59,4 +62,41 @@ func TestAGPUOutOfService(t *testing.T) {
 	if written := r.everWritten(); len(written) > 0 && written[0] != out {
 		t.Errorf("the restart has published the taints %q", written)
 	}
+}
+
+func TestAProblemOfAGPUOutOfServiceBlocksNothing(t *testing.T) {
+	t.Parallel()
+	r := newStoppedRig(t, nil, "l4", "l4")
+	r.config.Probe = true
+	r.start()
+	gpus := r.published(2)
+	blockedBy := func(want string) func() bool {
+		return func() bool { return r.active().reporter.status().BlockedBy == want }
+	}
+	annotate := func(gpu resourceapi.Device) {
+		r.updateNode(func(n *corev1.Node) { n.Annotations = map[string]string{"apportion.dev/out-of-service": gpu.Name} })
+	}
+
+	r.active().toLoop <- follow.Problem{Reason: "CleanupFailed", GPUs: []string{*gpus[0].Attributes["uuid"].StringValue}}
+	r.eventually("the node is blocked", blockedBy("CleanupFailed"))
+	annotate(gpus[0])
+	r.eventually("the node is ready", blockedBy(""))
+	annotate(gpus[1])
+	r.eventually("another GPU's entry does not help", blockedBy("CleanupFailed"))
+}
+
+func TestAGPUOutOfServiceFailsNoProbe(t *testing.T) {
+	t.Parallel()
+	r := newStoppedRig(t, nil, "l4", "l4")
+	r.inMode(nvml.COMPUTEMODE_PROHIBITED)
+	r.config.Probe = true
+	r.start()
+	r.wantTaints("gpu.apportion.dev/not-ready=ComputeProhibited:NoSchedule", "")
+
+	gpu := r.devices()[0].Name
+	r.updateNode(func(n *corev1.Node) { n.Annotations = map[string]string{"apportion.dev/out-of-service": gpu} })
+	r.eventually("the node is ready", func() bool {
+		r.active().prober.wake()
+		return r.active().reporter.status().BlockedBy == ""
+	})
 }

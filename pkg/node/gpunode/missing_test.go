@@ -3,9 +3,13 @@
 package gpunode
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
@@ -57,6 +61,39 @@ func TestWhichGPUsAreMissing(t *testing.T) {
 		}
 		if strings.HasPrefix(s.BlockedBy, "GPU") && !strings.Contains(s.Problem().Message, address) {
 			t.Errorf("%s: the message does not name the GPU: %s", name, s.Problem().Message)
+		}
+	}
+}
+
+func TestAGPUOutOfServiceBlocksNothing(t *testing.T) {
+	a := inventory.GPU{UUID: "GPU-11111111-1111-1111-1111-111111111111", PCIBusID: "0000:1b:00.0", Problem: "first fault"}
+	b := inventory.GPU{UUID: "GPU-22222222-2222-2222-2222-222222222222", PCIBusID: "0000:c3:00.0", Problem: "next fault"}
+	both := inventory.Node{GPUs: []inventory.GPU{a, b}}
+	leftOut := inventory.Node{LeftOut: []string{a.PCIBusID, b.PCIBusID}}
+
+	for name, test := range map[string]struct {
+		node                           inventory.Node
+		list, blockedBy, says, accepts string
+	}{
+		"a typo":               {both, "0, gpu-11111112, 0000:1c:00.0", "GPUUnhealthy", "first fault", ""},
+		"two UUIDs in one":     {both, a.UUID + ":" + b.UUID, "GPUUnhealthy", "first fault", ""},
+		"the next fault shows": {both, "gpu-11111111-mig-1g-10gb-0,1", "GPUUnhealthy", "next fault", "gpu-11111111-mig-1g-10gb-0"},
+		"a semicolon":          {both, a.UUID + ";" + b.UUID, "", "", a.UUID + "," + b.UUID},
+		"addresses":            {both, "00000000:1B:00.0 c3:00.0", "", "", "00000000:1B:00.0,c3:00.0"},
+		"one of two left out":  {leftOut, b.PCIBusID, "GPUNotOffered", a.PCIBusID, b.PCIBusID},
+		"all are left out":     {leftOut, "1b:00.0,c3:00.0", "NoGPUs", "out of service", "1b:00.0,c3:00.0"},
+	} {
+		view := follow.View{Node: test.node, Model: devicemodel.Build(test.node, devicemodel.Policy{}), OutOfService: devicemodel.SplitEntries(test.list)}
+		s := Status(Facts{View: view, OnBus: 2})
+
+		if s.BlockedBy != test.blockedBy || (s.Problem() != nil && !strings.Contains(s.Problem().Message, test.says)) {
+			t.Errorf("%s: the problem is %v", name, s.Problem())
+		}
+		if driverFails := meta.IsStatusConditionFalse(s.Conditions, "Driver"); driverFails != (test.blockedBy == "GPUNotOffered") {
+			t.Errorf("%s: the conditions are %v", name, s.Conditions)
+		}
+		if got := cmp.Or(meta.FindStatusCondition(s.Conditions, "OutOfService"), &metav1.Condition{}).Message; got != test.accepts {
+			t.Errorf("%s: the entries in effect are %q, want %q", name, got, test.accepts)
 		}
 	}
 }

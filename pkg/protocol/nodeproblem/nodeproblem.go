@@ -49,7 +49,7 @@ var table = map[fleet.Reason]Definition{
 	fleet.GPUOnProbation: {Summary: "the GPU has just recovered", Remedy: "wait a minute", Withholds: GPUs},
 	fleet.GPUNotOffered:  {Summary: "the GPU cannot be published", Remedy: seeLog, Withholds: GPUs},
 	fleet.GPUDrained: {
-		Summary: "the GPU was drained with nvidia-smi", Remedy: "end that with `nvidia-smi drain -p ADDRESS -m 0`, or exclude the GPU by its UUID",
+		Summary: "the GPU was drained with nvidia-smi", Remedy: "end that with `nvidia-smi drain -p ADDRESS -m 0`, or name the GPU in the Node's annotation apportion.dev/out-of-service",
 		StopsPods: true, Withholds: GPUs,
 	},
 
