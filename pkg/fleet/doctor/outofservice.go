@@ -7,30 +7,69 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
+	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/util/display"
 )
 
-// checkOutOfService reminds of the GPUs that an administrator has taken out.
+// checkOutOfService reminds of the GPUs that an administrator has taken out, and warns of entries without
+// an effect. The kubelet plugin decides which is which, and tells it by its GPUNode and its taints.
 func (c *cluster) checkOutOfService(ctx context.Context) (found Findings, _ error) {
+	annotated := sets.New[string]()
 	for _, node := range c.nodes {
-		gpus := devicemodel.OutOfService(node.Annotations)
+		if len(devicemodel.OutOfService(node.Annotations)) > 0 {
+			annotated.Insert(node.Name)
+		}
+	}
+
+	inEffect := map[string][]string{}
+	for _, node := range c.gpuNodes {
+		if condition := meta.FindStatusCondition(node.Status.Conditions, fleet.ConditionOutOfService); condition != nil {
+			inEffect[node.Name] = devicemodel.SplitEntries(condition.Message)
+		}
+	}
+	isOut := func(taint resourceapi.DeviceTaint) bool {
+		return taint.Key == c.Driver+"/"+devicemodel.TaintOutOfService
+	}
+	err := c.eachSlice(ctx, c.Driver, annotated, func(node string, slice *resourceapi.ResourceSlice) {
+		for _, device := range slice.Spec.Devices {
+			if slices.ContainsFunc(device.Taints, isOut) {
+				inEffect[node] = append(inEffect[node], deviceset.GPUOf(device.Name))
+			}
+		}
+	})
+
+	for _, node := range c.nodes {
+		isInEffect := func(name string) bool {
+			return slices.Contains(inEffect[node.Name], name) || devicemodel.NamesGPU(inEffect[node.Name], name)
+		}
+		var gpus []string
+		for _, entry := range devicemodel.OutOfService(node.Annotations) {
+			if isInEffect(entry) {
+				gpus = append(gpus, entry)
+				continue
+			}
+			found.warnOfNode(node.Name, fmt.Sprintf("The entry %.64q of the annotation %s has no effect, because the kubelet plugin reports no such GPU; "+
+				"use a UUID, a PCI address, or a name that apportion owners shows", entry, devicemodel.OutOfServiceAnnotation))
+		}
 		if len(gpus) == 0 {
 			continue
 		}
 
 		claims, _ := c.allClaims(ctx) // checkPods returns that error.
 		inUse := ""
-		if pods := podsOn(claims, node.Name, func(gpu string) bool { return devicemodel.NamesGPU(gpus, gpu) }); len(pods) > 0 {
+		if pods := podsOn(claims, node.Name, isInEffect); len(pods) > 0 {
 			inUse = ", still used by " + display.Some(pods, 10)
 		}
 		found.warnOfNode(node.Name, fmt.Sprintf("Out of service: %s%s. To end that, run: kubectl annotate node %s %s-",
 			display.Line(strings.Join(gpus, ", ")), inUse, node.Name, devicemodel.OutOfServiceAnnotation))
 	}
-	return found, nil
+	return found, err
 }
 
 // podsOn returns the sorted names of the pods that hold the chosen GPUs of a node, or parts of them.
