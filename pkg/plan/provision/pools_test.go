@@ -437,6 +437,14 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 			c.NodePools[0].Spec.Limits = *decode[corev1.ResourceList](c.T, "%s", limits)
 		}
 	}
+	offers := func(requested int, devices string) func(*cloud) {
+		return func(c *cloud) {
+			c.NodeClaims[0].Spec.Resources.Requests = *decode[corev1.ResourceList](c.T, "{nvidia.com/gpu: %d}", requested)
+			c.Slices[0].Spec.Devices = *decode[[]resourceapi.Device](c.T, "[%s]", devices)
+		}
+	}
+	const fenced = "{name: g0, taints: [{key: gpu.apportion.dev/device-plugin, effect: NoSchedule}]}"
+	const broken = "{name: g0, taints: [{key: gpu.apportion.dev/health, effect: NoExecute}]}"
 	const before, after = "2026-07-01T11:59:58Z", "2026-07-01T12:00:30Z"
 	for name, test := range map[string]struct {
 		change func(*cloud)
@@ -462,6 +470,15 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 		"its pool is closed":     {change: limited("{nvidia.com/gpu: 0}"), want: "NodeInitialized"},
 		"its pool limits CPUs":   {change: limited("{cpu: 8}"), want: "NodeInitialized"},
 		"it has a startup taint": {change: func(c *cloud) { c.NodeClaims[0].Status.Conditions[0].Reason = "StartupTaintsExist" }},
+
+		"its GPU is fenced":                 {change: offers(1, fenced)},
+		"its GPU is broken":                 {change: offers(1, broken), age: 89 * time.Minute, want: "Misconfigured"},
+		"its GPU stays broken":              {change: offers(1, broken), age: 90 * time.Minute, want: "NodeInitialized"},
+		"a GPU that it needs is broken":     {change: offers(2, broken+", {name: g1}, {name: g1-mig-1g}")},
+		"a spare GPU is broken":             {change: offers(2, broken+", {name: g1}, {name: g2}"), want: "NodeInitialized"},
+		"its GPU has enough replicas":       {change: offers(2, "{name: g0, attributes: {replicas: {int: 2}}}"), want: "NodeInitialized"},
+		"its GPU's taint has no effect":     {change: offers(1, "{name: g0, taints: [{key: gpu.apportion.dev/health, effect: None}]}"), want: "NodeInitialized"},
+		"only its partitions are not ready": {change: offers(1, "{name: g0-mig-1g, taints: [{key: gpu.apportion.dev/not-ready, effect: NoSchedule}]}, {name: g0}"), want: "NodeInitialized"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCloud(t, ec2Class)
