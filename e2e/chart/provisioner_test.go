@@ -3,6 +3,7 @@ package chart
 import (
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,6 +62,26 @@ func TestTheProvisionerOutlastsADrain(t *testing.T) {
 	single := provisionerObjects(t, release, "replicas: 1")
 	if budgets := every[*policyv1.PodDisruptionBudget](single); len(budgets) > 0 {
 		t.Error("one replica has a budget")
+	}
+}
+
+func TestThePodThatOnlyMarksNodesIsSmallAndHasNoPriority(t *testing.T) {
+	release := Release{Name: "apportion", Namespace: "gpus", APIVersions: []string{"resource.k8s.io/v1", "karpenter.sh/v1"}}
+	for _, test := range []struct{ values, class, memory string }{
+		{"", "", "128Mi"},
+		{"enabled: true", "system-cluster-critical", "512Mi"},
+		{"priorityClassName: platform, resources: {requests: {memory: 1Gi}}", "platform", "1Gi"},
+	} {
+		objects := decode(t, mustRender(t, release, "provisioner: {"+test.values+"}"))
+		pod := only[*appsv1.Deployment](t, component(t, slices.Clone(objects), "provisioner")).Spec.Template.Spec
+		if memory := pod.Containers[0].Resources.Requests.Memory().String(); pod.PriorityClassName != test.class || memory != test.memory {
+			t.Errorf("%+v: the pod has the class %q, and requests %s", test, pod.PriorityClassName, memory)
+		}
+
+		admitted := only[*corev1.ResourceQuota](t, objects).Spec.ScopeSelector.MatchExpressions[0].Values
+		if slices.Contains(admitted, "system-cluster-critical") != (test.class == "system-cluster-critical") {
+			t.Errorf("%+v: the quota is for %q", test, admitted)
+		}
 	}
 }
 

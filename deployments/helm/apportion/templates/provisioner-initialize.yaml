@@ -77,3 +77,26 @@ and its own DRA support is not set up. */}}
 {{- $marks := and $v.provisioner.initializeNodes $v.extendedResourceName (not $ownSupport) (.Capabilities.APIVersions.Has "karpenter.sh/v1") }}
 {{- if or $v.provisioner.enabled $marks }}true{{ end }}
 {{- end }}
+
+{{- /* The provisioner's values, as YAML. The defaults are those of the full provisioner. A pod that only
+marks nodes must not preempt other pods, or be so large that it fits only on a GPU node, which it would
+keep. Other values than the defaults are the administrator's choice, and stay. */}}
+{{- define "apportion.provisionerValues" -}}
+{{- $own := deepCopy .Values.provisioner }}
+{{- if not $own.enabled }}
+{{- if eq $own.priorityClassName "system-cluster-critical" }}
+{{- $_ := set $own "priorityClassName" "" }}
+{{- end }}
+{{- if eq (dig "resources" "requests" "memory" "" $own | toString) "512Mi" }}
+{{- $_ := set $own.resources.requests "memory" "128Mi" }}
+{{- end }}
+{{- if not $own.affinity }}
+{{- /* A GPU node of Karpenter's need not have NVIDIA's label. */}}
+{{- $unmanaged := dict "matchExpressions" (list (dict "key" "karpenter.sh/nodepool" "operator" "DoesNotExist")) }}
+{{- $terms := (include "apportion.avoidGPUNodes" . | fromYaml).nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution }}
+{{- $terms = append $terms (dict "weight" 50 "preference" $unmanaged) }}
+{{- $_ := set $own "affinity" (dict "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms)) }}
+{{- end }}
+{{- end }}
+{{- toYaml $own }}
+{{- end }}

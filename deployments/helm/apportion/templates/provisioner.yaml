@@ -1,7 +1,8 @@
 {{- $it := list . "provisioner" }}
 {{- $name := include "apportion.nameOf" $it }}
 {{- if include "apportion.runsProvisioner" . }}
-{{ include "apportion.plannerDeployment" $it }}
+{{- $values := set (omit .Values "provisioner") "provisioner" (include "apportion.provisionerValues" . | fromYaml) }}
+{{ include "apportion.plannerDeployment" (list (set (omit . "Values") "Values" $values) "provisioner") }}
             {{- if not .Values.newNodes.instanceTypes }}
             - --instance-types=
             {{- end }}

@@ -1,6 +1,6 @@
 {{- $used := list .Values.priorityClassName }}
 {{- $operator := dict "enabled" (include "apportion.runsOperator" .) "priorityClassName" .Values.operator.priorityClassName }}
-{{- $provisioner := dict "enabled" (include "apportion.runsProvisioner" .) "priorityClassName" .Values.provisioner.priorityClassName }}
+{{- $provisioner := dict "enabled" (include "apportion.runsProvisioner" .) "priorityClassName" (include "apportion.provisionerValues" . | fromYaml).priorityClassName }}
 {{- range list .Values.webhook $operator $provisioner .Values.map }}
 {{- if .enabled }}{{ $used = append $used .priorityClassName }}{{ end }}
 {{- end }}
