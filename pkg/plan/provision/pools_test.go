@@ -443,6 +443,15 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 			c.Slices[0].Spec.Devices = *decode[[]resourceapi.Device](c.T, "[%s]", devices)
 		}
 	}
+	down := func(since time.Duration, more ...func(*cloud)) func(*cloud) {
+		return func(c *cloud) {
+			c.NodeClaims[0].Status.Conditions[0].Reason = "NodeNotReady"
+			c.Nodes[0].Status.Conditions = *decode[[]corev1.NodeCondition](c.T, "[{type: Ready, status: Unknown, lastTransitionTime: %q}]", c.Now.Add(-since).Format(time.RFC3339))
+			for _, change := range more {
+				change(c)
+			}
+		}
+	}
 	const fenced = "{name: g0, taints: [{key: gpu.apportion.dev/device-plugin, effect: NoSchedule}]}"
 	const broken = "{name: g0, taints: [{key: gpu.apportion.dev/health, effect: NoExecute}]}"
 	const before, after = "2026-07-01T11:59:58Z", "2026-07-01T12:00:30Z"
@@ -479,6 +488,14 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 		"its GPU has enough replicas":       {change: offers(2, "{name: g0, attributes: {replicas: {int: 2}}}"), want: "NodeInitialized"},
 		"its GPU's taint has no effect":     {change: offers(1, "{name: g0, taints: [{key: gpu.apportion.dev/health, effect: None}]}"), want: "NodeInitialized"},
 		"only its partitions are not ready": {change: offers(1, "{name: g0-mig-1g, taints: [{key: gpu.apportion.dev/not-ready, effect: NoSchedule}]}, {name: g0}"), want: "NodeInitialized"},
+
+		"it is dead":                  {change: down(5 * time.Minute), age: 90 * time.Minute, want: "NodeInitialized"},
+		"it is dead, without slices":  {change: down(time.Hour, func(c *cloud) { c.Slices = nil }), age: 2 * time.Hour, want: "NodeInitialized"},
+		"it is dead, but young":       {change: down(time.Hour), age: 89 * time.Minute, want: "Misconfigured"},
+		"it is dead, under a limit":   {change: down(time.Hour, limited("{nvidia.com/gpu: 8}")), age: 2 * time.Hour, want: "Misconfigured"},
+		"it is dead, and has no GPUs": {change: down(time.Hour, offers(0, "")), age: 2 * time.Hour},
+		"it reboots":                  {change: down(4 * time.Minute), age: 2 * time.Hour},
+		"it is back":                  {change: down(time.Hour, func(c *cloud) { c.Nodes[0].Status.Conditions[0].Status = "True" }), age: 2 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCloud(t, ec2Class)

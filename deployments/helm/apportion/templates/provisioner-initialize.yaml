@@ -45,7 +45,8 @@ spec:
       message: the provisioner may change only one label, karpenter.sh/initialized, on Karpenter's own nodes
     - expression: >-
         request.resource.resource != "nodeclaims" ||
-        variables.old.?status.?conditions.orValue([]).exists(c, c.type == "Initialized" && c.reason == "ResourceNotRegistered") &&
+        variables.old.?status.?conditions.orValue([]).exists(c, c.type == "Initialized" && (c.reason == "ResourceNotRegistered" ||
+        c.reason == "NodeNotReady" && variables.old.spec.?resources.?requests.orValue({}).exists(name, name.contains("/")))) &&
         [variables.now.status, variables.old.status].all(status, status.all(field,
         field == "conditions" || variables.now.status[?field] == variables.old.status[?field])) &&
         variables.now.status.conditions.filter(c, !(c.type in ["Initialized", "Ready"])).map(c, [c.type, c.status]) ==

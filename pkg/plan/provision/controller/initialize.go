@@ -78,9 +78,12 @@ func (c *controller) toInitialize(ctx context.Context, reader nodeReader, always
 	}
 	var names []string
 	for _, node := range found.Items {
-		names = append(names, node.Name)
+		// What becomes of a dead node depends on no pod.
+		if !reader.skips(node.Name) || provision.IsDead(&node, c.now()) {
+			names = append(names, node.Name)
+		}
 	}
-	if names = slices.DeleteFunc(names, reader.skips); len(names) == 0 && !always {
+	if len(names) == 0 && !always {
 		return nil, nil
 	}
 	claims, err := list[karpenterv1.NodeClaim](ctx, c.dynamic.Resource(karpenterv1.NodeClaims), "!"+provision.OwnLabel)

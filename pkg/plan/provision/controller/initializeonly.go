@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -20,10 +21,11 @@ import (
 
 const byNode = "node"
 
-// idleNodes shows the Initializer only the nodes on which no pod holds a GPU. A marked node can be
-// consolidated, and nobody has asked for such evictions. It reads far less than a planner does.
+// idleNodes shows the Initializer only the nodes on which no pod holds a GPU, and dead ones. A marked node
+// can be consolidated, and nobody has asked for such evictions. It reads far less than a planner does.
 type idleNodes struct {
 	client kubernetes.Interface
+	now    func() time.Time
 	// holders only saves requests for busy nodes. If it is out of date, a node is marked later, because
 	// the pods of a node that seems idle are read again.
 	holders cache.SharedIndexInformer
@@ -32,7 +34,7 @@ type idleNodes struct {
 // onlyInitialize marks Karpenter's idle nodes until ctx ends. It launches and deletes nothing.
 func (c *controller) onlyInitialize(ctx context.Context) error {
 	nodeOfHolder := func(object any) ([]string, error) { return []string{object.(*corev1.Pod).Spec.NodeName}, nil }
-	idle := idleNodes{client: c.typed, holders: coreinformers.NewPodInformer(c.typed, metav1.NamespaceAll, 0, cache.Indexers{byNode: nodeOfHolder})}
+	idle := idleNodes{client: c.typed, now: c.now, holders: coreinformers.NewPodInformer(c.typed, metav1.NamespaceAll, 0, cache.Indexers{byNode: nodeOfHolder})}
 	if err := idle.holders.SetTransform(keepNodeOfHolder); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func (i idleNodes) read(ctx context.Context, nodes []string) (in simulate.Input,
 		if err != nil {
 			return in, err
 		}
-		if len(pods) == 0 {
+		if len(pods) == 0 || provision.IsDead(node, i.now()) {
 			in.Nodes = append(in.Nodes, node)
 		}
 	}
