@@ -98,7 +98,12 @@ func (r *rig) install(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	must(t, os.WriteFile(file, []byte(values), 0o644))
+	if !strings.Contains(values, "claimNamespaces: labeled\n") {
+		t.Errorf("beside the device plugin, the values do not restrict claims:\n%s", values)
+	}
 	must(t, r.cluster.Helm(t.Context(), r.helm, "install", "--create-namespace", "--values="+file,
+		// The test cluster's own values would replace preflight's choice. The users' namespace has no label.
+		"--set=claimNamespaces=labeled",
 		// Only to save time.
 		"--set=minReadySeconds=0,webhook.replicas=1"))
 	r.awaitMigration(t, "Fenced")
