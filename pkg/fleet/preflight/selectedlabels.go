@@ -19,7 +19,10 @@ import (
 // selectedLabels finds the workloads that lose their nodes when a migration or a claim turns off a label.
 func (c *cluster) selectedLabels() []Finding {
 	// Until the operator migrates a node, its kubelet plugin writes the default label.
-	off := []fleet.NodeLabel{defaultOffLabel, ptr.Deref(c.chosenOffLabel(), c.suitableOffLabel()), {Key: migmanager.Label, Value: "false"}}
+	off := []fleet.NodeLabel{defaultOffLabel, ptr.Deref(c.chosenOffLabel(), c.suitableOffLabel())}
+	if c.mayPartition() {
+		off = append(off, fleet.NodeLabel{Key: migmanager.Label, Value: "false"})
+	}
 	changing := slices.DeleteFunc(slices.Clone(c.gpuNodes), func(node *corev1.Node) bool { return isKept(node) || isUnusable(node) })
 
 	var findings []Finding
@@ -29,6 +32,14 @@ func (c *cluster) selectedLabels() []Finding {
 			"Select nvidia.com/gpu.present=true instead.")...)
 	}
 	return findings
+}
+
+// mayPartition is false where partitions are known to be off. The MIG Manager then keeps its label.
+func (c *cluster) mayPartition() bool {
+	if installation, err := c.installation(); err == nil && installation != nil && installation.NoPartitions {
+		return false
+	}
+	return !slices.Contains(c.turnedOff(), partitionsEnabled)
 }
 
 // daemonSetsNeeding leaves out those that only avoid the label's new value, which is how an administrator

@@ -12,6 +12,8 @@ func TestWorkloadsThatSelectALabelThatIsTurnedOff(t *testing.T) {
 		byLabel = "nodeSelector: {" + on + "}"
 		terms   = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [%s]}}}"
 		term    = "{matchExpressions: [{key: nvidia.com/gpu.deploy.device-plugin, operator: %s}]}"
+
+		withoutPartitions = "\n- {kind: DeviceClass, metadata: {name: gpu.apportion.dev, annotations: {apportion.dev/requests: '{\"noPartitions\": true}'}}}"
 	)
 	node := func(name, labels string) string {
 		return fmt.Sprintf("\n- {kind: Node, metadata: {name: %s, labels: {nvidia.com/gpu.present: 'true', %s}}, status: {allocatable: {nvidia.com/gpu: 1}}}", name, labels)
@@ -30,6 +32,7 @@ func TestWorkloadsThatSelectALabelThatIsTurnedOff(t *testing.T) {
 		"a waiting pod":             {pod("", affinity("In, values: ['true']")), "Pod p"},
 		"a DaemonSet":               {set("cache", byLabel), "DaemonSet cache"},
 		"the MIG Manager's label":   {set("cache", "nodeSelector: {"+manager+"}"), "DaemonSet cache"},
+		"that label, no partitions": {set("cache", "nodeSelector: {"+manager+"}") + withoutPartitions, "!Blocker"},
 		"another label":             {pod("", "nodeName: a, nodeSelector: {nvidia.com/gpu.present: 'true'}"), "!Blocker"},
 		"any value":                 {pod("", affinity("Exists")) + set("cache", affinity("Exists")), "!Blocker"},
 		"only migrated nodes":       {set("cache", affinity("In, values: ['false']")), "!Blocker"},
