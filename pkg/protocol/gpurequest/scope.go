@@ -37,15 +37,31 @@ func meets(pod *corev1.Pod, requirement corev1.ScopedResourceSelectorRequirement
 	case corev1.ResourceQuotaScopeNotBestEffort:
 		return pod.Status.QOSClass != corev1.PodQOSBestEffort
 	case corev1.ResourceQuotaScopePriorityClass:
-		return selectsPriorityClass(requirement, pod.Spec.PriorityClassName)
+		return SelectsPriorityClass(requirement, pod.Spec.PriorityClassName)
 	case corev1.ResourceQuotaScopeCrossNamespacePodAffinity:
 		return looksAtOtherNamespaces(pod.Spec.Affinity)
 	}
 	return false
 }
 
-// selectsPriorityClass takes an empty name for a pod without a class.
-func selectsPriorityClass(requirement corev1.ScopedResourceSelectorRequirement, name string) bool {
+// PriorityScope returns a quota's scope if that is one expression on PriorityClass, with In or NotIn,
+// and otherwise nil. It is the only scope that a quota on GPU memory may have.
+func PriorityScope(quota corev1.ResourceQuotaSpec) *corev1.ScopedResourceSelectorRequirement {
+	if len(quota.Scopes) > 0 || quota.ScopeSelector == nil || len(quota.ScopeSelector.MatchExpressions) != 1 {
+		return nil
+	}
+
+	scope := &quota.ScopeSelector.MatchExpressions[0]
+	listsClasses := scope.Operator == corev1.ScopeSelectorOpIn || scope.Operator == corev1.ScopeSelectorOpNotIn
+	if scope.ScopeName != corev1.ResourceQuotaScopePriorityClass || !listsClasses {
+		return nil
+	}
+	return scope
+}
+
+// SelectsPriorityClass reports whether an expression matches the pods of a priority class. The name is
+// empty for a pod without a class.
+func SelectsPriorityClass(requirement corev1.ScopedResourceSelectorRequirement, name string) bool {
 	isListed := name != "" && slices.Contains(requirement.Values, name)
 	switch requirement.Operator {
 	case corev1.ScopeSelectorOpExists:

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/util/natural"
@@ -47,7 +46,7 @@ func holdersOf(claims []*resourceapi.ResourceClaim, costs map[types.UID]int64) (
 	sums := map[holder]int64{}
 	for _, claim := range claims {
 		h := holder{name: "claim " + claim.Name, pending: claim.Status.Allocation == nil}
-		if owner := metav1.GetControllerOfNoCopy(claim); owner != nil && owner.Kind == "Pod" {
+		if owner := owningPod(claim); owner != nil {
 			h.name = "pod " + owner.Name
 		}
 		sums[h] += costs[claim.UID]

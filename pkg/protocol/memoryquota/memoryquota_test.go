@@ -84,7 +84,7 @@ type namespace struct {
 }
 
 func (n *namespace) with(step func(*Account)) {
-	account := Open(installation(n.T), n.quota, n.claims, noon.Add(n.later))
+	account := Open(installation(n.T), n.quota, n.claims, nil, noon.Add(n.later))
 	step(account)
 
 	var err error
@@ -96,7 +96,7 @@ func (n *namespace) with(step func(*Account)) {
 func (n *namespace) admit(claim *resourceapi.ResourceClaim, refusal string) {
 	n.Helper()
 	var err error
-	n.with(func(a *Account) { err = Admit([]*Account{a}, claim, false) })
+	n.with(func(a *Account) { err = Admit([]*Account{a}, claim, nil, false) })
 	if !regexp.MustCompile(cmp.Or(refusal, "<nil>")).MatchString(fmt.Sprint(err)) {
 		n.Errorf("the answer is %v, want %q", err, refusal)
 	}
@@ -199,9 +199,9 @@ func TestRetriesAndDryRunsTakeNothing(t *testing.T) {
 	}
 
 	n.with(func(a *Account) {
-		full := Open(installation(t), quotaOf(t, "0", ""), nil, noon)
+		full := Open(installation(t), quotaOf(t, "0", ""), nil, nil, noon)
 		small := fromLimit(t, "d", "gpu-memory: 1Gi")
-		if Admit([]*Account{a}, small, true) != nil || Admit([]*Account{a, full}, small, false) == nil || !a.Unsettled() || full.Unsettled() {
+		if Admit([]*Account{a}, small, nil, true) != nil || Admit([]*Account{a, full}, small, nil, false) == nil || !a.Unsettled() || full.Unsettled() {
 			t.Error("a dry run must pass, and a second quota must refuse")
 		}
 	})

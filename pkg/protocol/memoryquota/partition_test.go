@@ -38,7 +38,7 @@ func TestSmallRequestsDoNotOverrunAQuotaWithLargePartitions(t *testing.T) {
 		in.LargestGPU = test.largestGPU
 		var held []*resourceapi.ResourceClaim
 		admits := func(claim *resourceapi.ResourceClaim) bool {
-			return Admit([]*Account{Open(in, quotaOf(t, test.hard, ""), held, noon)}, claim, false) == nil
+			return Admit([]*Account{Open(in, quotaOf(t, test.hard, ""), held, nil, noon)}, claim, nil, false) == nil
 		}
 
 		for i := range 8 {

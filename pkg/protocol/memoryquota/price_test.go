@@ -93,7 +93,7 @@ func TestAPodWithOneOfItsTwoClaimsIsWokenForTheOther(t *testing.T) {
 	templates := func(string) *resourceapi.ResourceClaimTemplate {
 		return &resourceapi.ResourceClaimTemplate{Spec: resourceapi.ResourceClaimTemplateSpec{Spec: first.Spec}}
 	}
-	accounts := []*Account{Open(installation(t), quotaOf(t, "20Gi", ""), []*resourceapi.ResourceClaim{first}, noon)}
+	accounts := []*Account{Open(installation(t), quotaOf(t, "20Gi", ""), []*resourceapi.ResourceClaim{first}, nil, noon)}
 
 	// No annotation that a user or release 0.8.0 writes keeps it waiting.
 	for _, value := range []string{"", "1767268800000", "9999999999999-1", "1767268800000-0", "1-99"} {

@@ -15,7 +15,7 @@ func TestAReleasedQuotaLoadsWhole(t *testing.T) {
 	sample := samples.Read(t, "9fb8d10/quota.json")
 	claims := []*resourceapi.ResourceClaim{at("7", fromLimit(t, "stored", "gpu-memory: 20Gi"))}
 
-	quota, err := Open(installation(t), decode[corev1.ResourceQuota](t, string(sample)), claims, noon).Quota()
+	quota, err := Open(installation(t), decode[corev1.ResourceQuota](t, string(sample)), claims, nil, noon).Quota()
 	if err != nil {
 		t.Fatal(err)
 	}

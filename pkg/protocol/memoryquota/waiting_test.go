@@ -25,7 +25,7 @@ func waitingPod(t *testing.T, name string, priority, wakes, seconds int) *corev1
 func woken(t *testing.T, hard string, pods ...*corev1.Pod) (names []string) {
 	template := &resourceapi.ResourceClaimTemplate{}
 	template.Spec.Spec = fromLimit(t, "", "gpu-memory: 1Gi").Spec
-	accounts := []*Account{Open(installation(t), quotaOf(t, hard, ""), nil, noon)}
+	accounts := []*Account{Open(installation(t), quotaOf(t, hard, ""), nil, nil, noon)}
 
 	Wake(accounts, pods, func(string) *resourceapi.ResourceClaimTemplate { return template }, noon, func(pod *corev1.Pod, _ string) bool {
 		names = append(names, pod.Name)
@@ -74,7 +74,7 @@ func TestAtMostTwentyPodsHaveATurn(t *testing.T) {
 func TestAMemberSeesTheUseThatTheQuotaShows(t *testing.T) {
 	quota := quotaOf(t, "100Gi", "")
 	quota.Status.Used = corev1.ResourceList{Key: resource.MustParse("90Gi")}
-	account := OpenWithoutSettings("gpu.apportion.dev", quota, []*resourceapi.ResourceClaim{fromLimit(t, "held", "gpu-memory: 10Gi")})
+	account := OpenWithoutSettings("gpu.apportion.dev", quota, []*resourceapi.ResourceClaim{fromLimit(t, "held", "gpu-memory: 10Gi")}, nil)
 
 	if err := account.Check(fromLimit(t, "new", "gpu-memory: 11Gi")); !strings.Contains(fmt.Sprint(err), "used: 90Gi") {
 		t.Errorf("the refusal is %v", err)
