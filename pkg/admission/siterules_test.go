@@ -93,6 +93,8 @@ func TestTheCheckOfQuotas(t *testing.T) {
 		gpus       = "hard: {requests.nvidia.com/gpu: 4}"
 		partitions = "hard: {mig.apportion.dev.deviceclass.resource.k8s.io/devices: 1}"
 		memory     = "hard: {limits.apportion.dev/gpu-memory: 80Gi}"
+		owned      = memory + ", scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: NotIn, values: [borrowed]}]}"
+		borrowed   = memory + ", scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: In, values: [borrowed]}]}"
 		noJobs     = "hard: {requests.nvidia.com/gpu: 0}, scopes: [Terminating]"
 		job        = "activeDeadlineSeconds: 9"
 		enforcing  = `{"largestGPU": "80Gi"}`
@@ -121,6 +123,8 @@ func TestTheCheckOfQuotas(t *testing.T) {
 		"admin access":                   {quotas: []string{gpus}, object: podWith(templateNamed("admin"), "")},
 		"a claim that is stored":         {quotas: []string{gpus}, object: podWith("{name: a, resourceClaimName: mig}", "")},
 		"an enforced quota on memory":    {settings: enforcing, label: labeled, quotas: []string{gpus, memory}, object: partitionPod},
+		"scopes that cover every pod":    {settings: enforcing, label: labeled, quotas: []string{gpus, owned, borrowed}, object: partitionPod},
+		"a scope that leaves pods out":   {settings: enforcing, label: labeled, quotas: []string{gpus, borrowed}, object: partitionPod, want: lacksKey},
 		"that quota without its label":   {settings: enforcing, quotas: []string{gpus, memory}, object: partitionPod, want: lacksKey},
 		"that quota without the setting": {label: labeled, quotas: []string{gpus, memory}, object: partitionPod, want: lacksKey},
 

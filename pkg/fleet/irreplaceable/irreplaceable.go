@@ -90,10 +90,9 @@ func (f *Finder) uncounted(pod *corev1.Pod, labels map[string]string) string {
 		return ""
 	}
 
-	// An enforced quota on GPU memory counts every class.
+	// Enforced quotas on GPU memory count every class.
 	quotas := f.quotas[pod.Namespace]
-	onMemory := slices.ContainsFunc(quotas, func(quota corev1.ResourceQuota) bool { return memoryquota.Limits(&quota) })
-	if onMemory && in.LargestGPU != "" && labels[memoryquota.Label] == "true" {
+	if in.LargestGPU != "" && labels[memoryquota.Label] == "true" && memoryquota.CoverEveryPod(quotas) {
 		return ""
 	}
 
