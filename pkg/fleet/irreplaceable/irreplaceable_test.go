@@ -128,6 +128,13 @@ func TestClassLacksQuotaKey(t *testing.T) {
 			onMemory(w)
 			w.labels["apportion.dev/memory-quota"] = "true"
 		}, false},
+		{"quota on memory leaves pods out", func(w *world) {
+			onMemory(w)
+			w.labels["apportion.dev/memory-quota"] = "true"
+			w.Quotas[len(w.Quotas)-1].Spec.ScopeSelector = &corev1.ScopeSelector{
+				MatchExpressions: []corev1.ScopedResourceSelectorRequirement{{ScopeName: "PriorityClass", Operator: "In", Values: []string{"borrowed"}}},
+			}
+		}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld()
