@@ -102,6 +102,8 @@ func TestOnlyTheQuotasThatCoverAClaimRefuseIt(t *testing.T) {
 // The claim is outside the scope as it is stored, so only the ledger knows of its allocation.
 func TestAnAllocationThatEntersAScopeCountsBeforeItIsStored(t *testing.T) {
 	stored := []*resourceapi.ResourceClaim{claimOfPods(t, "first", "borrower"), claimOfPods(t, "second", "other-borrower")}
+	// Against an allocation, a claim that waits does not count.
+	stored = append(stored, claimOfPods(t, "waiting", "plain"))
 	quota := scopedQuota(t, owned)
 
 	for i, claim := range []*resourceapi.ResourceClaim{claimOfPods(t, "first", "borrower", "server"), claimOfPods(t, "second", "other-borrower", "plain")} {
