@@ -34,7 +34,12 @@ func setQuota(r shell.Rig, namespace, hard string) {
 
 func awaitUse(r shell.Rig, namespace, want string) {
 	r.Helper()
-	r.Await(`gpu-memory +`+want+` `, "kubectl describe quota gpus -n "+namespace)
+	awaitUseOf(r, namespace, "gpus", want)
+}
+
+func awaitUseOf(r shell.Rig, namespace, quota, want string) {
+	r.Helper()
+	r.Await(`gpu-memory +`+want+` `, "kubectl describe quota "+quota+" -n "+namespace)
 }
 
 func createPods(r shell.Rig, namespace, name string, count int, resources, claims string) {

@@ -3,7 +3,9 @@ package quota
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,14 +24,23 @@ func memory(gibibytes int64) map[resourceapi.QualifiedName]resource.Quantity {
 	return map[resourceapi.QualifiedName]resource.Quantity{"memory": *resource.NewQuantity(gibibytes<<30, resource.BinarySI)}
 }
 
-// random has eight schedulers at once, whose allocations are often larger than the requests.
+// randomLimits has the GiB of each quota. The two scopes together exceed the quota without a scope.
+var randomLimits = map[string]int64{"gpus": 100, "guarantee": 60, "borrowing": 60}
+
+// random has eight schedulers at once, whose allocations are often larger than the requests. The names
+// of the pods that borrow begin with "borrow".
 func random(r shell.Rig) {
 	const seed = 85
 	setQuota(r, "random", "100Gi")
+	r.Do("kubectl create priorityclass borrowed --value=-10")
+	setScopedQuota(r, "random", "guarantee", "NotIn", "borrowed", "60Gi")
+	setScopedQuota(r, "random", "borrowing", "In", "borrowed", "60Gi")
+	owners := [][]metav1.OwnerReference{nil, createOwner(r, "own", ""), createOwner(r, "borrow-a", "borrowed"), createOwner(r, "borrow-b", "borrowed")}
+
 	claims := r.Client.ResourceV1().ResourceClaims("random")
 	changes, err := claims.Watch(r.Context(), metav1.ListOptions{ResourceVersion: "0"})
 	r.Must(err)
-	peak := make(chan int64)
+	peak := make(chan map[string]int64)
 	go func() { peak <- mostAllocated(changes) }()
 
 	ctx, stop := context.WithCancel(r.Context())
@@ -40,8 +51,9 @@ func random(r shell.Rig) {
 		workers.Go(func() {
 			numbers := rand.New(rand.NewPCG(seed, worker))
 			for ctx.Err() == nil {
+				owner := owners[numbers.IntN(len(owners))]
 				// Calls to a replica that is killed fail in other ways.
-				if err := replaceClaim(r, fmt.Sprint("c", worker, "-", numbers.IntN(2)), numbers); err == nil {
+				if err := replaceClaim(r, fmt.Sprint("c", worker, "-", numbers.IntN(2)), owner, numbers); err == nil {
 					allocations.Add(1)
 				} else if strings.Contains(err.Error(), "exceeded quota") {
 					refusals.Add(1)
@@ -49,10 +61,13 @@ func random(r shell.Rig) {
 			}
 		})
 	}
-	// These are refused while the claims come and go, and exactly two of them fit afterwards.
+	// These are refused while the claims come and go, and one large and one small pod of each scope fit afterwards.
 	r.Await(`gpu-memory +([7-9]\d|1\d\d)Gi `, "kubectl describe quota gpus -n random")
 	createPods(r, "random", "oversized", 3, "limits: {"+share+"101Gi}", "")
-	createPods(r, "random", "waiting", 3, "limits: {"+share+"35Gi}", "")
+	for _, class := range []string{"", "borrowed"} {
+		pods{namespace: "random", name: class + "large", count: 3, class: class, limit: share + "35Gi", spread: true}.create(r)
+		pods{namespace: "random", name: class + "small", count: 1, class: class, limit: share + "2Gi", spread: true}.create(r)
+	}
 	for range 3 {
 		goal := allocations.Load() + 25
 		r.Must(cluster.Eventually(ctx, "more allocations", func(context.Context) (bool, error) { return allocations.Load() >= goal, nil }))
@@ -62,15 +77,38 @@ func random(r shell.Rig) {
 	workers.Wait()
 
 	r.Do("kubectl delete resourceclaims -l handwritten -n random")
-	awaitRunning(r, "random", 2)
+	awaitRunning(r, "random", 4)
+	r.Await(`^(\S+/turn-\d+ ?){4}$`, "kubectl get resourceclaims -n random -o jsonpath={..results[*].request}")
+	awaitUseOf(r, "random", "guarantee", "37Gi")
+	awaitUseOf(r, "random", "borrowing", "37Gi")
+	awaitUse(r, "random", "74Gi")
+
 	r.Do("kubectl delete pods --all -n random")
-	awaitUse(r, "random", "0")
+	quotas := slices.Sorted(maps.Keys(randomLimits))
+	for _, quota := range quotas {
+		awaitUseOf(r, "random", quota, "0")
+	}
+
 	changes.Stop()
 	most := <-peak
-	r.Logf("%d allocations and %d refusals; at most %dGi were allocated", allocations.Load(), refusals.Load(), most)
-	if most > 100 || most < 70 || refusals.Load() == 0 {
-		r.Error("want a quota that was nearly full, and never exceeded")
+	r.Logf("%d allocations and %d refusals; the most GiB that were allocated: %v", allocations.Load(), refusals.Load(), most)
+	if refusals.Load() == 0 {
+		r.Error("no claim was refused")
 	}
+	for _, quota := range quotas {
+		if limit := randomLimits[quota]; most[quota] > limit || most[quota] < limit*7/10 {
+			r.Errorf("%s: want a quota that was nearly full, and never exceeded", quota)
+		}
+	}
+}
+
+// createOwner creates a pod that never runs, and returns the references of a claim that it owns.
+func createOwner(r shell.Rig, name, class string) []metav1.OwnerReference {
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: random},
+		spec: {priorityClassName: %q, schedulingGates: [{name: example.com/never}], `+container+`}}`, name, class, "")
+	pod, err := r.Client.CoreV1().Pods("random").Get(r.Context(), name, metav1.GetOptions{})
+	r.Must(err)
+	return []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: name, UID: pod.UID, Controller: new(true)}}
 }
 
 // killReplica kills the older replica's process, and waits until both are ready again.
@@ -84,13 +122,13 @@ func killReplica(r shell.Rig) {
 	r.Await("^true true$", "kubectl get pods -o jsonpath={..containerStatuses[*].ready}"+webhook)
 }
 
-func replaceClaim(r shell.Rig, name string, numbers *rand.Rand) error {
+func replaceClaim(r shell.Rig, name string, owner []metav1.OwnerReference, numbers *rand.Rand) error {
 	claims := r.Client.ResourceV1().ResourceClaims("random")
 	if err := claims.Delete(r.Context(), name, metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
 
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"handwritten": "true"}}}
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name, OwnerReferences: owner, Labels: map[string]string{"handwritten": "true"}}}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "gpu.apportion.dev", Capacity: &resourceapi.CapacityRequirements{Requests: memory(1 + numbers.Int64N(4))},
 	}}}
@@ -106,23 +144,37 @@ func replaceClaim(r shell.Rig, name string, numbers *rand.Rand) error {
 	return err
 }
 
-// mostAllocated follows every stored state, and returns the highest sum in GiB.
-func mostAllocated(changes watch.Interface) (most int64) {
-	var sum int64
-	held := map[string]int64{}
+// mostAllocated follows every stored state, and returns the highest sum in GiB for each quota.
+func mostAllocated(changes watch.Interface) map[string]int64 {
+	most := map[string]int64{}
+	allocated := map[string]*resourceapi.ResourceClaim{}
 	for change := range changes.ResultChan() {
 		claim, is := change.Object.(*resourceapi.ResourceClaim)
 		if !is {
 			continue
 		}
 
-		sum -= held[claim.Name]
-		delete(held, claim.Name)
+		delete(allocated, claim.Name)
 		if change.Type != watch.Deleted && claim.Status.Allocation != nil {
-			held[claim.Name] = new(claim.Status.Allocation.Devices.Results[0].ConsumedCapacity["memory"]).Value() >> 30
+			allocated[claim.Name] = claim
 		}
-		sum += held[claim.Name]
-		most = max(most, sum)
+
+		sums := map[string]int64{}
+		for _, held := range allocated {
+			size := new(held.Status.Allocation.Devices.Results[0].ConsumedCapacity["memory"]).Value() >> 30
+			sums["gpus"] += size
+			sums[scopedQuotaOf(held)] += size
+		}
+		for quota, sum := range sums {
+			most[quota] = max(most[quota], sum)
+		}
 	}
 	return most
+}
+
+func scopedQuotaOf(claim *resourceapi.ResourceClaim) string {
+	if len(claim.OwnerReferences) > 0 && strings.HasPrefix(claim.OwnerReferences[0].Name, "borrow") {
+		return "borrowing"
+	}
+	return "guarantee"
 }

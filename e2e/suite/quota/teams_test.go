@@ -110,25 +110,25 @@ func restoreAndMembers(r shell.Rig) {
 
 	r.Do("kubectl create rolebinding member -n teach --clusterrole=view --serviceaccount=teach:default")
 	createPods(r, "teach", "large", 1, "limits: {"+share+"90Gi}", "")
-	awaitAsMember(r, stalled, "explain deploy/serve")
-	awaitAsMember(r, `(?s)namespace teach alone.*19Gi.*serve-`, "owners")
-	awaitAsMember(r, `(?s)=90Gi.*Not checked.*large enough`, "explain large-0")
+	awaitAsMember(r, "teach", stalled, "explain deploy/serve")
+	awaitAsMember(r, "teach", `(?s)namespace teach alone.*19Gi.*serve-`, "owners")
+	awaitAsMember(r, "teach", `(?s)=90Gi.*Not checked.*large enough`, "explain large-0")
 	r.Do("kubectl create clusterrolebinding member --clusterrole=apportion-device-reader --serviceaccount=teach:default")
-	awaitAsMember(r, `too large for every GPU`, "explain large-0")
+	awaitAsMember(r, "teach", `too large for every GPU`, "explain large-0")
 	r.Log(r.Do("kubectl events -n teach --for=pod/large-0"))
 
 	r.Do("kubectl delete deployment serve -n teach")
 	awaitUse(r, "teach", "0")
 }
 
-// awaitAsMember runs the CLI with the token of the ServiceAccount teach/default, in its namespace.
-func awaitAsMember(r shell.Rig, pattern, command string) {
+// awaitAsMember runs the CLI with the token of the ServiceAccount default, in its namespace. It returns the output.
+func awaitAsMember(r shell.Rig, namespace, pattern, command string) string {
 	r.Helper()
 	config, err := clientcmd.LoadFromFile(r.Cluster.Kubeconfig())
 	r.Must(err)
 	current := config.Contexts[config.CurrentContext]
-	current.Namespace = "teach"
-	config.AuthInfos[current.AuthInfo] = &clientcmdapi.AuthInfo{Token: strings.TrimSpace(r.Do("kubectl create token default -n teach"))}
+	current.Namespace = namespace
+	config.AuthInfos[current.AuthInfo] = &clientcmdapi.AuthInfo{Token: strings.TrimSpace(r.Do("kubectl create token default -n " + namespace))}
 	path := filepath.Join(r.TempDir(), "kubeconfig")
 	r.Must(clientcmd.WriteToFile(*config, path))
 
@@ -140,6 +140,7 @@ func awaitAsMember(r shell.Rig, pattern, command string) {
 		return regexp.MustCompile(pattern).Match(output), fmt.Errorf("it prints %s: %w", output, err)
 	}))
 	r.Logf("apportion %s\n%s", command, output)
+	return string(output)
 }
 
 // counted adds up the API server's samples of a counter that have some labels.

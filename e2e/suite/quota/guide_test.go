@@ -1,0 +1,177 @@
+package quota
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"apportion.dev/apportion/e2e/cluster"
+	"apportion.dev/apportion/e2e/internal/page"
+	"apportion.dev/apportion/e2e/internal/shell"
+)
+
+const wholeGPU = "nvidia.com/gpu: 1"
+
+// reader follows docs/guides/quotas.md.
+type reader struct {
+	// steps are those that remain.
+	steps []page.Step
+	// dir has the saved files, kubectl and apportion.
+	dir string
+}
+
+func TestTheGuide(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a cluster; make e2e-long runs it")
+	}
+	options := cluster.OptionsForTests("quota", t.Output())
+	// Pods within their guarantees take two GPUs, which leaves the eight of the guide.
+	options.Nodes = []cluster.NodeSpec{
+		{Name: "a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
+		{Name: "b", FakeGPUs: "h100-sxm5-80gb:2", DefaultTimers: true},
+	}
+	options.DefaultRequestRate = true
+	r := shell.StartWith(t, options)
+
+	guide := newReader(r)
+	guide.followUntil(r, "kubectl apply -f work.yaml")
+	r.Step("production gets its GPUs back", guide.takeBack)
+	r.Step("a team cannot use a higher priority", higherPriority)
+	r.Step("idle notebooks", guide.reclaim)
+
+	r.Step("a team's borrowers do not fill its guarantee", ownBorrowers)
+	r.Step("scopes lift the need for keys only if they cover every pod", classRule)
+	r.Step("a member is told the right quota", memberAndScopes)
+	r.Step("a guarantee under a ceiling", guaranteeUnderCeiling)
+	r.Step("a pod that joins a borrower's claim is counted, but not refused", joinedClaim)
+}
+
+func newReader(r shell.Rig) *reader {
+	steps, err := page.Read("../../../docs/guides/quotas.md")
+	r.Must(err)
+	cli, err := cluster.Program(r.Context(), "apportion")
+	r.Must(err)
+
+	dir := r.TempDir()
+	r.Must(os.Symlink(cli, filepath.Join(dir, "apportion")))
+	r.Must(os.Symlink(r.Cluster.Kubectl(), filepath.Join(dir, "kubectl")))
+	return &reader{steps: steps, dir: dir}
+}
+
+// followUntil stops before the next command that begins with a prefix.
+func (g *reader) followUntil(r shell.Rig, prefix string) {
+	r.Helper()
+	end := slices.IndexFunc(g.steps, func(step page.Step) bool { return strings.HasPrefix(step.Command, prefix) })
+	if end < 0 {
+		r.Fatalf("the guide has no further command %q", prefix)
+	}
+
+	steps := g.steps[:end]
+	g.steps = g.steps[end:]
+	for _, step := range steps {
+		switch {
+		case step.File == "change.yaml":
+			r.Install(step.Text + "claimNamespaces: labeled")
+		case step.File != "":
+			text := strings.ReplaceAll(step.Text, "ubuntu:24.04", cluster.BusyboxImage)
+			r.Must(os.WriteFile(filepath.Join(g.dir, step.File), []byte(text), 0o644))
+		case step.Text == "":
+			r.Must(g.run(r.Context(), r, step))
+		default:
+			r.Must(cluster.Eventually(r.Context(), step.Command, func(ctx context.Context) (bool, error) {
+				err := g.run(ctx, r, step)
+				return err == nil, err
+			}))
+		}
+	}
+}
+
+func (g *reader) run(ctx context.Context, r shell.Rig, step page.Step) error {
+	command := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", step.Command)
+	command.Dir = g.dir
+	command.Env = append(os.Environ(), "PATH="+g.dir+":"+os.Getenv("PATH"), "KUBECONFIG="+r.Cluster.Kubeconfig())
+
+	output, err := command.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w\n%s", step.Command, err, output)
+	}
+	return step.Compare(string(output))
+}
+
+func (g *reader) takeBack(r shell.Rig) {
+	for _, team := range []string{"research", "teaching"} {
+		r.Await("^serviceaccount/default", "kubectl get serviceaccounts -o name -n "+team)
+		awaitUseOf(r, team, "guarantee", "0")
+		pods{namespace: team, name: "own", count: 1, limit: wholeGPU}.create(r)
+		awaitPods(r, team, "own", 1)
+	}
+	g.followUntil(r, "kubectl scale")
+	first := strings.TrimSpace(r.Do("kubectl get pods -n production -o name"))
+
+	const evictions = "kubectl get events -A --field-selector=reason=Preempted -o jsonpath={.items[*].involvedObject.name}"
+	before := strings.Fields(r.Do(evictions))
+	began := time.Now()
+	g.followUntil(r, "kubectl delete -f work.yaml")
+	r.Logf("production's pods ran after %s, with the borrowers' grace period of 30s", time.Since(began).Round(time.Second))
+	// nvidia-smi shows 81559 MiB for an H100.
+	awaitUseOf(r, "production", "guarantee", fmt.Sprint(4*81559, "Mi"))
+
+	// A pod above the guarantee waits, although four borrowers still run.
+	pods{namespace: "production", name: "above", count: 1, limit: wholeGPU}.create(r)
+	r.Await(`exceeded quota: guarantee`, "kubectl events -n production --for=pod/above-0")
+	r.Log(r.Await(`(?s).*exceeded\s+quota:\s+guarantee.*borrow.*`, "apportion explain above-0 -n production"))
+
+	evicted := strings.Fields(r.Do(evictions))
+	if len(evicted) != len(before)+3 {
+		r.Errorf("want three evictions after %q, got %q", before, evicted)
+	}
+	for _, name := range evicted {
+		if !strings.HasPrefix(name, "sweep-") {
+			r.Errorf("%s was evicted, but did not borrow", name)
+		}
+	}
+	for _, pod := range []string{"-n production " + first, "-n research pod/own-0", "-n teaching pod/own-0"} {
+		r.Await("^Running$", "kubectl get -o jsonpath={.status.phase}{.metadata.deletionTimestamp} "+pod)
+	}
+	r.Do("kubectl delete pod above-0 -n production")
+}
+
+// higherPriority also creates the class that the later steps use.
+func higherPriority(r shell.Rig) {
+	r.Do("kubectl create priorityclass owned --value=1000")
+	for _, class := range []string{"owned", "system-node-critical"} {
+		r.Await("exceeded quota: other-priorities", `kubectl run high -n research --dry-run=server --image=none --overrides={"spec":{"priorityClassName":"`+class+`"}}`)
+	}
+}
+
+// reclaim has idle pods of five kinds, of which only the first two are notebooks that can be stopped.
+func (g *reader) reclaim(r shell.Rig) {
+	g.followUntil(r, "apportion owners")
+	const workload = `{apiVersion: apps/v1, kind: %s, metadata: {name: %s, namespace: research}, spec: {replicas: %d, selector: {matchLabels: {name: %[2]s}},
+		template: {metadata: {labels: {name: %[2]s, app: %[4]s}}, spec: {` + container + `}}}}`
+	r.Apply(workload, "Deployment", "idle-a", 1, "notebook", share+"1Gi")
+	r.Apply(workload, "StatefulSet", "idle-b", 1, "notebook", share+"1Gi")
+	r.Apply(workload, "Deployment", "idle-pair", 2, "notebook", share+"1Gi")
+	r.Apply(workload, "Deployment", "idle-server", 1, "server", share+"1Gi")
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: idle-bare, namespace: research, labels: {app: notebook}}, spec: {`+container+`}}`, share+"1Gi")
+	r.Await(`(?s)(?:\sidle-\S+ .*){6}`, "apportion owners --idle --for 2s -n research")
+
+	const replicas = "kubectl get deployment/idle-a statefulset/idle-b deployment/idle-pair deployment/idle-server -n research -o jsonpath={..spec.replicas}"
+	step := g.steps[0]
+	r.Must(g.run(r.Context(), r, step))
+	r.Await("^1 1 2 1$", replicas)
+
+	step.Command = strings.Replace(step.Command, "--for 2h", "--for 2s", 1)
+	err := g.run(r.Context(), r, step)
+	if err == nil || !strings.Contains(err.Error(), "Expected replicas to be 1, was 2") {
+		r.Errorf("want kubectl to refuse the Deployment with two pods, got %v", err)
+	}
+	r.Await("^0 0 2 1$", replicas)
+	r.Await("^Running$", "kubectl get pod idle-bare -n research -o jsonpath={.status.phase}{.metadata.deletionTimestamp}")
+}
