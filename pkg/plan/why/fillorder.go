@@ -52,11 +52,15 @@ func (a *Answer) prevention() []Sentence {
 		}
 
 		free += len(g.Names) * states[diagnosis.Free]
+		held := states[diagnosis.HeldWhole] + states[diagnosis.Shared] + states[diagnosis.Partitioned] + states[diagnosis.NoShareLeft]
+		if states[diagnosis.Free]+held < wanted.Count {
+			continue // No order keeps room for the pod on a node that is too small.
+		}
+
+		wouldFit = true
 		if states[diagnosis.Free] > 0 {
 			withFreeGPUs = append(withFreeGPUs, g.Names...)
 		}
-		held := states[diagnosis.HeldWhole] + states[diagnosis.Shared] + states[diagnosis.Partitioned] + states[diagnosis.NoShareLeft]
-		wouldFit = wouldFit || states[diagnosis.Free]+held >= wanted.Count
 	}
 
 	if !wouldFit || free < wanted.Count {

@@ -54,3 +54,17 @@ func TestNumbersThatAreTooCloseAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatIsTooSmallIsNotRenumbered(t *testing.T) {
+	for gpus, want := range map[string]string{"whole free": "a and b have", "whole whole free": "other and a have"} {
+		c := newCluster(t)
+		c.node("other", l4, gpus).Labels["apportion.dev/fill-order"] = "3"
+		c.node("a", h100, "whole free free").Labels["apportion.dev/fill-order"] = "4"
+		c.node("b", h100, "whole free free").Labels["apportion.dev/fill-order"] = "5"
+		c.asks(whole(3))
+
+		if help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), "\n"); !strings.Contains(help, want) {
+			t.Errorf("beside a node with the GPUs %q: %s", gpus, help)
+		}
+	}
+}
