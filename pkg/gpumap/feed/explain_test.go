@@ -1,15 +1,21 @@
 package feed
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes/fake"
 
+	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 // Kueue's topology scheduling gives the pods of one Job different node selectors.
@@ -26,5 +32,39 @@ func TestPodsOfAJobShareAnExplanationOnlyIfTheyAskForTheSame(t *testing.T) {
 	want := map[types.UID]types.UID{pods[0].UID: pods[0].UID, pods[1].UID: pods[1].UID, pods[2].UID: pods[0].UID}
 	if err != nil || len(firsts) != 2 || !maps.Equal(like, want) {
 		t.Errorf("%d explanations, shared as %v, want 2 as %v; error %v", len(firsts), like, want, err)
+	}
+}
+
+func TestTheClaimOfAnotherWaitingPodCountsInItsOwnScope(t *testing.T) {
+	const key = "limits.apportion.dev/gpu-memory"
+	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "guarantee"}}
+	quota.Spec.Hard = corev1.ResourceList{key: resource.MustParse("80Gi")}
+	quota.Spec.ScopeSelector = &corev1.ScopeSelector{MatchExpressions: []corev1.ScopedResourceSelectorRequirement{
+		{ScopeName: corev1.ResourceQuotaScopePriorityClass, Operator: corev1.ScopeSelectorOpNotIn, Values: []string{"borrowed"}},
+	}}
+	quota.Status.Used = corev1.ResourceList{key: {}}
+
+	for class, refused := range map[string]bool{"borrowed": false, "owned": true} {
+		c := plantest.New(t)
+		c.AddNode(plantest.Node{Name: "a", GPUs: 1})
+		c.AddPod(plantest.Pod{Name: "other", Wants: plantest.GPUs(1), Edit: func(pod *corev1.Pod) { pod.Spec.PriorityClassName = class }})
+		owner := c.AddPod(plantest.Pod{Name: "owner", ExtendedGPUs: 1})
+		objects := append(c.Objects(), quota)
+		for _, object := range objects {
+			if deviceClass, is := object.(*resourceapi.DeviceClass); is && deviceClass.Name == plantest.Driver {
+				deviceClass.Annotations = map[string]string{"apportion.dev/requests": `{"largestGPU": "80Gi"}`}
+			}
+		}
+
+		err := Run(t.Context(), Options{Client: fake.NewSimpleClientset(objects...), Driver: plantest.Driver}, func(ctx context.Context, f *Feed) error {
+			all, err := f.explain(ctx, []*corev1.Pod{owner}, gpumap.Namespaces{}, &simulate.Input{})
+			if err == nil && (all[0].Reason != "") != refused {
+				t.Errorf("beside a pod of class %s, the reason is %q", class, all[0].Reason)
+			}
+			return err
+		})
+		if err != nil {
+			t.Error(err)
+		}
 	}
 }

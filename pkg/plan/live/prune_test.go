@@ -116,3 +116,11 @@ func TestTheCacheKeepsWhichNamespacesMayUseClaims(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCacheKeepsWhatTheScopeOfAQuotaDependsOn(t *testing.T) {
+	pod := &corev1.Pod{Spec: corev1.PodSpec{PriorityClassName: "borrowed"}}
+	quota := &corev1.ResourceQuota{Spec: corev1.ResourceQuotaSpec{ScopeSelector: &corev1.ScopeSelector{}}}
+	if pruned([]*corev1.Pod{pod})[0].Spec.PriorityClassName == "" || pruned([]*corev1.ResourceQuota{quota})[0].Spec.ScopeSelector == nil {
+		t.Error("the pod's priority class or the quota's scope is lost")
+	}
+}

@@ -26,3 +26,10 @@ func TestAnInitContainerThatAsksForMoreMakesAnotherKind(t *testing.T) {
 		t.Error("kindOf leaves out the init containers")
 	}
 }
+
+func TestPriorityClassesOfOneValueMakeTwoKinds(t *testing.T) {
+	of := func(class string) kind { return kindOf(&corev1.Pod{Spec: corev1.PodSpec{PriorityClassName: class}}) }
+	if of("serving") == of("training") {
+		t.Error("kindOf leaves out the priority class, which decides about the quota")
+	}
+}

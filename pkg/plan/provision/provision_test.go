@@ -383,3 +383,24 @@ func TestAPodWithASchedulerErrorIsToldWhatNoNodeWouldMend(t *testing.T) {
 	}
 	w.after(time.Second)
 }
+
+func TestTheClaimOfABorrowerThatGetsNoNodeIsOutsideTheGuarantee(t *testing.T) {
+	for class, want := range map[string]string{"borrowed": "NodePlanned a in a", "owned": "NoNodePlanned"} {
+		t.Run(class, func(t *testing.T) {
+			w := newWorld(t, "a", "other")
+			w.Classes[0].Annotations = map[string]string{"apportion.dev/requests": `{"largestGPU": "80Gi"}`}
+			w.set(&w.Classes[0].Spec.Selectors, `[{cel: {expression: 'device.driver == "gpu"'}}]`)
+			w.options.InstanceTypes[0].Templates[0].Driver = "gpu"
+			w.restart()
+			w.set(&w.Quotas, `[{metadata: {name: guarantee}, status: {used: {limits.apportion.dev/gpu-memory: "0"}},
+  spec: {hard: {limits.apportion.dev/gpu-memory: 80Gi}, scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: NotIn, values: [borrowed]}]}}}]`)
+			w.set(&w.Claims, `[{metadata: {name: other-c, uid: other-c, ownerReferences: [{kind: Pod, name: other, uid: other, controller: true}]}}]`)
+			w.Claims[0].Spec = w.ClaimTemplates[0].Spec.Spec
+			w.Pods[0].CreationTimestamp.Time = w.Now
+			w.Pods[1].Spec.PriorityClassName = class
+			w.Pods[1].Status.Conditions = nil
+
+			w.after(0, want)
+		})
+	}
+}

@@ -45,6 +45,7 @@ func (a *Answer) Text() Text {
 	if a.Problem != "" && a.Predecessor != "" {
 		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.deployment, a.Predecessor, "quota")}}
 	}
+	t.Help = append(t.Help, a.Borrow.advice()...)
 	if a.Problem != "" || a.Unexamined {
 		return t
 	}
@@ -52,7 +53,8 @@ func (a *Answer) Text() Text {
 		t.Asks = "It asks for " + asks + "."
 	}
 	if len(a.Nodes.Fit) == 0 {
-		t.Obstacles, t.Help = a.obstacles(), a.help()
+		t.Obstacles = a.obstacles()
+		t.Help = append(t.Help, a.help()...)
 		return t
 	}
 	if gets := devicesText(devicesOf(a.Gets)); gets != "" {

@@ -24,6 +24,8 @@ type tenants struct {
 	random *rand.Rand
 	// limits are the namespaces' quotas on GPUs. That of "local" has a volume that is never bound.
 	limits map[string]int
+	// team has the quotas on GPU memory of the namespace "team".
+	team teamQuotas
 	// victims are those of each urgent pod, and slowest is the longest grace period.
 	victims map[string][]string
 	slowest time.Duration
@@ -37,10 +39,12 @@ func newTenants(t *testing.T, seed uint64) *tenants {
 	w.change = func(in *simulate.Input) {
 		addVolume(in, "local")
 		in.Quotas = []*corev1.ResourceQuota{quotaOf("capped", w.limits["capped"], w.used(in, "capped"))}
+		w.team.addTo(in)
 	}
 	w.refuses = func(pod *corev1.Pod) bool {
 		limit, limited := w.limits[pod.Namespace]
-		return len(pod.Spec.Volumes) > 0 || limited && w.used(w.present(), pod.Namespace)+w.specs[pod.Name].ExtendedGPUs > limit
+		overDevices := limited && w.used(w.present(), pod.Namespace)+w.specs[pod.Name].ExtendedGPUs > limit
+		return len(pod.Spec.Volumes) > 0 || overDevices || w.team.refuses(w.world, pod)
 	}
 	w.cluster.AddBudget(plantest.Budget{Namespace: "guarded", Name: "guarded", Allowed: r.Int32N(3)})
 	nodes, product := []string{"a", "b", "c"}[:1+r.IntN(3)], oneOf(r, plantest.L4, plantest.L4, plantest.L4, plantest.H100)
@@ -48,6 +52,8 @@ func newTenants(t *testing.T, seed uint64) *tenants {
 	if product == plantest.H100 {
 		kinds = append(kinds[:3], plantest.Share("50Gi"), plantest.Partition("3g.40gb"))
 	}
+	gpu := map[string]int64{plantest.L4: l4Memory, plantest.H100: h100Memory}[product]
+	w.team = teamQuotas{gpu: gpu, guarantee: oneOf[int64](r, 1, 2, 3, 4) * gpu, loan: r.Int64N(3) * gpu}
 	for _, node := range nodes {
 		w.addNode(plantest.Node{Name: node, Product: product, GPUs: 2 + r.IntN(3)})
 	}
@@ -55,7 +61,7 @@ func newTenants(t *testing.T, seed uint64) *tenants {
 		w.fill(node, kinds)
 	}
 	for i := range 1 + r.IntN(5) {
-		pod := plantest.Pod{Namespace: oneOf(r, "prod", "prod", "prod", "capped", "local"), Name: fmt.Sprint("u", i), Priority: oneOf[int32](r, 500, 1000, 1000, 2000)}
+		pod := plantest.Pod{Namespace: oneOf(r, "prod", "prod", "prod", "team", "team", "team", "capped", "local"), Name: fmt.Sprint("u", i), Priority: oneOf[int32](r, 500, 1000, 1000, 2000)}
 		if pod.Wants = oneOf(r, kinds...); pod.Namespace == "capped" {
 			pod.Wants, pod.ExtendedGPUs = nil, 1+r.IntN(2)
 		} else if pod.Namespace == "local" {
@@ -95,7 +101,7 @@ func (w *tenants) fill(node string, kinds []plantest.Requests) {
 			seconds = 700
 		}
 		pod := plantest.Pod{
-			Namespace: oneOf(r, "batch", "batch", "guarded"), Name: fmt.Sprint(node, i), Wants: oneOf(r, kinds...), Priority: oneOf[int32](r, -20, -10, -10, 600),
+			Namespace: oneOf(r, "batch", "team", "guarded"), Name: fmt.Sprint(node, i), Wants: oneOf(r, kinds...), Priority: oneOf[int32](r, -20, -10, -10, 600),
 			Edit: func(pod *corev1.Pod) {
 				if grace(seconds)(pod); tolerant {
 					toleratesAll(pod)

@@ -37,6 +37,9 @@ type Input struct {
 	// Pods are all pods. Those that have no node and are not finished are planned for;
 	// those on nodes take what they request.
 	Pods []*corev1.Pod
+	// AllPods are for a caller who leaves some out of Pods, but not their claims. Only their priority
+	// classes are read, which say in which quotas those claims count.
+	AllPods []*corev1.Pod
 	// Namespaces are for the selectors of affinity between pods, and say who may use claims.
 	Namespaces []*corev1.Namespace
 	// DaemonSets take their part of new nodes.

@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/gpu/deviceset"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 const claimCount = "count/resourceclaims.resource.k8s.io"
@@ -68,10 +69,11 @@ func scoped(q *corev1.ResourceQuota) bool {
 }
 
 // AgainstReplacement names a quota that may refuse a pod like this one even after it has ended; empty if
-// there is none. It takes a quota that is exceeded to be the pod's, whatever its scope.
+// there is none. It takes a quota that is exceeded to be the pod's, unless its scope is other priority classes.
 func AgainstReplacement(quotas []*corev1.ResourceQuota, pod *corev1.Pod) string {
 	for _, q := range quotas {
-		if q.Namespace != pod.Namespace {
+		scope := gpurequest.PriorityScope(q.Spec)
+		if q.Namespace != pod.Namespace || (scope != nil && !gpurequest.SelectsPriorityClass(*scope, pod.Spec.PriorityClassName)) {
 			continue
 		}
 		for name, hard := range q.Status.Hard {
