@@ -45,6 +45,7 @@ var exemptAdvice = map[string]string{
 	"turnedOffText":    "it names a likely cause, and promises no room",
 	"taintRulesText":   "it promises no room",
 	"prevention":       "it is for later pods",
+	"borrowAdvice":     "it promises room only in the quotas, and has a test of its own",
 }
 
 func TestAdviceWorks(t *testing.T) {

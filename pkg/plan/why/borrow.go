@@ -22,7 +22,7 @@ type Borrow struct {
 	Assumed bool `json:"assumed,omitempty"`
 }
 
-func (b *Borrow) advice() []Sentence {
+func (b *Borrow) borrowAdvice() []Sentence {
 	if b == nil {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (a *Answer) Text() Text {
 	if a.Problem != "" && a.Predecessor != "" {
 		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.deployment, a.Predecessor, "quota")}}
 	}
-	t.Help = append(t.Help, a.Borrow.advice()...)
+	t.Help = append(t.Help, a.Borrow.borrowAdvice()...)
 	if a.Problem != "" || a.Unexamined {
 		return t
 	}
