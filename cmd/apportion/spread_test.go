@@ -103,3 +103,54 @@ func TestSpreadingChangesNoExplanationAndNoNumberOfNodes(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+const spreadServer = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: embed}
+spec:
+  replicas: 12
+  selector: {matchLabels: {app: embed}}
+  template:
+    metadata: {labels: {app: embed}, annotations: {apportion.dev/spread: "true"}}
+    spec: {containers: [{name: main, resources: {limits: {apportion.dev/gpu-memory: 5Gi}}}]}
+`
+
+// The expected numbers are those of kube-scheduler, which e2e/suite/requests checks.
+func TestThePlannerSpreadsSharesAsTheSchedulerDoes(t *testing.T) {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", GPUs: 8})
+	pods := filepath.Join(t.TempDir(), "pods.yaml")
+	if err := os.WriteFile(pods, []byte(spreadServer), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	var plan simulate.Plan
+	_, stdout, stderr := call(t, "simulate", "-f", savedWithCounts(t, c, false), "-f", pods, "--output=json")
+	if err := json.Unmarshal([]byte(stdout), &plan); err != nil {
+		t.Fatal(err, stderr)
+	}
+	onGPU := map[string]int{}
+	for _, node := range plan.Nodes {
+		for _, pod := range node.Pods {
+			onGPU[pod.Claims[0].Devices[0].Device]++
+		}
+	}
+	if got := fmt.Sprint(slices.Sorted(maps.Values(onGPU))); got != "[1 1 1 1 2 2 2 2]" {
+		t.Errorf("the GPUs have %s pods", got)
+	}
+}
+
+func TestThePlannerReadsTheAnnotationOfADaemonSet(t *testing.T) {
+	const set = `{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: d}, spec: {template: {metadata: {annotations: {apportion.dev/spread: "yes"}},
+  spec: {containers: [{name: main, resources: {limits: {apportion.dev/gpu-memory: 5Gi}}}]}}}}`
+	path := filepath.Join(t.TempDir(), "set.yaml")
+	if err := os.WriteFile(path, []byte(set), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	_, stdout, stderr := call(t, "simulate", "-f", spreading(t, false, 0), "-f", path)
+	if said := stdout + stderr; !strings.Contains(said, "apportion.dev/spread") {
+		t.Errorf("there is no warning:\n%s", said)
+	}
+}

@@ -181,6 +181,7 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 		pods[0].APIGroups = []string{""}
 		want := map[string]webhookRule{
 			"pod-quotas.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
+			"spread-warnings.gpu.apportion.dev":        {pods, admissionv1.Ignore, 5},
 			"bound-pods.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
 			"site-quotas.gpu.apportion.dev":            {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
 			"quota-warnings.gpu.apportion.dev":         {quotas, admissionv1.Ignore, 5},
@@ -210,6 +211,12 @@ func TestWebhookIsOffThePathOfOthers(t *testing.T) {
 		}
 	}
 	objects := map[string]map[string]bool{
+		"spread-warnings.gpu.apportion.dev": {
+			`{metadata: {}}`: false,
+			`{metadata: {annotations: {apportion.dev/spread: "false"}}}`:                       false,
+			`{metadata: {annotations: {apportion.dev/spread: "true"}}}`:                        true,
+			`{metadata: {annotations: {apportion.dev/spread: "true"}, ownerReferences: [{}]}}`: false,
+		},
 		"quota-warnings.gpu.apportion.dev": {
 			`{spec: {hard: {pods: "1"}}}`:                                      false,
 			`{spec: {limits: [{max: {cpu: "1"}}]}}`:                            false,

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
@@ -20,6 +21,11 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 		template = "resourceClaims: [{name: a, resourceClaimTemplateName: c}]"
 		required = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: []}}}"
 	)
+	var turns []string
+	for _, name := range []string{"turn-8", "turn-4", "turn-2", "turn-1", "turn-0"} {
+		turns = append(turns, "{name: "+name+", "+share[1:])
+	}
+
 	for name, test := range map[string]struct{ request, pod, want string }{
 		"a template":                 {share, "spec: {" + template + "}", "share-16"},
 		"a claim":                    {share, "spec: {resourceClaims: [{name: a, resourceClaimName: c}]}", "share-16"},
@@ -36,6 +42,7 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 		"any partition":              {"{deviceClassName: mig.apportion.dev}", "spec: {" + template + "}", "partition-1"},
 		"a profile's class":          {"{deviceClassName: mig-1g.10gb.gpu.apportion.dev}", "spec: {" + template + "}", "partition-10"},
 		"alternatives":               {"null, firstAvailable: [" + share + ", {deviceClassName: gpu.apportion.dev}]", "spec: {" + template + "}", "share-16"},
+		"a share that spreads":       {"null, firstAvailable: [" + strings.Join(turns, ", ") + "]", "spec: {" + template + "}", ""},
 		"a group of Kueue":           {share, "metadata: {labels: {kueue.x-k8s.io/pod-group-name: g}}\nspec: {" + template + "}", ""},
 		"a whole GPU":                {"{deviceClassName: gpu.apportion.dev}", "spec: {" + template + "}", ""},
 		"another class":              {"{deviceClassName: nic, capacity: {requests: {memory: 1Gi}}}", "spec: {" + template + "}", ""},

@@ -25,7 +25,8 @@ const share = "apportion.dev/gpu-memory: 1Gi"
 
 func TestAdmission(t *testing.T) {
 	// The API server shares its processors with other tests, so the burst can take over 5 s.
-	p := startPlane(t, "{requests: {hami: true, counts: labeled}, packing: {enabled: true}, webhook: {timeoutSeconds: 30}}")
+	p := startPlane(t, "{requests: {hami: true, counts: labeled}, packing: {enabled: true}, webhook: {timeoutSeconds: 30}, "+
+		"memoryQuota: {enabled: true, largestGPU: 80Gi}}")
 	p.schedule()
 	for _, step := range []struct {
 		name string
@@ -38,6 +39,7 @@ func TestAdmission(t *testing.T) {
 		{"200 pods in a new namespace", burst},
 		{"names are reserved", reserved},
 		{"the guide's quotas", quotas},
+		{"a server's replicas spread", spreadShares},
 		{"the webhook is down, and the chart is removed", down},
 	} {
 		t.Run(step.name, func(t *testing.T) {

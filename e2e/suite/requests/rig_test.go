@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -69,7 +70,7 @@ func (p plane) enableDoctor() {
 }
 
 // addNode adds a node with eight H100s, which is only an object.
-func (p plane) addNode(name string, labels map[string]string) {
+func (p plane) addNode(name string, labels map[string]string, edits ...func(*resourceapi.ResourceSlice)) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
 	node.Status.Allocatable = corev1.ResourceList{
 		corev1.ResourcePods: resource.MustParse("1000"), corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("24Gi"),
@@ -84,6 +85,9 @@ func (p plane) addNode(name string, labels map[string]string) {
 		contents = append(contents, busynodes.Slice{Slice: slice})
 	}
 	for _, slice := range (busynodes.Way{}).Objects(node.Name, contents) {
+		for _, edit := range edits {
+			edit(slice)
+		}
 		_, err := p.client.ResourceV1().ResourceSlices().Create(p.Context(), slice, metav1.CreateOptions{})
 		p.must(err)
 	}

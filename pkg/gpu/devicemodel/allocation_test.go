@@ -88,8 +88,8 @@ func (s *scheduler) state() structured.AllocatedState {
 // free ends all claims.
 func (s *scheduler) free() { s.claims = nil }
 
-// place returns the devices that a new claim gets, and none if it has to wait.
-func (s *scheduler) place(t *testing.T, m *Model, spec resourceapi.DeviceClaim) []string {
+// allocator is kube-scheduler's, for the claims that have devices now.
+func (s *scheduler) allocator(t testing.TB, m *Model) structured.Allocator {
 	t.Helper()
 	published := m.Slices(nil)
 	var objects []*resourceapi.ResourceSlice
@@ -109,12 +109,18 @@ func (s *scheduler) place(t *testing.T, m *Model, spec resourceapi.DeviceClaim) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	return allocator
+}
+
+// place returns the devices that a new claim gets, and none if it has to wait.
+func (s *scheduler) place(t testing.TB, m *Model, spec resourceapi.DeviceClaim) []string {
+	t.Helper()
 	number := len(s.claims)
 	claim := &resourceapi.ResourceClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprintf("claim-%d", number), UID: types.UID(fmt.Sprint(number))},
 		Spec:       resourceapi.ResourceClaimSpec{Devices: spec},
 	}
-	results, err := allocator.Allocate(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}, []*resourceapi.ResourceClaim{claim})
+	results, err := s.allocator(t, m).Allocate(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}, []*resourceapi.ResourceClaim{claim})
 	if err != nil {
 		t.Fatal(err)
 	}

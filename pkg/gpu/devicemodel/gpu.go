@@ -41,7 +41,8 @@ func wholeGPU(name Name, gpu inventory.GPU, common attributes, nvlinkDomain stri
 	}
 
 	amounts := map[resourceapi.QualifiedName]int64{CapacityComputePercent: 100}
-	if policy.Spread {
+	takesShares := d.Shareable && d.Replicas == 0
+	if policy.Spread || takesShares {
 		amounts[CapacityTurn] = allTurns
 	}
 	d.setCapacity(amounts)

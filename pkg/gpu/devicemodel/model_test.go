@@ -162,6 +162,13 @@ func TestWholeGPU(t *testing.T) {
 						ValidRange: &resourceapi.CapacityRequestPolicyRange{Min: quantity("0"), Max: quantity("23034"), Step: quantity("1")},
 					},
 				},
+				"turn": {
+					Value: resource.MustParse("15"),
+					RequestPolicy: &resourceapi.CapacityRequestPolicy{
+						Default:    quantity("0"),
+						ValidRange: &resourceapi.CapacityRequestPolicyRange{Min: quantity("0"), Max: quantity("15"), Step: quantity("1")},
+					},
+				},
 				"computePercent": {
 					Value: resource.MustParse("100"),
 					RequestPolicy: &resourceapi.CapacityRequestPolicy{

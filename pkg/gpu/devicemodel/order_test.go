@@ -15,7 +15,7 @@ import (
 
 const h100Product = "h100-sxm5-80gb"
 
-func manyH100s(t *testing.T, n int) inventory.Node {
+func manyH100s(t testing.TB, n int) inventory.Node {
 	t.Helper()
 	return readNode(t, slices.Repeat([]string{h100Product}, n)...)
 }

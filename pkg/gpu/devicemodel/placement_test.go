@@ -22,7 +22,7 @@ func readGPU(t *testing.T, product string) inventory.GPU {
 	return gpu
 }
 
-func readNode(t *testing.T, products ...string) inventory.Node {
+func readNode(t testing.TB, products ...string) inventory.Node {
 	t.Helper()
 	machine, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", FirstMinor: 3, GPUs: products})
 	if err != nil {
@@ -31,7 +31,7 @@ func readNode(t *testing.T, products ...string) inventory.Node {
 	return snapshot(t, machine)
 }
 
-func snapshot(t *testing.T, machine *fakegpu.Machine) inventory.Node {
+func snapshot(t testing.TB, machine *fakegpu.Machine) inventory.Node {
 	t.Helper()
 	source := inventory.NewNVML(inventory.Options{Library: machine.NVML(), SysFS: machine.SysFS()})
 	n, err := source.Snapshot(t.Context())

@@ -2,9 +2,9 @@ package devicemodel
 
 import "maps"
 
-// CapacityTurn lets kube-scheduler count the pods on a whole GPU under [Policy.Spread]. A pod asks
-// for 8 of it, or else for 4, 2, 1 or none, so it joins a GPU only when no GPU has fewer pods. It is no
-// part of a share's size.
+// CapacityTurn lets kube-scheduler count the pods that spread. A GPU has it if it is shared by memory,
+// or under [Policy.Spread]. Such a pod asks for 8 of it, or else for 4, 2, 1 or none, so it joins a GPU
+// only when no GPU has fewer such pods. Other claims take none. It is no part of a share's size.
 const CapacityTurn = "turn"
 
 // allTurns has room for one request of each size.

@@ -263,6 +263,11 @@ func (g *generator) ask(kind, product string, skip int) ask {
 	case severalGPUs:
 		return wholeAsk(pick(g.dice, 2, 2, 3))
 	case share:
+		// One size of each product spreads.
+		if aShare.detail == "6Gi" || aShare.detail == "30Gi" {
+			aShare.wants = plantest.SpreadShare(aShare.detail)
+			aShare.detail += ", spread"
+		}
 		return aShare
 	case partition:
 		return aPartition

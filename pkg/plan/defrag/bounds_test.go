@@ -7,6 +7,7 @@ import (
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // scattered returns a node of four GPUs with shares and partitions here and there.
@@ -16,6 +17,9 @@ func scattered(t *testing.T, seed uint64) *layout {
 	c.AddNode(plantest.Node{Name: "a", GPUs: 4})
 	for i := range 7 {
 		wants, on := plantest.Share(fmt.Sprint(15+10*r.IntN(4), "Gi")), r.IntN(4)
+		if i%3 == 0 {
+			gpurequest.Spread(&wants[0])
+		}
 		if r.IntN(2) == 0 {
 			wants = plantest.Partition([]string{"1g.10gb", "2g.20gb", "3g.40gb"}[r.IntN(3)])
 		}

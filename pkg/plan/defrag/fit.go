@@ -162,10 +162,22 @@ func (l *layout) allocationsOf(p *pod, n *node, claims []simulate.Claim) (alloca
 // try says whether a pod can be moved to some GPUs of one node, and lose nothing.
 func (l *layout) try(ctx context.Context, p *pod, open []*gpu) (_ move, fits bool, _ error) {
 	to, err := l.placementOn(ctx, p, open)
-	if err != nil || !to.asGoodAs(p.at) || to.hash() == p.at.hash() {
+	if err != nil || !l.losesNothing(to, p.at) || to.hash() == p.at.hash() {
 		return move{}, false, err
 	}
 	return move{pod: p, from: p.at, to: to, open: open, opens: slices.ContainsFunc(to.gpus(), (*gpu).free)}, true, nil
+}
+
+// losesNothing says whether a pod is as well off in a new placement as in its old one. Pods that spread
+// are kept apart, unless a pending pod needs the room.
+func (l *layout) losesNothing(to, from placement) bool {
+	return to.asGoodAs(from) && (l.forPod || !slices.ContainsFunc(to.allocations, allocation.joinsSpreadPod))
+}
+
+// joinsSpreadPod says whether it spreads, and so does another pod on its GPU. Its alternative does not
+// tell, because pods keep their turns when others leave.
+func (h allocation) joinsSpreadPod() bool {
+	return h.spreads() && slices.ContainsFunc(h.gpu.allocations, func(other allocation) bool { return other.pod != h.pod && other.spreads() })
 }
 
 // asGoodAs says whether each device of an old placement has its like here.
@@ -177,7 +189,8 @@ func (s placement) asGoodAs(old placement) bool {
 	slices.SortStableFunc(left, func(a, b allocation) int { return cmp.Compare(a.memory, b.memory) })
 	for _, was := range old.allocations {
 		i := slices.IndexFunc(left, func(h allocation) bool {
-			return h.kind == was.kind && h.alternative() == was.alternative() && h.memory >= was.memory && (was.share || !h.share)
+			alike := h.alternative() == was.alternative() || (h.spreads() && was.spreads())
+			return h.kind == was.kind && alike && h.memory >= was.memory && (was.share || !h.share)
 		})
 		if i < 0 {
 			return false

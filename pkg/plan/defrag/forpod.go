@@ -34,6 +34,7 @@ func MakeFor(ctx context.Context, in *simulate.Input, pending *corev1.Pod, optio
 	if err != nil {
 		return nil, err
 	}
+	l.forPod = true
 	found, err := l.findRoom(ctx, in, pending)
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ func Steer(ctx context.Context, in *simulate.Input, options Options, steps []Ste
 		return nil, err
 	}
 	step := steps[0]
+	l.forPod = step.For != nil
 	if err := l.check(ctx, in, step, done); err != nil || done == len(step.Moves) {
 		return nil, err
 	}
@@ -146,7 +147,7 @@ func (s *steerer) harmful(ctx context.Context, g *gpu) (bool, error) {
 	large := g.use.large
 	s.put(s.pod, to)
 	defer s.put(s.pod, s.from)
-	return !g.open || g.use.large < large || !to.asGoodAs(s.from), nil
+	return !g.open || g.use.large < large || !s.losesNothing(to, s.from), nil
 }
 
 // OutdatedError says why a step no longer works.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // Requests are those of one claim. They get their names when a pod is added.
@@ -28,6 +29,13 @@ func Share(memory string) Requests {
 	r[0].Exactly.Capacity = &resourceapi.CapacityRequirements{
 		Requests: map[resourceapi.QualifiedName]resource.Quantity{devicemodel.CapacityMemory: resource.MustParse(memory)},
 	}
+	return r
+}
+
+// SpreadShare is [Share] for a pod with the annotation that spreads it.
+func SpreadShare(memory string) Requests {
+	r := Share(memory)
+	gpurequest.Spread(&r[0])
 	return r
 }
 

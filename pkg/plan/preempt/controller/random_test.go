@@ -48,9 +48,9 @@ func newTenants(t *testing.T, seed uint64) *tenants {
 	}
 	w.cluster.AddBudget(plantest.Budget{Namespace: "guarded", Name: "guarded", Allowed: r.Int32N(3)})
 	nodes, product := []string{"a", "b", "c"}[:1+r.IntN(3)], oneOf(r, plantest.L4, plantest.L4, plantest.L4, plantest.H100)
-	kinds := []plantest.Requests{plantest.GPUs(1), plantest.GPUs(1), plantest.GPUs(2), plantest.Share("8Gi"), plantest.Share("16Gi")}
+	kinds := []plantest.Requests{plantest.GPUs(1), plantest.GPUs(1), plantest.GPUs(2), plantest.Share("8Gi"), plantest.Share("16Gi"), plantest.SpreadShare("8Gi")}
 	if product == plantest.H100 {
-		kinds = append(kinds[:3], plantest.Share("50Gi"), plantest.Partition("3g.40gb"))
+		kinds = append(kinds[:3], plantest.Share("50Gi"), plantest.SpreadShare("30Gi"), plantest.Partition("3g.40gb"))
 	}
 	gpu := map[string]int64{plantest.L4: l4Memory, plantest.H100: h100Memory}[product]
 	w.team = teamQuotas{gpu: gpu, guarantee: oneOf[int64](r, 1, 2, 3, 4) * gpu, loan: r.Int64N(3) * gpu}

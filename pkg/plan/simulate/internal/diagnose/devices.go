@@ -238,13 +238,14 @@ func leastMemory(a diagnosis.Alternative) (least int64) {
 // fitsWith says whether the site could meet the pod's only request after a change.
 func (d *diagnoser) fitsWith(ctx context.Context, s site, change func(*resourceapi.ExactDeviceRequest)) (bool, error) {
 	i := slices.IndexFunc(s.claims, func(claim *resourceapi.ResourceClaim) bool {
-		return d.IsOpen(claim) && len(claim.Spec.Devices.Requests) == 1 && claim.Spec.Devices.Requests[0].Exactly != nil
+		return d.IsOpen(claim) && len(claim.Spec.Devices.Requests) == 1 && gpurequest.WithoutSpread(claim.Spec.Devices.Requests[0]).Exactly != nil
 	})
 	if i < 0 {
 		return false, nil
 	}
 	claims := slices.Clone(s.claims)
 	claims[i] = claims[i].DeepCopy()
+	claims[i].Spec.Devices.Requests[0] = gpurequest.WithoutSpread(claims[i].Spec.Devices.Requests[0])
 	change(claims[i].Spec.Devices.Requests[0].Exactly)
 	result, err := d.Alloc.Allocate(ctx, s.on, claims)
 	if err != nil {
