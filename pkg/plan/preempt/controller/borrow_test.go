@@ -11,6 +11,7 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // The memory of whole GPUs, and of an H100's partition 3g.40gb, in MiB.
@@ -72,7 +73,7 @@ func (q teamQuotas) refuses(w *world, pod *corev1.Pod) bool {
 }
 
 func (q teamQuotas) memoryOf(pod plantest.Pod) int64 {
-	request := pod.Wants[0].Exactly
+	request := gpurequest.WithoutSpread(pod.Wants[0]).Exactly
 	switch {
 	case request.Capacity != nil:
 		return new(request.Capacity.Requests["memory"]).Value() >> 20
