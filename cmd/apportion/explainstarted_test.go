@@ -84,8 +84,8 @@ func TestExplainNamesTheRuleOfATaint(t *testing.T) {
 	wantExplanation(t, fakeCluster(t, append(c.Objects(), rule)...), "waits --instance-types g6.xlarge", "the DeviceTaintRule forgotten", "^$")
 }
 
-func TestNoCommandCountsOnAnOverduePod(t *testing.T) {
-	for late, overdue := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
+func TestNoCommandCountsOnAStuckPod(t *testing.T) {
+	for late, stuck := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
 		c := plantest.New(t)
 		c.AddNode(plantest.Node{Name: "a", GPUs: 1})
 		c.AddPod(plantest.Pod{Name: "stuck", Node: "a", Wants: plantest.GPUs(1), Edit: func(pod *corev1.Pod) {
@@ -94,11 +94,11 @@ func TestNoCommandCountsOnAnOverduePod(t *testing.T) {
 		c.AddPod(plantest.Pod{Name: "waits", ExtendedGPUs: 1})
 
 		out, _, err := planCommand(t, fakeCluster(t, c.Objects()...), "simulate", "--cluster", "--instance-types", "g6.xlarge")
-		if err != nil || strings.Contains(out, "g6.xlarge") != overdue {
+		if err != nil || strings.Contains(out, "g6.xlarge") != stuck {
 			t.Errorf("%s late, simulate gives %v:\n%s", late, err, out)
 		}
 		out, _, err = planCommand(t, fakeCluster(t, c.Objects()...), "defrag", "--pod", "waits")
-		if (err != nil) != overdue || strings.Contains(out, "past its grace period") != overdue {
+		if (err != nil) != stuck || strings.Contains(out, "past its grace period") != stuck {
 			t.Errorf("%s late, defrag gives %v:\n%s", late, err, out)
 		}
 	}

@@ -1,12 +1,9 @@
-// Package admission is the validating admission webhook for the parameters that users
-// write for this driver in ResourceClaims, ResourceClaimTemplates and
-// DeviceClasses. It refuses, when the object is written, what the driver would
-// refuse later on the node, with the same code. It turns the GPU requests in the limits of
-// new pods into claims. With packing it also gives new pods
-// a preference for nodes on which their share or partition opens no free GPU.
+// Package admission is the webhook, which both changes and validates objects. It turns the GPU
+// requests in the limits of new pods into claims, and adds the node affinity for packing. It refuses
+// the parameters that a node would refuse, and the devices that quotas forbid or have no room for,
+// and it warns of likely mistakes. docs/development/architecture.md lists its paths.
 //
-// It knows the objects' shape, the certificate that it serves with, and the two
-// objects that hold the certificate: a Secret, shared by all replicas, and the
-// webhook's own configuration. It must not know what parameters mean, which is
-// api/resource's task, nor devices or nodes.
+// It reads and writes the objects that these answers need, and keeps its own certificate. The
+// meaning of parameters is in api/resource, and that of requests, packing and quotas on GPU memory
+// is in pkg/protocol. It must not read hardware or allocate devices.
 package admission

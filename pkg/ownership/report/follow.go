@@ -41,11 +41,11 @@ func newFollower(s *Cluster) *follower {
 	return &follower{
 		cluster: s, outages: map[string]kube.State{}, changed: make(chan struct{}, 1),
 		claims: kube.NewSet(kube.SetOptions[*resourceapi.ResourceClaim]{
-			Client: s.Typed, List: s.listClaims(), Prune: ownership.PruneClaim,
+			Client: s.Typed, List: s.listClaims, Prune: ownership.PruneClaim,
 			Watch: s.Typed.ResourceV1().ResourceClaims(s.Options.Namespace).Watch,
 		}),
 		pods: kube.NewSet(kube.SetOptions[*corev1.Pod]{
-			Client: s.Typed, List: s.listPods(), Prune: ownership.PrunePod,
+			Client: s.Typed, List: s.listPods, Prune: ownership.PrunePod,
 			Watch: s.Typed.CoreV1().Pods(s.Options.Namespace).Watch,
 		}),
 		slices: kube.NewSet(kube.SetOptions[*resourceapi.ResourceSlice]{

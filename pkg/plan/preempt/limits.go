@@ -13,7 +13,7 @@ import (
 const (
 	evictTime = 30 * time.Second
 	// bindTime covers the deallocation of claims, the return of partitions and kube-scheduler's back-off.
-	// A pod that is still terminating this long after its grace period is stuck.
+	// A pod that is still terminating this long after its grace period is no longer waited for.
 	bindTime = time.Minute
 	// maxGrace is the longest grace period for which a whole node is closed.
 	maxGrace = 10 * time.Minute

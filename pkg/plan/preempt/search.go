@@ -82,7 +82,7 @@ func (s *search) keeps(pod *corev1.Pod) bool {
 	return replacement || s.now.Before(s.p.spared[pod.UID]) || q.victims != nil && !q.victims[pod.UID] || s.slowerThan(q.victimsWithin, pod)
 }
 
-// stays says whether a terminating pod is not to be waited for. One that is stuck never is.
+// stays says whether a terminating pod is not to be waited for. One that is late by bindTime never is.
 func (s *search) stays(pod *corev1.Pod) bool {
 	q := &s.asked
 	return s.now.Sub(pod.DeletionTimestamp.Time) >= bindTime || q.awaited != nil && !q.awaited[pod.UID] || s.slowerThan(q.awaitedWithin, pod)

@@ -41,7 +41,7 @@ func Doubt(pod *corev1.Pod, e *simulate.Explanation, in *simulate.Input, now tim
 
 // deadHolders is empty unless a dead node takes room in a quota of the pod's namespace.
 func deadHolders(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
-	holders := kubebugs.DeadHolders{}
+	holders := kubebugs.AbandonedPods{}
 	for _, other := range in.Pods {
 		if other.Namespace == pod.Namespace && pod.Spec.NodeName == "" {
 			holders.Add(other, now)

@@ -70,20 +70,20 @@ func TestWhatWouldHelp(t *testing.T) {
 			c.urgent.Spec.Priority, c.pod("a-0").Spec.Containers = new(int32(10)), c.urgent.Spec.Containers
 		}, want: []string{"Evict lab/a-0 (priority 0) from a."}},
 		{name: "a terminating pod", cluster: terminating, want: []string{"Wait: pods that are terminating on a will make room."}},
-		{name: "a terminating pod that is not yet overdue", options: later(5 * time.Minute), cluster: terminating,
+		{name: "a terminating pod that is not yet stuck", options: later(5 * time.Minute), cluster: terminating,
 			want: []string{"Wait: pods that are terminating on a will make room."}},
-		{name: "an overdue pod", options: later(6 * time.Minute), cluster: terminating, want: []string{overdue, "Add a node of type g6.xlarge."}},
-		{name: "an overdue pod, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
+		{name: "a stuck pod", options: later(6 * time.Minute), cluster: terminating, want: []string{stuck, "Add a node of type g6.xlarge."}},
+		{name: "a stuck pod, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
 			terminating(c)
 			c.urgent.Spec.PreemptionPolicy = new(corev1.PreemptNever)
-		}, want: []string{overdue, "Add a node of type g6.xlarge."}},
-		{name: "an overdue pod that is not in the way", options: later(time.Hour), cluster: func(c *cluster) {
+		}, want: []string{stuck, "Add a node of type g6.xlarge."}},
+		{name: "a stuck pod that is not in the way", options: later(time.Hour), cluster: func(c *cluster) {
 			c.node("a", l4, "whole 4Gi+4Gi")
 			c.asks(whole(1))
 			c.pod("a-0").DeletionTimestamp = new(metav1.NewTime(plantest.Now.Add(time.Hour)))
 			c.pod("a-1").DeletionTimestamp = new(metav1.NewTime(plantest.Now))
 		}, want: []string{"Wait: pods that are terminating on a will make room."}},
-		{name: "an overdue pod on another node, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
+		{name: "a stuck pod on another node, and a pod that never preempts", options: later(time.Hour), cluster: func(c *cluster) {
 			c.node("a", l4, "whole")
 			c.node("b", l4, "4Gi+4Gi")
 			c.asks(whole(1))
@@ -349,7 +349,7 @@ func TestReplicasAreBlamedOnlyOnGPUsThatAreLargeEnough(t *testing.T) {
 	}
 }
 
-const overdue = "A terminating pod on a is more than five minutes past its grace period, so waiting for it may not help. Ask your administrator to run `apportion doctor a`."
+const stuck = "A terminating pod on a is more than five minutes past its grace period, so waiting for it may not help. Ask your administrator to run `apportion doctor a`."
 
 // terminating has one GPU, whose pod should have ended at plantest.Now.
 func terminating(c *cluster) {

@@ -13,12 +13,12 @@ import (
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
-// DeadHolders has the abandoned pods with claims, by their node. Kubernetes' quotas have stopped
+// AbandonedPods has the abandoned pods with claims, by their node. Kubernetes' quotas have stopped
 // counting these pods, but count their claims until the pods are gone.
-type DeadHolders map[string][]*corev1.Pod
+type AbandonedPods map[string][]*corev1.Pod
 
 // Add notes a pod if it is one of those.
-func (d DeadHolders) Add(pod *corev1.Pod, now time.Time) {
+func (d AbandonedPods) Add(pod *corev1.Pod, now time.Time) {
 	hasClaims := len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil
 	if hasClaims && podstatus.Abandoned(pod, now) {
 		d[pod.Spec.NodeName] = append(d[pod.Spec.NodeName], pod)
@@ -27,7 +27,7 @@ func (d DeadHolders) Add(pod *corev1.Pod, now time.Time) {
 
 // Advice has two sentences, without the last period, for each node whose pods take room in one of the
 // quotas. On a node that is known to be ready, something else keeps a pod from ending.
-func (d DeadHolders) Advice(quotas []*corev1.ResourceQuota, ready map[string]bool) (advice []string) {
+func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]bool) (advice []string) {
 	limited := map[string]bool{}
 	for _, quota := range quotas {
 		for key := range quota.Spec.Hard {

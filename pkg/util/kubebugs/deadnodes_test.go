@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func TestTheRemedyForADeadNodeNeedsAQuotaAndAnOverduePod(t *testing.T) {
+func TestTheRemedyForADeadNodeNeedsAQuotaAndAnAbandonedPod(t *testing.T) {
 	deleted := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "hub", DeletionTimestamp: &metav1.Time{Time: deleted}, DeletionGracePeriodSeconds: new(int64(30))},
@@ -27,7 +27,7 @@ func TestTheRemedyForADeadNodeNeedsAQuotaAndAnOverduePod(t *testing.T) {
 		{"requests.nvidia.com/gpu", time.Minute, true, false},
 		{"requests.cpu", time.Minute, false, false},
 	} {
-		holders := DeadHolders{}
+		holders := AbandonedPods{}
 		holders.Add(pod, deleted.Add(test.after))
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{test.key: {}}}}
 		got := strings.Join(holders.Advice([]*corev1.ResourceQuota{quota}, map[string]bool{"c": test.ready}), "")

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -46,10 +45,6 @@ func Replaceable(pod *corev1.Pod) bool {
 // refusalReasons are those of the kubelet, containerd and cri-dockerd for a container that never ran.
 var refusalReasons = []string{"CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun"}
 
-// StuckAfter is how long a pod may take beyond its time to start or to end. It outlasts what heals by
-// itself. Until then, the kubelet's back-off can also hide a refusal.
-const StuckAfter = 5 * time.Minute
-
 // preamble is what the kubelet, the kubelet plugin, containerd and runc put before the cause of a failure.
 var preamble = regexp.MustCompile(`^(([Ff]ailed to )?prepare dynamic resources: |NodePrepareResources( failed for ResourceClaim \S+)?: |prepare claim \S+: |` +
 	`rpc error: code = \w+ desc = |error killing pod: |failed to create (containerd|shim) task: |OCI runtime create failed: |runc create failed: |` +
@@ -79,20 +74,4 @@ func RuntimeRefusal(pod *corev1.Pod) string {
 		}
 	}
 	return ""
-}
-
-// AbandonedAt is when Kubernetes' quotas stop counting a deleted pod that has not ended, as on a dead node.
-// It is zero for any other pod. A user can shorten the grace period, so this allows a kubelet that works
-// at least 30 seconds to end the pod.
-func AbandonedAt(pod *corev1.Pod) time.Time {
-	if pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil || pod.Spec.NodeName == "" || Ended(pod) {
-		return time.Time{}
-	}
-	return pod.DeletionTimestamp.Add(time.Duration(max(30, *pod.DeletionGracePeriodSeconds)) * time.Second)
-}
-
-// Abandoned reports whether the time of [AbandonedAt] has passed.
-func Abandoned(pod *corev1.Pod, now time.Time) bool {
-	at := AbandonedAt(pod)
-	return !at.IsZero() && now.After(at)
 }

@@ -152,8 +152,8 @@ type Options struct {
 	// KeepTerminating counts the resources of pods that are being deleted as held. Otherwise they
 	// count as free, as they soon will be.
 	KeepTerminating bool
-	// KeepOverdue does so only for the pods that should have ended five minutes before Now.
-	KeepOverdue bool
+	// KeepStuck does so only for the pods that should have ended five minutes before Now.
+	KeepStuck bool
 	// Now tells which nodes are younger than [StartupTime]. All are if it is zero.
 	Now time.Time
 	// Starting says which of those may yet publish the devices of their instance type; nil for all.

@@ -95,7 +95,7 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 		TopologyKeys: []string{corev1.LabelTopologyZone}, claimRule: quota.ClaimRuleOf(in),
 	}
 	for _, pod := range in.Pods {
-		stays := settings.KeepTerminating || (settings.KeepOverdue && podstatus.Overdue(pod, settings.Now))
+		stays := settings.KeepTerminating || (settings.KeepStuck && podstatus.StuckTerminating(pod, settings.Now))
 		if pod.DeletionTimestamp != nil && !stays {
 			s.departing[pod.UID] = true
 		}

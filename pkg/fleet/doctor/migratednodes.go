@@ -17,15 +17,15 @@ import (
 // validatorSelector is the label selector of the validator pods of NVIDIA's GPU Operator.
 const validatorSelector = "app=nvidia-operator-validator"
 
-// checkNeighbours warns of what other components get wrong about nodes that have left the device plugin.
-func (c *cluster) checkNeighbours(ctx context.Context) (Findings, error) {
+// checkMigratedNodes warns of what other components get wrong about nodes that have left the device plugin.
+func (c *cluster) checkMigratedNodes(ctx context.Context) (Findings, error) {
 	if !needsValidators(c.nodes) {
-		return Findings{NodeWarnings: neighbourWarnings(c.gpuNodes, c.nodes, nil)}, nil
+		return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, nil)}, nil
 	}
 
 	// A list that fails is empty, so the other components are still checked.
 	validators, err := c.Client.CoreV1().Pods("").List(ctx, metav1.ListOptions{LabelSelector: validatorSelector, FieldSelector: c.selectNode("spec.nodeName")})
-	return Findings{NodeWarnings: neighbourWarnings(c.gpuNodes, c.nodes, validators.Items)}, err
+	return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, validators.Items)}, err
 }
 
 // needsValidators says whether the GPU Operator runs its validator on one of the nodes.
@@ -33,8 +33,8 @@ func needsValidators(nodes []corev1.Node) bool {
 	return slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Labels["nvidia.com/gpu.deploy.operator-validator"] == "true" })
 }
 
-// neighbourWarnings finds the warnings. validators are the pods that [validatorSelector] selects.
-func neighbourWarnings(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators []corev1.Pod) Warnings {
+// migratedNodeWarnings finds the warnings. validators are the pods that [validatorSelector] selects.
+func migratedNodeWarnings(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators []corev1.Pod) Warnings {
 	moved := map[string]bool{}
 	busy := map[string]bool{}
 	for _, n := range gpuNodes {

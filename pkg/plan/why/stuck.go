@@ -11,10 +11,10 @@ import (
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
-// overdueOn returns the node of a room that counts on a pod which should have ended long ago. It is empty without a time.
-func overdueOn(found room.Answer, pods []*corev1.Pod, now time.Time) string {
+// stuckOn returns the node of a room that counts on a pod which should have ended long ago. It is empty without a time.
+func stuckOn(found room.Answer, pods []*corev1.Pod, now time.Time) string {
 	for _, pod := range pods {
-		if podstatus.Overdue(pod, now) && awaits(found, pod) {
+		if podstatus.StuckTerminating(pod, now) && awaits(found, pod) {
 			return pod.Spec.NodeName
 		}
 	}
@@ -32,17 +32,17 @@ func awaits(found room.Answer, pod *corev1.Pod) bool {
 
 // NoMoveBut is [NoMove] for a reason that counts on a pod which should have ended long ago. It is empty for any other.
 func NoMoveBut(r *room.Reason, pods []*corev1.Pod, now time.Time) string {
-	if node := overdueOn(room.Answer{NoMove: r}, pods, now); node != "" {
+	if node := stuckOn(room.Answer{NoMove: r}, pods, now); node != "" {
 		return fmt.Sprintf("it waits for a terminating pod on %s that is more than five minutes past its grace period; run `apportion doctor %[1]s`", node)
 	}
 	return ""
 }
 
-// overdueText does not name the pod, which may be another team's.
-func (a *Answer) overdueText() string {
-	if a.overdueOn == "" {
+// stuckText does not name the pod, which may be another team's.
+func (a *Answer) stuckText() string {
+	if a.stuckOn == "" {
 		return ""
 	}
 	return fmt.Sprintf("A terminating pod on %s is more than five minutes past its grace period, so waiting for it may not help. "+
-		"Ask your administrator to run `apportion doctor %[1]s`.", a.overdueOn)
+		"Ask your administrator to run `apportion doctor %[1]s`.", a.stuckOn)
 }
