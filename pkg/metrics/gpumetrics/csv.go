@@ -1,12 +1,12 @@
 package gpumetrics
 
 import (
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 
 	"apportion.dev/apportion/pkg/util/userfile"
 )
@@ -17,7 +17,8 @@ const mostLines = 10000
 // ParseCSV reads a list of fields as dcgm-exporter has them: lines of the form "name,
 // type, help", with comments after #. It returns the names of known fields and of others,
 // each once and in the order of the file. Types and help texts are not used: known fields
-// have their own. A line with fewer than three entries is an error that names it.
+// have their own. So only the first entry of a line is read, whichever
+// separator a spreadsheet has written.
 func ParseCSV(from io.Reader) (known, unknown []string, err error) {
 	file, err := userfile.Read(from)
 	if err == nil {
@@ -32,20 +33,15 @@ func ParseCSV(from io.Reader) (known, unknown []string, err error) {
 		if number > mostLines {
 			return nil, nil, fmt.Errorf("read the list of fields: it has more than %d lines; check that it is the right file", mostLines)
 		}
-		entries, err := parseLine(line)
-		if errors.Is(err, io.EOF) {
-			continue
-		}
+
+		name, err := firstEntry(line)
 		if err != nil {
 			return nil, nil, fmt.Errorf("read the list of fields: line %d: %w", number, err)
 		}
-		name := strings.TrimSpace(entries[0])
-		switch {
-		case strings.HasPrefix(name, "#") || name == "" && len(entries) == 1:
+		if name == "" {
 			continue
-		case name == "" || len(entries) < 3:
-			return nil, nil, fmt.Errorf("read the list of fields: line %d is not of the form \"name, type, help\"", number)
 		}
+
 		list := &unknown
 		if _, ok := lookup(name); ok {
 			list = &known
@@ -57,14 +53,18 @@ func ParseCSV(from io.Reader) (known, unknown []string, err error) {
 	return known, unknown, nil
 }
 
-// parseLine gives the entries of a line, io.EOF for one without any. A line is read by
-// itself: a quote that opens in its help text and does not close would take the lines
-// that follow into the help.
-func parseLine(line string) ([]string, error) {
-	entries := csv.NewReader(strings.NewReader(line))
-	entries.Comment = '#'
-	// A help text may have commas and quotes of its own.
-	entries.LazyQuotes = true
-	entries.TrimLeadingSpace = true
-	return entries.Read()
+// firstEntry returns the name with which a line begins. It is empty for a comment, and for a line of only separators.
+func firstEntry(line string) (string, error) {
+	words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"`, r) })
+	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+		return "", nil
+	}
+
+	if before, _, _ := strings.Cut(line, words[0]); strings.ContainsAny(before, ",;") {
+		return "", errors.New("its first entry is empty; begin each line with a field's name")
+	}
+	if len(words) > 1 && strings.HasPrefix(words[1], "DCGM_") {
+		return "", fmt.Errorf("%.80q is its second entry; begin a line with each field's name", words[1])
+	}
+	return words[0], nil
 }

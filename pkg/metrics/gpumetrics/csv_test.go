@@ -46,7 +46,10 @@ DCGM_FI_DRIVER_VERSION,        label, Driver Version
 			known: []string{"DCGM_FI_DEV_GPU_TEMP", "DCGM_FI_DEV_FB_USED", "DCGM_FI_DEV_FB_FREE"},
 		},
 		{name: "Windows lines", file: "DCGM_FI_DEV_GPU_TEMP, gauge, T\r\n", known: []string{"DCGM_FI_DEV_GPU_TEMP"}},
-		{name: "no help", file: "# a comment\nDCGM_FI_DEV_GPU_TEMP, gauge\n", err: "line 2"},
+		{name: "only names", file: "DCGM_FI_DEV_GPU_TEMP\nDCGM_FI_DEV_FB_USED # DCGM_FI_DEV_FB_FREE\n", known: []string{"DCGM_FI_DEV_GPU_TEMP", "DCGM_FI_DEV_FB_USED"}},
+		{name: "a name in the help", file: "\tDCGM_FI_DEV_FB_USED, gauge, DCGM_FI_DEV_FB_FREE is the rest\n", known: []string{"DCGM_FI_DEV_FB_USED"}},
+		{name: "names in a row", file: "# a comment\nDCGM_FI_DEV_GPU_TEMP, DCGM_FI_DEV_FB_USED, DCGM_FI_DEV_FB_FREE\n", err: "line 2"},
+		{name: "names in the second column", file: "1;DCGM_FI_DEV_GPU_TEMP;gauge;T\n", err: "line 1"},
 		{name: "no name", file: ", gauge, Temperature\n", err: "line 1"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -74,6 +77,10 @@ func TestAListSavedElsewhereKeepsAllFields(t *testing.T) {
 	const list = "DCGM_FI_DEV_SM_CLOCK, gauge, Clock.\n# A comment\nDCGM_FI_DEV_GPU_TEMP, gauge, Temperature.\n"
 	for name, text := range map[string]string{
 		"CR":              strings.ReplaceAll(list, "\n", "\r"),
+		"semicolons":      strings.ReplaceAll(list, ", ", ";") + ";;\n",
+		"tabs":            strings.ReplaceAll(list, ", ", "\t") + "\t\t\n",
+		"empty rows":      ",,\n" + list + `"","",""`,
+		"quotes":          `"DCGM_FI_DEV_SM_CLOCK";"gauge";"Clock."` + "\n" + `"# DCGM_FI_DEV_FB_USED, gauge";;` + "\n" + `"DCGM_FI_DEV_GPU_TEMP";"gauge";"T"`,
 		"byte order mark": "\ufeff" + list,
 		"UTF-16":          "\xff\xfe" + strings.Join(strings.Split(list, ""), "\x00") + "\x00",
 	} {
