@@ -2,6 +2,7 @@ package slicecodec
 
 import (
 	"bytes"
+	"cmp"
 	"sync"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -15,6 +16,8 @@ import (
 
 // NewClient is [kubernetes.NewForConfig] for a client whose lists and watches of ResourceSlices share their maps.
 func NewClient(config *rest.Config) (kubernetes.Interface, error) {
+	config = rest.CopyConfig(config)
+	config.UserAgent = cmp.Or(config.UserAgent, rest.DefaultKubernetesUserAgent())
 	connection, err := rest.HTTPClientFor(config)
 	if err != nil {
 		return nil, err
@@ -24,7 +27,6 @@ func NewClient(config *rest.Config) (kubernetes.Interface, error) {
 		return nil, err
 	}
 
-	config = rest.CopyConfig(config)
 	config.GroupVersion = &resourceapi.SchemeGroupVersion
 	config.APIPath = "/apis"
 	config.NegotiatedSerializer = &negotiator{NegotiatedSerializer: scheme.Codecs.WithoutConversion()}

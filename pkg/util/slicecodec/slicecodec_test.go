@@ -87,3 +87,25 @@ func TestAClientsListSharesEqualMaps(t *testing.T) {
 		t.Error("want exactly the equal maps to be shared")
 	}
 }
+
+func TestRequestsNameTheProgram(t *testing.T) {
+	agents := make(chan string, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { agents <- r.UserAgent() }))
+	defer server.Close()
+
+	for given, want := range map[string]string{"": rest.DefaultKubernetesUserAgent(), "operator": "operator"} {
+		client, err := NewClient(&rest.Config{Host: server.URL, UserAgent: given})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, api := range []rest.Interface{client.CoreV1().RESTClient(), client.ResourceV1().RESTClient()} {
+			if err := api.Get().Do(t.Context()).Error(); err != nil {
+				t.Fatal(err)
+			}
+			if got := <-agents; got != want {
+				t.Errorf("the user agent is %q, want %q", got, want)
+			}
+		}
+	}
+}
