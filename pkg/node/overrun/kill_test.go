@@ -131,6 +131,18 @@ func TestAKillNeedsTwoReadingsInARow(t *testing.T) {
 	})
 }
 
+func TestOneContainersOverrunDoesNotConfirmThatOfAnother(t *testing.T) {
+	onNode(t, []Hold{byDefault("s", 20, "a"), byDefault("t", 20, "b")}, func(n *node) {
+		n.use(1, 70*gi)
+		n.killedAfter(3)
+
+		n.use(1, 5*gi)
+		n.use(2, 70*gi)
+		n.killedAfter(3)
+		n.killedAfter(3, 2)
+	})
+}
+
 // afterAKill runs a test in which process 1 has just been killed, and process 2 is the next offender.
 func afterAKill(t *testing.T, test func(*node)) {
 	onNode(t, []Hold{byDefault("s", 20, "a"), byDefault("t", 20, "b"), byDefault("u", 40)}, func(n *node) {
