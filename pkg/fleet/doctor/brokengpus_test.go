@@ -9,9 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes/fake"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -43,32 +40,5 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 	}
 	if got := s.check("").NodeWarnings["a"]; len(got) != 1 || !strings.HasSuffix(got[0], "team/lost") || s.requests > forOne {
 		t.Errorf("the warnings are %q, after %d requests in place of %d", got, s.requests, forOne)
-	}
-}
-
-func TestDoctorNamesOnlyTheOverrunningPodsThatStillExist(t *testing.T) {
-	objects := []runtime.Object{}
-	for name, uid := range map[string]types.UID{"notebook": "notebook", "recreated": "earlier", "gone": "gone"} {
-		meta := metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID(name)}
-		objects = append(objects, &corev1.Event{ObjectMeta: meta, InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: name, UID: uid}})
-		if name != "gone" {
-			objects = append(objects, &corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: "a"}})
-		}
-	}
-
-	found, err := (&cluster{Options: Options{Client: fake.NewClientset(objects...)}}).checkOverruns(t.Context())
-	if got := found.NodeWarnings["a"]; err != nil || len(got) != 1 || !strings.HasSuffix(got[0], "apportion explain notebook -n team") {
-		t.Errorf("the warnings are %q, and the error is %v", got, err)
-	}
-}
-
-func TestCommandsNameTheClusterThatWasChecked(t *testing.T) {
-	found := Findings{Problems: []Problem{{Text: "kubectl get a"}}, Warnings: []string{"kubectl delete b; kubectl delete c"}, NodeWarnings: Warnings{"n": {"kubectl label d"}}}
-	found.addressCommands(Options{Context: "it's new"})
-
-	const kubectl = `kubectl --context 'it'\''s new' `
-	want := []string{kubectl + "get a", kubectl + "delete b; " + kubectl + "delete c", kubectl + "label d"}
-	if got := []string{found.Problems[0].Text, found.Warnings[0], found.NodeWarnings["n"][0]}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

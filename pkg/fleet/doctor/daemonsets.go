@@ -41,7 +41,7 @@ func (c *cluster) checkRefusedPods(ctx context.Context) (found Findings, _ error
 		if err != nil {
 			return found, err
 		}
-		if problem := whyRefused(&set, events.Items, pods.Items, c.Now); problem != "" {
+		if problem := whyRefused(&set, events.Items, pods.Items, c.Options); problem != "" {
 			found.addProblem(problem)
 		}
 	}
@@ -80,7 +80,7 @@ func missingPods(set *appsv1.DaemonSet) int32 {
 // whyRefused takes one of the [maybeRefused], its FailedCreate Events, and the pods that its selector matches.
 // It returns the reason and the remedy, or nothing if the last refusal is old or the rollout has moved on.
 // The result contains the Event's text, which is not escaped.
-func whyRefused(set *appsv1.DaemonSet, events []corev1.Event, pods []corev1.Pod, now time.Time) string {
+func whyRefused(set *appsv1.DaemonSet, events []corev1.Event, pods []corev1.Pod, o Options) string {
 	if len(events) == 0 {
 		return ""
 	}
@@ -91,7 +91,7 @@ func whyRefused(set *appsv1.DaemonSet, events []corev1.Event, pods []corev1.Pod,
 		changed := cmp.Or(pod.DeletionTimestamp, &pod.CreationTimestamp)
 		return metav1.IsControlledBy(&pod, set) && !changed.Before(&last.LastTimestamp)
 	}
-	if now.Sub(last.LastTimestamp.Time) > maxEventAge || slices.ContainsFunc(pods, changedSince) {
+	if o.Now.Sub(last.LastTimestamp.Time) > maxEventAge || slices.ContainsFunc(pods, changedSince) {
 		return ""
 	}
 
@@ -100,8 +100,8 @@ func whyRefused(set *appsv1.DaemonSet, events []corev1.Event, pods []corev1.Pod,
 		remedy += "; to remove the memory limit of 2Gi that the chart adds, set burstable: never"
 	}
 	return fmt.Sprintf("DaemonSet %s/%s cannot create its pods, so %d of %d nodes lack an up-to-date pod: %s. %s. "+
-		"To retry at once, run kubectl annotate daemonset -n %[1]s %[2]s --overwrite apportion.dev/resumed=%[7]d",
-		set.Namespace, set.Name, missingPods(set), set.Status.DesiredNumberScheduled, last.Message, remedy, now.Unix())
+		"To retry at once, run %[8]s annotate daemonset -n %[1]s %[2]s --overwrite apportion.dev/resumed=%[7]d",
+		set.Namespace, set.Name, missingPods(set), set.Status.DesiredNumberScheduled, last.Message, remedy, o.Now.Unix(), o.kubectl())
 }
 
 // hasBurstableLimit reports whether the container has the resources that the chart value burstable adds.

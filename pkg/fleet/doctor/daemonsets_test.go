@@ -77,7 +77,7 @@ func TestOnlyACurrentRefusalIsAProblem(t *testing.T) {
 		"a pod is stuck terminating":  {events, metav1.ObjectMeta{OwnerReferences: owners, DeletionTimestamp: new(minutesAgo(60))}, true},
 		"another profile has its pod": {events, metav1.ObjectMeta{CreationTimestamp: minutesAgo(1)}, true},
 	} {
-		got := whyRefused(&set, test.events, []corev1.Pod{{ObjectMeta: test.pod}}, refusedAt)
+		got := whyRefused(&set, test.events, []corev1.Pod{{ObjectMeta: test.pod}}, Options{Now: refusedAt})
 		if (got != "") != test.refused || (test.refused && !strings.Contains(got, "2 of 3 nodes lack an up-to-date pod: recent.")) {
 			t.Errorf("%s: the problem is %q", name, got)
 		}
@@ -105,9 +105,19 @@ func TestBurstableIsNamedOnlyWhereItCanHelp(t *testing.T) {
 			Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(test.limit)},
 		}}}
 
-		got := whyRefused(&set, []corev1.Event{{LastTimestamp: minutesAgo(0), Message: test.message}}, nil, refusedAt)
+		got := whyRefused(&set, []corev1.Event{{LastTimestamp: minutesAgo(0), Message: test.message}}, nil, Options{Now: refusedAt})
 		if !strings.Contains(got, test.message+". Change the rule") || strings.Contains(got, "burstable: never") != test.named {
 			t.Errorf("%+v: the problem is %q", test, got)
 		}
+	}
+}
+
+func TestTheCommandNamesTheClusterAndTheQuotedRefusalIsUnchanged(t *testing.T) {
+	const refusal = "use kubectl apply only in office hours"
+	options := Options{Now: refusedAt, Kubeconfig: "/k", Context: "it's new"}
+
+	got := whyRefused(&appsv1.DaemonSet{}, []corev1.Event{{LastTimestamp: minutesAgo(0), Message: refusal}}, nil, options)
+	if !strings.Contains(got, refusal) || !strings.Contains(got, `run kubectl --kubeconfig /k --context 'it'\''s new' annotate daemonset`) {
+		t.Errorf("the problem is %q", got)
 	}
 }

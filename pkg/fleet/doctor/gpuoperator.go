@@ -68,7 +68,7 @@ func (c *cluster) checkSkippedUpgrades(ctx context.Context) (found Findings, _ e
 		returned := node.Labels[fleet.LabelMigrate] == "false" && node.Labels[fleet.LabelDevicePlugin] == "true"
 		if finished || returned {
 			found.warnOfNode(node.Name, "GPU Operator: a label holds back this node's NVIDIA driver upgrade, and the migration no longer needs it; "+
-				"unless you want that, run kubectl label node "+node.Name+" "+skipUpgrade+"-")
+				"unless you want that, run "+c.kubectl()+" label node "+node.Name+" "+skipUpgrade+"-")
 		}
 	}
 	return found, nil

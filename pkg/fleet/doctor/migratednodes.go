@@ -20,12 +20,12 @@ const validatorSelector = "app=nvidia-operator-validator"
 // checkMigratedNodes warns of what other components get wrong about nodes that have left the device plugin.
 func (c *cluster) checkMigratedNodes(ctx context.Context) (Findings, error) {
 	if !needsValidators(c.nodes) {
-		return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, nil)}, nil
+		return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, nil, c.kubectl())}, nil
 	}
 
 	// A list that fails is empty, so the other components are still checked.
 	validators, err := c.Client.CoreV1().Pods("").List(ctx, metav1.ListOptions{LabelSelector: validatorSelector, FieldSelector: c.selectNode("spec.nodeName")})
-	return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, validators.Items)}, err
+	return Findings{NodeWarnings: migratedNodeWarnings(c.gpuNodes, c.nodes, validators.Items, c.kubectl())}, err
 }
 
 // needsValidators says whether the GPU Operator runs its validator on one of the nodes.
@@ -34,7 +34,7 @@ func needsValidators(nodes []corev1.Node) bool {
 }
 
 // migratedNodeWarnings finds the warnings. validators are the pods that [validatorSelector] selects.
-func migratedNodeWarnings(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators []corev1.Pod) Warnings {
+func migratedNodeWarnings(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validators []corev1.Pod, kubectl string) Warnings {
 	moved := map[string]bool{}
 	busy := map[string]bool{}
 	for _, n := range gpuNodes {
@@ -47,7 +47,7 @@ func migratedNodeWarnings(gpuNodes []fleet.GPUNode, nodes []corev1.Node, validat
 		if owner := metav1.GetControllerOfNoCopy(pod); owner == nil || owner.Kind != "DaemonSet" || !moved[pod.Spec.NodeName] || podstatus.Ready(pod) {
 			continue
 		}
-		advice := fmt.Sprintf("see kubectl describe pod -n %s %s", pod.Namespace, pod.Name)
+		advice := fmt.Sprintf("see %s describe pod -n %s %s", kubectl, pod.Namespace, pod.Name)
 		if slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == "plugin-validation" }) {
 			advice = "the validator waits for the device plugin, so set devicePlugin.enabled=false in the GPU Operator when no node needs the device plugin any more"
 		}

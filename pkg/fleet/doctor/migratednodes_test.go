@@ -37,7 +37,7 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			gpuNodes := reported()
 			gpuNodes[0].Status.Migration = test.phase
-			warnings := migratedNodeWarnings(gpuNodes, []corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "n", Labels: test.labels}}}, test.validators)
+			warnings := migratedNodeWarnings(gpuNodes, []corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "n", Labels: test.labels}}}, test.validators, "kubectl")
 			if text, ready := written(gpuNodes, warnings); !ready || !strings.Contains(text, test.says) || (len(warnings) == 0) != (test.says == "") {
 				t.Errorf("ready is %t, want true and %q in\n%s", ready, test.says, text)
 			}

@@ -7,26 +7,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // checkMPS adds a warning for each container that has run since before its pod's Event MPSDaemonEnded.
 func (c *cluster) checkMPS(ctx context.Context) (found Findings, _ error) {
-	events, err := c.Client.CoreV1().Events("").List(ctx, metav1.ListOptions{FieldSelector: "reason=MPSDaemonEnded"})
-	if err != nil {
-		return found, err
-	}
-
-	for _, event := range events.Items {
-		// A tenant can write an Event about any pod, but only in its own namespace.
-		pod, err := c.Client.CoreV1().Pods(event.Namespace).Get(ctx, event.InvolvedObject.Name, metav1.GetOptions{})
-		if apierrors.IsNotFound(err) {
-			continue
-		} else if err != nil {
-			return found, err
-		}
-
+	err := c.eachPodEvent(ctx, "MPSDaemonEnded", func(event *corev1.Event, pod *corev1.Pod) {
 		// A later pod of the same name has started its containers after the Event.
 		for _, name := range gpuContainersSince(pod, event.LastTimestamp.Time) {
 			line := fmt.Sprintf("MPSDaemonEnded: container %s of pod %s/%s has lost its MPS daemon, so its work on the GPU has failed or runs without limits; restart the pod", name, pod.Namespace, pod.Name)
@@ -34,8 +19,8 @@ func (c *cluster) checkMPS(ctx context.Context) (found Findings, _ error) {
 				found.warnOfNode(pod.Spec.NodeName, line)
 			}
 		}
-	}
-	return found, nil
+	})
+	return found, err
 }
 
 // gpuContainersSince names the containers with claims that have been running since before a time.

@@ -55,7 +55,7 @@ func (c *cluster) checkOutOfService(ctx context.Context) (found Findings, _ erro
 				continue
 			}
 			found.warnOfNode(node.Name, fmt.Sprintf("The entry %.64q of the annotation %s has no effect, because the kubelet plugin reports no such GPU; "+
-				"use a UUID, a PCI address, or a name that apportion owners shows", entry, devicemodel.OutOfServiceAnnotation))
+				"use a UUID, a PCI address, or a name that apportion owners%s shows", entry, devicemodel.OutOfServiceAnnotation, c.clusterFlags()))
 		}
 		if len(gpus) == 0 {
 			continue
@@ -66,8 +66,8 @@ func (c *cluster) checkOutOfService(ctx context.Context) (found Findings, _ erro
 		if pods := podsOn(claims, node.Name, isInEffect); len(pods) > 0 {
 			inUse = ", still used by " + display.Some(pods, 10)
 		}
-		found.warnOfNode(node.Name, fmt.Sprintf("Out of service: %s%s. To end that, run: kubectl annotate node %s %s-",
-			display.Line(strings.Join(gpus, ", ")), inUse, node.Name, devicemodel.OutOfServiceAnnotation))
+		found.warnOfNode(node.Name, fmt.Sprintf("Out of service: %s%s. To end that, run: %s annotate node %s %s-",
+			display.Line(strings.Join(gpus, ", ")), inUse, c.kubectl(), node.Name, devicemodel.OutOfServiceAnnotation))
 	}
 	return found, err
 }

@@ -23,14 +23,14 @@ const pluginContainer = "plugin"
 
 // correctedByPods returns copies of the GPUNodes, by name, corrected by what the plugin's pods show: a
 // plugin that was killed leaves its last status behind. A node that has such a pod and no GPUNode
-// gets one. pods are those that [PluginSelector] selects.
+// gets one. pods are the plugin's.
 func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.Pod, now time.Time) []fleet.GPUNode {
 	byName, podsOn, nodeOf := map[string]*fleet.GPUNode{}, map[string][]*corev1.Pod{}, map[string]*corev1.Node{}
 	for i := range nodes {
 		nodeOf[nodes[i].Name] = &nodes[i]
 	}
 	for i := range pods {
-		if pod := &pods[i]; isPlugin(pod) && nodeOf[pod.Spec.NodeName] != nil {
+		if pod := &pods[i]; nodeOf[pod.Spec.NodeName] != nil {
 			podsOn[pod.Spec.NodeName] = append(podsOn[pod.Spec.NodeName], pod)
 			byName[pod.Spec.NodeName] = &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: pod.Spec.NodeName}}
 		}
@@ -46,22 +46,15 @@ func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev
 	return checked
 }
 
-// driverNameOf is that of the plugin's newest pod, empty if there is none. pods are those that [PluginSelector] selects.
+// driverNameOf is that of the plugin's newest pod, empty if there is none. pods are the plugin's.
 func driverNameOf(pods []corev1.Pod) string {
 	newest := &corev1.Pod{}
 	for i := range pods {
-		if pod := &pods[i]; isPlugin(pod) && drivername.OfPlugin(&pod.Spec) != "" && !pod.CreationTimestamp.Before(&newest.CreationTimestamp) {
+		if pod := &pods[i]; drivername.OfPlugin(&pod.Spec) != "" && !pod.CreationTimestamp.Before(&newest.CreationTimestamp) {
 			newest = pod
 		}
 	}
 	return drivername.OfPlugin(&newest.Spec)
-}
-
-// isPlugin tells the plugin's pods from others with the same label.
-func isPlugin(pod *corev1.Pod) bool {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	return owner != nil && owner.Kind == "DaemonSet" &&
-		slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == pluginContainer })
 }
 
 func checkPlugin(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, now time.Time) {

@@ -136,18 +136,18 @@ func (c *cluster) warnOfRefusals(ctx context.Context, found *Findings, r *refusa
 	named := min(len(namespaces), mostRefusedNamespaces)
 	for _, namespace := range namespaces[:named] {
 		found.Warnings = append(found.Warnings, fmt.Sprintf("The claims of these pending pods are refused: %s. The API server says: %q. To allow that, run: %s",
-			display.Some(sets.List(r.refused[namespace]), 5), allowclaims.Refusal(namespace), allowclaims.Command([]string{namespace})))
+			display.Some(sets.List(r.refused[namespace]), 5), allowclaims.Refusal(namespace), allowclaims.Command([]string{namespace})+c.clusterFlags()))
 	}
 	if others := namespaces[named:]; len(others) > 0 {
 		found.Warnings = append(found.Warnings, "Claims are also refused in these namespaces: "+display.Some(others, 10)+".")
 	}
 
 	for _, group := range r.running.Groups() {
-		found.Warnings = append(found.Warnings, group.String())
+		found.Warnings = append(found.Warnings, group.String()+c.clusterFlags())
 	}
 	if withheld := sets.List(r.withheld); len(withheld) > 0 {
 		found.Warnings = append(found.Warnings, "Counts such as nvidia.com/gpu are not converted into claims in these namespaces, because they may not use claims: "+
-			display.Some(withheld, 10)+". To convert them, run: "+allowclaims.Command(withheld))
+			display.Some(withheld, 10)+". To convert them, run: "+allowclaims.Command(withheld)+c.clusterFlags())
 	}
 	return err
 }

@@ -69,7 +69,7 @@ func (r *Result) Text() string {
 
 	text := table(nodes, ofNodes, r.NodeWarnings) + others.String()
 	if r.UnnamedStuckPods > 0 {
-		text += fmt.Sprintf("\nPods that cannot start or end, and are not named above: %d. Each run of apportion doctor NODE names up to %d pods of that node.\n", r.UnnamedStuckPods, mostStuckPods)
+		text += fmt.Sprintf("\nPods that cannot start or end, and are not named above: %d. Each run of apportion doctor NODE%s names up to %d pods of that node.\n", r.UnnamedStuckPods, r.clusterFlags, mostStuckPods)
 	}
 	return text + r.SchedulerCost
 }

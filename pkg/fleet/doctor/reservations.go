@@ -28,7 +28,7 @@ func (c *cluster) checkReservations(context.Context) (found Findings, _ error) {
 		if held {
 			cause = fmt.Sprintf("its reservation for pod %s/%s ended at %s", record.Pods[0].Namespace, record.Pods[0].Name, record.Deadline.UTC().Format(time.RFC3339))
 		}
-		effect, command := "GPUs are held", fmt.Sprintf("kubectl annotate node %s %s-", node.Name, reservation.Annotation)
+		effect, command := "GPUs are held", fmt.Sprintf("%s annotate node %s %s-", c.kubectl(), node.Name, reservation.Annotation)
 		if _, cordoned := node.Annotations[reservation.HoldAnnotation]; cordoned {
 			command += " " + reservation.HoldAnnotation + "-"
 		}
@@ -37,7 +37,7 @@ func (c *cluster) checkReservations(context.Context) (found Findings, _ error) {
 		}
 		if reservation.Tainted(node) {
 			effect = "the taint " + reservation.TaintKey + " keeps pods off the node"
-			command = fmt.Sprintf("kubectl taint node %s %s- && %s", node.Name, reservation.TaintKey, command)
+			command = fmt.Sprintf("%s taint node %s %s- && %s", c.kubectl(), node.Name, reservation.TaintKey, command)
 		}
 		found.warnOfNode(node.Name, fmt.Sprintf("Preemption: %s, but %s; check that the operator runs with preemption, or release the node:", effect, cause), command)
 	}

@@ -52,13 +52,13 @@ func (c *cluster) checkRestoredClaims(ctx context.Context) (found Findings, _ er
 	maps.DeleteFunc(left, func(_ string, names map[string]bool) bool { return len(names) == 0 })
 	for i, namespace := range slices.Sorted(maps.Keys(left)) {
 		if i == mostNamespaces {
-			found.Warnings = append(found.Warnings, fmt.Sprintf("Other namespaces with such claims: %d. Run apportion doctor again after the commands above.", len(left)-i))
+			found.Warnings = append(found.Warnings, fmt.Sprintf("Other namespaces with such claims: %d. Run this check again after the commands above.", len(left)-i))
 			break
 		}
 
 		names, which := toDelete(slices.Sorted(maps.Keys(left[namespace])))
 		found.Warnings = append(found.Warnings, fmt.Sprintf("Namespace %s has generated ResourceClaims without an owner, as after a restore. No pod uses them, but they count against its quotas. "+
-			"Delete %s: kubectl delete resourceclaims -n %[1]s %[3]s", namespace, which, names))
+			"Delete %s: %s delete resourceclaims -n %[1]s %[4]s", namespace, which, c.kubectl(), names))
 	}
 	return found, nil
 }
@@ -98,7 +98,7 @@ func (c *cluster) dropGoneNodes() {
 func (c *cluster) checkGoneNodes(context.Context) (found Findings, _ error) {
 	if names, which := toDelete(c.goneNodes); names != "" {
 		found.Warnings = []string{fmt.Sprintf("Some GPUNodes and their ResourceSlices belong to Nodes that do not exist, as after a restore. Delete %s: "+
-			"for node in %s; do kubectl delete resourceslices --field-selector spec.nodeName=$node; kubectl delete gpunode $node; done", which, names)}
+			"for node in %s; do %s delete resourceslices --field-selector spec.nodeName=$node; %[3]s delete gpunode $node; done", which, names, c.kubectl())}
 	}
 	return found, nil
 }
@@ -108,5 +108,5 @@ func toDelete(all []string) (names, which string) {
 	if len(all) <= mostToDelete {
 		return strings.Join(all, " "), "them"
 	}
-	return strings.Join(all[:mostToDelete], " "), fmt.Sprintf("the first %d of %d, and run apportion doctor again", mostToDelete, len(all))
+	return strings.Join(all[:mostToDelete], " "), fmt.Sprintf("the first %d of %d, and run this check again", mostToDelete, len(all))
 }

@@ -17,7 +17,7 @@ func (c *cluster) checkReturnedNodes(ctx context.Context) (Findings, error) {
 		if node.Labels[fleet.LabelMigrate] != "false" {
 			continue
 		}
-		found.warnOfNode(node.Name, "The label "+fleet.LabelMigrate+"=false keeps this node with the device plugin, and Apportion's operator reverts its migration; to migrate the node, run "+removeMigrateLabel(node.Name))
+		found.warnOfNode(node.Name, "The label "+fleet.LabelMigrate+"=false keeps this node with the device plugin, and Apportion's operator reverts its migration; to migrate the node, run "+c.removeMigrateLabel(node.Name))
 
 		isEmptied := func(n fleet.GPUNode) bool {
 			return n.Name == node.Name && n.Status.Migration == fleet.MigrationReturning && len(n.Status.Blockers) == 0
@@ -36,11 +36,11 @@ func (c *cluster) checkReturnedNodes(ctx context.Context) (Findings, error) {
 	}
 	for _, node := range unserved {
 		found.addProblem("Node " + node + " offers no GPUs, because it waits for the device plugin, which the GPU Operator's ClusterPolicy disables; " +
-			"enable the device plugin, or run " + removeMigrateLabel(node))
+			"enable the device plugin, or run " + c.removeMigrateLabel(node))
 	}
 	return found, nil
 }
 
-func removeMigrateLabel(node string) string {
-	return "kubectl label node " + node + " " + fleet.LabelMigrate + "-"
+func (c *cluster) removeMigrateLabel(node string) string {
+	return c.kubectl() + " label node " + node + " " + fleet.LabelMigrate + "-"
 }

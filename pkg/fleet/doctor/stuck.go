@@ -85,7 +85,7 @@ func (c *cluster) warnOfFailedStarts(found *Findings, failed gpupods.FailedStart
 	if len(starts) > mostFailedLines {
 		unnamed := len(starts) - (mostFailedLines - 1)
 		starts = starts[:mostFailedLines-1]
-		found.Warnings = append(found.Warnings, fmt.Sprintf("Pods of %d more workloads failed at their start; apportion doctor NODE names those of one node.", unnamed))
+		found.Warnings = append(found.Warnings, fmt.Sprintf("Pods of %d more workloads failed at their start; apportion doctor NODE%s names those of one node.", unnamed, c.clusterFlags()))
 	}
 	for _, start := range starts {
 		if c.OmitRuntimeMessages {

@@ -35,6 +35,18 @@ func TestATenantsDaemonSetIsNotTheKubeletPlugin(t *testing.T) {
 	}
 }
 
+func TestAPrivilegedPodWithoutADaemonSetIsNotTheKubeletPlugin(t *testing.T) {
+	pod := pluginPod("system", "a")
+	if !isPlugin(pod) {
+		t.Error("the DaemonSet's pod is not recognized")
+	}
+
+	pod.OwnerReferences = nil
+	if isPlugin(pod) {
+		t.Error("a copy without an owner counts as the plugin")
+	}
+}
+
 func TestOnlyTheWebhookBesideThePluginCounts(t *testing.T) {
 	release := map[string]string{"app.kubernetes.io/name": "apportion", "app.kubernetes.io/instance": "prod"}
 	for namespace, down := range map[string]bool{"system": false, "tenant": true} {

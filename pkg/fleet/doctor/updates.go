@@ -26,7 +26,7 @@ func (c *cluster) checkUpdates(context.Context) (found Findings, _ error) {
 	revision := func(pod *corev1.Pod) string { return pod.Labels[appsv1.DefaultDaemonSetUniqueLabelKey] }
 	ofSet := map[types.UID][]*corev1.Pod{}
 	for i := range c.plugins {
-		if pod := &c.plugins[i]; isPlugin(pod) && pod.DeletionTimestamp == nil {
+		if pod := &c.plugins[i]; pod.DeletionTimestamp == nil {
 			set := metav1.GetControllerOfNoCopy(pod).UID
 			ofSet[set] = append(ofSet[set], pod)
 		}
@@ -46,12 +46,12 @@ func (c *cluster) checkUpdates(context.Context) (found Findings, _ error) {
 			switch {
 			case len(outdatedNodes) == 0 || revision(pod) != revision(newest):
 			case chartpod.Crashing(pod, c.Now):
-				problem = fmt.Sprintf("the new plugin crashes; see kubectl logs --all-containers -n %s %s, and roll back or correct the change", pod.Namespace, pod.Name)
+				problem = fmt.Sprintf("the new plugin crashes; see %s logs --all-containers -n %s %s, and roll back or correct the change", c.kubectl(), pod.Namespace, pod.Name)
 			case outdatedNodes[node] && isLate(pod, c.Now) && isStarting(pod):
 				found.warnOfNode(node, fmt.Sprintf("%s: the update waits for the new plugin, which is not ready yet. If workloads use all CPUs of the node, the kubelet may fail to register the plugin; "+
-					"with cgroup v1, set resources.requests.cpu to 50m in the chart's values. Otherwise, see kubectl logs -n %s %s", fleet.UpdatingPods, pod.Namespace, pod.Name))
+					"with cgroup v1, set resources.requests.cpu to 50m in the chart's values. Otherwise, see %s logs -n %s %s", fleet.UpdatingPods, c.kubectl(), pod.Namespace, pod.Name))
 			case outdatedNodes[node]:
-				problem = whyOverdue(pod, c.Now)
+				problem = whyOverdue(pod, c.Now, c.kubectl())
 			}
 			if problem != "" {
 				found.Halted = true
@@ -80,15 +80,15 @@ func isStarting(pod *corev1.Pod) bool {
 }
 
 // whyOverdue explains why a new plugin still runs beside the old one. It is empty while that is normal.
-func whyOverdue(pod *corev1.Pod, now time.Time) string {
+func whyOverdue(pod *corev1.Pod, now time.Time, kubectl string) string {
 	if isLate(pod, now) {
-		return fmt.Sprintf("the new plugin has not become ready; see kubectl describe pod -n %s %s", pod.Namespace, pod.Name)
+		return fmt.Sprintf("the new plugin has not become ready; see %s describe pod -n %s %s", kubectl, pod.Namespace, pod.Name)
 	}
 
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue && now.Sub(c.LastTransitionTime.Time) > replaceTime {
 			return fmt.Sprintf("the new plugin is ready, but Kubernetes has not deleted the old pod; if minReadySeconds has passed, resume the update with "+
-				"kubectl annotate daemonset -n %s %s --overwrite apportion.dev/resumed=%d", pod.Namespace, metav1.GetControllerOfNoCopy(pod).Name, now.Unix())
+				"%s annotate daemonset -n %s %s --overwrite apportion.dev/resumed=%d", kubectl, pod.Namespace, metav1.GetControllerOfNoCopy(pod).Name, now.Unix())
 		}
 	}
 	return ""

@@ -113,11 +113,12 @@ func (f *Finder) uncounted(pod *corev1.Pod, labels map[string]string) string {
 type Group struct {
 	// Pods are sorted, and have the form namespace/name.
 	Pods []string
-	// Problem is a sentence about "these running pods", and Remedy says what to do.
+	// Problem is a sentence about "these running pods", and Remedy says what to do. It ends with a
+	// command, so flags can follow it.
 	Problem, Remedy string
 }
 
-// String is the group as one warning.
+// String is the group as one warning, which ends with the remedy.
 func (g Group) String() string {
 	return fmt.Sprintf("%s Pods: %s. %s", g.Problem, display.Some(g.Pods, 10), g.Remedy)
 }

@@ -47,7 +47,7 @@ func deadHolders(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
 			holders.Add(other, now)
 		}
 	}
-	return strings.Join(holders.Advice(in.Quotas, chartpod.ReadyNodes(in.Nodes)), ". ")
+	return strings.Join(holders.Advice(in.Quotas, chartpod.ReadyNodes(in.Nodes), "kubectl"), ". ")
 }
 
 // OwnScheduler names a pod's scheduler as the likely cause. It is empty for kube-scheduler.

@@ -223,7 +223,7 @@ func TestAMistakeNeverTurnsTheQuotaOff(t *testing.T) {
 		{"99Gi", "apportion.dev/admitted: '['", "true", "damaged", "^$"},
 	} {
 		n := &namespace{T: t, quota: quotaOf(t, test.hard, test.annotations)}
-		warnings := Warnings(installation(t), n.quota, func() (*corev1.Namespace, error) {
+		warnings := Warnings(installation(t), n.quota, "kubectl", func() (*corev1.Namespace, error) {
 			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{Label: test.label}}}, nil
 		})
 		if !regexp.MustCompile(test.warning).MatchString(strings.Join(warnings, "\n")) {

@@ -27,7 +27,8 @@ func (d AbandonedPods) Add(pod *corev1.Pod, now time.Time) {
 
 // Advice has two sentences, without the last period, for each node whose pods take room in one of the
 // quotas. On a node that is known to be ready, something else keeps a pod from ending.
-func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]bool) (advice []string) {
+// kubectl is that program with its flags.
+func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]bool, kubectl string) (advice []string) {
 	limited := map[string]bool{}
 	for _, quota := range quotas {
 		for key := range quota.Spec.Hard {
@@ -50,8 +51,8 @@ func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]b
 
 		slices.Sort(pods)
 		advice = append(advice, fmt.Sprintf("Kubernetes' quotas still count the claims of deleted pods on node %s, which seems to be dead: %s. "+
-			"Only if that machine is off, an administrator can free them with `kubectl taint node %[1]s %[3]s=nodeshutdown:NoExecute`",
-			name, display.Some(pods, 3), corev1.TaintNodeOutOfService))
+			"Only if that machine is off, an administrator can free them with `%s taint node %[1]s %[4]s=nodeshutdown:NoExecute`",
+			name, display.Some(pods, 3), kubectl, corev1.TaintNodeOutOfService))
 	}
 	return advice
 }

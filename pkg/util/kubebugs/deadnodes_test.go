@@ -30,7 +30,7 @@ func TestTheRemedyForADeadNodeNeedsAQuotaAndAnAbandonedPod(t *testing.T) {
 		holders := AbandonedPods{}
 		holders.Add(pod, deleted.Add(test.after))
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{test.key: {}}}}
-		got := strings.Join(holders.Advice([]*corev1.ResourceQuota{quota}, map[string]bool{"c": test.ready}), "")
+		got := strings.Join(holders.Advice([]*corev1.ResourceQuota{quota}, map[string]bool{"c": test.ready}, "kubectl"), "")
 
 		for _, phrase := range []string{"team/hub", "Only if that machine is off", "kubectl taint node c node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"} {
 			if strings.Contains(got, phrase) != test.named {
