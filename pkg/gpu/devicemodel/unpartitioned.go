@@ -26,6 +26,11 @@ func mayHang(node inventory.Node, policy Policy) bool {
 	return gpufacts.HangsWithMixedMIG(node.DriverVersion.Raw) && slices.ContainsFunc(node.GPUs, isWhole)
 }
 
+// WithholdsPartitions reports whether some GPU offers no new partitions because of [Model.MayHang].
+func (m *Model) WithholdsPartitions() bool {
+	return slices.ContainsFunc(m.Unpartitioned, func(s Skipped) bool { return s.Reason == MayHangReason })
+}
+
 // unpartitionedReason says why a GPU with MIG offers no partitions to create although the policy
 // wants them, and what to do. It is empty if it offers some, or if its mode is the administrator's choice.
 func (m *Model) unpartitionedReason(gpu inventory.GPU, policy Policy) string {
@@ -34,9 +39,11 @@ func (m *Model) unpartitionedReason(gpu inventory.GPU, policy Policy) string {
 		return ""
 	case gpu.VGPU:
 		return guestReason + ": create them there, or set partitions.enabled=false"
+	case !*mig.Enabled && mig.ModeNeedsReset:
+		return ""
 	case m.MayHang:
 		return MayHangReason
-	case !*mig.Enabled && !mig.ModeNeedsReset && len(mig.Profiles) == 0:
+	case !*mig.Enabled && len(mig.Profiles) == 0:
 		return fmt.Sprintf("NVML lists no MIG profiles while the MIG mode is off, as it does before NVIDIA driver %d: upgrade the NVIDIA driver, or enable the mode (nvidia-smi -i %s -mig 1)",
 			inventory.ProfilesWithoutModeSince, cmp.Or(gpu.PCIBusID, gpu.UUID))
 	}

@@ -86,7 +86,7 @@ type Model struct {
 	Shareable, Replicas bool
 	// MIGCapable is true for a GPU that supports MIG.
 	MIGCapable bool
-	// MayHang is true for such a GPU under an NVIDIA driver that can hang with partitions.
+	// MayHang is true if its node says that it withholds partitions, because its NVIDIA driver can hang.
 	MayHang bool
 	// InCluster is false for the devices of instance types.
 	InCluster bool

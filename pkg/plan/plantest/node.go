@@ -36,6 +36,8 @@ type Node struct {
 	GPUs    int
 	// MIGMode puts the GPUs into MIG mode.
 	MIGMode bool
+	// DriverVersion is that of the NVIDIA driver; a recent one if empty.
+	DriverVersion string
 	// Policy is the node driver's.
 	Policy devicemodel.Policy
 	// CPU and Memory are allocatable: 64 and 512Gi if empty.
@@ -68,7 +70,7 @@ func (c *Cluster) AddNode(spec Node) *corev1.Node {
 		c.t.Fatal(err)
 	}
 	facts := catalog.Node(catalog.InstanceType{Product: product, GPUs: spec.GPUs})
-	facts.DriverVersion, facts.CUDADriverVersion = inventory.ParseVersion("615.12.01"), inventory.ParseVersion("13.4")
+	facts.DriverVersion, facts.CUDADriverVersion = inventory.ParseVersion(cmp.Or(spec.DriverVersion, "615.12.01")), inventory.ParseVersion("13.4")
 	for i := range facts.GPUs {
 		gpu := &facts.GPUs[i]
 		gpu.UUID = fmt.Sprintf("GPU-%08x-0000-0000-0000-%012x", i, len(c.nodes))

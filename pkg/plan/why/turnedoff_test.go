@@ -8,6 +8,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
+	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/why"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
@@ -45,6 +46,34 @@ func TestAPodAsksForWhatIsTurnedOff(t *testing.T) {
 		causes := slices.DeleteFunc(slices.Clone(help), func(text string) bool { return !strings.Contains(text, "likely cause") })
 		if got := strings.Join(causes, ""); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: the advice is %q, want %q", name, help, test.want)
+		}
+	}
+}
+
+func TestTheDriverIsBlamedOnlyWhereTheNodeWithholdsPartitionsForIt(t *testing.T) {
+	const hanging = "570.133.20"
+	for name, test := range map[string]struct {
+		node   plantest.Node
+		blamed bool
+	}{
+		"two H100":                     {node: plantest.Node{GPUs: 2, DriverVersion: hanging}, blamed: true},
+		"one H100":                     {node: plantest.Node{GPUs: 1, DriverVersion: hanging}},
+		"another driver":               {node: plantest.Node{GPUs: 2}},
+		"partitions that are off":      {node: plantest.Node{GPUs: 2, DriverVersion: hanging, Policy: devicemodel.Policy{NoPartitions: true}}},
+		"partitions that are allowed":  {node: plantest.Node{GPUs: 2, DriverVersion: hanging, Policy: devicemodel.Policy{PartitionsOnHangingDrivers: true}}},
+		"two A30 that lack MIG mode":   {node: plantest.Node{Product: plantest.A30, GPUs: 2, DriverVersion: hanging}},
+		"two A30 that are in MIG mode": {node: plantest.Node{Product: plantest.A30, GPUs: 2, DriverVersion: hanging, MIGMode: true}},
+	} {
+		part := plantest.New(t)
+		test.node.Name = "a"
+		part.AddNode(test.node)
+		c := newCluster(t)
+		c.add(part)
+		c.asks(inLimits(t, gpurequest.PartitionMemory, 10))
+
+		help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), " ")
+		if strings.Contains(help, "allowOnHangingDrivers") != test.blamed {
+			t.Errorf("%s: the advice is %q; want the driver blamed: %t", name, help, test.blamed)
 		}
 	}
 }

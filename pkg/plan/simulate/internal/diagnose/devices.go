@@ -98,11 +98,13 @@ func (d *diagnoser) examine(ctx context.Context, s site) ([]allocator.Examinatio
 	}
 
 	all = slices.DeleteFunc(all, func(e allocator.Examination) bool { return gpurequest.OnlySpreads(e.Request) })
+	mayHang := s.node != nil && d.allWithdrawals().mayHang[s.node.Name]
 	for _, e := range all {
 		seen := d.alternativeOf(e).Seen
 		for _, device := range e.Devices {
 			model := survey.ModelOf(device)
 			model.InCluster = s.node != nil
+			model.MayHang = mayHang
 			seen[model] = seen[model].With(device.Match)
 		}
 	}
@@ -132,20 +134,27 @@ type withdrawals struct {
 	restorer  *withdrawn.Restorer
 	published map[string][]*resourceapi.ResourceSlice
 	ofNode    map[string]*allocator.InstanceType
+	// mayHang has the nodes that withhold partitions because of their NVIDIA driver.
+	mayHang map[string]bool
+}
+
+func (p *explainer) allWithdrawals() *withdrawals {
+	c := p.Cluster
+	if p.withdrawals == nil {
+		p.withdrawals = &withdrawals{withdrawn.New(c.Input.Claims), map[string][]*resourceapi.ResourceSlice{}, map[string]*allocator.InstanceType{}, map[string]bool{}}
+		for _, slice := range c.Input.Slices {
+			if node := slice.Spec.NodeName; node != nil {
+				p.withdrawals.published[*node] = append(p.withdrawals.published[*node], slice)
+				p.withdrawals.mayHang[*node] = p.withdrawals.mayHang[*node] || devicemodel.WithholdsPartitions(slice)
+			}
+		}
+	}
+	return p.withdrawals
 }
 
 // withdrawnOf has one withdrawn partition of each profile and GPU of a node. They consume no counters.
 func (p *explainer) withdrawnOf(t *pack.Target) *allocator.InstanceType {
-	c := p.Cluster
-	if p.withdrawals == nil {
-		p.withdrawals = &withdrawals{withdrawn.New(c.Input.Claims), map[string][]*resourceapi.ResourceSlice{}, map[string]*allocator.InstanceType{}}
-		for _, slice := range c.Input.Slices {
-			if node := slice.Spec.NodeName; node != nil {
-				p.withdrawals.published[*node] = append(p.withdrawals.published[*node], slice)
-			}
-		}
-	}
-	w := p.withdrawals
+	w := p.allWithdrawals()
 	if w.ofNode[t.Name] == nil {
 		full, _ := w.restorer.Restore(w.published[t.Name])
 		w.ofNode[t.Name] = &allocator.InstanceType{Name: "withdrawn", Templates: survey.Withdrawn(t.Devices, full)}

@@ -12,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
-	gpufacts "apportion.dev/apportion/pkg/gpu"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/allocator"
@@ -61,7 +60,6 @@ func ModelOf(d allocator.ExaminedDevice) diagnosis.Model {
 	case devicemodel.TypeGPU, devicemodel.TypeVFIO:
 		m.Type = diagnosis.GPU
 		m.MIGCapable = ptr.Deref(d.Spec.Attributes[devicemodel.AttributeMIGCapable].BoolValue, false)
-		m.MayHang = m.MIGCapable && gpufacts.HangsWithMixedMIG(ptr.Deref(d.Spec.Attributes[devicemodel.AttributeDriverVersion].VersionValue, ""))
 	case devicemodel.TypeMIG:
 		m.Type, m.Profile = diagnosis.Partition, text(d.Spec, devicemodel.AttributeProfile)
 	default:
