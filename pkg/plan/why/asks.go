@@ -46,6 +46,8 @@ type Choice struct {
 	shareable bool
 	// partitionSize is the size in bytes with which it requests a partition in limits, or else 0.
 	partitionSize int64
+	// merged says that it adds up several requests, whose shares may be of one GPU.
+	merged bool
 	// offers is what the nodes publish, whether the choice selects it or not.
 	offers offers
 }

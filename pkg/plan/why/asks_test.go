@@ -101,3 +101,19 @@ func TestAPodThatFitsIsToldWhatItWouldGet(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestOnlyTheSharesOfOneRequestAreOfDifferentGPUs(t *testing.T) {
+	both := share("12Gi")
+	both.Exactly.Count = 2
+	for want, requests := range map[string][]resourceapi.DeviceRequest{
+		"It asks for two 12Gi shares of different GPUs.": {both},
+		"It asks for three 12Gi shares of GPUs.":         {share("12Gi"), share("12Gi"), share("12Gi")},
+	} {
+		c := newCluster(t)
+		c.node("a", l4, "free")
+		c.asks(requests...)
+		if got := c.diagnose().Text().Asks; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
