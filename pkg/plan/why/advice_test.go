@@ -44,6 +44,7 @@ var exemptAdvice = map[string]string{
 	"renamedText":      "it is about extended resources, which the allocator does not know",
 	"turnedOffText":    "it names a likely cause, and promises no room",
 	"taintRulesText":   "it promises no room",
+	"waitAdvice":       "it promises no room",
 	"prevention":       "it is for later pods",
 	"borrowAdvice":     "it promises room only in the quotas, and has a test of its own",
 }
