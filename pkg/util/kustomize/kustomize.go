@@ -24,6 +24,10 @@ func Build(ctx context.Context, dir string) ([]byte, error) {
 		return nil, errors.New("kubectl builds kustomizations, and it is not on your PATH: install kubectl, or specify the built manifests")
 	}
 	if failure, ok := errors.AsType[*exec.ExitError](err); ok {
+		// kubectl advises its own flag, which the user would then give to our command.
+		if bytes.Contains(failure.Stderr, []byte("--enable-helm")) {
+			return nil, fmt.Errorf("it has a Helm chart, so build it yourself: pipe the output of `kubectl kustomize --enable-helm %s` into this command with -f -", dir)
+		}
 		return nil, fmt.Errorf("kubectl kustomize failed (%w): %s", failure, bytes.TrimSpace(failure.Stderr))
 	}
 	return objects, err

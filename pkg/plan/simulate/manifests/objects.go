@@ -75,6 +75,10 @@ func (o *Objects) Warnings() []string {
 	if ignored := o.ignored(); ignored != "" {
 		warnings = append(warnings, ignored)
 	}
+	if len(o.DaemonSets) > 0 && len(o.Pods) == 0 {
+		warnings = append(warnings, "A DaemonSet gets no nodes of its own, and its pods are not listed: they only take their part of each node. "+
+			"Add a workload to see what is left for it")
+	}
 	if len(o.missingClasses) > 0 {
 		warnings = append(warnings, "Not in the files, so treated as priority 0: PriorityClass "+strings.Join(o.missingClasses, ", "))
 	}
