@@ -157,7 +157,7 @@ func TestAnAnswerFitsOnAScreen(t *testing.T) {
 		}
 	}
 	c.AddPod(plantest.Pod{Name: "urgent", Wants: plantest.GPUs(5), Priority: 1})
-	stdout, _, err := planCommand(t, fakeCluster(t, c.Objects()...), "explain", "pod", "urgent", "-n", "default")
+	stdout, _, err := planCommand(t, fakeCluster(t, c.Objects()...), "explain", "pod", "urgent", "-n", "default", "--instance-types=*")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if err != nil || len(lines) > 24 || strings.Contains(stdout, "\x1b") || !strings.Contains(stdout, "more pods") {
 		t.Errorf("%v, %d lines:\n%s", err, len(lines), stdout)

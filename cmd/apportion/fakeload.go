@@ -65,6 +65,7 @@ apportion fake set --gpu 0 --idle`,
 		load.Processes = append(load.Processes, p)
 		return err
 	})
+	flags.Lookup("process").Annotations = map[string][]string{repeatable: nil}
 	return cmd
 }
 

@@ -63,6 +63,7 @@ func (o *feedFlags) follow(ctx context.Context, use func(context.Context, *feed.
 		if o.feed.Assumptions, err = o.adoptSettings(c.classes, nil); err != nil {
 			return err
 		}
+		o.feed.OwnCloudOnly = len(o.instanceTypes) == 0
 		if o.feed.InstanceTypes, err = o.types(&manifests.Objects{}); err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ type surroundings struct {
 // returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cmd := newRootCommand(displayName(args[0]), surroundings{connect, report.DialNode, time.Now, terminalSize})
+	refuseSecondValues(cmd)
 	cmd.SetOut(stdout)
 	cmd.SetErr(stderr)
 	if strings.HasPrefix(programName(args[0]), kubectlCompleter) {

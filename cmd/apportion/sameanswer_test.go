@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -30,11 +31,15 @@ const sameTypes = "--instance-types=p5.4xlarge,p6e-gb200.36xlarge"
 
 // withTheMap follows a cluster as "apportion map" does.
 func withTheMap(t *testing.T, c *clients, use func(*feed.Feed)) {
+	withTheMapAndFlags(t, c, []string{sameTypes}, use)
+}
+
+func withTheMapAndFlags(t *testing.T, c *clients, args []string, use func(*feed.Feed)) {
 	o := &feedFlags{planFlags: newPlanFlags(around(c).connect), feed: feed.Options{Explain: true}}
 	flags := &cobra.Command{}
 	o.add(flags, "")
 	o.addNewNodes(flags)
-	if err := flags.ParseFlags([]string{sameTypes}); err != nil {
+	if err := flags.ParseFlags(args); err != nil {
 		t.Fatal(err)
 	}
 
@@ -119,6 +124,53 @@ func TestTheMapExplainsPodsAsTheCLIDoes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestNewNodesAreAdvisedOnlyFromTheClustersCloudOrFromGivenTypes(t *testing.T) {
+	for name, test := range map[string]struct {
+		providerID, instanceType string
+		args                     []string
+		// want begins the name of the first type that is advised. It is empty for none.
+		want string
+	}{
+		"on premises":                   {},
+		"on premises, with given types": {args: []string{"--instance-types=p5.*"}, want: "p5.48xlarge"},
+		"in Azure":                      {providerID: "azure:///vm", want: "Standard_"},
+		"with a type of Azure":          {instanceType: "Standard_NC24ads_A100_v4", want: "Standard_"},
+		"in Azure, with types of AWS":   {providerID: "azure:///vm", args: []string{"--instance-types=p5.*"}, want: "p5.48xlarge"},
+	} {
+		cluster := plantest.New(t)
+		// The map explains ten nodes at a time, and only the last one tells the cloud.
+		for i := range 10 {
+			cluster.AddNode(plantest.Node{Name: fmt.Sprint("node-", i)})
+		}
+		cluster.AddNode(plantest.Node{Name: "node-10", GPUs: 2, Labels: map[string]string{corev1.LabelInstanceTypeStable: test.instanceType}, Edit: func(node *corev1.Node) {
+			node.Spec.ProviderID = test.providerID
+		}})
+		cluster.AddPod(plantest.Pod{Name: "many", Wants: plantest.GPUs(8)})
+		c := fakeCluster(t, cluster.Objects()...)
+
+		check := func(who, text string) {
+			_, advised, _ := strings.Cut(text, "Add a node of type ")
+			if !strings.HasPrefix(advised, test.want) || (advised == "") != (test.want == "") {
+				t.Errorf("%s: %s does not advise %q: %s", name, who, test.want, text)
+			}
+		}
+		stdout, _, status := planCommand(t, c, append([]string{"explain", "many"}, test.args...)...)
+		check("the CLI", stdout)
+		if errors.Is(status, errNotPlaced) != (test.want == "") {
+			t.Errorf("%s: the CLI ends with %v", name, status)
+		}
+
+		withTheMapAndFlags(t, c, test.args, func(f *feed.Feed) {
+			check("the panel", fmt.Sprint(panelOf(f, "many").Help))
+			advice, err := f.Advise(t.Context(), types.NamespacedName{Namespace: "default", Name: "many"}, gpumap.Everything)
+			if err != nil {
+				t.Fatal(err)
+			}
+			check("the panel's details", fmt.Sprint(advice.Why.Text.Help))
+		})
+	}
 }
 
 func TestTheMapPlansAsTheCLIDoes(t *testing.T) {

@@ -37,6 +37,7 @@ func TestKubectlBuildsKustomizations(t *testing.T) {
 		"prod/kustomization.yaml":   {Data: []byte("{resources: [../base], namePrefix: prod-, replicas: [{name: serve, count: 3}]}")},
 		"--help/kustomization.yaml": {Data: []byte("{resources: [../base], openapi: {path: schema.json}}")},
 		"--help/schema.json":        {Data: []byte(`{"definitions": {}}`)},
+		"chart/kustomization.yaml":  {Data: []byte("helmCharts: [{name: app}]")},
 		"broken/kustomization.yaml": {Data: []byte("resources: [missing.yaml]")},
 	}))
 
@@ -47,7 +48,9 @@ func TestKubectlBuildsKustomizations(t *testing.T) {
 		{"-k prod", "^3 pods: 0 on nodes that exist, 3 on 3 new nodes ", 0},
 		{"-f prod", "^3 pods: ", 0},
 		{"-k prod -f base/serve.yaml", "^4 pods: ", 0},
+		{"-k prod -k base", "^4 pods: ", 0},
 		{"--kustomize=--help", "^1 pod: ", 0},
+		{"-k chart", "has a Helm chart.*kubectl kustomize --enable-helm .* with -f -", 2},
 		{"-k broken", "the kustomization in broken: kubectl kustomize failed.*missing.yaml", 2},
 	} {
 		simulate := exec.CommandContext(t.Context(), apportion, strings.Fields("simulate --instance-types g6.xlarge "+test.args)...)

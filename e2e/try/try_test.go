@@ -80,7 +80,7 @@ func TestItShowsAWholeGPUTwoSharesAndAPartition(t *testing.T) {
 	wantLines(t, output, `stand-ins, and no container runs`, `^node-a +4 x NVIDIA H100`, `^serve-0 +apportion.dev/gpu-memory: 19Gi$`, ` whole .* train +Running`, ` 1g.10gb@\d .* notebook +Running`,
 		`created these MIG devices on demand: 1g.10gb$`, `^devices .*/dev/nvidia\d`, `APPORTION_GPU_MEMORY_FRACTION=1\.0000`,
 		`^apportion_device_owner_info\{.*pod="serve-1".*\} 1$`,
-		`^Pod default/pretrain fits on none of the 2 nodes`, `^- Add a node of type `)
+		`^Pod default/pretrain fits on none of the 2 nodes`, `^It asks for eight whole GPUs`)
 	shares := regexp.MustCompile(`(gpu-\w+) +share +19Gi`).FindAllSubmatch(output, -1)
 	if len(shares) != 2 || !bytes.Equal(shares[0][1], shares[1][1]) {
 		t.Errorf("want two shares of one GPU:\n%s", output)

@@ -24,6 +24,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/node/gpunode"
+	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/scrape"
@@ -48,6 +49,8 @@ type Options struct {
 	// InstanceTypes are for explanations and what-if. Without any, pending pods are only listed, unless
 	// Explain is set.
 	InstanceTypes []*simulate.InstanceType
+	// OwnCloudOnly leaves the types of clouds in which the cluster has no node out of explanations.
+	OwnCloudOnly bool
 	// Assumptions say how those were made. A what-if that needs new nodes shows them.
 	Assumptions []string
 	Explain     bool
@@ -99,6 +102,8 @@ type mapped struct {
 	exporter *scrape.Exporter
 	// repels says that a pod on this node keeps pods off other nodes.
 	repels bool
+	// cloud is empty if the node is in none of the catalog's.
+	cloud string
 }
 
 // Run watches a cluster for as long as use runs, and calls use once there is a map. Errors from the
@@ -280,6 +285,9 @@ func (f *Feed) mapNode(nodes map[string]*mapped, name string) error {
 		status = item.(*fleet.GPUNode).Status
 	}
 	now := &mapped{exporter: f.scraper().Among(o.Pods), repels: slices.ContainsFunc(o.Pods, repelsFromOtherNodes)}
+	if len(o.Nodes) > 0 {
+		now.cloud = catalog.CloudOfNode(o.Nodes[0])
+	}
 	// A claim is allocated before its pod is bound.
 	o.Pods, o.TaintRules = append(o.Pods, f.unplaced.Pods...), f.unplaced.TaintRules
 	now.node = gpumap.NodeOf(f.options.Driver, name, &o.Input, status)

@@ -1,5 +1,5 @@
 // Package assume fills in what a question about GPUs leaves open, so that the CLI and the map plan alike.
-// Each function returns a warning for what it has assumed. None changes an instance type in place.
+// A function that adds something returns a warning. None changes an instance type in place.
 package assume
 
 import (

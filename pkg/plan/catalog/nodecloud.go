@@ -3,6 +3,7 @@ package catalog
 import (
 	"regexp"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -68,5 +69,13 @@ func CloudOfNode(node *corev1.Node) string {
 			}
 		}
 	}
-	return ""
+	return cloudOfType()[node.Labels[corev1.LabelInstanceTypeStable]]
 }
+
+var cloudOfType = sync.OnceValue(func() map[string]string {
+	byName := map[string]string{}
+	for _, t := range Types() {
+		byName[t.Name] = t.Cloud
+	}
+	return byName
+})

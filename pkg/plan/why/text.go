@@ -111,6 +111,8 @@ func (a *Answer) verdict() string {
 		return fmt.Sprintf("fits on %d of %d nodes: %s", len(nodes.Fit), nodes.Total, names(fitNames(nodes.Fit), 3, "and", "more"))
 	case nodes.Total == 0 && len(a.InstanceTypes.Fit) > 0:
 		return "needs a new node, as there is none"
+	case nodes.Total+a.InstanceTypes.Total == 0:
+		return "fits nowhere, as there is no node"
 	case nodes.Total == 0:
 		return "fits on no instance type, and there is no node"
 	case nodes.Total == 1:
