@@ -366,7 +366,9 @@ spec:
 		objects := planObjects()
 		for _, object := range objects {
 			if held, is := object.(*resourceapi.ResourceClaim); is && held.Name == "held" {
-				held.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "gpu.apportion.dev"}}}
+				held.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
+					DeviceClassName: "gpu.apportion.dev", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1,
+				}}}
 			}
 		}
 		stdout, stderr, err := planCommand(t, fakeCluster(t, objects...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")

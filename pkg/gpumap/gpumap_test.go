@@ -238,6 +238,20 @@ func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {
 	same(t, []string{"own/model on n", "Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed", "all"}, append(w.Pasted, w.Summary, w.Overall))
 }
 
+func TestAWhatIfCountsDrainedPodsWhereThePlanPutsThem(t *testing.T) {
+	w := gpumap.WhatIf{Plan: &simulate.Plan{
+		NodeClaims: []simulate.NodeClaim{{Pods: []simulate.Pod{{Name: "moves"}}}},
+		NotPlaced:  []simulate.NotPlaced{{Name: "stranded"}},
+		Totals:     simulate.Totals{Pods: 2},
+	}}
+	on := func(name string, phase corev1.PodPhase) *corev1.Pod {
+		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{NodeName: "n"}, Status: corev1.PodStatus{Phase: phase}}
+	}
+	w.LeadWith([]*corev1.Pod{on("moves", corev1.PodRunning), on("stranded", corev1.PodRunning), on("stays", corev1.PodRunning), on("done", corev1.PodSucceeded)})
+
+	same(t, "Your pods: 0 on nodes that exist, 1 on new nodes, 1 not placed, 1 running already", w.Summary)
+}
+
 func TestAWhatIfOfRunningPodsDoesNotLeadWithOtherPods(t *testing.T) {
 	w := gpumap.WhatIf{Summary: "all", Plan: &simulate.Plan{Totals: simulate.Totals{Pods: 1}}}
 	w.LeadWith([]*corev1.Pod{{Spec: corev1.PodSpec{NodeName: "n"}}})

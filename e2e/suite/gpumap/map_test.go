@@ -125,7 +125,8 @@ func TestTheMap(t *testing.T) {
 		{"pods are where nvidia-smi says", holders}, {"a pending pod", pending}, {"what if", whatIf}, {"reload, back and keys", views},
 		{"idle owners", idleOwners}, {"a claim ends", claimEnds}, {"hostile names", hostile}, {"a lost GPU", lostGPU},
 		{"no errors and no other hosts", clean}, {"two users in the cluster", twoUsers},
-		{"a changed workload", changedWorkload}, {"a stuck pod", stuckPod}, {"the API server freezes", frozenAPIServer}, {"a wrong token", wrongToken}, {"the server ends", serverEnds},
+		{"a changed workload", changedWorkload}, {"exported objects", exportedObjects},
+		{"a stuck pod", stuckPod}, {"the API server freezes", frozenAPIServer}, {"a wrong token", wrongToken}, {"the server ends", serverEnds},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			own := r

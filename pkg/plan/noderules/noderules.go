@@ -1,5 +1,6 @@
 // Package noderules has a case for each rule that keeps a pod off a node. The planner's tests fail for
-// a rule without one, and for a class, cache or kind of pods that loses what the rule reads.
+// a rule without one, and for a class, cache, kind of pods or comparison with live pods that loses what
+// the rule reads.
 package noderules
 
 import (

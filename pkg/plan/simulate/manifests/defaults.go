@@ -52,16 +52,19 @@ func defaultClaim(spec *resourceapi.ResourceClaimSpec) {
 	for i := range spec.Devices.Requests {
 		request := &spec.Devices.Requests[i]
 		if exactly := request.Exactly; exactly != nil {
-			defaultCount(&exactly.AllocationMode, &exactly.Count)
+			defaultRequest(&exactly.AllocationMode, &exactly.Count, exactly.Tolerations)
 		}
 		for j := range request.FirstAvailable {
 			sub := &request.FirstAvailable[j]
-			defaultCount(&sub.AllocationMode, &sub.Count)
+			defaultRequest(&sub.AllocationMode, &sub.Count, sub.Tolerations)
 		}
 	}
 }
 
-func defaultCount(mode *resourceapi.DeviceAllocationMode, count *int64) {
+func defaultRequest(mode *resourceapi.DeviceAllocationMode, count *int64, tolerations []resourceapi.DeviceToleration) {
+	for i := range tolerations {
+		tolerations[i].Operator = cmp.Or(tolerations[i].Operator, resourceapi.DeviceTolerationOpEqual)
+	}
 	if *mode == "" {
 		*mode = resourceapi.DeviceAllocationModeExactCount
 	}

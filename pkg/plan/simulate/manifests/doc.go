@@ -2,7 +2,8 @@
 // as the API server would have them: with its defaults, in the newest version, and with the pods
 // that workload controllers would make.
 //
-// It knows files and the API, and nothing of how pods are placed.
+// It knows files and the API, and nothing of how pods are placed. Whether a given pod differs from a
+// live one is for the planner's rules to say.
 //
 // # Faulty input
 //

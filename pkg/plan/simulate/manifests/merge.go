@@ -12,7 +12,6 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
-	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // isTemplate says whether a ResourceSlice belongs to an instance type rather than a node, like the
@@ -24,15 +23,15 @@ func isTemplate(slice *resourceapi.ResourceSlice) bool {
 }
 
 // MergeInto adds the objects to a cluster's. If two objects have the same name, the one from the
-// files wins, as if it were applied: a claim keeps its allocation, a workload that has changed gets new
-// pods, and any other running pod stays where it is.
+// files wins, as if it were applied: a claim keeps its allocation, and a live pod stays where it is
+// unless the planner's rules tell it from the given one.
 func (o *Objects) MergeInto(in *simulate.Input) {
+	cluster := *in
 	in.Nodes = merge(in.Nodes, o.Nodes)
 	in.Slices = merge(in.Slices, o.Slices)
 	in.TaintRules = merge(in.TaintRules, o.TaintRules)
 	in.Classes = mergeClasses(in.Classes, o.Classes)
 	o.findUnplanned(in.Classes)
-	o.applyUpdates(in)
 	in.Claims = mergeKeeping(in.Claims, o.Claims, keepAllocation)
 	in.ClaimTemplates = merge(o.domainTemplates, merge(in.ClaimTemplates, o.ClaimTemplates)) // A domain overwrites none.
 	in.Namespaces = mergeKeeping(in.Namespaces, o.Namespaces, keepLabels)
@@ -44,8 +43,11 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	// Only the cluster's have a status.
 	in.Quotas, in.Jobs, in.StatefulSets = merge(o.Quotas, in.Quotas), merge(o.Jobs, in.Jobs), merge(o.StatefulSets, in.StatefulSets)
 	in.VolumeClaims = merge(o.VolumeClaims, in.VolumeClaims) // Applying one does not unbind it.
-	in.Pods = mergeKeeping(in.Pods, o.Pods, keepPlace)
-	o.checkNodeNames(in.Nodes)
+
+	standIns := o.applyUpdates(&cluster, in)
+	counted := o.checkNodeNames(in, cluster.Nodes, standIns)
+	in.Pods = merge(in.Pods, o.Pods) // A pod whose node is missing can still be explained.
+	o.Pods = counted
 }
 
 // mergeClasses gives classes from the files the creation times that applying them would: of two
@@ -80,15 +82,6 @@ func keepAllocation(claim, cluster *resourceapi.ResourceClaim) {
 // keepLabels leaves a namespace from the files the labels that an administrator has given it.
 func keepLabels(namespace, cluster *corev1.Namespace) {
 	namespace.Labels = labels.Merge(cluster.Labels, namespace.Labels)
-}
-
-// keepPlace leaves a pod from the files on the node where it runs.
-func keepPlace(pod, cluster *corev1.Pod) {
-	runs := cluster.Spec.NodeName != "" && cluster.DeletionTimestamp == nil &&
-		!podstatus.Ended(cluster)
-	if runs && pod.Spec.NodeName == "" {
-		pod.UID, pod.Spec.NodeName, pod.Status = cluster.UID, cluster.Spec.NodeName, cluster.Status
-	}
 }
 
 func merge[T metav1.Object](old, more []T) []T { return mergeKeeping(old, more, func(_, _ T) {}) }

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -34,6 +35,8 @@ type Objects struct {
 	Unplanned []Unplanned
 
 	workloads []*workloads.Object
+	// made are the Pods that were made for workloads.
+	made sets.Set[*corev1.Pod]
 	// workloadOf is nil until the pods are made.
 	workloadOf func(*corev1.Pod) *workloads.Object
 	// domainTemplates are those that the operator creates for the ComputeDomains.

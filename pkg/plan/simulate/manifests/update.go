@@ -2,7 +2,6 @@ package manifests
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +13,6 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests/internal/workloads"
-	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // update is a workload or a single pod of the files, which has pods in the cluster already.
@@ -25,14 +23,21 @@ type update struct {
 	given, live []*corev1.Pod
 }
 
-// applyUpdates compares the given pods with those of the cluster. A live pod that is as given takes the
-// place of the given one. The others leave the cluster, as they will once the update is over.
-func (o *Objects) applyUpdates(in *simulate.Input) {
-	compare := newComparison(o, in)
+// applyUpdates compares the given pods with those of the cluster. A live pod that is like a given one takes
+// its place, and is returned. The others leave the merged input, as they will once the update is over.
+func (o *Objects) applyUpdates(cluster, merged *simulate.Input) sets.Set[*corev1.Pod] {
+	updates := o.updates(cluster.Pods)
+	if len(updates) == 0 {
+		o.replacePods(nil, cluster.Pods)
+		return nil
+	}
+
+	pairing := newPairing(o.Pods, cluster, merged)
 	instead := map[*corev1.Pod]*corev1.Pod{}
+	standIns := sets.New[*corev1.Pod]()
 	gone := sets.New[types.UID]()
-	for _, u := range o.updates(in.Pods) {
-		pairs, left := compare.pair(u.given, u.live)
+	for _, u := range updates {
+		pairs, left := pairing.pair(u.given, u.live)
 		added := len(u.given) - len(pairs)
 		about := fmt.Sprintf("%s %s/%s", u.kind, u.namespace, u.name)
 
@@ -49,19 +54,37 @@ func (o *Objects) applyUpdates(in *simulate.Input) {
 			left = nil
 		}
 
-		maps.Copy(instead, pairs)
+		pending := 0
+		for given, live := range pairs {
+			instead[given] = standIn(given, live)
+			standIns.Insert(instead[given])
+			if simulate.Pending(live) {
+				pending++
+			}
+		}
 		for _, pod := range left {
 			gone.Insert(pod.UID)
 		}
-		if added+len(left) == 0 {
-			o.aboutWorkloads = append(o.aboutWorkloads, about+" runs already with these requests and selectors, so it adds no pod")
-		} else {
-			o.aboutWorkloads = append(o.aboutWorkloads, fmt.Sprintf("%s is planned as it will be after its update, in which its pods change: %d stay, %d go and %d come", about, len(pairs), len(left), added))
+
+		switch {
+		case added+len(left) > 0:
+			about += fmt.Sprintf(" is planned as it will be after its update, in which its pods change: %d stay, %d go and %d come", len(pairs), len(left), added)
+		case pending > 0:
+			about += fmt.Sprintf(" exists already, so it adds no pod: %d running, %d pending", len(pairs)-pending, pending)
+		default:
+			about += " runs already with these requests and selectors, so it adds no pod"
 		}
+		o.aboutWorkloads = append(o.aboutWorkloads, about)
 	}
 
-	removePods(in, gone)
-	o.replacePods(instead, in.Pods)
+	removePods(merged, gone)
+	o.replacePods(instead, merged.Pods)
+	for _, pod := range o.Pods {
+		if gone.Has(pod.UID) { // It was exported, and its status names claims that went with the live pod.
+			pod.Status = corev1.PodStatus{}
+		}
+	}
+	return standIns
 }
 
 // updates are in the order of the cluster's pods.
@@ -75,14 +98,14 @@ func (o *Objects) updates(cluster []*corev1.Pod) (all []*update) {
 	for _, pod := range o.Pods {
 		if w := o.workloadOf(pod); w != nil {
 			given[w] = append(given[w], pod)
-		} else if simulate.Pending(pod) && metav1.GetControllerOfNoCopy(pod) == nil {
+		} else if isActive(pod) {
 			single[klog.KObj(pod)] = pod
 		}
 	}
 
 	of := map[*workloads.Object]*update{}
 	for _, pod := range cluster {
-		if pod.DeletionTimestamp != nil || podstatus.Ended(pod) {
+		if !isActive(pod) {
 			continue
 		}
 
@@ -104,7 +127,7 @@ func (o *Objects) updates(cluster []*corev1.Pod) (all []*update) {
 func (o *Objects) replacePods(instead map[*corev1.Pod]*corev1.Pod, cluster []*corev1.Pod) {
 	taken := sets.New[klog.ObjectRef]()
 	for _, pod := range cluster {
-		if pod.DeletionTimestamp == nil && !podstatus.Ended(pod) {
+		if isActive(pod) {
 			taken.Insert(klog.KObj(pod))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/plan/provision/karpenterv1"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -102,6 +103,7 @@ func (o *Objects) makePods(ctx context.Context) error {
 	}
 	o.Pods, o.aboutWorkloads, o.workloads = append(o.Pods, result.Pods...), result.Warnings, nil
 	o.workloadOf = result.Whole
+	o.made = sets.New(result.Pods...)
 	for _, s := range result.Skipped {
 		if err := ctx.Err(); err != nil {
 			return err

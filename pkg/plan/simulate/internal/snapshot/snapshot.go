@@ -87,13 +87,8 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 	if settings.Cache == nil {
 		settings.Cache = allocator.NewCache()
 	}
-	s := &Snapshot{
-		Input: new(*in), Settings: settings, Volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses), Warnings: warningsOf(in),
-		families: map[digest]*Family{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
-		NamedKeys: sets.New[string](), stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
-		classes: map[digest]*Class{}, hardware: map[hardwareKey]*Hardware{}, departing: map[types.UID]bool{},
-		TopologyKeys: []string{corev1.LabelTopologyZone}, claimRule: quota.ClaimRuleOf(in),
-	}
+	s := newSnapshot(in, settings)
+	s.Warnings = warningsOf(in)
 	for _, pod := range in.Pods {
 		stays := settings.KeepTerminating || (settings.KeepStuck && podstatus.StuckTerminating(pod, settings.Now))
 		if pod.DeletionTimestamp != nil && !stays {
@@ -134,6 +129,16 @@ func Read(ctx context.Context, in *model.Input, settings model.Options, pending 
 		return nil, err
 	}
 	return s, nil
+}
+
+func newSnapshot(in *model.Input, settings model.Options) *Snapshot {
+	return &Snapshot{
+		Input: new(*in), Settings: settings, Volumes: volumes.NewIndex(in.VolumeClaims, in.Volumes, in.StorageClasses),
+		families: map[digest]*Family{}, selectorChecks: map[string]*selectorCheck{}, labelKeys: map[string]sets.Set[string]{},
+		NamedKeys: sets.New[string](), stopwatch: stopwatch{namespaces: map[string]time.Duration{}},
+		classes: map[digest]*Class{}, hardware: map[hardwareKey]*Hardware{}, departing: map[types.UID]bool{},
+		TopologyKeys: []string{corev1.LabelTopologyZone}, claimRule: quota.ClaimRuleOf(in),
+	}
 }
 
 // policyOf returns the chosen policy.

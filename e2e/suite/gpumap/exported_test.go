@@ -1,0 +1,34 @@
+package gpumap
+
+import "strings"
+
+// exportedObjects pastes what kubectl prints, with the API server's defaults and all that admission has added.
+func exportedObjects(r rig) {
+	const deployment = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: exported}, spec: {replicas: 2, selector: {matchLabels: {app: exported}}, template: {metadata: {labels: {app: exported}},
+  spec: {terminationGracePeriodSeconds: 0,
+    topologySpreadConstraints: [{maxSkew: 2, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: exported}}, matchLabelKeys: [pod-template-hash]}],
+    containers: [{name: c, image: "apportion.dev/busybox:dev", command: [sleep, "999"], ports: [{containerPort: 80}], resources: {limits: {cpu: 10m, apportion.dev/gpu-memory: 1Gi}}}]}}}}`
+	export := func(object string) string { return r.kubectl("", "get", object, "-o", "yaml") }
+
+	r.kubectl(deployment+"\n---\n"+podWith(30, "name: waiting"), "create", "-f", "-")
+	defer r.kubectl("", "delete", "deployment/exported", "pod/waiting")
+	r.kubectl("", "rollout", "status", "--timeout=3m", "deployment/exported")
+	r.until(`$$('[title^="default/exported-"]').length >= 2`)
+	r.must(r.page.Show(r.server.URL + "?panel=pending"))
+	r.asideSays("default/waiting")
+
+	r.must(r.page.Drop(export("deployment/exported")))
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 running already")
+
+	r.must(r.page.Drop(export("pod/waiting")))
+	r.asideSays("Pod default/waiting exists already, so it adds no pod: 0 running, 1 pending")
+	r.until("$('#verdict').textContent.includes(', 1 not placed') && !/runs already|running already/.test($('aside').textContent)")
+
+	pod := export("pod/" + r.kubectl("", "get", "pods", "-l", "app=exported", "-o=jsonpath={.items[0].metadata.name}"))
+	r.must(r.page.Drop(pod))
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 running already")
+	r.must(r.page.Drop(strings.ReplaceAll(pod, "cpu: 10m", "cpu: 11m")))
+	r.asideSays("Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed")
+	r.must(r.page.Drop(strings.ReplaceAll(pod, "cpu: 10m", "cpu: 9k")))
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 1 not placed")
+}
