@@ -9,13 +9,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
 )
 
-func warningAbout(kind string, object metav1.Object, reason, message string, age time.Duration) runtime.Object {
+func warningAbout(kind string, object metav1.Object, reason, message string, age time.Duration) *corev1.Event {
 	return &corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: object.GetName() + reason}, Type: corev1.EventTypeWarning, Reason: reason, Message: message,
 		InvolvedObject: corev1.ObjectReference{Kind: kind, Name: object.GetName(), UID: object.GetUID()}, LastTimestamp: metav1.NewTime(time.Now().Add(-age)),
@@ -34,18 +33,21 @@ func TestExplainSaysWhatHasHappenedToAPodsGPU(t *testing.T) {
 		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", RestartCount: 3, LastTerminationState: ended}}
 	}})
 	in := c.Input()
-	objects := append(c.Objects(),
-		warningAbout("Pod", in.Pods[0], "NeighborOverrun", "Another pod uses more than its share", time.Minute),
+	preempted := warningAbout("Pod", &metav1.ObjectMeta{Name: "jupyter", UID: "evicted"}, "Preempted", "Evicted from node a", time.Minute)
+	preempted.Type = corev1.EventTypeNormal
+	objects := append(c.Objects(), preempted,
+		warningAbout("Pod", in.Pods[0], "MemoryOverrun", "It uses more than its share", time.Minute),
 		warningAbout("Pod", &metav1.ObjectMeta{Name: "calm", UID: "an earlier pod"}, "GPUProblem", "lost", time.Minute),
-		warningAbout("Pod", &metav1.ObjectMeta{Name: "train-x7k2p", UID: "gone"}, "GPUProblem", "Device gpu-1: lost", time.Minute),
+		warningAbout("Pod", &metav1.ObjectMeta{Name: "train-x7k2p", UID: "gone"}, "GPUUnhealthy", "Device gpu-1: lost", time.Minute),
 		warningAbout("ReplicaSet", &metav1.ObjectMeta{Name: "ocr-5d8f7"}, "FailedCreate", "failed calling webhook", time.Minute),
 		warningAbout("ReplicaSet", &metav1.ObjectMeta{Name: "old-5d8f7"}, "FailedCreate", "failed calling webhook", 50*time.Minute))
 
 	for _, cluster := range []*clients{fakeCluster(t, objects...), asMember(fakeCluster(t, objects...))} {
 		for what, want := range map[string]string{
-			"llm":        `^Pod team-a/llm lacks GPU memory that another pod has taken. Ask your administrator.* Running on node a, with gpu-\w+.*NeighborOverrun, from 6\ds ago, says: Another pod`,
-			"sts/llm":    `^Pod team-a/llm lacks GPU memory`,
-			"crashes":    `^Nothing is known.* Events expire.* main exited with 1 \(Error\), and has the restart count 3`,
+			"llm":        `^Pod team-a/llm has used more GPU memory than its share. Request more.* Running on node a, with gpu-\w+.*MemoryOverrun, from 6\ds ago, says: It uses`,
+			"sts/llm":    `^Pod team-a/llm has used more GPU memory`,
+			"jupyter":    `^Pod team-a/jupyter was evicted for a pod with a higher priority.* no longer exists`,
+			"crashes":    `^Pod team-a/crashes has failed.* Events expire.* main exited with 1 \(Error\), and has the restart count 3`,
 			"job/train":  `^Pod team-a/train-x7k2p has had a fault of its GPU.* no longer exists.*gpu-1: lost`,
 			"deploy/ocr": `^ReplicaSet team-a/ocr-5d8f7 cannot create a pod.*failed calling webhook`,
 		} {
@@ -60,6 +62,31 @@ func TestExplainSaysWhatHasHappenedToAPodsGPU(t *testing.T) {
 				t.Errorf("%s gives %v", name, err)
 			}
 		}
+	}
+}
+
+func TestExplainNamesTheDeadNodeThatHoldsTheQuota(t *testing.T) {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", GPUs: 1})
+	c.AddPod(plantest.Pod{Namespace: "team-a", Name: "serve", Node: "a", Wants: plantest.GPUs(1), Owner: "StatefulSet", Edit: func(pod *corev1.Pod) {
+		pod.DeletionTimestamp = new(metav1.NewTime(time.Now().Add(-6 * time.Minute)))
+		pod.DeletionGracePeriodSeconds = new(int64(1))
+	}})
+	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "gpus"}}
+	quota.Spec.Hard = corev1.ResourceList{"requests.nvidia.com/gpu": {}}
+	objects := append(c.Objects(), quota)
+	for _, object := range objects {
+		switch object := object.(type) {
+		case *corev1.Node:
+			object.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
+		case *corev1.Pod:
+			object.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: "DeletionByTaintManager"}}
+		}
+	}
+
+	for _, cluster := range []*clients{fakeCluster(t, objects...), asMember(fakeCluster(t, objects...))} {
+		wantExplanation(t, cluster, "sts/serve -n team-a --instance-types g6.xlarge",
+			"quotas still count the claims.*Only if that machine is off.*kubectl taint node a node.kubernetes.io/out-of-service", "kubelet's log")
 	}
 }
 

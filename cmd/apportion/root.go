@@ -12,6 +12,7 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/command"
 	"apportion.dev/apportion/pkg/ownership/report"
+	"apportion.dev/apportion/pkg/util/workload"
 )
 
 // surroundings are what commands need from outside the program.
@@ -148,7 +149,7 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 			return nil
 		}
 	}
-	if joined := strings.Join(args, "/"); len(args) == 2 && cmd.Name() == "explain" && !strings.Contains(args[1], ".") && parseWorkload(joined).kind != "" {
+	if joined := strings.Join(args, "/"); len(args) == 2 && cmd.Name() == "explain" && !strings.Contains(args[1], ".") && workload.Parse(joined).Kind != "" {
 		return command.Usagef("unexpected argument %q: write the workload as %s", args[1], joined)
 	}
 	if files := cmd.Flags().ShorthandLookup("f"); len(args) > len(names) && files != nil {

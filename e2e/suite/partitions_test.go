@@ -222,7 +222,7 @@ func TestAFaultOfAGPUFromItsErrorToTheEndOfItsProbation(t *testing.T) {
 	}
 	fake(t, "node-a", "xid", "94", "--gpu", uuid, "--gpu-instance", fmt.Sprint(instance))
 	s.wantHealth("one", corev1.ResourceHealthStatusHealthy, "")
-	s.wantEvent("one", "GPUProblem", "Xid 94")
+	s.wantEvent("one", "ApplicationError", "Xid 94")
 	wantTainted(t, "node-a", unhealthy)
 
 	// An error of the GPU concerns all on it, and nothing of its neighbours.

@@ -1,13 +1,10 @@
 package ownership
 
 import (
-	"strings"
-
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/util/validation"
+
+	"apportion.dev/apportion/pkg/util/workload"
 )
 
 // WorkloadOf is what created a pod, as far as the pod itself says: its controller, or the
@@ -19,22 +16,9 @@ func WorkloadOf(pod *corev1.Pod) *Workload {
 		return nil
 	}
 	w := &Workload{APIVersion: controller.APIVersion, Kind: controller.Kind, Name: controller.Name}
-	kind := schema.FromAPIVersionAndKind(controller.APIVersion, controller.Kind).GroupKind()
-	if kind == (schema.GroupKind{Group: appsv1.GroupName, Kind: "ReplicaSet"}) {
-		if name, ok := deploymentOf(controller.Name, pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]); ok {
-			w.Kind, w.Name = "Deployment", name
-		}
+	if name := workload.DeploymentOf(pod); name != "" {
+		w.Kind = "Deployment"
+		w.Name = name
 	}
 	return w
-}
-
-// deploymentOf derives a Deployment's name from its ReplicaSet's, which is the Deployment's
-// name plus the hash that pods have as a label.
-func deploymentOf(replicaSet, hash string) (string, bool) {
-	if hash == "" || len(replicaSet) >= validation.DNS1123SubdomainMaxLength {
-		// The controller cuts a name that gets too long.
-		return "", false
-	}
-	name, ok := strings.CutSuffix(replicaSet, "-"+hash)
-	return name, ok && name != ""
 }

@@ -37,7 +37,7 @@ func found(t *testing.T, pattern string, globs ...string) map[string]bool {
 }
 
 func TestTheManualHasEveryReasonAndNoOther(t *testing.T) {
-	inCode := found(t, `(?:Reason|reasonMoved) = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go", "pkg/plan/defrag/apply/move.go")
+	inCode := found(t, `Reason = "(\w+)"`, "api/fleet/v1alpha1/reasons.go", "pkg/plan/preempt/events.go", "pkg/plan/provision/provision.go")
 	maps.Copy(inCode, found(t, `(?:events\.(?:node|pod|claim|recorder\.Eventf?)|warnOff|\.[wW]arn)\([\w., ]*"(\w+)"`, "pkg/node/driver/*.go", "pkg/node/follow/*.go", "pkg/node/nodewriter/*.go"))
 	maps.Copy(inCode, found(t, `Warn\{Reason: "(\w+)"`, "pkg/node/follow/*.go"))
 	maps.Copy(inCode, found(t, `"([A-Z]\w+)",`, "pkg/node/notice/notice.go"))

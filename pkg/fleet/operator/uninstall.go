@@ -19,7 +19,7 @@ import (
 	"apportion.dev/apportion/pkg/fleet/installer"
 	"apportion.dev/apportion/pkg/fleet/rollout"
 	"apportion.dev/apportion/pkg/fleet/stranded"
-	"apportion.dev/apportion/pkg/protocol/chartpod"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // finalizer keeps the GPUFleet until the operator has deleted the DaemonSets, which it does only when
@@ -77,7 +77,7 @@ func (r *reconciler) pluginsAreStopping(s *snapshot) bool {
 		})
 	}
 	return slices.ContainsFunc(s.nodes.Items, func(node corev1.Node) bool {
-		return chartpod.NodeReady(&node) && slices.ContainsFunc(plugins.onNode[node.Name], stopping)
+		return podstatus.NodeReady(&node) && slices.ContainsFunc(plugins.onNode[node.Name], stopping)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/protocol/chartpod"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // RolledOut says whether a DaemonSet's pods are up to date, and have started. A large fleet nearly
@@ -17,7 +18,7 @@ import (
 func RolledOut(set *appsv1.DaemonSet, pods []corev1.Pod, nodes []corev1.Node, now time.Time) bool {
 	up, down, crashing := sets.New[string](), sets.New[string](), sets.New[string]()
 	for i := range nodes {
-		if chartpod.NodeReady(&nodes[i]) {
+		if podstatus.NodeReady(&nodes[i]) {
 			up.Insert(nodes[i].Name)
 		}
 	}

@@ -58,6 +58,7 @@ func TestAFaultIsToldToEverybodyConcernedAndEndsWithAReset(t *testing.T) {
 	for _, object := range []string{"node-a", "pod"} {
 		o.eventually("an Event about "+object, func() bool { return o.hasEvent("GPUProblem", object, reason) })
 	}
+	o.eventually("the Event of a fault", func() bool { return o.hasEvent("GPUUnhealthy", "pod", reason) })
 	answer := httptest.NewRecorder()
 	httpHandler(o.config, o.metrics).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
 	if want := `apportion_device_health{action="reset",state="ResetRequired",uuid="` + uuid + `"} 1`; !strings.Contains(answer.Body.String(), want) {

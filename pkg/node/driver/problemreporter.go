@@ -13,6 +13,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/protocol/podevent"
 )
 
 // problemReporter tells people what has changed between two views, with Events, logs and metrics. It
@@ -122,11 +123,25 @@ func (r problemReporter) reportHealth(ctx context.Context, before, now follow.Vi
 			continue
 		}
 		for _, pod := range owner.Consumers {
-			if pod.State != ownership.Gone {
-				r.events.pod(pod, "GPUProblem", "Device %s of claim %s: %s", owner.Device.Name, owner.Claim.Name, is)
+			if pod.State == ownership.Gone {
+				continue
+			}
+			for _, reason := range podReasons(is.Action) {
+				r.events.pod(pod, reason, "Device %s of claim %s: %s", owner.Device.Name, owner.Claim.Name, is)
 			}
 		}
 	}
+}
+
+// podReasons are those of the Events that a pod gets when its device comes to need the action.
+func podReasons(action health.Action) []string {
+	switch {
+	case action == health.RestartApp:
+		return []string{podevent.ApplicationError}
+	case action.IsUnhealthy():
+		return []string{podevent.GPUUnhealthy, podevent.GPUProblem}
+	}
+	return []string{podevent.GPUProblem}
 }
 
 // reportLimits writes an event for each new reason why a driver with memory limits sets none.

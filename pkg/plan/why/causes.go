@@ -15,7 +15,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
-	"apportion.dev/apportion/pkg/protocol/chartpod"
 	"apportion.dev/apportion/pkg/protocol/kubescheduler"
 	"apportion.dev/apportion/pkg/protocol/memoryquota"
 	"apportion.dev/apportion/pkg/util/kubebugs"
@@ -28,7 +27,7 @@ func Doubt(pod *corev1.Pod, e *simulate.Explanation, in *simulate.Input, now tim
 		return e.Doubt
 	}
 
-	if dead := deadHolders(pod, in, now); dead != "" {
+	if dead := deadHolders(pod.Namespace, in, now); dead != "" && pod.Spec.NodeName == "" {
 		return dead
 	}
 
@@ -39,15 +38,15 @@ func Doubt(pod *corev1.Pod, e *simulate.Explanation, in *simulate.Input, now tim
 	return cmp.Or(OwnScheduler(pod, in), lostResource(pod, e.SchedulerMessage, in, now))
 }
 
-// deadHolders is empty unless a dead node takes room in a quota of the pod's namespace.
-func deadHolders(pod *corev1.Pod, in *simulate.Input, now time.Time) string {
+// deadHolders is empty unless a dead node takes room in a quota of the namespace.
+func deadHolders(namespace string, in *simulate.Input, now time.Time) string {
 	holders := kubebugs.AbandonedPods{}
 	for _, other := range in.Pods {
-		if other.Namespace == pod.Namespace && pod.Spec.NodeName == "" {
+		if other.Namespace == namespace {
 			holders.Add(other, now)
 		}
 	}
-	return strings.Join(holders.Advice(in.Quotas, chartpod.ReadyNodes(in.Nodes), "kubectl"), ". ")
+	return strings.Join(holders.Advice(in.Quotas, in.Nodes, "kubectl"), ". ")
 }
 
 // OwnScheduler names a pod's scheduler as the likely cause. It is empty for kube-scheduler.

@@ -12,6 +12,7 @@ import (
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/util/workload"
 )
 
 const needsLabel = " may use GPU shares, partitions by size and claims only if an administrator gives it the label apportion.dev/allow-claims=true"
@@ -115,8 +116,8 @@ const forbidden = `create ResourceClaim web-7d9c5b6f4-x7k2p-gpu-: resourceclaims
 func TestAWorkloadQuotesTheWholeRefusalOfItsPods(t *testing.T) {
 	now := metav1.Now()
 	answer, troubled := why.AfterStart(why.History{
-		Namespace: "ml", Now: now.Time, Names: func(corev1.ObjectReference) bool { return true },
-		Events: []*corev1.Event{{Reason: "FailedCreate", LastTimestamp: now, Message: "Error creating: " + forbidden + needsLabel}},
+		Namespace: "ml", Now: now.Time, Input: &simulate.Input{}, Of: workload.Parse("job/web"),
+		Events: []*corev1.Event{{InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: "web"}, Reason: "FailedCreate", LastTimestamp: now, Message: "Error creating: " + forbidden + needsLabel}},
 	})
 	if !troubled || !strings.Contains(fmt.Sprint(answer.Text()), "namespace ml"+needsLabel) {
 		t.Errorf("got %+v", answer)

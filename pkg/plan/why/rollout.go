@@ -13,17 +13,8 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/util/podstatus"
+	"apportion.dev/apportion/pkg/util/workload"
 )
-
-// revisionOf returns a pod's Deployment and the hash of its template, which make up its ReplicaSet's name.
-func revisionOf(pod *corev1.Pod) (deployment, hash string) {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	hash = pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
-	if owner == nil || owner.Kind != "ReplicaSet" || hash == "" {
-		return "", ""
-	}
-	return strings.TrimSuffix(owner.Name, "-"+hash), hash
-}
 
 // withoutOldPods returns the input as it would be once the old pods of a pod's Deployment have ended, and
 // one of those pods for each node. That is none if one of them is terminating already.
@@ -34,10 +25,11 @@ func withoutOldPods(in *simulate.Input, pod *corev1.Pod) (without simulate.Input
 	oldOn = map[string]string{}
 	old := map[types.UID]bool{}
 
-	deployment, hash := revisionOf(pod)
+	const hash = appsv1.DefaultDeploymentUniqueLabelKey
+	deployment := workload.DeploymentOf(pod)
 	for i, other := range in.Pods {
-		of, revision := revisionOf(other)
-		if other.Namespace != pod.Namespace || of != deployment || revision == hash || other.Spec.NodeName == "" || podstatus.Ended(other) {
+		isSibling := deployment != "" && other.Namespace == pod.Namespace && workload.DeploymentOf(other) == deployment
+		if !isSibling || other.Labels[hash] == pod.Labels[hash] || other.Spec.NodeName == "" || podstatus.Ended(other) {
 			continue
 		}
 		if other.DeletionTimestamp != nil {
@@ -83,12 +75,6 @@ func (a *Answer) rolloutText() string {
 		return ""
 	}
 	return rolloutAdvice(a.deployment, a.Predecessor, "GPU")
-}
-
-// DeploymentOf returns the name of a pod's Deployment, if it has one.
-func DeploymentOf(pod *corev1.Pod) string {
-	name, _ := revisionOf(pod)
-	return name
 }
 
 // rolloutAdvice is about a GPU or a quota that an old pod holds. The Deployment is nil if it is not known.

@@ -46,3 +46,17 @@ func (a *Answer) stuckText() string {
 	return fmt.Sprintf("A terminating pod on %s is more than five minutes past its grace period, so waiting for it may not help. "+
 		"Ask your administrator to run `apportion doctor %[1]s`.", a.stuckOn)
 }
+
+// OnDeadNode reports whether a deleted pod has not ended because its node does not report. Where the node
+// is not known, the sign is that Kubernetes has deleted the pod for a taint of the node.
+func OnDeadNode(pod *corev1.Pod, nodes []*corev1.Node, now time.Time) bool {
+	if !podstatus.Abandoned(pod, now) {
+		return false
+	}
+	if node := named(nodes, pod.Spec.NodeName); node != nil {
+		return !podstatus.NodeReady(node)
+	}
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.DisruptionTarget && c.Reason == "DeletionByTaintManager"
+	})
+}

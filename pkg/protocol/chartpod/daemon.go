@@ -7,31 +7,17 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // SettleTime is how long a container that was restarted must run before it counts as recovered.
 // A crash loop is ready for a moment after each restart.
 const SettleTime = 2 * time.Minute
 
-// ReadyNodes has [NodeReady] of each node, by its name.
-func ReadyNodes(nodes []*corev1.Node) map[string]bool {
-	ready := map[string]bool{}
-	for _, node := range nodes {
-		ready[node.Name] = NodeReady(node)
-	}
-	return ready
-}
-
-// NodeReady reports whether a node's kubelet reports, so that the status of its pods is current.
-func NodeReady(node *corev1.Node) bool {
-	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-	})
-}
-
 // WhyNotRunning is empty if the container is ready in one of pods, which are the daemon's pods on the node.
 func WhyNotRunning(node *corev1.Node, pods []*corev1.Pod, container string) string {
-	if !NodeReady(node) {
+	if !podstatus.NodeReady(node) {
 		return "the Node is not ready; see whether its kubelet runs and reaches the API server"
 	}
 	var reasons []string

@@ -1,5 +1,5 @@
-// Package podevent names the Events that the kubelet plugin writes about pods, and that other programs
-// read. docs/reference/events.md says what each means.
+// Package podevent names the Events that one program of Apportion writes about pods, and that another
+// reads. docs/reference/events.md says what each means.
 package podevent
 
 // The reasons of the Events.
@@ -8,6 +8,11 @@ const (
 	OverrunKilled         = "OverrunKilled"
 	NeighborOverrun       = "NeighborOverrun"
 	HostProcessUsesMemory = "HostProcessUsesMemory"
-	GPUProblem            = "GPUProblem"
 	MPSDaemonEnded        = "MPSDaemonEnded"
+	Preempted             = "Preempted"
+	Defragmenting         = "Defragmenting"
+	ApplicationError      = "ApplicationError"
+	// GPUProblem does not say how grave the problem is, so GPUUnhealthy accompanies it for a fault.
+	GPUProblem   = "GPUProblem"
+	GPUUnhealthy = "GPUUnhealthy"
 )

@@ -28,7 +28,7 @@ func (d AbandonedPods) Add(pod *corev1.Pod, now time.Time) {
 // Advice has two sentences, without the last period, for each node whose pods take room in one of the
 // quotas. On a node that is known to be ready, something else keeps a pod from ending.
 // kubectl is that program with its flags.
-func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]bool, kubectl string) (advice []string) {
+func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, nodes []*corev1.Node, kubectl string) (advice []string) {
 	limited := map[string]bool{}
 	for _, quota := range quotas {
 		for key := range quota.Spec.Hard {
@@ -45,7 +45,8 @@ func (d AbandonedPods) Advice(quotas []*corev1.ResourceQuota, ready map[string]b
 				pods = append(pods, pod.Namespace+"/"+pod.Name)
 			}
 		}
-		if len(pods) == 0 || ready[name] {
+		ready := slices.ContainsFunc(nodes, func(node *corev1.Node) bool { return node.Name == name && podstatus.NodeReady(node) })
+		if len(pods) == 0 || ready {
 			continue
 		}
 

@@ -30,7 +30,11 @@ func TestTheRemedyForADeadNodeNeedsAQuotaAndAnAbandonedPod(t *testing.T) {
 		holders := AbandonedPods{}
 		holders.Add(pod, deleted.Add(test.after))
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{test.key: {}}}}
-		got := strings.Join(holders.Advice([]*corev1.ResourceQuota{quota}, map[string]bool{"c": test.ready}, "kubectl"), "")
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+		if test.ready {
+			node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+		}
+		got := strings.Join(holders.Advice([]*corev1.ResourceQuota{quota}, []*corev1.Node{node}, "kubectl"), "")
 
 		for _, phrase := range []string{"team/hub", "Only if that machine is off", "kubectl taint node c node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"} {
 			if strings.Contains(got, phrase) != test.named {

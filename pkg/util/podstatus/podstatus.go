@@ -32,6 +32,13 @@ func Unready(pod *corev1.Pod) bool {
 	})
 }
 
+// NodeReady reports whether a node's kubelet reports, so that the status of its pods is current.
+func NodeReady(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
+}
+
 // Replaceable reports whether deleting a pod loses no work, and yields a new pod with other devices.
 // A claim that the pod names keeps its devices, since the new pod reserves it before the old pod is gone.
 func Replaceable(pod *corev1.Pod) bool {

@@ -14,12 +14,11 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/podevent"
 	"apportion.dev/apportion/pkg/util/eviction"
 )
 
 const (
-	// reasonMoved is the reason of the Event on a pod that is evicted.
-	reasonMoved = "Defragmenting"
 	// evictTime is how long the API server may take for an eviction. GPUs are closed for longer.
 	evictTime = 20 * time.Second
 	// maxChecks is how often the GPUs to close may turn out to be others than those that were closed.
@@ -158,7 +157,7 @@ func (r *run) record(ctx context.Context, pod *corev1.Pod, step defrag.Step) {
 	_, err := r.client.CoreV1().Events(pod.Namespace).Create(ctx, &corev1.Event{
 		ObjectMeta:     metav1.ObjectMeta{Namespace: pod.Namespace, Name: fmt.Sprintf("%s.%x", pod.UID, now.UnixNano())},
 		InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
-		Type:           corev1.EventTypeNormal, Reason: reasonMoved, Message: "Evicted by apportion defrag to " + why,
+		Type:           corev1.EventTypeNormal, Reason: podevent.Defragmenting, Message: "Evicted by apportion defrag to " + why,
 		Source: corev1.EventSource{Component: "apportion-defrag"}, FirstTimestamp: now, LastTimestamp: now, Count: 1,
 	}, metav1.CreateOptions{})
 	if err != nil {

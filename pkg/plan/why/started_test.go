@@ -1,0 +1,192 @@
+package why_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
+	"apportion.dev/apportion/pkg/util/workload"
+)
+
+// fact changes a history whose first pod is the one in question.
+type fact func(*why.History)
+
+var today = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+
+func ago(d time.Duration) metav1.Time { return metav1.NewTime(today.Add(-d)) }
+
+func podOfJob(job, name string, age time.Duration) fact {
+	return func(h *why.History) {
+		h.Pods = append(h.Pods, &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{
+				Namespace: "ml", Name: name, UID: types.UID(name), CreationTimestamp: ago(age),
+				OwnerReferences: []metav1.OwnerReference{{APIVersion: "batch/v1", Kind: "Job", Name: job, Controller: new(true)}},
+			},
+			Spec:   corev1.PodSpec{NodeName: "a", ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu"}}},
+			Status: corev1.PodStatus{Phase: corev1.PodRunning},
+		})
+	}
+}
+
+func eventOf(kind, name, reason string, age time.Duration) fact {
+	return func(h *why.History) {
+		h.Events = append(h.Events, &corev1.Event{
+			InvolvedObject: corev1.ObjectReference{Kind: kind, Name: name, UID: types.UID(name)},
+			Reason:         reason, Message: fmt.Sprint("message ", len(h.Events)), FirstTimestamp: ago(age), LastTimestamp: ago(age),
+		})
+	}
+}
+
+func hadEvent(reason string, age time.Duration) fact {
+	return eventOf("Pod", "train-x7k2p", reason, age)
+}
+
+func exited(reason string, age time.Duration) fact {
+	return func(h *why.History) {
+		status := &h.Pods[0].Status
+		end := &corev1.ContainerStateTerminated{ExitCode: 1, Reason: reason, FinishedAt: ago(age)}
+		status.Phase = corev1.PodFailed
+		status.ContainerStatuses = append(status.ContainerStatuses, corev1.ContainerStatus{Name: "main", State: corev1.ContainerState{Terminated: end}})
+	}
+}
+
+func deletedOnNode(ready corev1.ConditionStatus) fact {
+	return func(h *why.History) {
+		h.Pods[0].DeletionTimestamp = new(ago(6 * time.Minute))
+		h.Pods[0].DeletionGracePeriodSeconds = new(int64(30))
+		h.Nodes = []*corev1.Node{{
+			ObjectMeta: metav1.ObjectMeta{Name: "a"},
+			Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready}}},
+		}}
+	}
+}
+
+func historyWith(facts ...fact) why.History {
+	h := why.History{Input: &simulate.Input{}, Namespace: "ml", Of: workload.Parse("job/train"), Events: []*corev1.Event{}, Now: today}
+	podOfJob("train", "train-x7k2p", time.Hour)(&h)
+	for _, add := range facts {
+		add(&h)
+	}
+	return h
+}
+
+func TestTheFirstSentenceAboutAPodThatHasStarted(t *testing.T) {
+	const (
+		minute = time.Minute
+		pod    = "Pod ml/train-x7k2p "
+
+		nothing     = "Nothing is known to have happened to the GPUs of pod ml/train-x7k2p."
+		unexplained = pod + "has failed, and nothing is known to have happened to its GPUs before that."
+		ram         = pod + "ran out of RAM, not of GPU memory."
+		fault       = pod + "has had a fault of its GPU."
+		preempted   = pod + "was evicted for a pod with a higher priority."
+		killed      = pod + "lost a process, which took more GPU memory than the pod's share."
+		neighbor    = "another pod took memory of its GPU without a right to it."
+		program     = "a program, its own or a neighbor's, caused an error on its GPU."
+	)
+	gone := func(h *why.History) { h.Pods = h.Pods[1:] }
+	forbidden := func(h *why.History) { h.Events = nil }
+	repeated := func(h *why.History) { h.Events[0].LastTimestamp = ago(0) }
+	recovered := func(h *why.History) {
+		h.Pods[0].Status.Phase = corev1.PodRunning
+		h.Pods[0].Status.ContainerStatuses[0].Ready = true
+	}
+	evicted := func(h *why.History) { h.Pods[0].Status.Reason = "Evicted" }
+	succeeded := func(h *why.History) { h.Pods[0].Status.Phase = corev1.PodSucceeded }
+	crashed := exited("Error", 5*minute)
+
+	// Neighboring rows mostly differ in one fact. Without a sentence, there is no answer.
+	for _, test := range []struct {
+		name     string
+		facts    []fact
+		want     string
+		troubled bool
+	}{
+		{"healthy", nil, nothing, false},
+		{"healthy, Events forbidden", []fact{forbidden}, "What has happened to the GPUs of pod ml/train-x7k2p is not known, because you may not list Events.", false},
+		{"crashed", []fact{crashed}, unexplained, true},
+		{"crashed, Events forbidden", []fact{crashed, forbidden}, pod + "has failed, and whether its GPUs had a part in that is not known, because you may not list Events.", true},
+		{"crashed and recovered", []fact{crashed, recovered}, nothing, false},
+
+		{"healthy beside an overrun", []fact{hadEvent("NeighborOverrun", 9*minute)}, pod + "is not failing, although " + neighbor, false},
+		{"crashed after an overrun", []fact{hadEvent("NeighborOverrun", 9*minute), crashed}, pod + "failed after " + neighbor, true},
+		{"crashed amid a repeated overrun", []fact{hadEvent("NeighborOverrun", 9*minute), repeated, crashed}, pod + "failed after " + neighbor, true},
+		{"crashed before an overrun", []fact{hadEvent("NeighborOverrun", 4*minute), crashed}, unexplained, true},
+		{"out of RAM after an overrun", []fact{hadEvent("NeighborOverrun", 9*minute), exited("OOMKilled", 5*minute)}, ram, true},
+		{"out of RAM in the second container", []fact{crashed, exited("OOMKilled", 5*minute)}, ram, true},
+		{"out of RAM, Events forbidden", []fact{exited("OOMKilled", 5*minute), forbidden}, ram, true},
+		{"evicted by the kubelet after an overrun", []fact{hadEvent("NeighborOverrun", 9*minute), crashed, evicted}, pod + "has failed with the reason Evicted.", true},
+		{"crashed beside a host's process", []fact{hadEvent("HostProcessUsesMemory", 9*minute), crashed}, pod + "failed after a process outside any pod took memory of its GPU.", true},
+
+		{"healthy after a program's Xid", []fact{hadEvent("ApplicationError", 9*minute)}, pod + "is not failing, although " + program, false},
+		{"crashed after a program's Xid", []fact{hadEvent("ApplicationError", 9*minute), crashed}, pod + "failed after " + program, true},
+		{"a fault", []fact{hadEvent("GPUProblem", 9*minute), hadEvent("GPUUnhealthy", 9*minute)}, fault, true},
+		{"a report of unknown gravity", []fact{hadEvent("GPUProblem", 9*minute)}, pod + "has a report about its GPU, and it is not known whether that is a fault.", true},
+		{"a fault, then a program's Xid", []fact{hadEvent("GPUUnhealthy", 9*minute), hadEvent("ApplicationError", minute)}, fault, true},
+		{"crashed after a fault", []fact{hadEvent("GPUUnhealthy", 9*minute), crashed}, fault, true},
+		{"crashed just before a fault was noticed", []fact{hadEvent("GPUUnhealthy", 5*minute-5*time.Second), crashed}, fault, true},
+		{"crashed before a fault", []fact{hadEvent("GPUUnhealthy", minute), crashed}, unexplained, true},
+		{"out of RAM after a fault", []fact{hadEvent("GPUUnhealthy", 9*minute), exited("OOMKilled", 5*minute)}, ram, true},
+		{"without its MPS daemon", []fact{hadEvent("MPSDaemonEnded", minute)}, pod + "has lost its MPS daemon.", true},
+
+		{"overruns beside an overrun", []fact{hadEvent("MemoryOverrun", 9*minute), hadEvent("NeighborOverrun", minute)}, pod + "has used more GPU memory than its share.", true},
+		{"killed for its overrun", []fact{hadEvent("MemoryOverrun", 9*minute), hadEvent("OverrunKilled", 5*minute), crashed}, killed, true},
+		{"a replica has a later, milder Event", []fact{hadEvent("OverrunKilled", 9*minute), podOfJob("train", "train-bbbbb", 30*minute), eventOf("Pod", "train-bbbbb", "MemoryOverrun", minute)}, killed, true},
+
+		{"preempted and ending", []fact{hadEvent("Preempted", minute)}, preempted, true},
+		{"preempted while crashing", []fact{hadEvent("Preempted", minute), crashed}, preempted, true},
+		{"preempted and gone", []fact{hadEvent("Preempted", 9*minute), gone}, preempted, true},
+		{"preempted, and a replica runs", []fact{hadEvent("Preempted", 9*minute), gone, podOfJob("train", "train-bbbbb", time.Hour)}, "Nothing is known to have happened to the GPUs of pod ml/train-bbbbb.", false},
+		{"preempted, and its replacement has succeeded", []fact{hadEvent("Preempted", 9*minute), gone, podOfJob("train", "train-bbbbb", 8*minute), succeeded}, "Nothing is known to have happened to the GPUs of pod ml/train-bbbbb.", false},
+		{"gone after a dry run", []fact{hadEvent("WouldPreempt", minute), gone}, "", false},
+		{"gone after a neighbor's overrun", []fact{hadEvent("NeighborOverrun", minute), gone}, "", false},
+		{"another Job's pod is gone", []fact{eventOf("Pod", "train-2-x7k2p", "OverrunEvicted", minute), gone}, "", false},
+		{"another Job's pod has a similar name", []fact{gone, podOfJob("other", "train-bbbbb", time.Hour), eventOf("Pod", "train-bbbbb", "OverrunKilled", minute)}, "", false},
+
+		{"refused", []fact{eventOf("Job", "train", "FailedCreate", minute)}, "Job ml/train cannot create a pod.", true},
+		{"refused long ago", []fact{eventOf("Job", "train", "FailedCreate", 30*minute)}, nothing, false},
+		{"another Job is refused", []fact{eventOf("Job", "train-2", "FailedCreate", minute)}, nothing, false},
+		{"deleted on a dead node", []fact{deletedOnNode(corev1.ConditionUnknown)}, pod + "cannot end, because its node a seems to be dead.", true},
+		{"deleted on a ready node", []fact{deletedOnNode(corev1.ConditionTrue)}, nothing, false},
+	} {
+		answer, troubled := why.AfterStart(historyWith(test.facts...))
+		got := ""
+		if answer != nil {
+			got = strings.TrimSpace(strings.SplitAfter(answer.Text().Summary, ". ")[0])
+		}
+		if got != test.want || troubled != test.troubled {
+			t.Errorf("%s: got %q and trouble %v, want %q and %v", test.name, got, troubled, test.want, test.troubled)
+		}
+	}
+}
+
+func TestAMilderReportOfOneReasonDoesNotHideAnEarlierOne(t *testing.T) {
+	answer, _ := why.AfterStart(historyWith(hadEvent("GPUProblem", time.Minute), hadEvent("GPUProblem", time.Second)))
+	if got := answer.Text().Asks; !strings.Contains(got, "message 0") || !strings.Contains(got, "message 1") {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestARefusedWorkloadLearnsOfADeadNodeThatHoldsItsQuota(t *testing.T) {
+	for ready, want := range map[corev1.ConditionStatus]bool{corev1.ConditionUnknown: true, corev1.ConditionTrue: false} {
+		h := historyWith(deletedOnNode(ready), eventOf("Job", "train", "FailedCreate", time.Minute))
+		h.Quotas = []*corev1.ResourceQuota{{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "ml"},
+			Spec:       corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{"requests.nvidia.com/gpu": {}}},
+		}}
+
+		answer, _ := why.AfterStart(h)
+		advised := slices.ContainsFunc(answer.Text().Obstacles, func(s why.Sentence) bool { return strings.Contains(s.Text, "kubectl taint node a") })
+		if advised != want {
+			t.Errorf("with Ready=%s, got %+v", ready, answer.Text())
+		}
+	}
+}
