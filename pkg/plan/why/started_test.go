@@ -152,6 +152,7 @@ func TestTheFirstSentenceAboutAPodThatHasStarted(t *testing.T) {
 		{"another Job's pod has a similar name", []fact{gone, podOfJob("other", "train-bbbbb", time.Hour), eventOf("Pod", "train-bbbbb", "OverrunKilled", minute)}, "", false},
 
 		{"refused", []fact{eventOf("Job", "train", "FailedCreate", minute)}, "Job ml/train cannot create a pod.", true},
+		{"refused, and has created a pod since", []fact{eventOf("Job", "train", "FailedCreate", 2*minute), podOfJob("train", "train-bbbbb", minute)}, "Nothing is known to have happened to the GPUs of pod ml/train-bbbbb.", false},
 		{"refused long ago", []fact{eventOf("Job", "train", "FailedCreate", 30*minute)}, nothing, false},
 		{"another Job is refused", []fact{eventOf("Job", "train-2", "FailedCreate", minute)}, nothing, false},
 		{"deleted on a dead node", []fact{deletedOnNode(corev1.ConditionUnknown)}, pod + "cannot end, because its node a seems to be dead.", true},
