@@ -84,7 +84,8 @@ func TestAnObjectThatAsksForGPUsAndIsNotPlannedFailsTheCommand(t *testing.T) {
 		harmless = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {requests.nvidia.com/gpu: 4}}}\n---\n" +
 			"{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c}]}}\n"
 		workflow = "---\n{apiVersion: argoproj.io/v1alpha1, kind: Workflow, metadata: {generateName: w-}, spec: {templates: [{container: {resources: {limits: {nvidia.com/gpu: 1}}}}]}}\n"
-		line     = "\nNOT PLANNED: Workflow default/w-: it asks for nvidia.com/gpu, but the pods of this kind cannot be predicted: specify them as Pods\n"
+		line     = "\nNOT PLANNED: Workflow default/w-: it asks for nvidia.com/gpu, but the planner does not know the kind " +
+			`"Workflow" with the apiVersion "argoproj.io/v1alpha1": check the spelling of both, or specify its pods as Pods` + "\n"
 	)
 	if code, _, stderr := simulateWorkloads(t, harmless); code != 0 {
 		t.Errorf("harmless objects: exit %d, %s", code, stderr)

@@ -129,7 +129,10 @@ var files = map[string]struct {
 	"merges of several":    {text: pod("a") + "x:\n- &c {name: one}\n- &d {name: two, image: i}\n- <<: [*c, *d]\n", objects: 1},
 	"key before a merge":   {pod("a") + "x:\n- &c {name: one}\n- name: two\n  <<: *c\n", 1, `f: line 7: key "name" is replaced by the merge on line 8`},
 	"label twice":          {"# c\n" + pod("a") + "  labels:\n    app: x\n    app: z\n", 1, `f: line 7: key "app" appears again on line 8`},
-	"separator forgotten":  {pod("a") + pod("b"), 1, `f: line 1: key "apiVersion" appears again on line 5`},
+	"separator forgotten":  {pod("a") + pod("b"), 1, "f: line 5 starts another object, so the one before it does not count: put a line with --- between objects"},
+	"forgotten later":      {pod("a") + "---\n" + pod("b") + pod("c"), 2, "f: line 10 starts another object"},
+	"kind twice":           {pod("a") + "kind: Pod\n", 1, `f: line 2: key "kind" appears again on line 5`},
+	"dash forgotten":       {pod("a") + "x:\n- apiVersion: v1\n  kind: A\n  apiVersion: v1\n  kind: B\n", 1, `f: line 6: key "apiVersion" appears again on line 8`},
 	"text after the end":   {pod("a") + "...\n" + pod("b"), 1, "f: the document that starts on line 1 is followed by text that does not count"},
 	"JSON after a comment": {"# c\n" + jsonPod("a") + "\n" + jsonPod("b"), 1, "f: the document that starts on line 2 is followed by"},
 	"dump": {

@@ -150,6 +150,9 @@ func lostKeys(text []byte, line int) (warnings []string) {
 		if n.Kind != yamlv3.MappingNode {
 			continue
 		}
+		if at := secondObject(n); at > 0 && n == root.Content[0] {
+			return []string{fmt.Sprintf("line %d starts another object, so the one before it does not count: put a line with --- between objects", at+line-1)}
+		}
 		lines := map[string]int{}
 		for pair := range slices.Chunk(n.Content, 2) {
 			key, at := pair[0].Value, pair[0].Line+line-1
@@ -168,6 +171,21 @@ func lostKeys(text []byte, line int) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// secondObject is the line of the first repeated key of a mapping that has apiVersion and kind twice, or 0.
+func secondObject(n *yamlv3.Node) (line int) {
+	counts := map[string]int{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		counts[pair[0].Value]++
+		if line == 0 && counts[pair[0].Value] > 1 {
+			line = pair[0].Line
+		}
+	}
+	if counts["apiVersion"] < 2 || counts["kind"] < 2 {
+		return 0
+	}
+	return line
 }
 
 // keysOf are the keys that the value of a merge key brings.

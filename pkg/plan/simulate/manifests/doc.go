@@ -12,8 +12,8 @@
 // An unknown field is only a warning in an object with uid and resourceVersion.
 //
 // An object that appears twice is an error, except for equal copies of a Namespace, class, claim
-// template, volume or volume claim. So is a negative amount or count, or a fraction of an extended
-// resource. A request for an extended resource without an equal limit is an error in Kubernetes'
-// own workloads, which the API server would reject. It is a warning for other pods, because a
-// LimitRange or a controller may add the limit.
+// template, volume or volume claim. So is an invalid name, a negative amount or count, or a fraction
+// of an extended resource. A request for an extended resource without an equal limit is an error in
+// Kubernetes' own workloads, which the API server would reject. It is a warning for other pods,
+// because a LimitRange or a controller may add the limit.
 package manifests

@@ -92,6 +92,8 @@ func (o *Objects) keep(object runtime.Object, where, namespace string) error {
 	}
 	if namespaced {
 		o.inNamespace(meta, namespace)
+	} else {
+		meta.SetNamespace("") // The API server ignores it.
 	}
 	if err := o.register(meta, kind, where); err != nil || workload == nil {
 		return err
@@ -111,12 +113,15 @@ func (o *Objects) inNamespace(meta metav1.Object, byDefault string) {
 	}
 }
 
-// register makes sure that an object has a name of its own. One with generateName gets a name that
+// register makes sure that an object has a valid name of its own. One with generateName gets a name that
 // the API server might give it.
 func (o *Objects) register(meta metav1.Object, kind, where string) error {
 	scope := kind + " " + meta.GetNamespace() + "/"
 	if meta.GetName() == "" && meta.GetGenerateName() == "" {
 		return fmt.Errorf("%s: %s without a name: set metadata.name", where, kind)
+	}
+	if err := checkName(meta); err != nil {
+		return fmt.Errorf("%s: the API server would reject this %s: %w", where, kind, err)
 	}
 	if o.generated == nil {
 		o.generated = map[string]int{}

@@ -91,9 +91,9 @@ func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where,
 }
 
 // makePods makes the pods of all workloads, except those that are in the files.
-func (o *Objects) makePods(ctx context.Context) error {
+func (o *Objects) makePods(ctx context.Context, kindsFlag string) error {
 	result, err := workloads.Expand(ctx, &workloads.Input{
-		Objects: o.workloads, Pods: o.Pods, Described: o.described, Decode: decodeInto,
+		Objects: o.workloads, Pods: o.Pods, Described: o.described, DescribeFlag: kindsFlag, Decode: decodeInto,
 		Check: func(w *workloads.Object, more, total int64) error {
 			return o.checkPods(w.Where+": "+w.String(), more, total)
 		},

@@ -289,18 +289,24 @@ func TestAMissingReplicaHasTheHashOfTheOthers(t *testing.T) {
 }
 
 func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
-	const unknown = ", but the pods of this kind cannot be predicted: specify them as Pods"
+	unknown := func(kind, version string) string {
+		return `, but the planner does not know the kind "` + kind + `" with the apiVersion "` + version + `": check the spelling of both, or specify its pods as Pods`
+	}
+	workflow := unknown("Workflow", "argoproj.io/v1alpha1")
+	widget := unknown("Widget", "example.com/v1")
 	class := object("resource.k8s.io/v1 DeviceClass", "c", "spec: {extendedResourceName: example.com/card}")
 	for text, want := range map[string]string{
-		object("Workflow", "w", "spec: {templates: [{container: {resources: ASK1}}]}"):                                                 "it asks for nvidia.com/gpu" + unknown,
-		object("Workflow", "w", `spec: {podSpecPatch: '{"containers": [{"resources": {"limits": {"nvidia.com/gpu": "{{n}}"}}}]}'}`):    "it asks for nvidia.com/gpu" + unknown,
-		object("Widget", "w", "spec: {resources: {nvidia.com/mig-1g.10gb: 1}}"):                                                        "it asks for nvidia.com/mig-1g.10gb" + unknown,
-		object("Widget", "w", "spec: {limits: {deviceclass.resource.kubernetes.io/c: 1}}"):                                             "it asks for deviceclass.resource.kubernetes.io/c" + unknown,
-		object("Widget", "w", "spec: {limits: {example.com/card: 1}}") + class:                                                         "it asks for example.com/card" + unknown,
-		object("Widget", "w", `spec: {resources: {limits: {gpu: "1"}}}`):                                                               "it asks for gpu" + unknown,
-		object("Widget", "w", "spec: {resourceClaims: [{name: g, resourceClaimTemplateName: t}]}"):                                     "it asks for a claim" + unknown,
-		object("sparkoperator.k8s.io/v1beta2 SparkApplication", "w", "spec: {executor: {gpu: {name: nvidia.com/gpu, quantity: 1}}}"):   "it asks for nvidia.com/gpu" + unknown,
-		object("apps.kruise.io/v1beta1 StatefulSet", "w", "spec: {template: GPU1}"):                                                    "it asks for nvidia.com/gpu" + unknown + ", or describe the kind with --workload-kinds",
+		object("Workflow", "w", "spec: {templates: [{container: {resources: ASK1}}]}"):                                                 "it asks for nvidia.com/gpu" + workflow,
+		object("Workflow", "w", `spec: {podSpecPatch: '{"containers": [{"resources": {"limits": {"nvidia.com/gpu": "{{n}}"}}}]}'}`):    "it asks for nvidia.com/gpu" + workflow,
+		object("Widget", "w", "spec: {resources: {nvidia.com/mig-1g.10gb: 1}}"):                                                        "it asks for nvidia.com/mig-1g.10gb" + widget,
+		object("Widget", "w", "spec: {limits: {deviceclass.resource.kubernetes.io/c: 1}}"):                                             "it asks for deviceclass.resource.kubernetes.io/c" + widget,
+		object("Widget", "w", "spec: {limits: {example.com/card: 1}}") + class:                                                         "it asks for example.com/card" + widget,
+		object("Widget", "w", `spec: {resources: {limits: {gpu: "1"}}}`):                                                               "it asks for gpu" + widget,
+		object("Widget", "w", "spec: {resourceClaims: [{name: g, resourceClaimTemplateName: t}]}"):                                     "it asks for a claim" + widget,
+		object("sparkoperator.k8s.io/v1beta2 SparkApplication", "w", "spec: {executor: {gpu: {name: nvidia.com/gpu, quantity: 1}}}"):   "it asks for nvidia.com/gpu" + unknown("SparkApplication", "sparkoperator.k8s.io/v1beta2"),
+		object("apps.kruise.io/v1beta1 StatefulSet", "w", "spec: {template: GPU1}"):                                                    "it asks for nvidia.com/gpu" + unknown("StatefulSet", "apps.kruise.io/v1beta1"),
+		object("apps.k8s.io/v1 Deployment", "w", "spec: {template: GPU1}"):                                                             "it asks for nvidia.com/gpu" + unknown("Deployment", "apps.k8s.io/v1"),
+		object("apps/v1 Deplyomnt", "w", "spec: {template: GPU1}"):                                                                     "it asks for nvidia.com/gpu" + unknown("Deplyomnt", "apps/v1"),
 		object("TrainJob", "w", "spec: {runtimeRef: {name: torch}}"):                                                                   "its pods depend on ClusterTrainingRuntime torch, which is not among the files: add it",
 		object("Rollout", "w", "spec: {workloadRef: {kind: Deployment, name: d}}"):                                                     "its pods depend on Deployment d, which is not among the files: add it",
 		object("LLMInferenceService", "w, annotations: {serving.kserve.io/exp-dra-device-class: c}", "spec: {}"):                       "its claims come from experimental annotations: specify resourceClaims in its template instead",

@@ -40,6 +40,8 @@ type Input struct {
 	Pods []*corev1.Pod
 	// Described are further kinds of workloads.
 	Described []Description
+	// DescribeFlag is the flag with which the user can describe a kind, if there is one.
+	DescribeFlag string
 	// Decode reads JSON, and skips fields that it does not know.
 	Decode func(data []byte, into any) error
 	// Check may refuse so many more pods of an object, with which there are total pods.
@@ -74,7 +76,8 @@ type Skipped struct {
 // expansion is the state of one call of [Expand].
 type expansion struct {
 	*index
-	ctx context.Context
+	ctx          context.Context
+	describeFlag string
 	// made are the pods that each workload answers for.
 	made map[*Object][]*corev1.Pod
 	// active are the objects that own a pod or a workload; delegated those that a workload stands for.
@@ -96,7 +99,7 @@ type missingPods struct {
 
 // Expand makes the pods of all workloads. Errors name the object and its place.
 func Expand(ctx context.Context, in *Input) (*Result, error) {
-	e := &expansion{index: newIndex(in), ctx: ctx, made: map[*Object][]*corev1.Pod{}, active: map[*Object]bool{}, delegated: map[*Object]bool{}}
+	e := &expansion{index: newIndex(in), ctx: ctx, describeFlag: in.DescribeFlag, made: map[*Object][]*corev1.Pod{}, active: map[*Object]bool{}, delegated: map[*Object]bool{}}
 	e.findOwners(in)
 	var all []planned
 	readings := map[*Object]*reading{}
@@ -243,9 +246,10 @@ func (e *expansion) noteSkipped(o *Object, r *reading) {
 		skipped.Reason = `its chart is not rendered: specify the output of "helm template"`
 		skipped.Unknown = true
 	case !known:
-		skipped.Reason, skipped.Unknown = "the pods of this kind cannot be predicted: specify them as Pods", true
-		if o.podSpecs() > 0 {
-			skipped.Reason += ", or describe the kind with --workload-kinds"
+		skipped.Reason = fmt.Sprintf("the planner does not know the kind %.63q with the apiVersion %.253q: check the spelling of both, or specify its pods as Pods", o.Kind, o.APIVersion)
+		skipped.Unknown = true
+		if e.describeFlag != "" && o.podSpecs() > 0 {
+			skipped.Reason += ", or describe the kind with " + e.describeFlag
 		}
 	case k.pods == nil && e.used[o]:
 		return
