@@ -40,6 +40,10 @@ type scene struct {
 	axe    browser.Axe
 	client *fake.Clientset
 	url    string
+	// refusal is an HTTP status that the test provokes, and that the console therefore shows.
+	refusal string
+	// before, if not nil, sees each request first, and says whether the server is to answer it.
+	before func(http.ResponseWriter, *http.Request) bool
 }
 
 // TestPendingPods needs chromium and npm, and no cluster.
@@ -60,13 +64,18 @@ func TestPendingPods(t *testing.T) {
 		{"marks and keys", marksAndKeys}, {"the cluster changes", clusterChanges}, {"a tenant", tenant}, {"many victims with long names", manyVictims},
 		{"no room", noRoom}, {"reserved and being emptied", reservedAndEmptied}, {"free in pieces", freeInPieces}, {"what if", whatIf}, {"a thousand nodes", thousandNodes},
 		{"an old answer", oldAnswer}, {"a holder becomes overdue", becomesOverdue}, {"exact names", exactNames}, {"narrow and wide windows", windows},
+		{"mistakes in manifests", mistakes}, {"reload and clear", reloadAndClear}, {"a search for a pending pod", searchForPending}, {"signing in", signingIn},
+		{"a hung server", hungServer}, {"the reason comes first", reasonFirst}, {"focus after a drain", focusAfterDrain},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			before, _ := page.Seen()
 			s := &scene{T: t, page: page, axe: axe}
 			test.run(s)
-			if console, _ := page.Seen(); len(console) > len(before) {
-				t.Errorf("the console has %q", console[len(before):])
+			console, _ := page.Seen()
+			for _, line := range console[len(before):] {
+				if s.refusal == "" || !strings.Contains(line, s.refusal) {
+					t.Errorf("the console has %q", line)
+				}
 			}
 		})
 	}
@@ -92,7 +101,12 @@ func (s *scene) serve(objects []runtime.Object, sees gpumap.Viewer, view string)
 	url, ended := make(chan string), make(chan error, 1)
 	go func() {
 		ended <- feed.Run(ctx, options, func(ctx context.Context, f *feed.Feed) error {
-			web := httptest.NewServer(server.Handler(f, func(*http.Request) (gpumap.Viewer, error) { return sees, nil }, nil))
+			handler := server.Handler(f, func(*http.Request) (gpumap.Viewer, error) { return sees, nil }, nil)
+			web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if s.before == nil || s.before(w, r) {
+					handler.ServeHTTP(w, r)
+				}
+			}))
 			defer web.Close()
 			defer web.CloseClientConnections()
 			url <- web.URL
@@ -114,7 +128,7 @@ func (s *scene) serve(objects []runtime.Object, sees gpumap.Viewer, view string)
 		}
 	})
 	s.must(chromedp.Do(s.page, chromedp.Navigate(s.url+"/?"+view)))
-	s.until("$('.figures')")
+	s.until("$('.figures, .sign-in')")
 }
 
 func (s *scene) until(expression string, values ...any) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -43,14 +44,31 @@ type Answer struct {
 	// Alike is how many other pods it applies to.
 	Alike int      `json:"alike,omitempty"`
 	Text  why.Text `json:"text"`
+	// Pasted says that it applies to a pod of the manifests. Such answers come first.
+	Pasted bool `json:"pasted,omitempty"`
 }
 
 // AddAnswers adds the first answers about the pods of an input that a viewer may see.
-func (w *WhatIf) AddAnswers(in *simulate.Input, answers []*why.Answer, sees Viewer) {
-	namespaces := NamespacesOf(in)
+func (w *WhatIf) AddAnswers(in *simulate.Input, answers []*why.Answer, pasted []*corev1.Pod, sees Viewer) {
+	names := map[PodName]bool{}
+	for _, pod := range pasted {
+		names[PodName{pod.Namespace, pod.Name}] = true
+	}
+
+	var own, others []*why.Answer
 	for _, a := range answers {
+		isPasted := func(name string) bool { return names[PodName{a.Namespace, name}] }
+		if isPasted(a.Name) || slices.ContainsFunc(a.Alike, isPasted) {
+			own = append(own, a)
+		} else {
+			others = append(others, a)
+		}
+	}
+
+	namespaces := NamespacesOf(in)
+	for i, a := range slices.Concat(own, others) {
 		if sees(a.Namespace) && len(w.Answers) < maxAnswers {
-			w.Answers = append(w.Answers, Answer{PodName{a.Namespace, a.Name}, len(a.Alike), namespaces.textFor(a, sees)})
+			w.Answers = append(w.Answers, Answer{PodName{a.Namespace, a.Name}, len(a.Alike), namespaces.textFor(a, sees), i < len(own)})
 		}
 	}
 }

@@ -20,6 +20,18 @@ test('a view survives its URL, which has only what differs', () => {
   assert.equal(logic.formatView(view), '?q=a+%26+b&group=zone');
 });
 
+test('a token may come in the printed address', () => {
+  for (const [text, want] of Object.entries({' abc ': 'abc', 'http://127.0.0.1:8080/#token=abc\n': 'abc', 'a.b-c_d=': 'a.b-c_d=', ' ': ''})) {
+    assert.equal(logic.tokenOf(text), want, text);
+  }
+});
+
+test('a search finds a pending pod by a part of its name, or by all of it', () => {
+  for (const [search, want] of Object.entries({'q=tra': true, 'q="train"': true, 'q="vision/train"': true, 'q="tra"': false, 'q=train&namespace=speech': false})) {
+    assert.equal(room.passesFilters(logic.parseView(search), {namespace: 'vision', name: 'train'}), want, search);
+  }
+});
+
 test('filters and groups', () => {
   for (const [search, want] of Object.entries({
     '': 'n2,n9 n10', 'group=zone': 'n9,n10|n2', 'namespace=team': 'n10', 'product=H100': 'n9', 'state=idle': 'n10', 'state=fragmented': 'n9',

@@ -49,8 +49,8 @@ function banners() {
 function body() {
   if (state.needsToken) {
     return html`<main><form class="sign-in" @submit=${event => { event.preventDefault(); signIn(event.target.token.value); }}>
-      <p>Open the whole address that <code>apportion map</code> printed. For a map in the cluster, enter a token that the cluster accepts.</p>
-      ${state.refused ? html`<p class="error" role="alert">The token was refused. Enter it without quotes.</p>` : nothing}
+      <p>Open the whole address that <code>apportion map</code> printed, or paste it below. For a map in the cluster, enter a token that the cluster accepts.</p>
+      ${state.newToken ? html`<p class="error" role="alert">The token was refused. Enter it without quotes.</p>` : nothing}
       <label>Token <input name="token" type="password" autocomplete="off" required></label><button class="primary">Show the map</button>
     </form></main>`;
   }

@@ -12,6 +12,9 @@ export function formatView(view) {
   return '?' + new URLSearchParams(Object.entries(view).filter(([key, value]) => value !== defaults[key]));
 }
 
+// tokenOf takes a token, or the address that "apportion map" prints.
+export const tokenOf = text => /#token=(\S*)/.exec(text)?.[1] ?? text.trim();
+
 // applyChange gives the map after an event of /api/v1/events, with its nodes by name.
 export function applyChange(map, {nodes: changed, removed = [], ...rest}) {
   const nodes = new Map(map?.nodes);

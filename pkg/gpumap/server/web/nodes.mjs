@@ -1,7 +1,8 @@
 // Nodes and their GPUs. All text goes through lit-html's bindings, which never read it as markup.
 import {html, nothing} from './third_party/lit-html.js';
 import {age, arrange, counted, freeWords, gibibytes, holderName, holdWords, isSmall, keysOf, lookOf, matches, percent, place, stageWords} from './logic.mjs';
-import {fateOf, frees, isCurrent, nodesOf, reservedWords, wayWords} from './room.mjs';
+import {link} from './parts.mjs';
+import {fateOf, frees, isCurrent, nodesOf, passesFilters, reservedWords, wayWords} from './room.mjs';
 import {changed, go, markedWay, selectedPod, state} from './state.mjs';
 
 const pageSize = 10, rowHeight = 98;
@@ -22,7 +23,14 @@ export const observePages = () => document.querySelectorAll('[data-page]').forEa
 // The nodes of a marked way come first, whatever the filters, so that they are seen together.
 export function nodes() {
   const way = markedWay(), first = way ? nodesOf(way, state.map) : [];
-  return html`${way ? room(way, first) : nothing}${list(arrange(state.view, state.map, pageSize, first), way)}`;
+  return html`${way ? room(way, first) : foundPods()}${list(arrange(state.view, state.map, pageSize, first), way)}`;
+}
+
+// A pending pod holds no GPU, so no tile shows that a search has found it.
+function foundPods() {
+  const {view, map} = state;
+  const found = view.q.trim() || view.namespace ? map.pending.filter(pod => passesFilters(view, pod)) : [];
+  return found.length ? html`<p id="found">Found ${link(counted(found.length, 'pending pod'), {panel: 'pending'})}.</p>` : nothing;
 }
 
 function room(way, all) {

@@ -42,7 +42,7 @@ function details() {
     <h2>Node ${link(node.name, {q: exactly(node.name)})}</h2>
     ${facts({Pool: node.pool, Zone: node.zone, Type: node.instanceType, Driver: node.driverVersion, Stage: node.stage, Problem: node.problem, Migration: node.migration, Closed: node.closed})}
     ${node.reserved ? reservation(node.reserved) : nothing}
-    <button id="drain" @click=${() => askWhatIf({drain: node.name})}>What if it is drained?</button>`;
+    <button id="drain" @click=${() => ask({drain: node.name})}>What if it is drained?</button>`;
 }
 
 function reservation(reserved) {
@@ -80,17 +80,16 @@ function holder(hold) {
 }
 
 export async function takeFiles(files) {
-  await askWhatIf({manifests: (await Promise.all([...files].map(file => file.text()))).join('\n---\n')});
-  showVerdict();
+  await ask({manifests: (await Promise.all([...files].map(file => file.text()))).join('\n---\n')});
 }
 
-// The disabled button has lost the focus, and on a narrow screen the verdict is below the panel's edge.
-function showVerdict() {
-  requestAnimationFrame(() => {
-    const verdict = document.getElementById('verdict');
-    verdict?.focus();
-    verdict?.scrollIntoView({block: 'nearest'});
-  });
+// The button that asked is disabled or gone, so the verdict takes the focus. On a narrow screen it is
+// below the panel's edge.
+async function ask(fields) {
+  const verdict = () => document.getElementById('verdict'), answered = askWhatIf(fields);
+  requestAnimationFrame(() => verdict()?.focus());
+  await answered;
+  requestAnimationFrame(() => verdict()?.scrollIntoView({block: 'nearest'}));
 }
 
 const example = `apiVersion: v1
@@ -106,7 +105,7 @@ spec:
 function whatIf() {
   const {manifests, namespace, drain, busy, answer: result, error} = state.whatIf;
   return html`
-    <form @submit=${event => { event.preventDefault(); askWhatIf().then(showVerdict); }} @input=${({target}) => setWhatIf({[target.name]: target.value})}>
+    <form @submit=${event => { event.preventDefault(); ask(); }} @input=${({target}) => setWhatIf({[target.name]: target.value})}>
       <label>Manifests: paste them, or drop files on the page
         <textarea name="manifests" rows="8" spellcheck="false" .value=${manifests}></textarea></label>
       <div class="row">
@@ -136,15 +135,19 @@ function outcome({plan, warnings, reasons, answers = [], pasted, overall}) {
   const pods = node => lines(node.pods.map(pod => pod.name ? html`${pod.namespace}/${pod.name} <small>${words(devices(pod))}</small>` : 'another pod'));
   const unanswered = answers.reduce((left, {alike = 0}) => left - 1 - alike, plan.notPlaced.length);
   const section = (title, all, draw) => all.length ? html`<h2>${title}</h2>${some(all, item => html`<div class="card">${draw(item)}</div>`)}` : nothing;
+  const reason = pod => html`
+    <h3>${nameOf(pod)} <small>${pod.alike ? `and ${counted(pod.alike, 'more pod')} like it` : nothing}</small></h3>
+    ${answer(pod.text)}${reasons[nameOf(pod)] ? folded('Each place', lines(reasons[nameOf(pod)])) : nothing}`;
+  const own = answers.filter(pod => pod.pasted), others = answers.filter(pod => !pod.pasted);
   return html`
+    ${section('Would not fit', own, reason)}
+    ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
+    ${(own.length || plan.unplanned?.length) && pasted?.length ? html`<h2>Would fit</h2>` : nothing}
     ${lines(pasted)}
     ${lines(warnings)}
     ${overall ? html`<h2>With the cluster's other pods</h2><p>${overall}</p>` : nothing}
-    ${section('Not planned', plan.unplanned ?? [], object => html`<h3>${object.kind} ${object.namespace ? object.namespace + '/' : ''}${object.name}</h3>${lines([object.reason])}`)}
     ${section('New nodes', plan.nodeClaims, node => html`<h3>${node.instanceType} <small>${node.labels?.['topology.kubernetes.io/zone']} price ${node.price ?? 'unknown'}</small></h3>${pods(node)}`)}
     ${section('On nodes that exist', plan.nodes, node => html`<h3>${link(node.name, {q: exactly(node.name)})}</h3>${pods(node)}`)}
-    ${section('Would not fit', answers, pod => html`
-      <h3>${nameOf(pod)} <small>${pod.alike ? `and ${counted(pod.alike, 'more pod')} like it` : nothing}</small></h3>
-      ${answer(pod.text)}${reasons[nameOf(pod)] ? folded('Each place', lines(reasons[nameOf(pod)])) : nothing}`)}
+    ${section(own.length ? 'Other pods that would not fit' : 'Would not fit', others, reason)}
     ${unanswered > 0 ? html`<p>and ${counted(unanswered, 'more pod')}</p>` : nothing}`;
 }

@@ -4,13 +4,15 @@ import {contains, counted} from './logic.mjs';
 
 export const nameOf = ({namespace, name}) => name ? `${namespace}/${name}` : 'a pod of another namespace';
 
+export const passesFilters = (view, pod) => (!view.namespace || pod.namespace === view.namespace) && contains(view.q, [nameOf(pod), pod.name]);
+
 // cardsOf has one card for the replicas that share an explanation. The selected pod passes any filter,
 // leads its card, and is among the first `most`.
 export function cardsOf(view, pending, most) {
   const cards = new Map();
   for (const pod of pending) {
     const selected = nameOf(pod) === view.pod, key = `${pod.namespace}/${pod.why?.pod ?? pod.name}`;
-    if (!selected && (view.namespace && pod.namespace !== view.namespace || !contains(view.q, [nameOf(pod)]))) continue;
+    if (!selected && !passesFilters(view, pod)) continue;
     if (!cards.has(key)) cards.set(key, []);
     cards.get(key)[selected ? 'unshift' : 'push'](pod);
   }

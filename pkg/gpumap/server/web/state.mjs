@@ -1,6 +1,8 @@
 // The page's state, and how it changes: by the URL, by the server's events, by searches for room, and by what-if.
-import {applyChange, eventReader, formatView, parseView} from './logic.mjs';
+import {applyChange, eventReader, formatView, parseView, tokenOf} from './logic.mjs';
 import {nameOf, nextSearch, wanted, wayOf} from './room.mjs';
+
+const noQuestion = {manifests: '', namespace: '', drain: ''};
 
 export const state = {
   view: parseView(location.search),
@@ -8,10 +10,10 @@ export const state = {
   heard: Date.now(), // when the server last said anything
   lost: false, // whether the stream has failed since
   needsToken: false,
-  refused: false, // whether a token was tried
+  newToken: false, // whether the viewer has just given a token, which the server has not accepted
   searches: new Map(), // for room, by the UIDs of pending pods
   searching: undefined, // the UID that is being asked about
-  whatIf: {manifests: sessionStorage.getItem('manifests') ?? '', drain: '', namespace: '', busy: false, answer: null, error: ''},
+  whatIf: {...noQuestion, ...JSON.parse(sessionStorage.getItem('question')), busy: false, answer: null, error: ''},
 };
 
 // changed has the page drawn anew.
@@ -37,20 +39,36 @@ function readURL() {
   changed();
 }
 
-export function signIn(token) {
-  sessionStorage.setItem('token', token.trim());
+export function signIn(text) {
+  const token = tokenOf(text);
+  sessionStorage.setItem('token', token);
+  state.newToken = Boolean(token);
   if (state.needsToken) follow();
 }
+
+const noAnswer = 'The map\'s server does not answer. Check that it still runs, and that you can reach it.';
 
 async function request(path, options) {
   const token = sessionStorage.getItem('token');
   // No header could carry such a token.
   if (token && /[^ -~]/.test(token)) throw Object.assign(new Error('The token was refused.'), {status: 401});
   const response = await fetch('api/v1/' + path, {...options, headers: token ? {Authorization: 'Bearer ' + token} : {}}).catch(() => {
-    throw new Error('The map\'s server does not answer. Check that it still runs, and that you can reach it.');
+    throw new Error(noAnswer);
   });
   if (!response.ok) throw Object.assign(new Error(await response.text()), {status: response.status});
   return response;
+}
+
+// A server that works ends a what-if or a search after 30 seconds.
+const answerMs = 45000;
+
+async function requestJSON(path, options) {
+  const signal = AbortSignal.timeout(answerMs);
+  try {
+    return await (await request(path, {...options, signal})).json();
+  } catch (error) {
+    throw signal.aborted ? new Error(noAnswer) : error;
+  }
 }
 
 const silenceMs = 15000;
@@ -59,7 +77,7 @@ const silenceMs = 15000;
 async function readEvents() {
   const silence = new AbortController();
   const take = eventReader((name, change) => {
-    Object.assign(state, {map: applyChange(name === 'map' ? null : state.map, change), heard: Date.now(), lost: false});
+    Object.assign(state, {map: applyChange(name === 'map' ? null : state.map, change), heard: Date.now(), lost: false, newToken: false});
     changed();
   });
   const inTime = promise => {
@@ -79,7 +97,7 @@ async function follow() {
   try {
     await readEvents();
   } catch (error) {
-    Object.assign(state, {lost: true, needsToken: error.status === 401, refused: Boolean(sessionStorage.getItem('token'))});
+    Object.assign(state, {lost: true, needsToken: error.status === 401});
     changed();
   }
   if (!state.needsToken) setTimeout(follow, 1000);
@@ -109,7 +127,7 @@ export async function keepSearching() {
   const search = {changed: map.changed, asked: Date.now()};
   state.searching = pod.uid;
   try {
-    search.advice = await (await request(`pending/${encodeURIComponent(pod.namespace)}/${encodeURIComponent(pod.name)}`)).json();
+    search.advice = await requestJSON(`pending/${encodeURIComponent(pod.namespace)}/${encodeURIComponent(pod.name)}`);
   } catch (error) {
     search.error = error.message;
   }
@@ -133,8 +151,8 @@ let lastQuestion = 0;
 
 export function clearWhatIf() {
   lastQuestion++;
-  sessionStorage.removeItem('manifests');
-  setWhatIf({manifests: '', drain: '', busy: false, answer: null, error: ''});
+  sessionStorage.removeItem('question');
+  setWhatIf({...noQuestion, busy: false, answer: null, error: ''});
 }
 
 export async function askWhatIf(fields) {
@@ -146,9 +164,9 @@ export async function askWhatIf(fields) {
   const drained = drain.split(/[\s,]+/).filter(Boolean);
   const query = new URLSearchParams([['namespace', namespace], ...drained.map(node => ['drain', node])]);
   try {
-    const answer = await (await request('what-if?' + query, {method: 'POST', body: manifests})).json();
+    const answer = await requestJSON('what-if?' + query, {method: 'POST', body: manifests});
     if (question !== lastQuestion) return;
-    sessionStorage.setItem('manifests', manifests);
+    sessionStorage.setItem('question', JSON.stringify(basis.question));
     setWhatIf({busy: false, answer: {...answer, ...basis, drained}});
   } catch (error) {
     if (question === lastQuestion) setWhatIf({busy: false, error: error.message});
