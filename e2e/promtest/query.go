@@ -28,7 +28,7 @@ type Sample struct {
 // number gives one series without labels. The order of the series is Prometheus's.
 func (s *Server) Query(ctx context.Context, expression string, at time.Time) ([]Series, error) {
 	// Prometheus keeps milliseconds, and would round to the next one.
-	value, warnings, err := promapi.NewAPI(s.client).Query(ctx, expression, at.Truncate(time.Millisecond))
+	value, warnings, _, err := promapi.NewAPI(s.client).Query(ctx, expression, at.Truncate(time.Millisecond))
 	if err == nil && len(warnings) > 0 {
 		err = fmt.Errorf("the answer is incomplete: %v", warnings)
 	}

@@ -998,1616 +998,1622 @@ EXPORTED int nvmlDeviceGetGpuFabricInfo_v4(void *a0, void *a1)
 	return fakeNVML(165, a);
 }
 
-EXPORTED int nvmlSystemGetConfComputeCapabilities(void *a0)
+EXPORTED int nvmlDeviceGetGpuFabricInfo_v5(void *a0, void *a1)
 {
-	union argument a[] = {{.pointer = a0}};
+	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
 	return fakeNVML(166, a);
 }
 
-EXPORTED int nvmlSystemGetConfComputeState(void *a0)
+EXPORTED int nvmlSystemGetConfComputeCapabilities(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
 	return fakeNVML(167, a);
 }
 
+EXPORTED int nvmlSystemGetConfComputeState(void *a0)
+{
+	union argument a[] = {{.pointer = a0}};
+	return fakeNVML(168, a);
+}
+
 EXPORTED int nvmlDeviceGetConfComputeMemSizeInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(168, a);
+	return fakeNVML(169, a);
 }
 
 EXPORTED int nvmlSystemGetConfComputeGpusReadyState(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(169, a);
+	return fakeNVML(170, a);
 }
 
 EXPORTED int nvmlDeviceGetConfComputeProtectedMemoryUsage(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(170, a);
+	return fakeNVML(171, a);
 }
 
 EXPORTED int nvmlDeviceGetConfComputeGpuCertificate(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(171, a);
+	return fakeNVML(172, a);
 }
 
 EXPORTED int nvmlDeviceGetConfComputeGpuAttestationReport(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(172, a);
+	return fakeNVML(173, a);
 }
 
 EXPORTED int nvmlSystemGetConfComputeKeyRotationThresholdInfo(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(173, a);
+	return fakeNVML(174, a);
 }
 
 EXPORTED int nvmlDeviceSetConfComputeUnprotectedMemSize(void *a0, unsigned long long a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(174, a);
+	return fakeNVML(175, a);
 }
 
 EXPORTED int nvmlSystemSetConfComputeGpusReadyState(unsigned int a0)
 {
 	union argument a[] = {{.number = a0}};
-	return fakeNVML(175, a);
+	return fakeNVML(176, a);
 }
 
 EXPORTED int nvmlSystemSetConfComputeKeyRotationThresholdInfo(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(176, a);
+	return fakeNVML(177, a);
 }
 
 EXPORTED int nvmlSystemGetConfComputeSettings(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(177, a);
+	return fakeNVML(178, a);
 }
 
 EXPORTED int nvmlSystemGetConfComputeSettings_v2(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(178, a);
+	return fakeNVML(179, a);
 }
 
 EXPORTED int nvmlDeviceGetGspFirmwareVersion(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(179, a);
+	return fakeNVML(180, a);
 }
 
 EXPORTED int nvmlDeviceGetGspFirmwareMode(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(180, a);
+	return fakeNVML(181, a);
 }
 
 EXPORTED int nvmlDeviceGetSramEccErrorStatus(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(181, a);
+	return fakeNVML(182, a);
 }
 
 EXPORTED int nvmlDeviceSetPowerManagementLimit_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(182, a);
+	return fakeNVML(183, a);
 }
 
 EXPORTED int nvmlDeviceGetAccountingMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(183, a);
+	return fakeNVML(184, a);
 }
 
 EXPORTED int nvmlDeviceGetAccountingStats(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(184, a);
+	return fakeNVML(185, a);
 }
 
 EXPORTED int nvmlDeviceGetAccountingPids(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(185, a);
+	return fakeNVML(186, a);
 }
 
 EXPORTED int nvmlDeviceGetAccountingBufferSize(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(186, a);
+	return fakeNVML(187, a);
 }
 
 EXPORTED int nvmlDeviceGetAccountingStats_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(187, a);
+	return fakeNVML(188, a);
 }
 
 EXPORTED int nvmlDeviceGetRetiredPages(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(188, a);
+	return fakeNVML(189, a);
 }
 
 EXPORTED int nvmlDeviceGetRetiredPages_v2(void *a0, unsigned int a1, void *a2, void *a3, void *a4)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}, {.pointer = a4}};
-	return fakeNVML(189, a);
+	return fakeNVML(190, a);
 }
 
 EXPORTED int nvmlDeviceGetRetiredPagesPendingStatus(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(190, a);
+	return fakeNVML(191, a);
 }
 
 EXPORTED int nvmlDeviceGetRemappedRows(void *a0, void *a1, void *a2, void *a3, void *a4)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}, {.pointer = a3}, {.pointer = a4}};
-	return fakeNVML(191, a);
+	return fakeNVML(192, a);
 }
 
 EXPORTED int nvmlDeviceGetRowRemapperHistogram(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(192, a);
+	return fakeNVML(193, a);
 }
 
 EXPORTED int nvmlDeviceGetArchitecture(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(193, a);
+	return fakeNVML(194, a);
 }
 
 EXPORTED int nvmlDeviceGetClkMonStatus(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(194, a);
+	return fakeNVML(195, a);
 }
 
 EXPORTED int nvmlDeviceGetProcessUtilization(void *a0, void *a1, void *a2, unsigned long long a3)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}, {.number = a3}};
-	return fakeNVML(195, a);
+	return fakeNVML(196, a);
 }
 
 EXPORTED int nvmlDeviceGetProcessesUtilizationInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(196, a);
+	return fakeNVML(197, a);
 }
 
 EXPORTED int nvmlDeviceGetPlatformInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(197, a);
+	return fakeNVML(198, a);
 }
 
 EXPORTED int nvmlDeviceGetPdi(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(198, a);
+	return fakeNVML(199, a);
 }
 
 EXPORTED int nvmlDeviceSetHostname_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(199, a);
+	return fakeNVML(200, a);
 }
 
 EXPORTED int nvmlDeviceGetHostname_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(200, a);
+	return fakeNVML(201, a);
 }
 
 EXPORTED int nvmlDevicePerfMetricsGetSamples_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(201, a);
+	return fakeNVML(202, a);
 }
 
 EXPORTED int nvmlUnitSetLedState(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(202, a);
+	return fakeNVML(203, a);
 }
 
 EXPORTED int nvmlDeviceSetPersistenceMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(203, a);
+	return fakeNVML(204, a);
 }
 
 EXPORTED int nvmlDeviceSetComputeMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(204, a);
+	return fakeNVML(205, a);
 }
 
 EXPORTED int nvmlDeviceSetEccMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(205, a);
+	return fakeNVML(206, a);
 }
 
 EXPORTED int nvmlDeviceClearEccErrorCounts(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(206, a);
+	return fakeNVML(207, a);
 }
 
 EXPORTED int nvmlDeviceSetDriverModel(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(207, a);
+	return fakeNVML(208, a);
 }
 
 EXPORTED int nvmlDeviceSetGpuLockedClocks(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(208, a);
+	return fakeNVML(209, a);
 }
 
 EXPORTED int nvmlDeviceResetGpuLockedClocks(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(209, a);
+	return fakeNVML(210, a);
 }
 
 EXPORTED int nvmlDeviceSetMemoryLockedClocks(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(210, a);
+	return fakeNVML(211, a);
 }
 
 EXPORTED int nvmlDeviceResetMemoryLockedClocks(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(211, a);
+	return fakeNVML(212, a);
 }
 
 EXPORTED int nvmlDeviceSetApplicationsClocks(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(212, a);
+	return fakeNVML(213, a);
 }
 
 EXPORTED int nvmlDeviceResetApplicationsClocks(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(213, a);
+	return fakeNVML(214, a);
 }
 
 EXPORTED int nvmlDeviceSetAutoBoostedClocksEnabled(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(214, a);
+	return fakeNVML(215, a);
 }
 
 EXPORTED int nvmlDeviceSetDefaultAutoBoostedClocksEnabled(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(215, a);
+	return fakeNVML(216, a);
 }
 
 EXPORTED int nvmlDeviceSetDefaultFanSpeed_v2(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(216, a);
+	return fakeNVML(217, a);
 }
 
 EXPORTED int nvmlDeviceSetFanControlPolicy(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(217, a);
+	return fakeNVML(218, a);
 }
 
 EXPORTED int nvmlDeviceSetTemperatureThreshold(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(218, a);
+	return fakeNVML(219, a);
 }
 
 EXPORTED int nvmlDeviceSetPowerManagementLimit(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(219, a);
+	return fakeNVML(220, a);
 }
 
 EXPORTED int nvmlDeviceSetGpuOperationMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(220, a);
+	return fakeNVML(221, a);
 }
 
 EXPORTED int nvmlDeviceSetAPIRestriction(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(221, a);
+	return fakeNVML(222, a);
 }
 
 EXPORTED int nvmlDeviceSetFanSpeed_v2(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(222, a);
+	return fakeNVML(223, a);
 }
 
 EXPORTED int nvmlDeviceSetGpcClkVfOffset(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(223, a);
+	return fakeNVML(224, a);
 }
 
 EXPORTED int nvmlDeviceSetMemClkVfOffset(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(224, a);
+	return fakeNVML(225, a);
 }
 
 EXPORTED int nvmlDeviceSetAccountingMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(225, a);
+	return fakeNVML(226, a);
 }
 
 EXPORTED int nvmlDeviceClearAccountingPids(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(226, a);
+	return fakeNVML(227, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkState(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(227, a);
+	return fakeNVML(228, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkVersion(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(228, a);
+	return fakeNVML(229, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkCapability(void *a0, unsigned int a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(229, a);
+	return fakeNVML(230, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkRemotePciInfo_v2(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(230, a);
+	return fakeNVML(231, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkErrorCounter(void *a0, unsigned int a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(231, a);
+	return fakeNVML(232, a);
 }
 
 EXPORTED int nvmlDeviceResetNvLinkErrorCounters(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(232, a);
+	return fakeNVML(233, a);
 }
 
 EXPORTED int nvmlDeviceSetNvLinkUtilizationControl(void *a0, unsigned int a1, unsigned int a2, void *a3, unsigned int a4)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}, {.number = a4}};
-	return fakeNVML(233, a);
+	return fakeNVML(234, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkUtilizationControl(void *a0, unsigned int a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(234, a);
+	return fakeNVML(235, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkUtilizationCounter(void *a0, unsigned int a1, unsigned int a2, void *a3, void *a4)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}, {.pointer = a4}};
-	return fakeNVML(235, a);
+	return fakeNVML(236, a);
 }
 
 EXPORTED int nvmlDeviceFreezeNvLinkUtilizationCounter(void *a0, unsigned int a1, unsigned int a2, unsigned int a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.number = a3}};
-	return fakeNVML(236, a);
+	return fakeNVML(237, a);
 }
 
 EXPORTED int nvmlDeviceResetNvLinkUtilizationCounter(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(237, a);
+	return fakeNVML(238, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkRemoteDeviceType(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(238, a);
+	return fakeNVML(239, a);
 }
 
 EXPORTED int nvmlDeviceSetNvLinkDeviceLowPowerThreshold(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(239, a);
+	return fakeNVML(240, a);
 }
 
 EXPORTED int nvmlSystemSetNvlinkBwMode(unsigned int a0)
 {
 	union argument a[] = {{.number = a0}};
-	return fakeNVML(240, a);
+	return fakeNVML(241, a);
 }
 
 EXPORTED int nvmlSystemGetNvlinkBwMode(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(241, a);
+	return fakeNVML(242, a);
 }
 
 EXPORTED int nvmlDeviceGetNvlinkSupportedBwModes(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(242, a);
+	return fakeNVML(243, a);
 }
 
 EXPORTED int nvmlDeviceGetNvlinkBwMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(243, a);
+	return fakeNVML(244, a);
 }
 
 EXPORTED int nvmlDeviceSetNvlinkBwMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(244, a);
+	return fakeNVML(245, a);
 }
 
 EXPORTED int nvmlDeviceSetNvlinkBwModeAsync_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(245, a);
+	return fakeNVML(246, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(246, a);
+	return fakeNVML(247, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkInfo_v3(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(247, a);
+	return fakeNVML(248, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkTelemetrySamples_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(248, a);
+	return fakeNVML(249, a);
 }
 
 EXPORTED int nvmlDeviceGetNvlinkRemapTableInfo_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(249, a);
+	return fakeNVML(250, a);
 }
 
 EXPORTED int nvmlDeviceSetNvlinkNvleReady_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(250, a);
+	return fakeNVML(251, a);
 }
 
 EXPORTED int nvmlDeviceLockNvlinkRemapTable_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(251, a);
+	return fakeNVML(252, a);
 }
 
 EXPORTED int nvmlDeviceSetupNvlinkNvleEncryptionKey_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(252, a);
+	return fakeNVML(253, a);
 }
 
 EXPORTED int nvmlDeviceGetNvlinkNvlePrivateInfo_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(253, a);
+	return fakeNVML(254, a);
 }
 
 EXPORTED int nvmlEventSetCreate(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(254, a);
+	return fakeNVML(255, a);
 }
 
 EXPORTED int nvmlDeviceRegisterEvents(void *a0, unsigned long long a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(255, a);
+	return fakeNVML(256, a);
 }
 
 EXPORTED int nvmlDeviceGetSupportedEventTypes(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(256, a);
+	return fakeNVML(257, a);
 }
 
 EXPORTED int nvmlEventSetWait_v2(void *a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(257, a);
+	return fakeNVML(258, a);
 }
 
 EXPORTED int nvmlEventSetRegisterGpuOperationalEvents_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(258, a);
+	return fakeNVML(259, a);
 }
 
 EXPORTED int nvmlEventSetWait_v3(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(259, a);
+	return fakeNVML(260, a);
 }
 
 EXPORTED int nvmlEventSetGetContextCount_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(260, a);
+	return fakeNVML(261, a);
 }
 
 EXPORTED int nvmlEventSetGetContextInfo_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(261, a);
+	return fakeNVML(262, a);
 }
 
 EXPORTED int nvmlEventSetGetContextData_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(262, a);
+	return fakeNVML(263, a);
 }
 
 EXPORTED int nvmlEventSetGetGpuOperationalEventContextLegacyXid_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(263, a);
+	return fakeNVML(264, a);
 }
 
 EXPORTED int nvmlEventSetFree(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(264, a);
+	return fakeNVML(265, a);
 }
 
 EXPORTED int nvmlSystemEventSetCreate(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(265, a);
+	return fakeNVML(266, a);
 }
 
 EXPORTED int nvmlSystemEventSetFree(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(266, a);
+	return fakeNVML(267, a);
 }
 
 EXPORTED int nvmlSystemRegisterEvents(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(267, a);
+	return fakeNVML(268, a);
 }
 
 EXPORTED int nvmlSystemEventSetWait(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(268, a);
+	return fakeNVML(269, a);
 }
 
 EXPORTED int nvmlDeviceModifyDrainState(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(269, a);
+	return fakeNVML(270, a);
 }
 
 EXPORTED int nvmlDeviceQueryDrainState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(270, a);
+	return fakeNVML(271, a);
 }
 
 EXPORTED int nvmlDeviceRemoveGpu_v2(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(271, a);
+	return fakeNVML(272, a);
 }
 
 EXPORTED int nvmlDeviceDiscoverGpus(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(272, a);
+	return fakeNVML(273, a);
 }
 
 EXPORTED int nvmlDeviceGetFieldValues(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(273, a);
+	return fakeNVML(274, a);
 }
 
 EXPORTED int nvmlDeviceClearFieldValues(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(274, a);
+	return fakeNVML(275, a);
 }
 
 EXPORTED int nvmlDeviceGetVirtualizationMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(275, a);
+	return fakeNVML(276, a);
 }
 
 EXPORTED int nvmlDeviceGetHostVgpuMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(276, a);
+	return fakeNVML(277, a);
 }
 
 EXPORTED int nvmlDeviceSetVirtualizationMode(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(277, a);
+	return fakeNVML(278, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuHeterogeneousMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(278, a);
+	return fakeNVML(279, a);
 }
 
 EXPORTED int nvmlDeviceSetVgpuHeterogeneousMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(279, a);
+	return fakeNVML(280, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetPlacementId(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(280, a);
+	return fakeNVML(281, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuTypeSupportedPlacements(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(281, a);
+	return fakeNVML(282, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuTypeCreatablePlacements(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(282, a);
+	return fakeNVML(283, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetGspHeapSize(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(283, a);
+	return fakeNVML(284, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetFbReservation(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(284, a);
+	return fakeNVML(285, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetRuntimeStateSize(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(285, a);
+	return fakeNVML(286, a);
 }
 
 EXPORTED int nvmlDeviceSetVgpuCapabilities(void *a0, unsigned int a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}};
-	return fakeNVML(286, a);
+	return fakeNVML(287, a);
 }
 
 EXPORTED int nvmlDeviceVgpuForceGspUnload(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(287, a);
+	return fakeNVML(288, a);
 }
 
 EXPORTED int nvmlDeviceGetGridLicensableFeatures_v4(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(288, a);
+	return fakeNVML(289, a);
 }
 
 EXPORTED int nvmlGetVgpuDriverCapabilities(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(289, a);
+	return fakeNVML(290, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuCapabilities(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(290, a);
+	return fakeNVML(291, a);
 }
 
 EXPORTED int nvmlDeviceGetSupportedVgpus(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(291, a);
+	return fakeNVML(292, a);
 }
 
 EXPORTED int nvmlDeviceGetCreatableVgpus(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(292, a);
+	return fakeNVML(293, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetClass(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(293, a);
+	return fakeNVML(294, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetName(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(294, a);
+	return fakeNVML(295, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetGpuInstanceProfileId(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(295, a);
+	return fakeNVML(296, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetDeviceID(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(296, a);
+	return fakeNVML(297, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetFramebufferSize(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(297, a);
+	return fakeNVML(298, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetNumDisplayHeads(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(298, a);
+	return fakeNVML(299, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetResolution(unsigned int a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.number = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(299, a);
+	return fakeNVML(300, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetLicense(unsigned int a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(300, a);
+	return fakeNVML(301, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetFrameRateLimit(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(301, a);
+	return fakeNVML(302, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetMaxInstances(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(302, a);
+	return fakeNVML(303, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetMaxInstancesPerVm(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(303, a);
+	return fakeNVML(304, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetBAR1Info(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(304, a);
+	return fakeNVML(305, a);
 }
 
 EXPORTED int nvmlDeviceGetActiveVgpus(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(305, a);
+	return fakeNVML(306, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetVmID(unsigned int a0, void *a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(306, a);
+	return fakeNVML(307, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetUUID(unsigned int a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(307, a);
+	return fakeNVML(308, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetVmDriverVersion(unsigned int a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(308, a);
+	return fakeNVML(309, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetFbUsage(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(309, a);
+	return fakeNVML(310, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetLicenseStatus(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(310, a);
+	return fakeNVML(311, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetType(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(311, a);
+	return fakeNVML(312, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetFrameRateLimit(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(312, a);
+	return fakeNVML(313, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetEccMode(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(313, a);
+	return fakeNVML(314, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetEncoderCapacity(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(314, a);
+	return fakeNVML(315, a);
 }
 
 EXPORTED int nvmlVgpuInstanceSetEncoderCapacity(unsigned int a0, unsigned int a1)
 {
 	union argument a[] = {{.number = a0}, {.number = a1}};
-	return fakeNVML(315, a);
+	return fakeNVML(316, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetEncoderStats(unsigned int a0, void *a1, void *a2, void *a3)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(316, a);
+	return fakeNVML(317, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetEncoderSessions(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(317, a);
+	return fakeNVML(318, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetFBCStats(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(318, a);
+	return fakeNVML(319, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetFBCSessions(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(319, a);
+	return fakeNVML(320, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetGpuInstanceId(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(320, a);
+	return fakeNVML(321, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetGpuPciId(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(321, a);
+	return fakeNVML(322, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetCapabilities(unsigned int a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(322, a);
+	return fakeNVML(323, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetMdevUUID(unsigned int a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(323, a);
+	return fakeNVML(324, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetCreatableVgpus(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(324, a);
+	return fakeNVML(325, a);
 }
 
 EXPORTED int nvmlVgpuTypeGetMaxInstancesPerGpuInstance(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(325, a);
+	return fakeNVML(326, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetActiveVgpus(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(326, a);
+	return fakeNVML(327, a);
 }
 
 EXPORTED int nvmlGpuInstanceSetVgpuSchedulerState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(327, a);
+	return fakeNVML(328, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuSchedulerState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(328, a);
+	return fakeNVML(329, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuSchedulerLog(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(329, a);
+	return fakeNVML(330, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuTypeCreatablePlacements(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(330, a);
+	return fakeNVML(331, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuHeterogeneousMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(331, a);
+	return fakeNVML(332, a);
 }
 
 EXPORTED int nvmlGpuInstanceSetVgpuHeterogeneousMode(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(332, a);
+	return fakeNVML(333, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuSchedulerState_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(333, a);
+	return fakeNVML(334, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuSchedulerState_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(334, a);
+	return fakeNVML(335, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuSchedulerLog_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(335, a);
+	return fakeNVML(336, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetVgpuSchedulerLog_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(336, a);
+	return fakeNVML(337, a);
 }
 
 EXPORTED int nvmlDeviceSetVgpuSchedulerState_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(337, a);
+	return fakeNVML(338, a);
 }
 
 EXPORTED int nvmlGpuInstanceSetVgpuSchedulerState_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(338, a);
+	return fakeNVML(339, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetMetadata(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(339, a);
+	return fakeNVML(340, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuMetadata(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(340, a);
+	return fakeNVML(341, a);
 }
 
 EXPORTED int nvmlGetVgpuCompatibility(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(341, a);
+	return fakeNVML(342, a);
 }
 
 EXPORTED int nvmlDeviceGetPgpuMetadataString(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(342, a);
+	return fakeNVML(343, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuSchedulerLog(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(343, a);
+	return fakeNVML(344, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuSchedulerState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(344, a);
+	return fakeNVML(345, a);
 }
 
 EXPORTED int nvmlDeviceSetVgpuSchedulerState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(345, a);
+	return fakeNVML(346, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuSchedulerCapabilities(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(346, a);
+	return fakeNVML(347, a);
 }
 
 EXPORTED int nvmlGetVgpuVersion(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(347, a);
+	return fakeNVML(348, a);
 }
 
 EXPORTED int nvmlSetVgpuVersion(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(348, a);
+	return fakeNVML(349, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuUtilization(void *a0, unsigned long long a1, void *a2, void *a3, void *a4)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}, {.pointer = a4}};
-	return fakeNVML(349, a);
+	return fakeNVML(350, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuInstancesUtilizationInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(350, a);
+	return fakeNVML(351, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuProcessUtilization(void *a0, unsigned long long a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(351, a);
+	return fakeNVML(352, a);
 }
 
 EXPORTED int nvmlDeviceGetVgpuProcessesUtilizationInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(352, a);
+	return fakeNVML(353, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetAccountingMode(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(353, a);
+	return fakeNVML(354, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetAccountingPids(unsigned int a0, void *a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(354, a);
+	return fakeNVML(355, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetAccountingStats(unsigned int a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.number = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(355, a);
+	return fakeNVML(356, a);
 }
 
 EXPORTED int nvmlVgpuInstanceClearAccountingPids(unsigned int a0)
 {
 	union argument a[] = {{.number = a0}};
-	return fakeNVML(356, a);
+	return fakeNVML(357, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetLicenseInfo_v2(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(357, a);
+	return fakeNVML(358, a);
 }
 
 EXPORTED int nvmlGetExcludedDeviceCount(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(358, a);
+	return fakeNVML(359, a);
 }
 
 EXPORTED int nvmlGetExcludedDeviceInfoByIndex(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(359, a);
+	return fakeNVML(360, a);
 }
 
 EXPORTED int nvmlDeviceReadWritePRM_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(360, a);
+	return fakeNVML(361, a);
 }
 
 EXPORTED int nvmlDeviceReadPRMCounters_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(361, a);
+	return fakeNVML(362, a);
 }
 
 EXPORTED int nvmlDeviceSetMigMode(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(362, a);
+	return fakeNVML(363, a);
 }
 
 EXPORTED int nvmlDeviceGetMigMode(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(363, a);
+	return fakeNVML(364, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceProfileInfo(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(364, a);
+	return fakeNVML(365, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceProfileInfoV(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(365, a);
+	return fakeNVML(366, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceProfileInfoByIdV(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(366, a);
+	return fakeNVML(367, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstancePossiblePlacements_v2(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(367, a);
+	return fakeNVML(368, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceRemainingCapacity(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(368, a);
+	return fakeNVML(369, a);
 }
 
 EXPORTED int nvmlDeviceCreateGpuInstance(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(369, a);
+	return fakeNVML(370, a);
 }
 
 EXPORTED int nvmlDeviceCreateGpuInstanceWithPlacement(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(370, a);
+	return fakeNVML(371, a);
 }
 
 EXPORTED int nvmlGpuInstanceDestroy(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(371, a);
+	return fakeNVML(372, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstances(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(372, a);
+	return fakeNVML(373, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceById(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(373, a);
+	return fakeNVML(374, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(374, a);
+	return fakeNVML(375, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstanceProfileInfo(void *a0, unsigned int a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(375, a);
+	return fakeNVML(376, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstanceProfileInfoV(void *a0, unsigned int a1, unsigned int a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.number = a2}, {.pointer = a3}};
-	return fakeNVML(376, a);
+	return fakeNVML(377, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstanceRemainingCapacity(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(377, a);
+	return fakeNVML(378, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstancePossiblePlacements(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(378, a);
+	return fakeNVML(379, a);
 }
 
 EXPORTED int nvmlGpuInstanceCreateComputeInstance(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(379, a);
+	return fakeNVML(380, a);
 }
 
 EXPORTED int nvmlGpuInstanceCreateComputeInstanceWithPlacement(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(380, a);
+	return fakeNVML(381, a);
 }
 
 EXPORTED int nvmlComputeInstanceDestroy(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(381, a);
+	return fakeNVML(382, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstances(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(382, a);
+	return fakeNVML(383, a);
 }
 
 EXPORTED int nvmlGpuInstanceGetComputeInstanceById(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(383, a);
+	return fakeNVML(384, a);
 }
 
 EXPORTED int nvmlComputeInstanceGetInfo_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(384, a);
+	return fakeNVML(385, a);
 }
 
 EXPORTED int nvmlDeviceIsMigDeviceHandle(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(385, a);
+	return fakeNVML(386, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstanceId(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(386, a);
+	return fakeNVML(387, a);
 }
 
 EXPORTED int nvmlDeviceGetComputeInstanceId(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(387, a);
+	return fakeNVML(388, a);
 }
 
 EXPORTED int nvmlDeviceGetMaxMigDeviceCount(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(388, a);
+	return fakeNVML(389, a);
 }
 
 EXPORTED int nvmlDeviceGetMigDeviceHandleByIndex(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(389, a);
+	return fakeNVML(390, a);
 }
 
 EXPORTED int nvmlDeviceGetDeviceHandleFromMigDeviceHandle(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(390, a);
+	return fakeNVML(391, a);
 }
 
 EXPORTED int nvmlGpmMetricsGet(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(391, a);
+	return fakeNVML(392, a);
 }
 
 EXPORTED int nvmlGpmSampleFree(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(392, a);
+	return fakeNVML(393, a);
 }
 
 EXPORTED int nvmlGpmSampleAlloc(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(393, a);
+	return fakeNVML(394, a);
 }
 
 EXPORTED int nvmlGpmSampleGet(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(394, a);
+	return fakeNVML(395, a);
 }
 
 EXPORTED int nvmlGpmMigSampleGet(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(395, a);
+	return fakeNVML(396, a);
 }
 
 EXPORTED int nvmlGpmQueryDeviceSupport(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(396, a);
+	return fakeNVML(397, a);
 }
 
 EXPORTED int nvmlGpmQueryIfStreamingEnabled(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(397, a);
+	return fakeNVML(398, a);
 }
 
 EXPORTED int nvmlGpmSetStreamingEnabled(void *a0, unsigned int a1)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}};
-	return fakeNVML(398, a);
+	return fakeNVML(399, a);
 }
 
 EXPORTED int nvmlDeviceGetCapabilities(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(399, a);
+	return fakeNVML(400, a);
 }
 
 EXPORTED int nvmlDeviceWorkloadPowerProfileGetProfilesInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(400, a);
+	return fakeNVML(401, a);
 }
 
 EXPORTED int nvmlDeviceWorkloadPowerProfileGetCurrentProfiles(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(401, a);
+	return fakeNVML(402, a);
 }
 
 EXPORTED int nvmlDeviceWorkloadPowerProfileSetRequestedProfiles(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(402, a);
+	return fakeNVML(403, a);
 }
 
 EXPORTED int nvmlDeviceWorkloadPowerProfileClearRequestedProfiles(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(403, a);
+	return fakeNVML(404, a);
 }
 
 EXPORTED int nvmlDeviceWorkloadPowerProfileUpdateProfiles_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(404, a);
+	return fakeNVML(405, a);
 }
 
 EXPORTED int nvmlDevicePowerSmoothingActivatePresetProfile(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(405, a);
+	return fakeNVML(406, a);
 }
 
 EXPORTED int nvmlDevicePowerSmoothingUpdatePresetProfileParam(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(406, a);
+	return fakeNVML(407, a);
 }
 
 EXPORTED int nvmlDevicePowerSmoothingSetState(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(407, a);
+	return fakeNVML(408, a);
 }
 
 EXPORTED int nvmlDeviceGetSramUniqueUncorrectedEccErrorCounts(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(408, a);
+	return fakeNVML(409, a);
 }
 
 EXPORTED int nvmlDeviceGetRemappedRows_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(409, a);
+	return fakeNVML(410, a);
 }
 
 EXPORTED int nvmlDeviceSetRusdSettings_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(410, a);
+	return fakeNVML(411, a);
 }
 
 EXPORTED int nvmlDeviceGetBankRemapperStatus_v1(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(411, a);
+	return fakeNVML(412, a);
 }
 
 EXPORTED int nvmlInit(void)
 {
 	union argument a[] = {{0}};
-	return fakeNVML(412, a);
+	return fakeNVML(413, a);
 }
 
 EXPORTED int nvmlDeviceGetCount(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(413, a);
+	return fakeNVML(414, a);
 }
 
 EXPORTED int nvmlDeviceGetHandleByIndex(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(414, a);
+	return fakeNVML(415, a);
 }
 
 EXPORTED int nvmlDeviceGetHandleByPciBusId(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(415, a);
+	return fakeNVML(416, a);
 }
 
 EXPORTED int nvmlDeviceGetPciInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(416, a);
+	return fakeNVML(417, a);
 }
 
 EXPORTED int nvmlDeviceGetPciInfo_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(417, a);
+	return fakeNVML(418, a);
 }
 
 EXPORTED int nvmlDeviceGetNvLinkRemotePciInfo(void *a0, unsigned int a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}};
-	return fakeNVML(418, a);
+	return fakeNVML(419, a);
 }
 
 EXPORTED int nvmlDeviceGetGridLicensableFeatures(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(419, a);
+	return fakeNVML(420, a);
 }
 
 EXPORTED int nvmlDeviceGetGridLicensableFeatures_v2(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(420, a);
+	return fakeNVML(421, a);
 }
 
 EXPORTED int nvmlDeviceGetGridLicensableFeatures_v3(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(421, a);
+	return fakeNVML(422, a);
 }
 
 EXPORTED int nvmlDeviceRemoveGpu(void *a0)
 {
 	union argument a[] = {{.pointer = a0}};
-	return fakeNVML(422, a);
+	return fakeNVML(423, a);
 }
 
 EXPORTED int nvmlEventSetWait(void *a0, void *a1, unsigned int a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.number = a2}};
-	return fakeNVML(423, a);
+	return fakeNVML(424, a);
 }
 
 EXPORTED int nvmlDeviceGetAttributes(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(424, a);
+	return fakeNVML(425, a);
 }
 
 EXPORTED int nvmlComputeInstanceGetInfo(void *a0, void *a1)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}};
-	return fakeNVML(425, a);
+	return fakeNVML(426, a);
 }
 
 EXPORTED int nvmlDeviceGetComputeRunningProcesses(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(426, a);
+	return fakeNVML(427, a);
 }
 
 EXPORTED int nvmlDeviceGetComputeRunningProcesses_v2(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(427, a);
+	return fakeNVML(428, a);
 }
 
 EXPORTED int nvmlDeviceGetGraphicsRunningProcesses(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(428, a);
+	return fakeNVML(429, a);
 }
 
 EXPORTED int nvmlDeviceGetGraphicsRunningProcesses_v2(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(429, a);
+	return fakeNVML(430, a);
 }
 
 EXPORTED int nvmlDeviceGetMPSComputeRunningProcesses(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(430, a);
+	return fakeNVML(431, a);
 }
 
 EXPORTED int nvmlDeviceGetMPSComputeRunningProcesses_v2(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(431, a);
+	return fakeNVML(432, a);
 }
 
 EXPORTED int nvmlDeviceGetGpuInstancePossiblePlacements(void *a0, unsigned int a1, void *a2, void *a3)
 {
 	union argument a[] = {{.pointer = a0}, {.number = a1}, {.pointer = a2}, {.pointer = a3}};
-	return fakeNVML(432, a);
+	return fakeNVML(433, a);
 }
 
 EXPORTED int nvmlVgpuInstanceGetLicenseInfo(unsigned int a0, void *a1)
 {
 	union argument a[] = {{.number = a0}, {.pointer = a1}};
-	return fakeNVML(433, a);
+	return fakeNVML(434, a);
 }
 
 EXPORTED int nvmlDeviceGetDriverModel(void *a0, void *a1, void *a2)
 {
 	union argument a[] = {{.pointer = a0}, {.pointer = a1}, {.pointer = a2}};
-	return fakeNVML(434, a);
+	return fakeNVML(435, a);
 }

@@ -170,6 +170,7 @@ var functions = []function{
 	{"nvmlDeviceGetGpuFabricInfo", []string{"nvmlDevice_t", "nvmlGpuFabricInfo_t*"}},
 	{"nvmlDeviceGetGpuFabricInfoV", []string{"nvmlDevice_t", "nvmlGpuFabricInfoV_t*"}},
 	{"nvmlDeviceGetGpuFabricInfo_v4", []string{"nvmlDevice_t", "nvmlGpuFabricInfo_v4_t*"}},
+	{"nvmlDeviceGetGpuFabricInfo_v5", []string{"nvmlDevice_t", "nvmlGpuFabricInfo_v5_t*"}},
 	{"nvmlSystemGetConfComputeCapabilities", []string{"nvmlConfComputeSystemCaps_t*"}},
 	{"nvmlSystemGetConfComputeState", []string{"nvmlConfComputeSystemState_t*"}},
 	{"nvmlDeviceGetConfComputeMemSizeInfo", []string{"nvmlDevice_t", "nvmlConfComputeMemSizeInfo_t*"}},

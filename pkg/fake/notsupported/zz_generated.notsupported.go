@@ -384,6 +384,11 @@ func (Device) GetGpuFabricInfo_v4() (r0 nvml.GpuFabricInfo_v4, ret nvml.Return) 
 	return
 }
 
+func (Device) GetGpuFabricInfo_v5() (r0 nvml.GpuFabricInfo_v5, ret nvml.Return) {
+	ret = nvml.ERROR_NOT_SUPPORTED
+	return
+}
+
 func (Device) GetGpuInstanceById(a0 int) (r0 nvml.GpuInstance, ret nvml.Return) {
 	ret = nvml.ERROR_NOT_SUPPORTED
 	return
@@ -2119,6 +2124,14 @@ func (Interface) DeviceGetGpuFabricInfo_v4(a0 nvml.Device) (r0 nvml.GpuFabricInf
 		return
 	}
 	return a0.GetGpuFabricInfo_v4()
+}
+
+func (Interface) DeviceGetGpuFabricInfo_v5(a0 nvml.Device) (r0 nvml.GpuFabricInfo_v5, ret nvml.Return) {
+	if a0 == nil {
+		ret = nvml.ERROR_INVALID_ARGUMENT
+		return
+	}
+	return a0.GetGpuFabricInfo_v5()
 }
 
 func (Interface) DeviceGetGpuInstanceById(a0 nvml.Device, a1 int) (r0 nvml.GpuInstance, ret nvml.Return) {
@@ -4510,6 +4523,7 @@ var Functions = []string{
 	"nvmlDeviceGetGpuFabricInfo",
 	"nvmlDeviceGetGpuFabricInfoV",
 	"nvmlDeviceGetGpuFabricInfo_v4",
+	"nvmlDeviceGetGpuFabricInfo_v5",
 	"nvmlDeviceGetGpuInstanceById",
 	"nvmlDeviceGetGpuInstanceId",
 	"nvmlDeviceGetGpuInstancePossiblePlacements",

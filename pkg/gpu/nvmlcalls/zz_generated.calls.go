@@ -676,6 +676,15 @@ func (h device) GetGpuFabricInfo_v4() (r0 nvml.GpuFabricInfo_v4, ret nvml.Return
 	return v0, code
 }
 
+func (h device) GetGpuFabricInfo_v5() (r0 nvml.GpuFabricInfo_v5, ret nvml.Return) {
+	var v0 nvml.GpuFabricInfo_v5
+	code := h.read("GetGpuFabricInfo_v5", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuFabricInfo_v5(); return ret })
+	if code == inventory.NoAnswer {
+		return r0, code
+	}
+	return v0, code
+}
+
 func (h device) GetGpuInstanceById(a0 int) (r0 nvml.GpuInstance, ret nvml.Return) {
 	var v0 nvml.GpuInstance
 	code := h.read("GetGpuInstanceById", func() (ret nvml.Return) { v0, ret = h.Device.GetGpuInstanceById(a0); return ret })

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
-	"github.com/gdamore/tcell/v2"
+	"github.com/gdamore/tcell/v3"
+	"github.com/gdamore/tcell/v3/color"
 
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/util/display"
 )
 
-var colors = map[gpumap.State]tcell.Color{gpumap.Free: tcell.ColorGreen, gpumap.Blocked: tcell.ColorOlive, gpumap.Broken: tcell.ColorRed}
+var colors = map[gpumap.State]color.Color{gpumap.Free: color.Green, gpumap.Blocked: color.Olive, gpumap.Broken: color.Red}
 
 type screen struct {
 	tcell.Screen
@@ -29,11 +29,8 @@ func Run(ctx context.Context, terminal tcell.Screen, newest func() (*gpumap.Map,
 	if err := terminal.Init(); err != nil {
 		return fmt.Errorf("use the terminal: %w; specify --once for plain text", err)
 	}
-	var reading sync.WaitGroup
-	defer reading.Wait()
 	defer terminal.Fini()
-	events := make(chan tcell.Event)
-	reading.Go(func() { terminal.ChannelEvents(events, nil) })
+
 	s := &screen{Screen: terminal, View: v}
 	for {
 		m, newer := newest()
@@ -42,7 +39,7 @@ func Run(ctx context.Context, terminal tcell.Screen, newest func() (*gpumap.Map,
 		case <-ctx.Done():
 			return nil
 		case <-newer:
-		case event, open := <-events:
+		case event, open := <-terminal.EventQ():
 			if key, is := event.(*tcell.EventKey); !open || is && s.press(key) {
 				return nil
 			}
@@ -59,17 +56,17 @@ func (s *screen) press(e *tcell.EventKey) (quit bool) {
 		s.typing, s.Filter = false, ""
 	case key == tcell.KeyEnter:
 		s.typing = false
-	case s.typing && (key == tcell.KeyBackspace || key == tcell.KeyBackspace2):
+	case s.typing && key == tcell.KeyBackspace:
 		s.Filter = string(typed[:max(0, len(typed)-1)])
 	case key != tcell.KeyRune:
 		return key == tcell.KeyCtrlC
 	case s.typing:
-		s.Filter += string(e.Rune())
-	case e.Rune() == '/':
+		s.Filter += e.Str()
+	case e.Str() == "/":
 		s.typing = true
-	case e.Rune() == 's':
+	case e.Str() == "s":
 		s.Order, s.top = Orders[(slices.Index(Orders, s.Order)+1)%len(Orders)], 0
-	case e.Rune() == 'q':
+	case e.Str() == "q":
 		return true
 	}
 	return false

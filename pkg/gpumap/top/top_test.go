@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gdamore/tcell/v2"
+	"github.com/gdamore/tcell/v3"
 	"github.com/google/go-cmp/cmp"
 
 	"apportion.dev/apportion/pkg/gpumap"
@@ -41,7 +41,7 @@ func TestKeys(t *testing.T) {
 	for keys, want := range map[string]string{"": "gpu-0", "s": "gpu-1", "ssss": "gpu-0", "/A/p": "gpu-1", "/q\b2g": "gpu-1", "/2g\x1b": "gpu-0"} {
 		s := &screen{View: View{Order: "node"}}
 		for _, key := range keys {
-			if s.press(tcell.NewEventKey(tcell.KeyRune, key, 0)) {
+			if s.press(tcell.NewEventKey(tcell.KeyRune, string(key), 0)) {
 				t.Errorf("%q quits", keys)
 			}
 		}

@@ -43,7 +43,7 @@ func Query(ctx context.Context, url, expression string) (model.Vector, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	value, _, err := prometheus.NewAPI(client).Query(ctx, expression, time.Time{})
+	value, _, _, err := prometheus.NewAPI(client).Query(ctx, expression, time.Time{})
 	if err != nil {
 		return nil, fmt.Errorf("query Prometheus: %w", err)
 	}
