@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-const axeVersion = "4.14.1"
+const axeVersion = "4.14.2"
 
 // Axe is the script of axe-core, which checks a page's accessibility.
 type Axe string

@@ -77,7 +77,6 @@ func (b *builder) kubernetes(ctx context.Context, version string) error {
 // in a module of its own, beside the programs.
 func (b *builder) otherKubernetes(version string) (tool, error) {
 	dir, err := filepath.Rel(b.source, filepath.Join(b.bin, "module-"+version))
-	env := buildEnvironment(version)
 
 	// An older release compiles sooner without inlining. A newer one needs it, because benchmarks compare it with the default.
 	compiler := "-gcflags=all=-l -dwarf=false"
@@ -86,7 +85,7 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 	}
 	return tool{
 		name: kubeProgram(version), what: "Kubernetes " + version + " (from nothing about 8 minutes on two processors)",
-		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"}, env: env,
+		dir: dir, pkg: ".", inputs: []string{"e2e/kube/main.go"}, env: buildEnvironment(version),
 		// -mod=mod writes go.sum.
 		flags: append([]string{"-mod=mod", compiler}, versionFlags(version)...),
 		prepare: func(ctx context.Context, dir string) error {
@@ -94,7 +93,7 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 			if err != nil {
 				return err
 			}
-			module, err := releaseModule(ctx, version, env)
+			module, err := releaseModule(ctx, version)
 			if err != nil {
 				return err
 			}
@@ -106,19 +105,18 @@ func (b *builder) otherKubernetes(version string) (tool, error) {
 	}, err
 }
 
-// buildEnvironment is what a release needs to be built. From 1.38 on that is a newer Go than the
-// project's, which the go command downloads, and like the other programs the kubelet needs no C.
+// buildEnvironment is what a release needs to be built. From 1.38 on, the kubelet needs no C,
+// like the other programs.
 func buildEnvironment(release string) []string {
 	if semver.Compare(semver.MajorMinor(release), "v1.38") < 0 {
 		return nil
 	}
-	return []string{"GOTOOLCHAIN=go1.27.3+auto", "CGO_ENABLED=0"}
+	return []string{"CGO_ENABLED=0"}
 }
 
 // releaseModule is a go.mod for a program that has a release of Kubernetes in it.
-func releaseModule(ctx context.Context, version string, env []string) ([]byte, error) {
+func releaseModule(ctx context.Context, version string) ([]byte, error) {
 	download := exec.CommandContext(ctx, "go", "mod", "download", "-json", "k8s.io/kubernetes@"+version)
-	download.Env = append(os.Environ(), env...)
 	printed, err := output(download)
 	if err != nil {
 		return nil, err

@@ -64,10 +64,9 @@ require k8s.io/kubernetes v1.34.4
 	}
 }
 
-// The go.mod of Kubernetes asks for Go 1.27 from 1.38 on.
-func TestOnlyNewerReleasesGetAnotherToolchain(t *testing.T) {
+func TestOnlyNewerReleasesAreBuiltWithoutC(t *testing.T) {
 	for release, want := range map[string]bool{"v1.34.4": false, "v1.37.3": false, "v1.38.0-rc.0": true, "v1.39.1": true} {
-		if env := strings.Join(buildEnvironment(release), " "); strings.Contains(env, "GOTOOLCHAIN=go1.27") != want {
+		if env := strings.Join(buildEnvironment(release), " "); strings.Contains(env, "CGO_ENABLED=0") != want {
 			t.Errorf("%s is built with %q", release, env)
 		}
 	}
