@@ -1,7 +1,7 @@
 # The image with all of Apportion's programs. build/image defines what it holds.
 
 # Debian with Go and a C compiler. Podman needs the full name.
-ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm
+ARG GO_IMAGE=docker.io/library/golang:1.27-bookworm
 # With scratch, the image gets Debian's C library, CA certificates and shell. Any other base must
 # have its own, with a glibc that is no older than that of GO_IMAGE.
 ARG BASE_IMAGE=scratch
