@@ -42,7 +42,7 @@ func TestABadCallIsOneLineAndStatusTwo(t *testing.T) {
 		servicetest.Bad("no web config", []string{"--web.config.file=/nonexistent"}, nil, "--web.config.file", "/nonexistent"),
 		servicetest.Bad("bad web config", []string{"--web.config.file=" + file(t, "web.yml", "tls: {}\n")}, nil, "--web.config.file", "tls"),
 		servicetest.Bad("no fields file", []string{"--collectors=/nonexistent"}, nil, "--collectors", "/nonexistent"),
-		servicetest.Bad("bad fields file", []string{"-f", file(t, "f.csv", "DCGM_FI_DEV_GPU_UTIL\n")}, nil, "--collectors", "line 1"),
+		servicetest.Bad("bad fields file", []string{"-f", file(t, "f.csv", "gauge, DCGM_FI_DEV_GPU_UTIL\n")}, nil, "--collectors", "line 1"),
 		servicetest.Bad("no field that NVML has", []string{"-f", file(t, "f.csv", "DCGM_FI_DEV_CPU_TEMP_CURRENT, gauge, No GPU's.\n")}, nil, "--collectors", "docs/reference/metrics.md"),
 		servicetest.Bad("log format", []string{"--logging-format=xml"}, nil, "xml", "text", "json"),
 		servicetest.Bad("variable", nil, servicetest.Environment{"WEB_LISTEN_ADDRESS": "9400"}, `"9400"`),
