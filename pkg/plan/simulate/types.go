@@ -83,6 +83,15 @@ const (
 	Diagnoses = diagnose.Diagnoses
 )
 
+// A [Comparer] gives pods that the planner's rules cannot tell apart the same [Likeness].
+type (
+	Comparer = snapshot.Comparer
+	Likeness = snapshot.Likeness
+)
+
+// NewComparer returns a comparer for the nodes, classes and claims of an input.
+func NewComparer(in *Input) *Comparer { return snapshot.NewComparer(in) }
+
 // A [Trial] is a cluster from which a caller can take pods away, and on whose nodes it can place others.
 // Each change can be undone.
 type (

@@ -9,20 +9,19 @@ import (
 	"k8s.io/klog/v2"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
-	"apportion.dev/apportion/pkg/plan/simulate/internal/snapshot"
 )
 
 // pairing finds the live pods that the planner's rules do not tell from the given ones.
 type pairing struct {
 	// before has the cluster's claims and templates, and after those of the files in their place.
-	before, after *snapshot.Comparer
+	before, after *simulate.Comparer
 	selected      selectedLabels
 	volumeClaims  sets.Set[klog.ObjectRef]
 }
 
 // newPairing takes an input into which all of the files are merged, except their pods.
 func newPairing(given []*corev1.Pod, cluster, merged *simulate.Input) *pairing {
-	p := &pairing{after: snapshot.NewComparer(merged), selected: selectedBy(slices.Concat(given, cluster.Pods)), volumeClaims: sets.New[klog.ObjectRef]()}
+	p := &pairing{after: simulate.NewComparer(merged), selected: selectedBy(slices.Concat(given, cluster.Pods)), volumeClaims: sets.New[klog.ObjectRef]()}
 	p.before = p.after.WithClaimsOf(&simulate.Input{Claims: cluster.Claims, ClaimTemplates: merge(merged.ClaimTemplates, cluster.ClaimTemplates)})
 	for _, claim := range merged.VolumeClaims {
 		p.volumeClaims.Insert(klog.KObj(claim))
@@ -38,7 +37,7 @@ func (p *pairing) pair(given, live []*corev1.Pod) (pairs map[*corev1.Pod]*corev1
 	written := writtenIn(given, p.selected)
 
 	var running, pending []*corev1.Pod
-	likenessOf := map[*corev1.Pod]snapshot.Likeness{}
+	likenessOf := map[*corev1.Pod]simulate.Likeness{}
 	byName := map[string]*corev1.Pod{}
 	for _, pod := range live {
 		asWritten := written.only(pod)
@@ -58,7 +57,7 @@ func (p *pairing) pair(given, live []*corev1.Pod) (pairs map[*corev1.Pod]*corev1
 	}
 
 	pairs = map[*corev1.Pod]*corev1.Pod{}
-	wanting := map[snapshot.Likeness][]*corev1.Pod{}
+	wanting := map[simulate.Likeness][]*corev1.Pod{}
 	for _, pod := range given {
 		likeness, known := p.after.Likeness(written.only(pod))
 		if same := byName[pod.Name]; same != nil && likenessOf[same] == likeness {
