@@ -86,8 +86,6 @@ func TestNvcdiFindsADriver(t *testing.T) {
 		libraries + "libnvidia-opencl.so.580.95.05",
 		libraries + "libnvidia-opticalflow.so.580.95.05",
 		libraries + "libnvidia-ptxjitcompiler.so.580.95.05",
-		// nvcdi's own, so that no runtime adds GPUs on its own.
-		"/var/run/nvidia-container-devices/void",
 	}
 	if diff := cmp.Diff(want, mounted(edits.ContainerEdits)); diff != "" {
 		t.Error(diff)

@@ -29,8 +29,9 @@ var hostModes = map[inventory.HostDevice]nvcdi.Mode{
 	inventory.HostDeviceMOFED:   nvcdi.ModeMofed,
 }
 
-// gdsFiles are what cuFile reads: udev's database of block devices, and its own settings.
-var gdsFiles = []string{"/run/udev", "/etc/cufile.json"}
+// gdsFiles are what cuFile reads: udev's database of block devices, and its own settings. The rest
+// of /run/udev has the socket that controls udev.
+var gdsFiles = []string{"/run/udev/data", "/etc/cufile.json"}
 
 // withHostDevices is the part with those of the host devices that the node has now. The others are
 // left out: no container starts if its spec names a path that is gone.

@@ -44,7 +44,7 @@ func origins(edits specs.ContainerEdits) map[string]string {
 }
 
 func TestADeviceHasItsHostDevicesAndItsNeighbourNone(t *testing.T) {
-	gds := []string{"/etc/cufile.json", "/run/udev"}
+	gds := []string{"/etc/cufile.json", "/run/udev/data"}
 	for n := range 16 {
 		gds = append(gds, fmt.Sprint("/dev/nvidia-fs", n))
 	}
@@ -86,7 +86,7 @@ func TestHostDevicesComeFromTheDriverContainerOrTheNode(t *testing.T) {
 			got := origins(f.withHost(t, HostDevice{Kind: "GDRCopy"}, HostDevice{Kind: "GDS"}, HostDevice{Kind: "MOFED"}))
 			for path, want := range map[string]string{
 				"/dev/gdrdrv": dev + "/gdrdrv", "/dev/nvidia-fs15": dev + "/nvidia-fs15",
-				"/dev/infiniband/uverbs1": "/dev/infiniband/uverbs1", "/run/udev": "/run/udev", "/etc/cufile.json": "/etc/cufile.json",
+				"/dev/infiniband/uverbs1": "/dev/infiniband/uverbs1", "/run/udev/data": "/run/udev/data", "/etc/cufile.json": "/etc/cufile.json",
 			} {
 				if got[path] != want {
 					t.Errorf("%s comes from %q, want %s", path, got[path], want)
