@@ -24,7 +24,7 @@ const pluginContainer = "plugin"
 // correctedByPods returns copies of the GPUNodes, by name, corrected by what the plugin's pods show: a
 // plugin that was killed leaves its last status behind. A node that has such a pod and no GPUNode
 // gets one. pods are the plugin's.
-func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.Pod, now time.Time) []fleet.GPUNode {
+func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev1.Pod, now time.Time, kubectl string) []fleet.GPUNode {
 	byName, podsOn, nodeOf := map[string]*fleet.GPUNode{}, map[string][]*corev1.Pod{}, map[string]*corev1.Node{}
 	for i := range nodes {
 		nodeOf[nodes[i].Name] = &nodes[i]
@@ -40,7 +40,7 @@ func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev
 	}
 	var checked []fleet.GPUNode
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		checkPlugin(&byName[name].Status, cmp.Or(nodeOf[name], &corev1.Node{}), podsOn[name], now)
+		checkPlugin(&byName[name].Status, cmp.Or(nodeOf[name], &corev1.Node{}), podsOn[name], now, kubectl)
 		checked = append(checked, *byName[name])
 	}
 	return checked
@@ -57,8 +57,8 @@ func driverNameOf(pods []corev1.Pod) string {
 	return drivername.OfPlugin(&newest.Spec)
 }
 
-func checkPlugin(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, now time.Time) {
-	problem, found := pluginProblem(s, node, pods, now)
+func checkPlugin(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, now time.Time, kubectl string) {
+	problem, found := pluginProblem(s, node, pods, now, kubectl)
 	if !found {
 		return
 	}
@@ -73,17 +73,17 @@ func checkPlugin(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, 
 	s.Summarize()
 }
 
-func pluginProblem(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, now time.Time) (metav1.Condition, bool) {
+func pluginProblem(s *fleet.GPUNodeStatus, node *corev1.Node, pods []*corev1.Pod, now time.Time, kubectl string) (metav1.Condition, bool) {
 	if hardware := meta.FindStatusCondition(s.Conditions, fleet.StageHardware); len(pods) == 0 && hardware != nil && hardware.Reason == string(fleet.NoGPUs) {
 		return metav1.Condition{}, false // It needs no plugin.
 	}
-	if why := chartpod.WhyNotRunning(node, pods, pluginContainer); why != "" {
+	if why := chartpod.WhyNotRunning(node, pods, pluginContainer, kubectl); why != "" {
 		return fleet.PluginNotRunning.Condition(fleet.StagePlugin, metav1.ConditionUnknown, why), true
 	}
 	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return !chartpod.Crashing(pod, now) }) {
 		return fleet.PluginFailed.Condition(fleet.StagePlugin, metav1.ConditionFalse, fmt.Sprintf(
-			"a container of its pod exited again in the last %.0f minutes and may be in a crash loop; see kubectl logs --previous --all-containers -n %s %s",
-			chartpod.SettleTime.Minutes(), pods[0].Namespace, pods[0].Name)), true
+			"a container of its pod exited again in the last %.0f minutes and may be in a crash loop; see %s logs --previous --all-containers -n %s %s",
+			chartpod.SettleTime.Minutes(), kubectl, pods[0].Namespace, pods[0].Name)), true
 	}
 	if meta.FindStatusCondition(s.Conditions, fleet.StageHardware) == nil {
 		return fleet.PluginSilent.Condition(fleet.StagePlugin, metav1.ConditionUnknown, "the kubelet plugin runs but has not reported its status; if this persists, see its log"), true

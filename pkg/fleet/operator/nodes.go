@@ -157,5 +157,5 @@ func (p *program) belongsOn(node *corev1.Node) bool {
 
 // whyNotRunning is empty if the program runs on the node.
 func (p *program) whyNotRunning(node *corev1.Node) string {
-	return chartpod.WhyNotRunning(node, p.onNode[node.Name], p.container)
+	return chartpod.WhyNotRunning(node, p.onNode[node.Name], p.container, "kubectl")
 }

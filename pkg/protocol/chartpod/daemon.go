@@ -16,7 +16,8 @@ import (
 const SettleTime = 2 * time.Minute
 
 // WhyNotRunning is empty if the container is ready in one of pods, which are the daemon's pods on the node.
-func WhyNotRunning(node *corev1.Node, pods []*corev1.Pod, container string) string {
+// kubectl begins the command that it advises.
+func WhyNotRunning(node *corev1.Node, pods []*corev1.Pod, container, kubectl string) string {
 	if !podstatus.NodeReady(node) {
 		return "the Node is not ready; see whether its kubelet runs and reaches the API server"
 	}
@@ -32,7 +33,7 @@ func WhyNotRunning(node *corev1.Node, pods []*corev1.Pod, container string) stri
 				state = "in " + c.State.Waiting.Reason
 			}
 		}
-		reasons = append(reasons, fmt.Sprintf("its pod is %s; see kubectl describe pod -n %s %s", state, pod.Namespace, pod.Name))
+		reasons = append(reasons, fmt.Sprintf("its pod is %s; see %s describe pod -n %s %s", state, kubectl, pod.Namespace, pod.Name))
 	}
 	if len(reasons) == 0 {
 		return "it has no pod on the node; see the Events of its DaemonSet and of pending pods"
