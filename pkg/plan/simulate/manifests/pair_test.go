@@ -22,7 +22,11 @@ import (
 // planWith also returns the warnings about the files.
 func planWith(t *testing.T, in *simulate.Input, text string, drain ...string) (*simulate.Plan, string) {
 	t.Helper()
-	files := mustLoad(t, text)
+	files, err := load(t, text, manifests.Options{Namespace: "team-a", LivePods: in.Pods})
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	files.MergeInto(in)
 	plan, err := simulate.Make(t.Context(), in, simulate.Options{Drain: drain})
 	if err != nil {
@@ -115,6 +119,42 @@ func TestAnUpdateThatCannotFitIsNotSaidToRunAlready(t *testing.T) {
 		if plan.Totals.OnNodes != 1 || len(plan.NotPlaced) != 1 || !strings.Contains(said, "0 stay, 2 go and 2 come") {
 			t.Errorf("%s: the totals are %+v, and it says %s", name, plan.Totals, said)
 		}
+	}
+}
+
+func TestPodsThatWereExportedWithTheirWorkloadDoNotHideItsUpdate(t *testing.T) {
+	for request, want := range map[string]struct {
+		placed, notPlaced int
+		says              string
+	}{
+		"ASK1": {0, 0, "Deployment team-a/serve runs already"},
+		"ASK2": {1, 1, "0 stay, 2 go and 2 come"},
+	} {
+		in := serving(t, "ReplicaSet", "").Input()
+		text := serve("Deployment", "serve", "containers: [{name: main, resources: "+request+"}]", "")
+		for _, pod := range in.Pods {
+			text += "\n---\n" + exported(t, pod)
+		}
+
+		plan, said := planWith(t, in, text)
+		if plan.Totals.OnNodes != want.placed || len(plan.NotPlaced) != want.notPlaced || !strings.Contains(said, want.says) {
+			t.Errorf("with %s, the totals are %+v, and it says %s", request, plan.Totals, said)
+		}
+	}
+}
+
+func TestThePodsOfAnotherClustersDumpAreKept(t *testing.T) {
+	in := serving(t, "ReplicaSet", "").Input()
+	other := in.Pods[0].DeepCopy()
+	other.Name = "serve-elsewhere"
+	other.UID = "another"
+
+	files, err := load(t, serve("Deployment", "serve", plainSpec, "")+"\n---\n"+exported(t, other), manifests.Options{Namespace: "team-a", LivePods: in.Pods})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(files.Pods) != 2 || files.Pods[0].UID != other.UID {
+		t.Errorf("the files stand for %d pods, and the first is %s", len(files.Pods), files.Pods[0].Name)
 	}
 }
 

@@ -91,17 +91,27 @@ func (o *Objects) addOther(meta metav1.TypeMeta, name string, raw []byte, where,
 }
 
 // makePods makes the pods of all workloads, except those that are in the files.
-func (o *Objects) makePods(ctx context.Context, kindsFlag string) error {
-	result, err := workloads.Expand(ctx, &workloads.Input{
-		Objects: o.workloads, Pods: o.Pods, Described: o.described, DescribeFlag: kindsFlag, Decode: decodeInto,
+func (o *Objects) makePods(ctx context.Context, options Options) error {
+	in := &workloads.Input{
+		Objects: o.workloads, Pods: o.Pods, Described: o.described, DescribeFlag: options.WorkloadKindsFlag, Decode: decodeInto,
 		Check: func(w *workloads.Object, more, total int64) error {
 			return o.checkPods(w.Where+": "+w.String(), more, total)
 		},
-	})
+	}
+	if len(options.LivePods) > 0 {
+		in.Pods = workloads.WithoutExports(in, options.LivePods)
+	}
+	if len(in.Pods) < len(o.Pods) {
+		o.note("Pods that were exported together with their workload are planned from its template")
+	}
+
+	result, err := workloads.Expand(ctx, in)
 	if err != nil {
 		return err
 	}
-	o.Pods, o.aboutWorkloads, o.workloads = append(o.Pods, result.Pods...), result.Warnings, nil
+	o.Pods = append(in.Pods, result.Pods...)
+	o.aboutWorkloads = result.Warnings
+	o.workloads = nil
 	o.workloadOf = result.Whole
 	o.made = sets.New(result.Pods...)
 	for _, s := range result.Skipped {
