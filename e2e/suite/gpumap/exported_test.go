@@ -4,7 +4,7 @@ import "strings"
 
 // exportedObjects pastes what kubectl prints, with the API server's defaults and all that admission has added.
 func exportedObjects(r rig) {
-	const deployment = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: exported}, spec: {replicas: 2, selector: {matchLabels: {app: exported}}, template: {metadata: {labels: {app: exported}},
+	const deployment = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: exported, labels: {app: exported}}, spec: {replicas: 2, selector: {matchLabels: {app: exported}}, template: {metadata: {labels: {app: exported}},
   spec: {terminationGracePeriodSeconds: 0,
     topologySpreadConstraints: [{maxSkew: 2, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: exported}}, matchLabelKeys: [pod-template-hash]}],
     containers: [{name: c, image: "apportion.dev/busybox:dev", command: [sleep, "999"], ports: [{containerPort: 80}], resources: {limits: {cpu: 10m, apportion.dev/gpu-memory: 1Gi}}}]}}}}`
@@ -19,6 +19,10 @@ func exportedObjects(r rig) {
 
 	r.must(r.page.Drop(export("deployment/exported")))
 	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 running already")
+
+	withPods := r.kubectl("", "get", "deployments,replicasets,pods", "-l", "app=exported", "-o", "yaml")
+	r.must(r.page.Drop(strings.Replace(withPods, "cpu: 10m", "cpu: 9k", 1)))
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 2 not placed")
 
 	r.must(r.page.Drop(export("pod/waiting")))
 	r.asideSays("Pod default/waiting exists already, so it adds no pod: 0 running, 1 pending")

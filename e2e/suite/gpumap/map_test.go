@@ -131,6 +131,8 @@ func TestTheMap(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			own := r
 			own.T = t
+			// The tab remembers its last question, with the nodes to drain.
+			defer eval[bool](own, "sessionStorage.removeItem('question'), true")
 			own.must(r.page.Show(fmt.Sprintf("%s?test=%d#token=%s", r.server.URL, i, r.server.Token)))
 			test.run(own)
 			own.accessible()
@@ -311,7 +313,10 @@ func lostGPU(r rig) {
 func clean(r rig) {
 	console, requests := r.page.Seen()
 	r.Logf("%d requests", len(requests))
-	if len(console) > 0 || !slices.Contains(requests, r.server.URL+"api/v1/events") {
+
+	// Kubernetes allows none of the hostile names, so that what-if was refused.
+	refusal := regexp.MustCompile(`status of 400 .*/api/v1/what-if`)
+	if len(console) != 1 || !refusal.MatchString(console[0]) || !slices.Contains(requests, r.server.URL+"api/v1/events") {
 		r.Errorf("the console has %q, after %d requests", console, len(requests))
 	}
 	if foreign := slices.DeleteFunc(requests, func(url string) bool { return strings.HasPrefix(url, r.server.URL) }); len(foreign) > 0 {
