@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // stuckCluster has a Job's pod that cannot end, and a pod whose container the runtime refuses.
@@ -59,6 +60,34 @@ func TestTheCommandsQuoteAFailingUnprepare(t *testing.T) {
 		code, said := asPlugin(t, strings.Fields(test.args+" --context gpus --kubeconfig "+kubeconfigFor(t, stuckCluster(test.changes)))...)
 		if code != test.code || !strings.Contains(said, quote) {
 			t.Errorf("%s ends with %d, and says: %s", test.args, code, said)
+		}
+	}
+}
+
+func TestAPodThatIsJustEndingIsNotCalledStuck(t *testing.T) {
+	for _, test := range []struct {
+		ago      time.Duration
+		hasEvent bool
+		want     string
+	}{
+		{time.Second, false, "ran out of RAM"},
+		{time.Second, true, "unable to end"},
+		{time.Minute, false, "unable to end"},
+	} {
+		ended := time.Now().Add(-test.ago).UTC().Format(time.RFC3339)
+		edit := strings.NewReplacer("2020-01-01T00:00:00Z", ended, `"terminated":{`, `"terminated":{"reason":"OOMKilled","exitCode":137,`)
+		cluster := stuckCluster(nil)
+		for path, objects := range cluster {
+			cluster[path] = edit.Replace(objects)
+		}
+		if !test.hasEvent {
+			cluster["/api/v1/namespaces/team/events"] = `{"items":[]}`
+		}
+
+		for _, name := range []string{"done", "job/train"} {
+			if _, said := asPlugin(t, "explain", name, "--context", "gpus", "--kubeconfig", kubeconfigFor(t, cluster)); !strings.Contains(said, test.want) {
+				t.Errorf("%+v: about %s it says: %s", test, name, said)
+			}
 		}
 	}
 }

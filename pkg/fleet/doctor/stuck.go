@@ -123,7 +123,7 @@ func WhyNotEnded(ctx context.Context, client kubernetes.Interface, pod *corev1.P
 	if client != nil {
 		events, err = readEvents(ctx, client, pod.Namespace, []*gpupods.Suspect{suspect})
 	}
-	if stuck, isStuck := suspect.Diagnose(events); isStuck && stuck.CannotEnd {
+	if stuck, isStuck := suspect.Diagnose(events); isStuck && stuck.CannotEnd && !stuck.MayBeEnding(now) {
 		return stuck.Summary + ". " + stuck.Quote, err
 	}
 	return "", nil

@@ -140,6 +140,15 @@ type Stuck struct {
 
 const noEvent = "No Event was found that says why; read the kubelet's log on the node"
 
+// endingTime is how long a node that works may take to end a pod.
+const endingTime = 30 * time.Second
+
+// MayBeEnding reports whether nothing shows yet that the pod is stuck: every pod looks so for a moment
+// while it ends.
+func (s Stuck) MayBeEnding(now time.Time) bool {
+	return s.Quote == noEvent && now.Sub(s.since) < endingTime
+}
+
 // Diagnose returns false for a pod that cannot start for a cause that has nothing to do with devices,
 // such as a missing Secret.
 func (s *Suspect) Diagnose(events Events) (_ Stuck, stuck bool) {
