@@ -138,7 +138,7 @@ func TestTheSBOMListsPackagesAndModules(t *testing.T) {
 		"libc6 2.36-9+deb12u1 pkg:deb/debian/libc6@2.36-9%2Bdeb12u1?arch=arm64&distro=debian-12&upstream=glibc",
 		"example.com/library v1.2.3+incompatible pkg:golang/example.com/library@v1.2.3%2Bincompatible",
 		"example.com/program 1.2.3 pkg:golang/example.com/program@1.2.3",
-		"stdlib 1.26.1 pkg:golang/stdlib@1.26.1",
+		"stdlib 1.27.1 pkg:golang/stdlib@1.27.1",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("components (-want +got):\n%s", diff)

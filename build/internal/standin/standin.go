@@ -89,19 +89,33 @@ func smallProgram(t *testing.T) string {
 	const frame = "0123456789abcdef" // the reader drops 16 bytes at each end
 	const modules = frame + "mod\texample.com/program\t(devel)\t\ndep\texample.com/library\tv1.2.3+incompatible\t\n" + frame
 	info := append([]byte("\xff Go buildinf:\x08\x02"), make([]byte, 16)...)
-	for _, text := range []string{"go1.26.1", modules} {
+	for _, text := range []string{"go1.27.1", modules} {
 		info = append(binary.AppendUvarint(info, uint64(len(text))), text...)
 	}
-	const offset = 128
+
+	const (
+		names       = "\x00.go.buildinfo\x00.shstrtab\x00"
+		namesOffset = 64 + 56 + 3*64
+		offset      = 352 // The information must be aligned to 16 bytes.
+	)
 	size := uint64(len(info))
 	file, err := binary.Append(nil, binary.LittleEndian, struct {
-		Header  elf.Header64
-		Segment elf.Prog64
-		Padding [8]byte
+		Header   elf.Header64
+		Segment  elf.Prog64
+		Sections [3]elf.Section64
 	}{
-		Header:  elf.Header64{Ident: [16]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, Version: 1, Phoff: 64, Phentsize: 56, Phnum: 1},
+		Header: elf.Header64{
+			Ident: [16]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, Version: 1, Phoff: 64, Phentsize: 56, Phnum: 1, Shoff: 64 + 56, Shentsize: 64, Shnum: 3, Shstrndx: 2,
+		},
 		Segment: elf.Prog64{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_W), Off: offset, Vaddr: offset, Filesz: size, Memsz: size},
+		Sections: [3]elf.Section64{
+			1: {Name: 1, Type: uint32(elf.SHT_PROGBITS), Addr: offset, Off: offset, Size: size},
+			2: {Name: 15, Type: uint32(elf.SHT_STRTAB), Off: namesOffset, Size: uint64(len(names))},
+		},
 	})
+	file = append(file, names...)
+	file = append(file, make([]byte, offset-namesOffset-len(names))...)
+
 	path := filepath.Join(t.TempDir(), "program")
 	if err == nil {
 		err = os.WriteFile(path, append(file, info...), 0o644)
