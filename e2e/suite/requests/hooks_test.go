@@ -71,7 +71,7 @@ func (p plane) renderHooks(tool, release string, values map[string]any) string {
 	if tool == "helm" {
 		renderer = engine.New(p.central.Config)
 	}
-	files, err := renderer.Render(chart, all)
+	files, err := renderer.RenderWithContext(p.Context(), chart, all)
 	p.must(err)
 	return files["apportion/templates/hooks.yaml"]
 }
