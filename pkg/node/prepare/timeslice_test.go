@@ -27,7 +27,6 @@ func TestARepairSetsEachGPUsTimeSliceOnce(t *testing.T) {
 	}
 	smi := &countedTimeSlices{}
 	n.TimeSlices = smi
-	n.Repaired = func(ClaimRef, string) {}
 
 	for _, step := range []struct {
 		name, driver string
