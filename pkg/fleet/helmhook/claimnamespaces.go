@@ -13,6 +13,7 @@ import (
 	"apportion.dev/apportion/pkg/fleet/stranded"
 	"apportion.dev/apportion/pkg/protocol/allowclaims"
 	"apportion.dev/apportion/pkg/util/pages"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // refuseToForbidClaims fails if the target would take claims from a namespace that uses them, and about
@@ -63,7 +64,7 @@ func (r Release) refuseToForbidClaims(ctx context.Context, target Target) error 
 		"Allow them with this command, or deny them with the value false, and repeat the upgrade: %s", allowclaims.Command(undecided))
 }
 
-// namespacesWithClaims returns the namespaces that have claims or templates which the rule covers.
+// namespacesWithClaims returns the namespaces that have claims, templates or pods which the rule covers.
 func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule) (sets.Set[string], error) {
 	users := sets.New[string]()
 	err := stranded.EachClaim(ctx, r.API, func(claim *resourceapi.ResourceClaim) {
@@ -75,12 +76,7 @@ func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule
 		return nil, err
 	}
 
-	list := func(ctx context.Context, page metav1.ListOptions) (*resourceapi.ResourceClaimTemplateList, error) {
-		var templates resourceapi.ResourceClaimTemplateList
-		err := r.API.List(ctx, &templates, client.Limit(page.Limit), client.Continue(page.Continue))
-		return &templates, err
-	}
-	err = pages.Each(ctx, list, metav1.ListOptions{}, func(template *resourceapi.ResourceClaimTemplate) {
+	err = pages.Each(ctx, pageOf[resourceapi.ResourceClaimTemplateList](r.API), metav1.ListOptions{}, func(template *resourceapi.ResourceClaimTemplate) {
 		if rule.CoversDevices(template.Spec.Spec.Devices) {
 			users.Insert(template.Namespace)
 		}
@@ -88,5 +84,27 @@ func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule
 	if err != nil {
 		return nil, fmt.Errorf("list ResourceClaimTemplates: %w", err)
 	}
+
+	// The scheduler's claim for a class that a pod names in its limits looks like that for a plain count.
+	err = pages.Each(ctx, pageOf[corev1.PodList](r.API), metav1.ListOptions{}, func(pod *corev1.Pod) {
+		if !podstatus.Ended(pod) && rule.CoversPod(&pod.Spec) {
+			users.Insert(pod.Namespace)
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list pods: %w", err)
+	}
 	return users, nil
+}
+
+// pageOf returns a function that lists one page of a kind in all namespaces.
+func pageOf[L any, P interface {
+	*L
+	client.ObjectList
+}](api client.Reader) func(context.Context, metav1.ListOptions) (P, error) {
+	return func(ctx context.Context, page metav1.ListOptions) (P, error) {
+		list := P(new(L))
+		err := api.List(ctx, list, client.Limit(page.Limit), client.Continue(page.Continue))
+		return list, err
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
@@ -28,6 +29,14 @@ func TestTheChangeToLabeledWaitsForEachNamespaceWithClaims(t *testing.T) {
 	monitor := claimIn("team", driver)
 	monitor.Spec.Devices.Requests[0].Exactly.AdminAccess = new(true)
 
+	// The scheduler's claim is the same for a count and for a class that a pod names.
+	podWith := func(limit corev1.ResourceName, phase corev1.PodPhase) *corev1.Pod {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train"}, Status: corev1.PodStatus{Phase: phase}}
+		pod.Spec.Containers = []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{limit: resource.MustParse("1")}}}}
+		return pod
+	}
+	const byName = "deviceclass.resource.kubernetes.io/"
+
 	// The choice of release 0.15.0 is empty.
 	const notInstalled = "none"
 	for _, test := range []struct {
@@ -46,7 +55,10 @@ func TestTheChangeToLabeledWaitsForEachNamespaceWithClaims(t *testing.T) {
 		{name: "our namespace", objects: []client.Object{claimIn("system", driver)}},
 		{name: "a terminating namespace", objects: []client.Object{claimIn("ending", driver)}},
 		{name: "a deleted namespace", objects: []client.Object{claimIn("gone", driver)}},
-		{name: "a plain count", objects: []client.Object{count}},
+		{name: "a class in the limits", objects: []client.Object{count, podWith(byName+driver, corev1.PodRunning)}, want: "team"},
+		{name: "a class in the limits of a finished pod", objects: []client.Object{podWith(byName+driver, corev1.PodSucceeded)}},
+		{name: "another driver's class in the limits", objects: []client.Object{podWith(byName+"nic.example.com", corev1.PodRunning)}},
+		{name: "a plain count", objects: []client.Object{count, podWith("nvidia.com/gpu", corev1.PodRunning)}},
 		{name: "admin access", objects: []client.Object{monitor}},
 		{name: "another driver", objects: []client.Object{claimIn("team", "nic.example.com"), templateIn("team", "gpu.nvidia.com")}},
 		{name: "labeled already", choice: "labeled", objects: []client.Object{claimIn("team", driver)}},
