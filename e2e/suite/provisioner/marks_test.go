@@ -122,7 +122,7 @@ func deadNode(r kwok.Rig) {
 // In each pool a busy node drifts. Karpenter drains it as soon as its replacement is marked.
 func replacements(r kwok.Rig) {
 	spaces := map[string]kwok.Space{}
-	for _, name := range []string{"healthy", "fenced", "unhealthy", "dies"} {
+	for _, name := range []string{"healthy", "fenced", "unhealthy", "ruled", "dies"} {
 		s := ownSpace(r, name, "g6.4xlarge")
 		s.Create(countedPod(s, "first"))
 		spaces[name] = s
@@ -152,6 +152,8 @@ func replacements(r kwok.Rig) {
 	}
 	hang(r, r.NodeClaims("gpus=dies")[0].Status.NodeName)
 	untilReason(r, "gpus=dies", "NodeNotReady")
+	r.Kubectl(fmt.Sprintf(`{apiVersion: resource.k8s.io/v1, kind: DeviceTaintRule, metadata: {name: burn-in},
+  spec: {deviceSelector: {pool: %s}, taint: {key: example.com/burn-in, effect: NoSchedule}}}`, r.NodeClaims("gpus=ruled")[0].Status.NodeName), "create", "-f", "-")
 
 	// Karpenter may still wait for a replacement of this age.
 	startMarking(r, 55*time.Minute)
@@ -161,7 +163,7 @@ func replacements(r kwok.Rig) {
 		return len(pods) == 1 && pods[0].Spec.NodeName == r.NodeClaims("gpus=healthy")[0].Status.NodeName, len(pods)
 	})
 
-	for _, name := range []string{"fenced", "unhealthy", "dies"} {
+	for _, name := range []string{"fenced", "unhealthy", "ruled", "dies"} {
 		s := spaces[name]
 		if marked := markedNodes(s); !slices.Equal(marked, []string{working[name]}) {
 			r.Errorf("%s: %q are marked, want only the working node %s", name, marked, working[name])

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/api/resource/v1beta2"
@@ -10,7 +11,19 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
+
+	"apportion.dev/apportion/pkg/util/pages"
 )
+
+// ListTaintRules returns the DeviceTaintRules. A cluster that does not serve them has none.
+func ListTaintRules(ctx context.Context, c kubernetes.Interface) ([]*resourceapi.DeviceTaintRule, error) {
+	var rules []*resourceapi.DeviceTaintRule
+	err := pages.Each(ctx, taintRules{c}.List, metav1.ListOptions{}, func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, rule) })
+	if err != nil && !apierrors.IsNotFound(err) {
+		return nil, fmt.Errorf("list DeviceTaintRules: %w", err)
+	}
+	return rules, nil
+}
 
 // taintRules reads DeviceTaintRules as v1, or else as v1beta2, which is what Kubernetes 1.36 serves.
 type taintRules struct{ client kubernetes.Interface }

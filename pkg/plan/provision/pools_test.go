@@ -452,6 +452,12 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 			}
 		}
 	}
+	ruleFor := func(pool string) func(*cloud) {
+		return func(c *cloud) {
+			c.Slices[0].Spec.Pool.Name = "node"
+			c.TaintRules = append(c.TaintRules, decode[resourceapi.DeviceTaintRule](c.T, "{spec: {deviceSelector: {pool: %s}, taint: {key: example.com/burn-in, effect: NoSchedule}}}", pool))
+		}
+	}
 	const fenced = "{name: g0, taints: [{key: gpu.apportion.dev/device-plugin, effect: NoSchedule}]}"
 	const broken = "{name: g0, taints: [{key: gpu.apportion.dev/health, effect: NoExecute}]}"
 	const before, after = "2026-07-01T11:59:58Z", "2026-07-01T12:00:30Z"
@@ -483,6 +489,8 @@ func TestKarpentersOwnNodeIsMarkedAsInitializedOnceNoPodWaitsForIt(t *testing.T)
 		"its GPU is fenced":                 {change: offers(1, fenced)},
 		"its GPU is broken":                 {change: offers(1, broken), age: 89 * time.Minute, want: "Misconfigured"},
 		"its GPU stays broken":              {change: offers(1, broken), age: 90 * time.Minute, want: "NodeInitialized"},
+		"a rule taints its GPU":             {change: ruleFor("node")},
+		"a rule taints another node's GPU":  {change: ruleFor("other"), want: "NodeInitialized"},
 		"a GPU that it needs is broken":     {change: offers(2, broken+", {name: g1}, {name: g1-mig-1g}")},
 		"a spare GPU is broken":             {change: offers(2, broken+", {name: g1}, {name: g2}"), want: "NodeInitialized"},
 		"its GPU has enough replicas":       {change: offers(2, "{name: g0, attributes: {replicas: {int: 2}}}"), want: "NodeInitialized"},

@@ -5,7 +5,7 @@
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
-  - {apiGroups: [resource.k8s.io], resources: [deviceclasses, resourceslices], verbs: [list]}
+  - {apiGroups: [resource.k8s.io], resources: [deviceclasses, devicetaintrules, resourceslices], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodepools, nodeclaims], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims/status], verbs: [patch]}
 ---

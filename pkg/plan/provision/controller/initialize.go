@@ -30,7 +30,7 @@ const uninitializedNodes = karpenterv1.RegisteredLabel + ",!" + karpenterv1.Init
 type nodeReader interface {
 	// skips reports whether a node is not to be looked at now.
 	skips(node string) bool
-	// read returns the nodes with their slices, the DeviceClasses and the pending pods.
+	// read returns the nodes with their slices, the DeviceTaintRules, the DeviceClasses and the pending pods.
 	read(ctx context.Context, nodes []string) (simulate.Input, error)
 }
 
@@ -40,7 +40,7 @@ type allNodes struct{ *live.Cache }
 func (a allNodes) skips(string) bool { return !a.StaleSince().IsZero() }
 
 func (a allNodes) read(_ context.Context, nodes []string) (simulate.Input, error) {
-	objects, err := a.Objects(append(nodes, live.Unplaced)...)
+	objects, err := a.Objects(append(nodes, live.Unplaced, live.Rules)...)
 	if err != nil {
 		return simulate.Input{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
+	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/provision"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/util/pages"
@@ -70,6 +71,9 @@ func (i idleNodes) read(ctx context.Context, nodes []string) (in simulate.Input,
 	api := i.client.ResourceV1()
 	if err := pages.Each(ctx, api.DeviceClasses().List, metav1.ListOptions{}, func(c *resourceapi.DeviceClass) { in.Classes = append(in.Classes, c) }); err != nil {
 		return in, fmt.Errorf("list DeviceClasses: %w", err)
+	}
+	if in.TaintRules, err = live.ListTaintRules(ctx, i.client); err != nil {
+		return in, err
 	}
 	if in.Pods, err = i.podsOn(ctx, ""); err != nil {
 		return in, err
