@@ -32,7 +32,10 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string
 		}
 	}
 
-	problem := cmp.Or(podstatus.RuntimeRefusal(pod), awaitedDevice(pod, in))
+	problem := awaitedDevice(pod, in)
+	if refusal := podstatus.RefusalOf(pod); refusal != nil {
+		problem = refusal.String()
+	}
 	if gpupods.ReservationsOf(in.Claims).HoldsUnusedGPU(pod, driver) {
 		// A command that needs the NVIDIA driver's files is then refused too, so both are worth saying.
 		problem = strings.TrimSuffix("it holds a GPU that none of its containers gets. "+gpupods.UnusedGPUAdvice+". Also, "+problem, ". Also, ")

@@ -186,7 +186,7 @@ func (c *checker) look(ctx context.Context, pod *corev1.Pod) (_ *measure.Report,
 	if err != nil {
 		return nil, apierrors.IsNotFound(err), fmt.Errorf("the pod cannot be read: %w", err)
 	}
-	if refusal := podstatus.RuntimeRefusal(pod); refusal != "" {
+	if refusal := podstatus.RefusalOf(pod); refusal != nil {
 		return nil, true, fmt.Errorf("%w: %s", errRefused, refusal)
 	}
 

@@ -34,9 +34,9 @@ type FailedStart struct {
 // Add takes a failed pod, and counts it if it was refused in the last hour. It has lost its claims, so
 // nothing shows whose devices it had.
 func (f FailedStarts) Add(pod *corev1.Pod, now time.Time) {
-	refusal := podstatus.RuntimeRefusal(pod)
+	refusal := podstatus.RefusalOf(pod)
 	at := latest(falseSince(pod, corev1.ContainersReady), lastEnd(pod))
-	if !ownership.HasClaims(pod) || refusal == "" || isWrongCommand(refusal) || now.Sub(at) > time.Hour {
+	if !ownership.HasClaims(pod) || refusal == nil || refusal.IsWrongCommand() || now.Sub(at) > time.Hour {
 		return
 	}
 
@@ -47,7 +47,7 @@ func (f FailedStarts) Add(pod *corev1.Pod, now time.Time) {
 	if at.After(start.at) {
 		start.at = at
 		start.pod = pod.Name
-		start.Quote = asSentence(refusal)
+		start.Quote = refusal.Sentence()
 	}
 	f[key] = start
 }

@@ -28,7 +28,7 @@ type Suspect struct {
 	since                 time.Time
 	// hasRun is true if the pod has started before.
 	hasRun  bool
-	refusal string
+	refusal *podstatus.Refusal
 	// claims have the driver's devices, and hasOtherDevices is true if the pod has another driver's too.
 	driver          string
 	claims          []*resourceapi.ResourceClaim
@@ -43,7 +43,7 @@ func SuspectOf(pod *corev1.Pod, before time.Time) *Suspect {
 	}
 	return &Suspect{
 		Namespace: pod.Namespace, Name: pod.Name, Node: pod.Spec.NodeName, uid: pod.UID,
-		symptom: symptom, since: since, hasRun: pod.Status.Phase == corev1.PodRunning, refusal: podstatus.RuntimeRefusal(pod),
+		symptom: symptom, since: since, hasRun: pod.Status.Phase == corev1.PodRunning, refusal: podstatus.RefusalOf(pod),
 	}
 }
 
@@ -154,7 +154,7 @@ func (s Stuck) MayBeEnding(now time.Time) bool {
 func (s *Suspect) Diagnose(events Events) (_ Stuck, stuck bool) {
 	since := s.since.UTC().Format(time.RFC3339)
 	if s.symptom == containerRefused {
-		return Stuck{Suspect: s, Summary: "has not been ready since " + since + eitherCause, Quote: asSentence(s.refusal), QuotesRuntime: true}, true
+		return Stuck{Suspect: s, Summary: "has not been ready since " + since + eitherCause, Quote: s.refusal.Sentence(), QuotesRuntime: true}, true
 	}
 	if why := s.whyNoSandbox(events); why != "" {
 		return Stuck{Suspect: s, Summary: "has been unable to start since " + since, Quote: why}, true
@@ -206,9 +206,6 @@ func (s *Suspect) preparedAfter(t time.Time) bool {
 }
 
 const eitherCause = ". The cause can be in the pod or on the node"
-
-// asSentence takes a result of [podstatus.RuntimeRefusal].
-func asSentence(refusal string) string { return "The" + strings.TrimPrefix(refusal, "the") }
 
 func quote(owner string, e *corev1.Event) string {
 	return fmt.Sprintf("%s Event %s says: %.1000q", owner, e.Reason, podstatus.Cause(e.Message))

@@ -1,7 +1,6 @@
 package gpupods
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
@@ -45,7 +44,7 @@ func symptomOf(pod *corev1.Pod) (_ symptom, since time.Time) {
 	}
 
 	unready := falseSince(pod, corev1.ContainersReady)
-	if refusal := podstatus.RuntimeRefusal(pod); refusal != "" && !isWrongCommand(refusal) && !unready.IsZero() {
+	if refusal := podstatus.RefusalOf(pod); refusal != nil && !refusal.IsWrongCommand() && !unready.IsZero() {
 		return containerRefused, unready
 	}
 	return none, since
@@ -96,17 +95,6 @@ func isSidecar(pod *corev1.Pod, name string) bool {
 	return slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool {
 		return c.Name == name && ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
 	})
-}
-
-// No field tells a wrong command from a failed hook, so these are the words of runc, crun and containerd.
-var (
-	wrongCommand = regexp.MustCompile(`exec: \\"|executable file|no command specified`)
-	failedHook   = regexp.MustCompile(`hook #\d|error executing hook`)
-)
-
-// isWrongCommand takes a quoted refusal. A hook that cannot run a program may use the same words.
-func isWrongCommand(refusal string) bool {
-	return wrongCommand.MatchString(refusal) && !failedHook.MatchString(refusal)
 }
 
 func seconds(n *int64) time.Duration { return time.Duration(ptr.Deref(n, 0)) * time.Second }

@@ -2,11 +2,7 @@
 package podstatus
 
 import (
-	"cmp"
-	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -47,38 +43,4 @@ func Replaceable(pod *corev1.Pod) bool {
 	namesClaim := slices.ContainsFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool { return c.ResourceClaimName != nil })
 
 	return metav1.GetControllerOfNoCopy(pod) != nil && !runs && !namesClaim
-}
-
-// refusalReasons are those of the kubelet, containerd and cri-dockerd for a container that never ran.
-var refusalReasons = []string{"CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun"}
-
-// preamble is what the kubelet, the kubelet plugin, containerd and runc put before the cause of a failure.
-var preamble = regexp.MustCompile(`^(([Ff]ailed to )?prepare dynamic resources: |NodePrepareResources( failed for ResourceClaim \S+)?: |prepare claim \S+: |` +
-	`rpc error: code = \w+ desc = |error killing pod: |failed to create (containerd|shim) task: |OCI runtime create failed: |runc create failed: |` +
-	`unable to start container process: |error during container init: )+`)
-
-// Cause is a message about a pod without its preamble.
-func Cause(message string) string { return preamble.ReplaceAllString(message, "") }
-
-// RuntimeRefusal quotes why the container runtime has refused one of a pod's containers, or the kubelet
-// for a lost claim. It is empty if neither has refused one, or if the container has run since.
-func RuntimeRefusal(pod *corev1.Pod) string {
-	const format = "the container runtime refused container %s: %.1500q"
-	for _, status := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if waiting := status.State.Waiting; waiting != nil && slices.Contains(refusalReasons, waiting.Reason) {
-			return fmt.Sprintf(format, status.Name, Cause(waiting.Message))
-		}
-
-		// The same reason also stands for a missing Secret, and no field tells the two apart.
-		if waiting := status.State.Waiting; waiting != nil && waiting.Reason == "CreateContainerConfigError" && strings.Contains(waiting.Message, "unable to get claim info") {
-			return fmt.Sprintf("the kubelet refused container %s: %.1500q", status.Name, waiting.Message)
-		}
-
-		// During the kubelet's back-off, only the last state has the message.
-		end := cmp.Or(status.State.Terminated, status.LastTerminationState.Terminated)
-		if status.State.Running == nil && end != nil && slices.Contains(refusalReasons, end.Reason) {
-			return fmt.Sprintf(format, status.Name, Cause(end.Message))
-		}
-	}
-	return ""
 }
