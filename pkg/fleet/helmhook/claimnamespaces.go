@@ -76,7 +76,7 @@ func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule
 		return nil, err
 	}
 
-	err = pages.Each(ctx, pageOf[resourceapi.ResourceClaimTemplateList](r.API), metav1.ListOptions{}, func(template *resourceapi.ResourceClaimTemplate) {
+	err = pages.Each(ctx, stranded.PageOf[resourceapi.ResourceClaimTemplateList](r.API), metav1.ListOptions{}, func(template *resourceapi.ResourceClaimTemplate) {
 		if rule.CoversDevices(template.Spec.Spec.Devices) {
 			users.Insert(template.Namespace)
 		}
@@ -86,7 +86,7 @@ func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule
 	}
 
 	// The scheduler's claim for a class that a pod names in its limits looks like that for a plain count.
-	err = pages.Each(ctx, pageOf[corev1.PodList](r.API), metav1.ListOptions{}, func(pod *corev1.Pod) {
+	err = pages.Each(ctx, stranded.PageOf[corev1.PodList](r.API), metav1.ListOptions{}, func(pod *corev1.Pod) {
 		if !podstatus.Ended(pod) && rule.CoversPod(&pod.Spec) {
 			users.Insert(pod.Namespace)
 		}
@@ -95,16 +95,4 @@ func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule
 		return nil, fmt.Errorf("list pods: %w", err)
 	}
 	return users, nil
-}
-
-// pageOf returns a function that lists one page of a kind in all namespaces.
-func pageOf[L any, P interface {
-	*L
-	client.ObjectList
-}](api client.Reader) func(context.Context, metav1.ListOptions) (P, error) {
-	return func(ctx context.Context, page metav1.ListOptions) (P, error) {
-		list := P(new(L))
-		err := api.List(ctx, list, client.Limit(page.Limit), client.Continue(page.Continue))
-		return list, err
-	}
 }
