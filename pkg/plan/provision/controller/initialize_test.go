@@ -26,7 +26,7 @@ func TestTheInitializerIsShownTheDeviceTaintRules(t *testing.T) {
 	}
 }
 
-func TestNodesAreMarkedInAClusterWithoutDeviceTaintRules(t *testing.T) {
+func TestAClusterMayLackDeviceTaintRulesButNotHideThem(t *testing.T) {
 	b := newBench(t)
 	rules := resourceapi.Resource("devicetaintrules")
 
