@@ -31,6 +31,7 @@ func TestSlicesAreWrittenSoonAfterAnOutage(t *testing.T) {
 				Pool: resourceapi.ResourcePool{Name: "a", Generation: 1, ResourceSliceCount: 1},
 			},
 		})
+		versionSlices(client)
 		recovered := time.Now().Add(outage)
 		var refused, written atomic.Int32
 		client.PrependReactor("update", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
@@ -61,8 +62,9 @@ func TestSlicesAreWrittenSoonAfterAnOutage(t *testing.T) {
 		if written.Load() != 1 {
 			t.Fatalf("a minute after the API server has recovered, the slice was written %d times", written.Load())
 		}
-		// One in 20 seconds, and the helper's own 18 attempts.
-		if refused.Load() > 36+18 {
+		// At most one retry in 20 seconds, and the helper's own 18 attempts. A retry can cause two
+		// attempts, because the helper queues the pool once as an old one and once as a new one.
+		if refused.Load() > 2*36+18 {
 			t.Errorf("the node has tried %d times", refused.Load())
 		}
 
