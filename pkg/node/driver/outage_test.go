@@ -33,10 +33,14 @@ func TestSlicesAreWrittenSoonAfterAnOutage(t *testing.T) {
 		})
 		versionSlices(client)
 		recovered := time.Now().Add(outage)
-		var refused, written atomic.Int32
+		var refused, rounds, written atomic.Int32
+		var lastRefusal atomic.Int64
 		client.PrependReactor("update", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 			if time.Now().Before(recovered) {
 				refused.Add(1)
+				if now := time.Now().UnixNano(); lastRefusal.Swap(now) != now {
+					rounds.Add(1)
+				}
 				return true, nil, errors.New("etcdserver: mvcc: database space exceeded")
 			}
 			written.Add(1)
@@ -62,10 +66,14 @@ func TestSlicesAreWrittenSoonAfterAnOutage(t *testing.T) {
 		if written.Load() != 1 {
 			t.Fatalf("a minute after the API server has recovered, the slice was written %d times", written.Load())
 		}
-		// At most one retry in 20 seconds, and the helper's own 18 attempts. A retry can cause two
-		// attempts, because the helper queues the pool once as an old one and once as a new one.
+		// At most one retry in 20 seconds, and the helper's own 18 attempts.
+		if rounds.Load() > 36+18 {
+			t.Errorf("the node has tried at %d different times", rounds.Load())
+		}
+		// A retry can cause two requests at the same time, because the helper's Controller.Update queues
+		// the pool once as an old one and once as a new one.
 		if refused.Load() > 2*36+18 {
-			t.Errorf("the node has tried %d times", refused.Load())
+			t.Errorf("the node has made %d requests", refused.Load())
 		}
 
 		client.ClearActions()
