@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"golang.org/x/mod/semver"
+	"k8s.io/client-go/kubernetes"
 )
 
 var releaseVersion = regexp.MustCompile(`^v1\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?$`)
@@ -27,6 +28,17 @@ func checkRelease(version string) (string, error) {
 		return "", fmt.Errorf("%q is no release of Kubernetes: write one such as 1.34.4 or 1.38.0-rc.0", version)
 	}
 	return full, nil
+}
+
+// CountsSharesTwice says whether the cluster's kube-scheduler can count a share twice while it writes the
+// share's claim, as releases before 1.38 do (kubernetes#144198). A pod that is scheduled at that moment
+// skips a GPU that has room, or waits for five minutes. The moment ends before the share's pod is bound.
+func CountsSharesTwice(client kubernetes.Interface) (bool, error) {
+	version, err := client.Discovery().ServerVersion()
+	if err != nil {
+		return false, fmt.Errorf("ask for the version of Kubernetes: %w", err)
+	}
+	return semver.Compare(semver.MajorMinor(version.GitVersion), "v1.38") < 0, nil
 }
 
 // kubeProgram is the file name of Kubernetes in the folder of built programs.

@@ -235,16 +235,20 @@ func TestReplicasFillAGPUAndThenTheNext(t *testing.T) {
 
 	s.template("ten", asks(request("gpu", shareOf("10Gi", is("productName", a100)))))
 	const replicas = 9
-	s.apply(deployment, map[string]any{"Name": "replicas", "Replicas": replicas, "Template": "ten"})
+	step := atOnce(t, replicas)
 	var pods []corev1.Pod
-	waitFor(t, "all replicas run", func(ctx context.Context) (bool, error) {
-		list, err := client.CoreV1().Pods(s.name).List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return false, err
-		}
-		pods = slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.Status.Phase != corev1.PodRunning })
-		return len(pods) == replicas, fmt.Errorf("%d run", len(pods))
-	})
+	for scale := step; scale <= replicas; scale += step {
+		s.apply(deployment, map[string]any{"Name": "replicas", "Replicas": scale, "Template": "ten"})
+		waitFor(t, "all replicas run", func(ctx context.Context) (bool, error) {
+			list, err := client.CoreV1().Pods(s.name).List(ctx, metav1.ListOptions{})
+			if err != nil {
+				return false, err
+			}
+			pods = slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.Status.Phase != corev1.PodRunning })
+			return len(pods) == scale, fmt.Errorf("%d of %d run", len(pods), scale)
+		})
+	}
+
 	perDevice, perNode := map[string]int{}, map[string]int{}
 	for _, pod := range pods {
 		result := s.resultsOf(pod.Name)[0]

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/pkg/node/follow"
 )
 
@@ -64,6 +65,19 @@ func crashesOnCounters(t *testing.T) bool {
 	version, err := client.Discovery().ServerVersion()
 	must(t, err)
 	return strings.HasPrefix(version.GitVersion, "v1.35.")
+}
+
+// atOnce is how many of some pods with shares may be created together, if a test needs each to get the
+// first GPU that has room. See [cluster.CountsSharesTwice].
+func atOnce(t *testing.T, pods int) int {
+	t.Helper()
+	twice, err := cluster.CountsSharesTwice(client)
+	must(t, err)
+
+	if twice {
+		return 1
+	}
+	return pods
 }
 
 // takesCounters says whether the API server takes a device with counters of another slice.

@@ -143,11 +143,7 @@ func TestAGPUGoesThroughAllItsForms(t *testing.T) {
 		if len(form.profiles) > 0 {
 			s.run(pods...)
 		} else {
-			// kube-scheduler may count a share twice while its claim is written, and does
-			// not soon try a pod again that found no room then.
-			for _, pod := range pods {
-				s.run(pod)
-			}
+			s.runShares(pods...)
 		}
 		now := gpu(t, machine, uuid)
 		if got := profilesOf(now); !slices.Equal(got, form.profiles) || now.MIGMode != form.mode {

@@ -9,6 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 )
 
@@ -45,6 +46,8 @@ func (p plane) spreadOn(node string) string {
 	p.want("created", exactQuota, "create -f - -n "+node)
 	p.await("^12$", "", "get quota exact -o jsonpath={.status.hard.gpu\\.apportion\\.dev\\.deviceclass\\.resource\\.k8s\\.io/devices} -n "+node)
 
+	oneByOne, err := cluster.CountsSharesTwice(p.client)
+	p.must(err)
 	for i := range 12 {
 		pod := p.parse(podText(fmt.Sprint("p", i, spreadAnnotation), "apportion.dev/gpu-memory: 5Gi"))
 		pod.Spec.NodeSelector = map[string]string{"release": node}
@@ -52,6 +55,9 @@ func (p plane) spreadOn(node string) string {
 		p.must(err)
 		if created.Spec.Affinity != nil {
 			p.Errorf("pod %s was packed", created.Name)
+		}
+		if oneByOne {
+			p.await("^"+node+"$", "", "get pod -o jsonpath={.spec.nodeName} -n "+node+" "+created.Name)
 		}
 	}
 	p.await("^("+node+" ?){12}$", "", "get pods -o jsonpath={..spec.nodeName} -n "+node)
