@@ -49,13 +49,14 @@ func TestAPodThatAReleaseTranslated(t *testing.T) {
 }
 
 // Since 0.6.0, a count of eight has no alternatives, and a pod keeps zeros for the defaults of a LimitRange.
-// That release also gave a smaller init container its own share. Since 0.7.0, a pod can be spread.
+// That release also gave a smaller init container its own share. Since 0.7.0, a pod can be spread,
+// and since 0.16.0, also one with a share.
 func TestPodsOfLaterReleases(t *testing.T) {
 	in := installed(t, `{"hami": true}`)
 	for name, limits := range map[string]string{
 		"92dca42/eight-gpus": "GPU: 8", "92dca42/limit-range": "MEMORY: 2500Mi, GPU: 1", "92dca42/smaller-init": "MEMORY: 12Gi",
 		"e74c5e7/spread": "GPU: 1", "e74c5e7/smaller-init": "MEMORY: 12Gi", "9fb8d10/all-cores": "GPUmem: 8000, GPUcores: 100",
-		"27d9588/all-memory": "GPUmem-percentage: 100",
+		"27d9588/all-memory": "GPUmem-percentage: 100", "7d9ce34c/spread-share": "MEMORY: 20Gi",
 	} {
 		t.Run(name, func(t *testing.T) {
 			var stored *corev1.Pod

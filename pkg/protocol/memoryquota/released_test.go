@@ -22,6 +22,18 @@ func TestAReleasedQuotaLoadsWhole(t *testing.T) {
 	samples.Whole(t, sample, quota)
 }
 
+// The quota is for the class "borrowed". It counts a borrower's 15Gi, and has admitted a new claim of 4Gi.
+func TestAReleasedQuotaWithAScopeLoadsWhole(t *testing.T) {
+	sample := samples.Read(t, "7d9ce34c/scoped-quota.json")
+	claims := []*resourceapi.ResourceClaim{claimOfPods(t, "borrowed", "borrower", "borrower"), claimOfPods(t, "owned", "server", "server")}
+
+	quota, err := Open(installation(t), decode[corev1.ResourceQuota](t, string(sample)), claims, podClasses, noon).Quota()
+	if err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, sample, quota)
+}
+
 // The pod was woken for the second time at noon.
 func TestAPodThatAReleaseWokeKeepsItsTurnAndItsCount(t *testing.T) {
 	pod := decode[corev1.Pod](t, string(samples.Read(t, "27d9588/woken-pod.json")))

@@ -40,7 +40,10 @@ func TestWhole(t *testing.T) {
 }
 
 func TestReleasedObjectsLoadWholeAndFitTheCRDs(t *testing.T) {
-	for name, typed := range map[string]any{"first/gpufleet": &fleet.GPUFleet{}, "first/gpunode": &fleet.GPUNode{}, "e74c5e7/gpunode": &fleet.GPUNode{}, "c57d7602/gpunode": &fleet.GPUNode{}} {
+	for name, typed := range map[string]any{
+		"first/gpufleet": &fleet.GPUFleet{}, "first/gpunode": &fleet.GPUNode{}, "e74c5e7/gpunode": &fleet.GPUNode{},
+		"c57d7602/gpunode": &fleet.GPUNode{}, "7d9ce34c/gpunode": &fleet.GPUNode{},
+	} {
 		kind := path.Base(name)
 		sample := Read(t, name+".json")
 		var object any
