@@ -59,18 +59,3 @@ func TestNoImageIsBuiltIfTheMemoryLibraryFailsItsCheck(t *testing.T) {
 		t.Errorf("error %v, want what the script said", err)
 	}
 }
-
-func TestOnlyTheImageForTestsMayLackTheMemoryLibrary(t *testing.T) {
-	standin.Tools(t)
-	standin.Script(t, "busybox", "echo sh")
-	previousRelease := t.TempDir()
-
-	if _, err := BuildFakeDriver(t.Context(), previousRelease, t.TempDir(), io.Discard); err != nil {
-		t.Errorf("the image for tests: %v", err)
-	}
-
-	_, err := BuildDriver(t.Context(), previousRelease, t.TempDir(), io.Discard, Options{})
-	if err == nil || !strings.Contains(err.Error(), "compile libapportion-share.so") {
-		t.Errorf("error %v, want one about the memory library", err)
-	}
-}

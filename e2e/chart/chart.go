@@ -71,7 +71,7 @@ func renderAll(chartDir string, r Release, values map[string]any) ([]*helmreleas
 	if image, found := chart.Values["image"].(map[string]any); found {
 		image["pullPolicy"] = "Never"
 	}
-	// The chart requires this value, which few tests are about. The chart of 0.15.0 lacks it.
+	// The chart requires this value, which few tests are about. A parent chart lacks it.
 	if _, found := chart.Values["claimNamespaces"]; found {
 		chart.Values["claimNamespaces"] = "all"
 	}

@@ -34,17 +34,12 @@ func (r *release) savedValues(t *testing.T) string {
 	return string(values)
 }
 
-func (r *release) upgradeToAll(t *testing.T) {
-	const change = "claimNamespaces: all"
+func (r *release) upgradeWithSavedValues(t *testing.T) {
 	saved := r.savedValues(t)
-	if output, err := r.upgradeWith(t, saved, ""); err == nil || !strings.Contains(output, "set the value claimNamespaces") {
-		t.Fatalf("want a refusal that asks for the choice, got %v:\n%s", err, output)
-	}
-
-	output, err := r.upgradeWith(t, saved, change)
+	output, err := r.upgradeWith(t, saved, "")
 	refusedForMPS(t, output, err)
 
-	_, err = r.upgradeWith(t, saved, change, "--set="+interruptMPS)
+	_, err = r.upgradeWith(t, saved, "", "--set="+interruptMPS)
 	must(t, err)
 	r.awaitPlugins(t, current)
 }

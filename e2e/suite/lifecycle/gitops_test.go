@@ -91,7 +91,7 @@ func (r *release) applyWithHooks(t *testing.T) {
 
 // settings are the values of a commit, with those that all have.
 func settings(values []string) string {
-	return strings.Join(append([]string{strings.TrimPrefix(baseValues(current), "--set="), "image.tag=" + current, "minReadySeconds=0"}, values...), ",")
+	return strings.Join(append([]string{strings.TrimPrefix(baseValues, "--set="), "image.tag=" + current, "minReadySeconds=0"}, values...), ",")
 }
 
 func (r *release) render(t *testing.T, values ...string) []byte {

@@ -3,27 +3,20 @@ package lifecycle
 import (
 	"context"
 	"fmt"
-	"maps"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"apportion.dev/apportion/e2e/cluster"
 )
 
-// withHAMiCore has this meaning only for 0.15.0.
-const withHAMiCore = "memoryLibrary.enabled=true"
-
-// These are the paths of the libraries in a container.
 const (
-	hamiCore      = "/.apportion/libvgpu.so"
+	// memoryLibrary is the library's path in a container.
 	memoryLibrary = "/etc/apportion-share/libapportion-share.so"
+	// shareFiles matches a node's files with the size of a share.
+	shareFiles = cluster.PluginDir + "/shares/*"
 )
 
-// podWithShare has no claim of its own, because a container with other devices does not get HAMi-core.
 const podWithShare = `
 apiVersion: v1
 kind: Pod
@@ -40,42 +33,30 @@ func (r *release) holdShare(t *testing.T, name string) {
 	r.holders[name] = r.awaitPod(t, name)
 }
 
-// holdWithHAMiCore puts a stand-in for HAMi-core on the nodes, and starts a holder that gets it.
-func (r *release) holdWithHAMiCore(t *testing.T) {
-	for _, node := range r.cluster.Nodes() {
-		dir := node.BackingPath(cluster.PluginDir + "/memory-library")
-		must(t, os.MkdirAll(dir, 0o755))
-
-		// 0.15.0 accepts any library that exports this function.
-		compiler := exec.CommandContext(t.Context(), "gcc", "-shared", "-fPIC", "-xc", "-", "-o", filepath.Join(dir, "libvgpu.so"))
-		compiler.Stdin = strings.NewReader("int cuMemAlloc_v2(void) { return 0; }")
-		if output, err := compiler.CombinedOutput(); err != nil {
-			t.Fatalf("gcc: %v: %s", err, output)
-		}
-	}
-
-	r.holdShare(t, "hami-core")
-	r.wantPreloaded(t, map[string]string{"hami-core": hamiCore})
-}
-
-// wantPreloaded checks which library each pod's container preloads, and that the file is there. The
-// empty path stands for none.
-func (r *release) wantPreloaded(t *testing.T, libraries map[string]string) {
+// wantPreloaded checks that each pod's container preloads the memory library, and that the file is there.
+func (r *release) wantPreloaded(t *testing.T, pods ...string) {
 	t.Helper()
 	const list = `[ ! -e /etc/ld.so.preload ] || ls $(cat /etc/ld.so.preload)`
-	for _, pod := range slices.Sorted(maps.Keys(libraries)) {
-		if got := r.kubectl(t, "exec", pod, "--", "sh", "-c", list); got != libraries[pod] {
-			t.Errorf("pod %s preloads %q, want %q", pod, got, libraries[pod])
+	for _, pod := range pods {
+		if got := r.kubectl(t, "exec", pod, "--", "sh", "-c", list); got != memoryLibrary {
+			t.Errorf("pod %s preloads %q, want %q", pod, got, memoryLibrary)
 		}
 	}
 }
 
-// awaitShareFiles waits until node-a has that many files with the size of a share.
-func (r *release) awaitShareFiles(t *testing.T, want int) {
+// listShareFiles returns the [shareFiles] of node-a.
+func (r *release) listShareFiles(t *testing.T) []string {
 	t.Helper()
-	eventually(t, fmt.Sprintf("node-a has %d files of shares", want), func(context.Context) (bool, error) {
-		files, err := filepath.Glob(r.cluster.Node(nodeA).BackingPath(cluster.PluginDir + "/shares/*"))
-		must(t, err)
-		return len(files) == want, fmt.Errorf("it has %q", files)
+	files, err := filepath.Glob(r.cluster.Node(nodeA).BackingPath(shareFiles))
+	must(t, err)
+	return files
+}
+
+// awaitShareFiles waits until node-a has exactly these [shareFiles].
+func (r *release) awaitShareFiles(t *testing.T, want []string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("node-a has the files %q", want), func(context.Context) (bool, error) {
+		files := r.listShareFiles(t)
+		return slices.Equal(files, want), fmt.Errorf("it has %q", files)
 	})
 }

@@ -26,7 +26,7 @@ func TestNodesThatWaitForTheirDriver(t *testing.T) {
 
 	deploy := func(tag string, values ...string) {
 		t.Helper()
-		_, err := r.helm(t, "upgrade", r.charts[tag], "--install", "--create-namespace", "--wait", "--timeout=5m", baseValues(tag), "--set="+strings.Join(append(values, "image.tag="+tag), ","))
+		_, err := r.helm(t, "upgrade", r.charts[tag], "--install", "--create-namespace", "--wait", "--timeout=5m", baseValues, "--set="+strings.Join(append(values, "image.tag="+tag), ","))
 		must(t, err)
 	}
 	wantNoPools := func() {

@@ -35,13 +35,7 @@ const (
 )
 
 // baseValues is the flag with the values that each revision of a chart has, unless a later flag overrides them.
-func baseValues(tag string) string {
-	const common = "--set=image.pullPolicy=Never,webhook.replicas=1,fake.enabled=true,fake.gpus=h100-sxm5-80gb:8"
-	if tag == previousRelease {
-		return common // Its chart refuses the key.
-	}
-	return common + ",claimNamespaces=all"
-}
+const baseValues = "--set=image.pullPolicy=Never,webhook.replicas=1,fake.enabled=true,fake.gpus=h100-sxm5-80gb:8,claimNamespaces=all"
 
 // release is the Helm release on a cluster of its own.
 type release struct {
@@ -125,7 +119,7 @@ func (r *release) helm(t *testing.T, verb string, arguments ...string) (string, 
 // upgrade installs or upgrades to a chart and its image. Values of earlier revisions do not carry over.
 func (r *release) upgrade(t *testing.T, tag string, values ...string) (string, error) {
 	t.Helper()
-	arguments := []string{r.charts[tag], "--install", "--create-namespace", baseValues(tag), "--set-string=image.tag=" + tag}
+	arguments := []string{r.charts[tag], "--install", "--create-namespace", baseValues, "--set-string=image.tag=" + tag}
 	for _, value := range values {
 		arguments = append(arguments, "--set="+value)
 	}

@@ -38,7 +38,7 @@ func (r *release) doctor(t *testing.T) (report string, status int) {
 // beginUpdate replaces the plugins by equal ones, with the default trial. It returns when Helm has
 // applied all objects and watches them. The channel gets Helm's result.
 func (r *release) beginUpdate(t *testing.T, values ...string) <-chan error {
-	arguments := []string{r.charts[current], baseValues(current), "--set-string=image.tag=" + current, "--wait", "--timeout=20m", "--debug"}
+	arguments := []string{r.charts[current], baseValues, "--set-string=image.tag=" + current, "--wait", "--timeout=20m", "--debug"}
 	for _, value := range append(values, fmt.Sprint("podLabels.update=at-", time.Now().Unix())) {
 		arguments = append(arguments, "--set="+value)
 	}
