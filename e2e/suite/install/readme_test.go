@@ -50,18 +50,13 @@ func upgradeCommands(t *testing.T) string {
 	text, err := os.ReadFile(filepath.Join(repository, "docs/upgrade.md"))
 	must(t, err)
 	block := regexp.MustCompile("<!-- upgrade -->\n```sh\nREGISTRY=\\S+([^`]*)```").FindSubmatch(text)
-	change := regexp.MustCompile("```yaml\n(# change.yaml\n[^`]*)```").FindSubmatch(text)
-	if block == nil || change == nil {
-		t.Fatal("docs/upgrade.md must have a change.yaml and, after <!-- upgrade -->, a block that sets REGISTRY first")
+	if block == nil {
+		t.Fatal("docs/upgrade.md must have, after <!-- upgrade -->, a block that sets REGISTRY first")
 	}
-
-	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "change.yaml"), change[1], 0o644))
-	inDir := strings.NewReplacer("values.yaml", filepath.Join(dir, "values.yaml"), "change.yaml", filepath.Join(dir, "change.yaml"))
 
 	commands := regexp.MustCompile(`docker build .*--tag (\S+).*`).ReplaceAllString(string(block[1]), "docker tag $$INSTALLED $1 &&")
 	// The block must stop by itself, as it does in a reader's shell.
-	return "set +e\nINSTALLED=$REGISTRY/apportion:$TAG" + inDir.Replace(commands)
+	return "set +e\nINSTALLED=$REGISTRY/apportion:$TAG" + strings.ReplaceAll(commands, "values.yaml", filepath.Join(t.TempDir(), "values.yaml"))
 }
 
 // startRegistry serves a registry with TLS in the cluster's network. The nodes trust it, and
