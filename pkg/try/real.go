@@ -1,12 +1,10 @@
 package try
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -55,7 +53,7 @@ type trial struct {
 
 // Real tests one of this machine's GPUs with the programs of a directory, and writes a report.
 func Real(ctx context.Context, programs, version string, o host.Options) (err error) {
-	t := &trial{report: &report{counts: map[outcome]int{}, private: privateNames()}}
+	t := &trial{report: &report{counts: map[outcome]int{}, private: PrivateNames()}}
 	t.introduce(ctx, version, o.Root)
 	t.run(ctx, programs, o)
 	if t.rig != nil {
@@ -130,21 +128,9 @@ func (t *trial) readDriver(ctx context.Context, o host.Options) (_ string, err e
 	return fmt.Sprintf("version %s, for CUDA %s", t.facts.DriverVersion.Raw, t.facts.CUDADriverVersion.Raw), err
 }
 
-// chooseGPU takes the first GPU that the test would leave as it is.
-func (t *trial) chooseGPU(ctx context.Context) (string, error) {
-	var skipped strings.Builder
-	for _, gpu := range t.facts.GPUs {
-		objection, err := t.host.Objection(ctx, t.facts, gpu)
-		if err != nil {
-			return "", err
-		}
-		if objection == "" {
-			t.gpu = gpu
-			return fmt.Sprintf("GPU %d, %s%s", gpu.Index, gpu.ProductName, &skipped), nil
-		}
-		fmt.Fprintf(&skipped, ". GPU %d is left alone: %s", gpu.Index, objection)
-	}
-	return "", fmt.Errorf("no GPU can be tested%s", &skipped)
+func (t *trial) chooseGPU(ctx context.Context) (choice string, err error) {
+	t.gpu, choice, err = t.host.Choose(ctx, t.facts)
+	return choice, err
 }
 
 // createUVMNodes does what libcuda does. Without root, only this setuid program can create the nodes.
@@ -169,10 +155,8 @@ func (t *trial) startPlugin(ctx context.Context, programs string) (_ string, err
 		"--cdi-hook-path=" + filepath.Join(t.programs, "nvidia-cdi-hook"),
 		"--sharing-unified-memory=" + unifiedMemory, fmt.Sprint("--no-partitions=", !t.host.Partition),
 	}
-	for _, other := range t.facts.GPUs {
-		if id := cmp.Or(other.UUID, other.PCIBusID); id != "" && id != t.gpu.UUID {
-			flags = append(flags, "--exclude-devices="+id)
-		}
+	for _, other := range host.Others(t.facts, t.gpu) {
+		flags = append(flags, "--exclude-devices="+other)
 	}
 	if err := t.startNode(ctx, standalone.Options{Node: t.Nodes[0], DriverRoot: t.host.Root, Flags: flags}, nvmlcalls.LogResults); err != nil {
 		return "", err

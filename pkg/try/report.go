@@ -60,7 +60,7 @@ func (r *report) row(step string, o outcome, text string) {
 	}
 	fmt.Print(wrap(text))
 	// A list of processes could not be recognized across lines.
-	r.summary.WriteString(wrap(anonymize(text, nil)))
+	r.summary.WriteString(wrap(Anonymize(text, nil)))
 }
 
 // step runs one step, which returns what it saw, and reports whether it passed. A step that is
@@ -112,7 +112,7 @@ func (r *report) finish(ctx context.Context) error {
 		file, err = os.CreateTemp("", pattern)
 	}
 	if err == nil {
-		_, err = file.WriteString(anonymize(r.summary.String()+r.details.String(), r.private))
+		_, err = file.WriteString(Anonymize(r.summary.String()+r.details.String(), r.private))
 		// Whoever ran sudo must be able to read it.
 		err = errors.Join(err, file.Chmod(0o644), file.Close())
 	}
@@ -123,8 +123,8 @@ func (r *report) finish(ctx context.Context) error {
 	return nil
 }
 
-// privateNames are those of the host and the user. A name that cannot be read here is not in the report either.
-func privateNames() []string {
+// PrivateNames are those of the host and the user. A name that cannot be read here is not in the report either.
+func PrivateNames() []string {
 	host, _ := os.Hostname()
 	short, _, _ := strings.Cut(host, ".")
 	names := []string{host, short, os.Getenv("USER"), os.Getenv("SUDO_USER")}
@@ -143,8 +143,8 @@ var (
 	ownWords = strings.Fields("0 root nvidia NVIDIA gpu GPU cuda CUDA apportion dev node pod share test default")
 )
 
-// anonymize keeps only the start of each UUID, which is also in a device's name.
-func anonymize(text string, names []string) string {
+// Anonymize keeps only the start of each UUID, which is also in a device's name.
+func Anonymize(text string, names []string) string {
 	text = wholeUUID.ReplaceAllString(text, "$1-...")
 	text = homeDirectory.ReplaceAllString(text, "/home/HIDDEN")
 	text = otherProcesses.ReplaceAllString(text, "$1 HIDDEN")

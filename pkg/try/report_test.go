@@ -10,7 +10,7 @@ func TestTheReportNamesNobody(t *testing.T) {
 		"/scratch/dev1_tmp on box.example.com":     "/scratch/HIDDEN_tmp on HIDDEN",
 		"the sandbox has a driver root":            "the sandbox has a driver root",
 	} {
-		if got := anonymize(text, []string{"box.example.com", "box", "dev1", "root", ""}); got != want {
+		if got := Anonymize(text, []string{"box.example.com", "box", "dev1", "root", ""}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

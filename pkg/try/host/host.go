@@ -61,13 +61,18 @@ func Open(o Options) (*Host, error) {
 		return nil, err
 	case o.Partition && os.Geteuid() != 0:
 		return nil, errors.New("--partition changes the MIG mode, which needs root: run it with sudo")
-	case o.Partition && (hasKubelet(os.DirFS("/proc")) || os.Getenv("KUBERNETES_SERVICE_HOST") != ""):
+	case o.Partition && IsNode():
 		return nil, errors.New(`--partition is refused where a kubelet runs, because a pod could get the GPU at any time: use "apportion check" on a node`)
 	}
 
 	lib := inventory.OpenLibrary("", root)
 	lib.FindRoot = true
 	return &Host{Options: o, Driver: driver, Calls: nvmlcalls.Track(lib), lib: lib}, nil
+}
+
+// IsNode reports whether this process runs beside a kubelet or in a pod.
+func IsNode() bool {
+	return hasKubelet(os.DirFS("/proc")) || os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }
 
 // hasKubelet also knows the programs of k3s and MicroK8s, which have a kubelet built in.

@@ -1,8 +1,11 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/prometheus/procfs"
@@ -17,6 +20,34 @@ const (
 	// mostForDesktop tells a browser, which NVML lists under both compute and graphics, from a renderer or a game.
 	mostForDesktop = 1 << 30
 )
+
+// Choose returns the first GPU that a test would leave as it is, and a text that names it and says why
+// earlier ones are left alone.
+func (h *Host) Choose(ctx context.Context, node inventory.Node) (inventory.GPU, string, error) {
+	var skipped strings.Builder
+	for _, gpu := range node.GPUs {
+		objection, err := h.Objection(ctx, node, gpu)
+		if err != nil {
+			return inventory.GPU{}, "", err
+		}
+		if objection == "" {
+			return gpu, fmt.Sprintf("GPU %d, %s%s", gpu.Index, gpu.ProductName, &skipped), nil
+		}
+		fmt.Fprintf(&skipped, ". GPU %d is left alone: %s", gpu.Index, objection)
+	}
+	return inventory.GPU{}, "", fmt.Errorf("no GPU can be tested%s", &skipped)
+}
+
+// Others names all GPUs but the chosen one, for the kubelet plugin to exclude.
+func Others(node inventory.Node, chosen inventory.GPU) []string {
+	var others []string
+	for _, gpu := range node.GPUs {
+		if id := cmp.Or(gpu.UUID, gpu.PCIBusID); id != "" && id != chosen.UUID {
+			others = append(others, id)
+		}
+	}
+	return others
+}
 
 // Objection says why a GPU of the node must be left alone. It is empty if the GPU may be tested.
 func (h *Host) Objection(ctx context.Context, node inventory.Node, gpu inventory.GPU) (string, error) {

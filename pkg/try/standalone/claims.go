@@ -62,11 +62,26 @@ func (p *Plugin) AllocateAnnotated(uid types.UID, device resourceapi.Device, ann
 // Prepare asks the plugin to prepare a claim, as the kubelet does for the first
 // pod that uses it.
 func (p *Plugin) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) error {
-	response, err := drapb.NewDRAPluginClient(p.conn).NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: []*drapb.Claim{reference(claim)}})
-	if err == nil && response.Claims[string(claim.UID)].Error != "" {
-		err = errors.New(response.Claims[string(claim.UID)].Error)
-	}
+	_, err := p.PrepareDevices(ctx, claim)
 	return err
+}
+
+// PrepareDevices is [Plugin.Prepare], and returns the CDI devices that the plugin has named.
+func (p *Plugin) PrepareDevices(ctx context.Context, claim *resourceapi.ResourceClaim) ([]string, error) {
+	response, err := drapb.NewDRAPluginClient(p.conn).NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: []*drapb.Claim{reference(claim)}})
+	if err != nil {
+		return nil, err
+	}
+	answer := response.Claims[string(claim.UID)]
+	if answer.Error != "" {
+		return nil, errors.New(answer.Error)
+	}
+
+	var devices []string
+	for _, device := range answer.Devices {
+		devices = append(devices, device.CdiDeviceIds...)
+	}
+	return devices, nil
 }
 
 // Unprepare asks the plugin to take a claim's devices back, as the kubelet does
