@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -10,9 +11,11 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/cgroups/manager"
+	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 // groupName is the name of the cluster's control group, the same whenever the
@@ -51,15 +54,49 @@ func (n *Node) makeEmptyGroup() error {
 		return err
 	}
 
-	empty, err := group(groupName(n.cluster.dir), n.Name)
+	const noProcess = -1 // only makes the group
+	return joinGroup(noProcess, groupName(n.cluster.dir), n.Name)
+}
+
+// joinGroup moves a process into a control group, which it makes if it is missing.
+func joinGroup(pid int, path ...string) error {
+	joined, err := group(path...)
 	if err != nil {
 		return err
 	}
-	const noProcess = -1 // only makes the group
-	if err := empty.Apply(noProcess); err != nil {
-		return fmt.Errorf("make the control group of %s: %w", n.Name, err)
+	if err := joined.Apply(pid); err != nil {
+		return fmt.Errorf("make the control group %s: %w", filepath.Join(path...), err)
+	}
+	return nil
+}
+
+// killGroups ends the processes of a control group and of all below it.
+func killGroups(ctx context.Context, name string) error {
+	all, err := group(name)
+	if err != nil {
+		return err
 	}
 
+	// A process may start another before it ends, so this repeats until none is left.
+	err = wait.PollUntilContextCancel(ctx, 50*time.Millisecond, true, func(context.Context) (bool, error) {
+		pids, err := all.GetAllPids()
+		if err != nil {
+			return !all.Exists(), ignoreNotExist(err)
+		}
+		for _, pid := range pids {
+			// A process of another PID namespace is listed as 0, which would mean our own process group.
+			if pid == 0 {
+				continue
+			}
+			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+				return false, err
+			}
+		}
+		return len(pids) == 0, nil
+	})
+	if err != nil {
+		return fmt.Errorf("end the processes of the control group %s: %w", name, err)
+	}
 	return nil
 }
 

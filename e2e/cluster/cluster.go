@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/unix"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -44,6 +45,8 @@ type Options struct {
 	// BinDir is where the programs are built, and kept for the next time;
 	// E2E_BIN_DIR or else e2e/.bin of the repository by default.
 	BinDir string
+	// Prebuilt says that BinDir has what [Stage] has put there, so nothing is built.
+	Prebuilt bool
 	// Kind has kind make the cluster in Docker: in the daemon that answers, or if none
 	// does in one of the cluster's own.
 	Kind bool
@@ -72,6 +75,8 @@ type NodeSpec struct {
 	Labels   map[string]string `json:"labels,omitempty"`
 	// DefaultTimers leaves the kubelet's retries as slow as they are in a user's cluster.
 	DefaultTimers bool `json:"defaultTimers,omitempty"`
+	// HostPIDs leaves the node in the host's PID namespace, whose IDs the NVIDIA driver reports.
+	HostPIDs bool `json:"hostPIDs,omitempty"`
 }
 
 // DefaultNodes are two nodes with different products, as ParseNodes reads them.
@@ -155,6 +160,10 @@ func newCluster(dir string, s state, log io.Writer) *Cluster {
 		node := &Node{
 			Name: spec.Name, FakeGPUs: spec.FakeGPUs, labels: spec.Labels,
 			cluster: c, index: index, machine: newMachine(dir, s.BinDir, spec.Name),
+		}
+		if spec.HostPIDs {
+			node.machine.namespaces &^= unix.CLONE_NEWPID
+			node.machine.group = []string{groupName(dir), spec.Name + ".system"}
 		}
 		if s.Kind {
 			node.container = containerName(index)

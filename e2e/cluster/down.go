@@ -170,6 +170,11 @@ func (c *Cluster) kill(ctx context.Context) error {
 			return err
 		}
 	}
+	if slices.ContainsFunc(c.state.Nodes, func(n NodeSpec) bool { return n.HostPIDs }) {
+		if err := killGroups(ctx, groupName(c.dir)); err != nil {
+			return err
+		}
+	}
 	// A program that was killed while it started a machine did not record it.
 	left, err := holders()
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -24,17 +25,22 @@ type machine struct {
 	holder process
 	// environment of the programs on the machine.
 	environment []string
+	namespaces  int
+	// group is the path of the control group of a machine without a PID namespace. Its programs do not end
+	// with the holder, and are found there.
+	group []string
 }
 
 func newMachine(dir, binDir, name string) machine {
 	return machine{
-		name:   name,
-		holder: process{name: name + ".machine", dir: dir},
+		name:       name,
+		holder:     process{name: name + ".machine", dir: dir},
+		namespaces: namespaces,
 		// A clean environment: the caller's proxy must not come between the parts of
 		// the cluster.
 		environment: []string{
 			"GOGC=400", // Memory is less scarce than processors where several clusters run.
-			"PATH=" + binDir + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+			"PATH=" + binDir + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:" + filepath.Join(binDir, fallbackDir),
 			"HOME=/root",
 			"LANG=C.UTF-8",
 		},
@@ -50,7 +56,7 @@ func (m machine) boot(program string) error {
 		return err
 	}
 	defer cmd.Stdout.(*os.File).Close()
-	cmd.SysProcAttr.Cloneflags = namespaces
+	cmd.SysProcAttr.Cloneflags = uintptr(m.namespaces)
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the machine %s: %w (a kernel with namespaces, and root, are needed)", m.name, err)
 	}
@@ -58,11 +64,11 @@ func (m machine) boot(program string) error {
 	if err := m.holder.record(cmd.Process.Pid); err != nil {
 		return err
 	}
-	if err := m.inside(m.detach); err != nil {
+	if err := m.inside(m.detach); err != nil || m.namespaces&unix.CLONE_NEWPID == 0 {
 		return err
 	}
 	// A program does it, because a new /proc shows the process namespace of its mounter.
-	_, err = m.run(context.Background(), nil, "mount", "--no-mtab", "-t", "proc", "-o", "nosuid,nodev,noexec", "proc", "/proc")
+	_, err = m.run(context.Background(), nil, "mount", "-n", "-t", "proc", "-o", "nosuid,nodev,noexec", "proc", "/proc")
 	return err
 }
 
@@ -97,7 +103,7 @@ func (m machine) inside(f func() error) error {
 			result <- fmt.Errorf("enter machine %s: %w", m.name, err)
 			return
 		}
-		if err := unix.Setns(handle, namespaces); err != nil {
+		if err := unix.Setns(handle, m.namespaces); err != nil {
 			result <- fmt.Errorf("enter machine %s: %w", m.name, err)
 			return
 		}
@@ -152,6 +158,10 @@ func (m machine) launch(p process, argv ...string) error {
 	_, err = started.Read(make([]byte, 1))
 	if err == nil {
 		err = p.recordChildOf(cmd.Process.Pid)
+	}
+	if err == nil && m.group != nil {
+		// Neither containerd nor the kubelet starts a lasting process before it gets a request.
+		err = joinGroup(p.pid(), m.group...)
 	}
 	_ = done.Close()
 	_ = cmd.Wait() // The launcher's status says nothing about the program.

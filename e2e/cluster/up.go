@@ -44,8 +44,10 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	build := &builder{source: o.SourceDir, bin: o.BinDir, log: o.Log}
 	layout := network{number: -1}
 	if own {
-		if err := build.all(ctx, o.Kind, o.Kubernetes); err != nil {
-			return nil, err
+		if !o.Prebuilt {
+			if err := build.all(ctx, o.Kind, o.Kubernetes); err != nil {
+				return nil, err
+			}
 		}
 		var release func()
 		if layout, release, err = reserveNetwork(); err != nil {

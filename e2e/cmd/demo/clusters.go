@@ -44,6 +44,7 @@ func down(ctx context.Context, name string) error {
 			continue
 		}
 		fmt.Printf("Removing the demo's cluster (%s)\n", each.name)
+		endWorkloads(ctx, each.dir)
 		if err := cluster.Down(ctx, each.dir, os.Stdout); err != nil {
 			return err
 		}

@@ -143,14 +143,20 @@ func statusCommand(dir *string) *cobra.Command {
 
 func prepareCommand() *cobra.Command {
 	var long bool
+	var stage string
 	prepare := &cobra.Command{
 		Use:   "prepare",
 		Short: "Build the programs and images that the tests share",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cluster.Prepare(cmd.Context(), cluster.Options{Log: cmd.ErrOrStderr()}, long)
+			options := cluster.Options{Log: cmd.ErrOrStderr()}
+			if stage != "" {
+				return cluster.Stage(cmd.Context(), options, stage)
+			}
+			return cluster.Prepare(cmd.Context(), options, long)
 		},
 	}
 	prepare.Flags().BoolVar(&long, "long", false, "also those that only make e2e-long needs")
+	prepare.Flags().StringVar(&stage, "stage", "", "instead, put what the demo on a real GPU needs into this directory")
 	return prepare
 }
