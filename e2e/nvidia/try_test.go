@@ -34,18 +34,24 @@ func TestTryRealReportsTheMissingGPU(t *testing.T) {
 	})
 }
 
+// preloadDoubleEverywhere is for a command that passes no LD_PRELOAD to its programs, and makes its own
+// containers. It puts a runc into a directory, which must come first in the command's PATH.
+func preloadDoubleEverywhere(t *testing.T, dir string) {
+	t.Helper()
+	self, err := os.Executable()
+	noError(t, err)
+	run(t, "cp", "-a", "/etc", "/run/etc")
+	putFile(t, "/run/etc/ld.so.preload", os.Getenv("LD_PRELOAD"))
+	run(t, "mount", "-n", "--bind", "/run/etc", "/etc")
+	noError(t, os.Symlink(self, filepath.Join(dir, "runc")))
+}
+
 // No kernel executes over the double, so the rows that judge a kernel's result must fail.
 func TestTryRealFailsOnlyOnTheKernelsResult(t *testing.T) {
 	try := program(t, "apportion-try")
 	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
-		// The command passes no LD_PRELOAD to its programs, and makes its own containers.
-		self, err := os.Executable()
-		noError(t, err)
-		run(t, "cp", "-a", "/etc", "/run/etc")
-		putFile(t, "/run/etc/ld.so.preload", os.Getenv("LD_PRELOAD"))
-		run(t, "mount", "-n", "--bind", "/run/etc", "/etc")
 		dir := t.TempDir()
-		noError(t, os.Symlink(self, filepath.Join(dir, "runc")))
+		preloadDoubleEverywhere(t, dir)
 
 		cmd := exec.CommandContext(t.Context(), try, "--real", "--driver-root", m.Root)
 		cmd.Dir = dir
