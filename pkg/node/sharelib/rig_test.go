@@ -64,6 +64,7 @@ var build = sync.OnceValue(func() error {
 	output, buildErr := exec.Command("sh", "-ec", `
 		CFLAGS='-Werror -DSHARES="shares"' c/build.sh "$0/library.so"
 		${CC:-cc} -O1 -shared -fPIC -o "$0/module.so" testdata/module.c
+		for name in DLSYM IOCTL; do ${CC:-cc} -O1 -shared -fPIC -D$name -o "$0/$name.so" testdata/wrappers.c; done
 		${CC:-cc} -O1 -pthread -o "$0/client" testdata/client.c -ldl`, built).CombinedOutput()
 	if buildErr != nil {
 		return fmt.Errorf("compile: %w\n%s", buildErr, output)

@@ -13,14 +13,19 @@
 
 // A lock's offset consists of a group, a slot and zeros. Containers are in the same group if they have
 // the same shares of the device. Others are not counted, as they may be using a share that this one lacks.
-enum { GROUP_BITS = 6, SLOT_BITS = 24, LENGTH_BITS = 32 };
+enum { GROUP_AND_SLOT_BITS = 30, SLOT_BITS = 24, FEWER_SLOT_BITS = 16, LENGTH_BITS = 32 };
 
 // A race for the last memory is tried again this often.
 enum { MAX_ATTEMPTS = 8 };
 
+// All containers that have only this file are one group. The others can differ in many ways, so they
+// have the upper half of the offsets, with more groups and fewer slots.
+static int64_t slot_count(struct share *share) { return 1 << (share->file_count == 1 ? SLOT_BITS : FEWER_SLOT_BITS); }
+
 static int64_t offset_of(struct share *share, int64_t slot) {
-	int64_t group = share->group % (1 << GROUP_BITS);
-	return ((group << SLOT_BITS) + slot) << LENGTH_BITS;
+	int64_t half = (int64_t)(share->file_count > 1) << GROUP_AND_SLOT_BITS;
+	int64_t first_slot = share->group * slot_count(share) % (1 << GROUP_AND_SLOT_BITS);
+	return (half + first_slot + slot) << LENGTH_BITS;
 }
 
 // has_file checks that the descriptor is still the library's. A program may close all descriptors, and
@@ -41,7 +46,6 @@ static bool open_file(struct share *share) {
 	share->is_open = false;
 	if (syscall(SYS_getrandom, &share->slot, sizeof share->slot, GRND_NONBLOCK) < 0)
 		return false;
-	share->slot %= 1 << SLOT_BITS;
 
 	share->fd = syscall(SYS_openat, AT_FDCWD, share->path, O_RDONLY | O_CLOEXEC);
 	if (share->fd < 0)
@@ -64,7 +68,7 @@ void close_unused_files(void) {
 }
 
 static void set_lock(struct share *share, short type, int64_t start, int64_t length) {
-	struct flock range = {.l_type = type, .l_start = offset_of(share, share->slot) + start, .l_len = length};
+	struct flock range = {.l_type = type, .l_start = offset_of(share, share->slot % slot_count(share)) + start, .l_len = length};
 	syscall(SYS_fcntl, share->fd, F_SETLK, &range);
 }
 
@@ -101,7 +105,7 @@ static int64_t used_by_others(struct share *share, int64_t first, int64_t end) {
 
 // room_in is negative while more than the share is in use.
 int64_t room_in(struct share *share) {
-	int64_t others = open_file(share) ? used_by_others(share, 0, 1 << SLOT_BITS) : 0;
+	int64_t others = open_file(share) ? used_by_others(share, 0, slot_count(share)) : 0;
 	return share->limit - share->used - others;
 }
 

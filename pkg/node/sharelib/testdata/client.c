@@ -124,7 +124,7 @@ static void connect_to_test(void) {
 static long answer(const char *name, long a, long b) {
 #define IS(text) (strcmp(name, text) == 0)
 	if (IS("open"))
-		return create(0, DEVICE, SUBDEVICE, CLASS_SUBDEVICE, NULL);
+		return create(0, DEVICE, a ? a : SUBDEVICE, CLASS_SUBDEVICE, NULL);
 	if (IS("choose-instance"))
 		return create(0, SUBDEVICE, REFERENCE, CLASS_INSTANCE_REFERENCE, &(struct instance_reference_params){.id = a});
 	if (IS("allocate"))
