@@ -51,7 +51,7 @@ func noLimit(t *testing.T, m *machine) {
 }
 
 func unlistedDriver(t *testing.T, m *machine) {
-	must(t, m.SetDriverVersion("610.10.01"))
+	must(t, m.SetDriverVersion("630.10.01"))
 	wantLines(t, m.run(t, m.command(t), 0), `^not run memory library: CUDA shares get no library, because`, `^15 passed, 0 failed, 2 not run`)
 }
 
