@@ -107,6 +107,7 @@ func TestWhichNamespacesAreInTheLabelCommand(t *testing.T) {
 		{"the template of an earlier share", "", []string{fmt.Sprintf(templateOf, generated, "gpu.apportion.dev")}, true},
 		{"the template of a refused share", "", []string{labeled, fmt.Sprintf(templateOf, generated, "gpu.apportion.dev")}, false},
 		{"a class by name", "", []string{fmt.Sprintf(podWith, "deviceclass.resource.kubernetes.io/gpu.apportion.dev: 1")}, true},
+		{"a class in requests", "", []string{strings.Replace(fmt.Sprintf(podWith, "deviceclass.resource.kubernetes.io/gpu.apportion.dev: 1"), "limits", "requests", 1)}, true},
 		{"a converted count", translates, []string{count, autoscaler}, true},
 		{"a count in another namespace", "", []string{count, autoscaler}, false},
 		{"values that convert no counts", translates, []string{count}, false},

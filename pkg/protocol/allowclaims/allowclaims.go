@@ -78,11 +78,18 @@ func (r Rule) CoversPod(pod *corev1.PodSpec) bool {
 	}
 
 	for _, container := range slices.Concat(pod.Containers, pod.InitContainers) {
-		for name, amount := range container.Resources.Limits {
-			class, byName := strings.CutPrefix(string(name), resourceapi.ResourceDeviceClassPrefix)
-			if byName && !amount.IsZero() && r.serves(class) {
-				return true
-			}
+		if r.namesClass(container.Resources.Limits) || r.namesClass(container.Resources.Requests) {
+			return true
+		}
+	}
+	return false
+}
+
+func (r Rule) namesClass(resources corev1.ResourceList) bool {
+	for name, amount := range resources {
+		class, byName := strings.CutPrefix(string(name), resourceapi.ResourceDeviceClassPrefix)
+		if byName && !amount.IsZero() && r.serves(class) {
+			return true
 		}
 	}
 	return false

@@ -54,12 +54,15 @@ func TestAnotherDriversChoiceDoesNotCount(t *testing.T) {
 
 func TestWhichPodsAreCovered(t *testing.T) {
 	limits := func(entry string) string { return "initContainers: [{resources: {limits: {" + entry + "}}}]" }
+	requests := func(entry string) string { return "containers: [{resources: {requests: {" + entry + "}}}]" }
 	for spec, want := range map[string]bool{
 		limits("nvidia.com/gpu: 1, nvidia.com/mig-1g.10gb: 1"):                         false,
 		limits("deviceclass.resource.kubernetes.io/gpu.apportion.dev: 1"):              true,
 		limits("deviceclass.resource.kubernetes.io/gpu.apportion.dev: 0"):              false,
 		limits("deviceclass.resource.kubernetes.io/any-card: 1"):                       true,
 		limits("deviceclass.resource.kubernetes.io/nic.example.com: 1"):                false,
+		requests("deviceclass.resource.kubernetes.io/gpu.apportion.dev: 1"):            true,
+		requests("deviceclass.resource.kubernetes.io/nic.example.com: 1"):              false,
 		"resourceClaims: [{resourceClaimTemplateName: a.limits.gpu.apportion.dev}]":    true,
 		"resourceClaims: [{resourceClaimTemplateName: nic}, {resourceClaimName: nic}]": false,
 	} {
