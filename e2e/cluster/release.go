@@ -32,7 +32,7 @@ func checkRelease(version string) (string, error) {
 
 // CountsSharesTwice says whether the cluster's kube-scheduler can count a share twice while it writes the
 // share's claim, as releases before 1.38 do (kubernetes#144198). A pod that is scheduled at that moment
-// skips a GPU that has room, or waits for five minutes. The moment ends before the share's pod is bound.
+// skips a GPU that has room. The moment ends before the share's pod is bound.
 func CountsSharesTwice(client kubernetes.Interface) (bool, error) {
 	version, err := client.Discovery().ServerVersion()
 	if err != nil {

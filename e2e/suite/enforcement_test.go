@@ -183,8 +183,7 @@ func TestWhatBecomesOfALimitThatNobodyCanKeep(t *testing.T) {
 	wantEnforcement(t, "none")
 	gpu := gpus(t, machine, a100)[0].UUID
 	s := newSpace(t)
-	// The four shares leave room, because kube-scheduler may count one twice while its claim is written.
-	share := asks(request("gpu", shareOf("5Gi", is("uuid", gpu))))
+	share := asks(request("gpu", shareOf("10Gi", is("uuid", gpu))))
 	enforcement := func(value string) resourceapi.ResourceClaimSpec {
 		return withConfig(share, gpuConfig(fmt.Sprintf(`"memory":{"enforcement":%q}`, value)))
 	}

@@ -140,11 +140,7 @@ func TestAGPUGoesThroughAllItsForms(t *testing.T) {
 			pods = append(pods, usesTemplate(fmt.Sprintf("%s-%d", form.template, i), form.template))
 			names = append(names, pods[i].Name)
 		}
-		if len(form.profiles) > 0 {
-			s.run(pods...)
-		} else {
-			s.runShares(pods...)
-		}
+		s.run(pods...)
 		now := gpu(t, machine, uuid)
 		if got := profilesOf(now); !slices.Equal(got, form.profiles) || now.MIGMode != form.mode {
 			t.Errorf("%s: the GPU has partitions %v, mode %s; want %v, mode %s", form.template, got, now.MIGMode, form.profiles, form.mode)

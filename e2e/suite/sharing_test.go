@@ -115,7 +115,7 @@ func TestSharesOfComputeUseOneMPSDaemon(t *testing.T) {
 	s.template("half", asks(request("gpu", half)))
 	s.template("memory-only", asks(request("gpu", shareOf("10Gi", is("uuid", uuid)))))
 	wantMPSDaemons(t, n, 0)
-	s.runShares(usesTemplate("one", "half"), usesTemplate("two", "half"), usesTemplate("other", "memory-only"))
+	s.run(usesTemplate("one", "half"), usesTemplate("two", "half"), usesTemplate("other", "memory-only"))
 	wantMPSDaemons(t, n, 1)
 	for pod, want := range map[string]string{"one": "50", "two": "50", "other": ""} {
 		if got := s.exec(pod, work, "echo $CUDA_MPS_ACTIVE_THREAD_PERCENTAGE"); got != want {

@@ -126,14 +126,6 @@ func (s *space) run(pods ...*corev1.Pod) {
 	}
 }
 
-// runShares is run for pods whose shares fill a GPU.
-func (s *space) runShares(pods ...*corev1.Pod) {
-	s.t.Helper()
-	for together := range slices.Chunk(pods, atOnce(s.t, len(pods))) {
-		s.run(together...)
-	}
-}
-
 // deletePods deletes the pods and waits until all are gone.
 func (s *space) deletePods(names ...string) {
 	s.t.Helper()
