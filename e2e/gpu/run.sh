@@ -43,7 +43,7 @@ fi
 
 unpack() {
 	# shellcheck disable=SC2086 # The argument is a list of names.
-	(cd "$here" && xz --decompress --stdout --threads=0 $1) | tar -xpf - ||
+	(cd "$here" && xz --decompress --stdout $1) | tar -xpf - ||
 		{ echo "Unpacking has failed. Check that there are 2 GB of room here, and copy these archives again: $1" >&2 && exit 1; }
 }
 
@@ -61,6 +61,6 @@ if [ -n "$demo" ]; then
 	trap : INT TERM
 	# shellcheck disable=SC2086
 	"$programs/demo" up --programs "$programs" $flags || status=$?
-	"$programs/demo" down --cluster local || status=$?
+	"$programs/demo" down --cluster real || status=$?
 fi
 exit $status

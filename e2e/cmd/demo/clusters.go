@@ -13,6 +13,7 @@ const (
 	local = "local"
 	kind  = "kind"
 	auto  = "auto" // kind if a Docker daemon answers
+	onGPU = "real"
 )
 
 // start says which cluster it is, and starts it with the driver on it.
@@ -38,13 +39,15 @@ func start(ctx context.Context, name string) (*cluster.Cluster, error) {
 
 // down removes the named cluster; with auto, every one that exists.
 func down(ctx context.Context, name string) error {
-	for _, each := range []struct{ name, dir string }{{kind, cluster.KindDir()}, {local, cluster.DefaultDir}} {
+	for _, each := range []struct{ name, dir string }{{kind, cluster.KindDir()}, {local, cluster.DefaultDir}, {onGPU, realDir}} {
 		_, err := os.Stat(each.dir)
 		if name != each.name && (name != auto || err != nil) {
 			continue
 		}
 		fmt.Printf("Removing the demo's cluster (%s)\n", each.name)
-		endWorkloads(ctx, each.dir)
+		if each.name == onGPU {
+			endWorkloads(ctx)
+		}
 		if err := cluster.Down(ctx, each.dir, os.Stdout); err != nil {
 			return err
 		}

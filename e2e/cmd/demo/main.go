@@ -25,7 +25,8 @@ const usage = `usage: demo up|down [--cluster local|kind|auto]
   down   stop the cluster and remove all it made; with auto, whichever is up
 
 With --programs, the cluster has one of this machine's own GPUs. "make demo
-GPUS=real" builds the programs, and runs this.
+GPUS=real" builds the programs, and runs this. "down --cluster real" removes
+only that cluster.
 
 Example:
   demo up --cluster local
@@ -60,6 +61,9 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&own.driverRoot, "driver-root", "/", "the directory below which the NVIDIA driver is searched for")
 	if err := flags.Parse(args[1:]); err != nil || flags.NArg() > 0 {
 		return errUsage
+	}
+	if args[0] == "down" && *name == onGPU {
+		return down(ctx, onGPU)
 	}
 	if !slices.Contains([]string{local, kind, auto}, *name) {
 		return fmt.Errorf("%w: --cluster %q is unknown, choose local, kind or auto", errUsage, *name)

@@ -22,8 +22,8 @@ import (
 	"apportion.dev/apportion/pkg/try/host"
 )
 
-// realNode is the one node of the demo on a real GPU.
-const realNode = "real-gpu"
+// realDir keeps this cluster apart from the one with fake GPUs.
+const realDir = "/var/lib/apportion-gpu"
 
 // ownGPU is the demo on one of this machine's own GPUs. It changes no setting of the GPU.
 type ownGPU struct {
@@ -52,8 +52,10 @@ func (o *ownGPU) up(ctx context.Context) (err error) {
 		err = errors.Join(err, o.report.Close())
 	}()
 
-	node := cluster.NodeSpec{Name: realNode, HostPIDs: true, DefaultTimers: true}
-	o.cluster, err = cluster.Up(ctx, cluster.Options{Nodes: []cluster.NodeSpec{node}, SourceDir: o.programs, BinDir: o.programs, Prebuilt: true, Log: os.Stdout})
+	node := cluster.NodeSpec{Name: "real-gpu", HostPIDs: true, DefaultTimers: true}
+	o.cluster, err = cluster.Up(ctx, cluster.Options{
+		Dir: realDir, Nodes: []cluster.NodeSpec{node}, SourceDir: o.programs, BinDir: o.programs, Prebuilt: true, Log: os.Stdout,
+	})
 	if err != nil {
 		return err
 	}
@@ -93,10 +95,13 @@ func (o *ownGPU) choose(ctx context.Context) (err error) {
 }
 
 func (o *ownGPU) values() map[string]any {
-	values := map[string]any{"fake": map[string]any{"enabled": false}, "partitions": map[string]any{"enabled": false}}
-	if others := host.Others(o.Facts, o.GPU); len(others) > 0 {
-		values["excludeDevices"] = others
+	others := []any{}
+	for _, other := range host.Others(o.Facts, o.GPU) {
+		others = append(others, other)
 	}
+
+	off := map[string]any{"enabled": false}
+	values := map[string]any{"fake": off, "partitions": off, "excludeDevices": others}
 	if o.Host.Root != "/" {
 		values["nvidiaDriverRoot"] = o.Host.Driver.Root
 	}
@@ -187,10 +192,10 @@ func (o *ownGPU) show(cmd *exec.Cmd) error {
 }
 
 // endWorkloads lets the pods on a real GPU end in order, because killing a client of MPS can harm the GPU.
-func endWorkloads(ctx context.Context, dir string) {
-	c, err := cluster.Attach(dir)
-	if err != nil || c.Node(realNode) == nil {
-		return
+func endWorkloads(ctx context.Context) {
+	c, err := cluster.Attach(realDir)
+	if err != nil {
+		return // What remains of the cluster has no API server to ask.
 	}
 
 	_, err = c.RunKubectl(ctx, nil, "delete", "pods", "--all-namespaces", "--field-selector=metadata.namespace!="+cluster.DriverNamespace, "--timeout=45s")
