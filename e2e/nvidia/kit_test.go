@@ -137,7 +137,7 @@ func TestTheKitsDemoRunsOverAnInstalledDriver(t *testing.T) {
 	t.Log(output)
 	noError(t, err)
 
-	wantIn(t, output, "a kubelet runs on this machine", "GPU 1, NVIDIA H200. GPU 0 is left alone", "NVIDIA H200, 19456 MiB", `partition +skipped`)
+	wantIn(t, output, "a kubelet runs on this machine", "GPU 1, NVIDIA H200. GPU 0 is left alone", "NVIDIA H200, 19456", `partition +skipped`)
 	for _, row := range []string{"gpu", "share", "overrun", "mps", "metrics", "limits"} {
 		wantIn(t, output, `(?m)^`+row+` +pass`)
 	}

@@ -5,15 +5,22 @@ set -eu
 machine=$1
 grep -qs isolate.sh /proc/1/cmdline || { echo "$0 runs only below isolate.sh" >&2; exit 1; }
 
-# Fake hardware is a directory of root's, so this stands for the kernel: it gives every container that directory.
+# This stands for the kernel. The fake's hardware is a directory that only root may change, and its part of
+# /proc is missing from a container's own.
 mkdir -p /run/usr/local/sbin
+cat >/run/kernel.jq <<END
+.mounts += [{source: "$machine", destination: "$machine", options: ["rbind"]}] |
+if any(.mounts[]; .destination | contains("libcuda")) then
+	.process.user = {uid: 0, gid: 0} |
+	.hooks.createContainer |= [{path: "/bin/mount", args: ["mount", "-n", "--bind", "/proc/driver", \$bundle + "/rootfs/proc/driver"]}] + .
+else . end
+END
 cat >/run/usr/local/sbin/runc <<END
 #!/bin/sh
 previous=
 for argument; do
 	if [ "\$previous" = --bundle ]; then
-		config=\$(jq '.mounts += [{source: "$machine", destination: "$machine", options: ["rbind"]}] |
-			if any(.mounts[]; .destination | contains("libcuda")) then .process.user = {uid: 0, gid: 0} else . end' "\$argument/config.json")
+		config=\$(jq --arg bundle "\$argument" -f /run/kernel.jq "\$argument/config.json")
 		printf %s "\$config" >"\$argument/config.json"
 	fi
 	previous=\$argument
@@ -26,8 +33,8 @@ cp -a "$machine/root/usr" /run
 mount -n -t overlay -o lowerdir=/run/usr:/usr overlay /usr
 cp -a "$machine/root/dev/." /dev
 mknod /dev/kmsg c 1 11
-for dir in /proc/driver /sys/module; do
-	mount -n --bind "$machine/root$dir" $dir
+for path in /proc/devices /proc/driver /sys/module; do
+	mount -n --bind "$machine/root$path" $path
 done
 # The cluster makes directories in these, which the machine's other clusters must not lose.
 cp -a /etc /run/etc
@@ -50,7 +57,7 @@ state() {
 	ls /sys/class/net /var/lib
 	grep -hs '^Name:' /proc/[0-9]*/status | grep -vE 'grep|demo-over-fake'
 	# The name is the hash of the cluster's directory.
-	find /sys/fs/cgroup -maxdepth 2 -name apportion-0a0fc5af
+	find /sys/fs/cgroup -maxdepth 2 -name apportion-650de567
 }
 state >/run/before
 PATH=$3 ./run.sh demo
