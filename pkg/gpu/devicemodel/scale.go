@@ -10,19 +10,19 @@ import (
 type Scale struct {
 	// Replicas is how many claims that name no amounts share the device, 0 if one gets all of it.
 	Replicas int
-	// memory and compute are the capacities that count, 0 for one that does not.
-	memory, compute float64
+	// memory, shares and compute are the capacities that count, 0 for one that does not.
+	memory, shares, compute float64
 }
 
 // ScaleOf reads the scale from the capacities of a driver's device.
 func ScaleOf(device *resourceapi.Device, driver string) Scale {
 	memory, hasMemory := Capacity(device, driver, CapacityMemory)
-	s := Scale{memory: memory.Value.AsApproximateFloat64()}
+	shares, _ := Capacity(device, driver, CapacityShares)
+	s := Scale{memory: memory.Value.AsApproximateFloat64(), shares: shares.Value.AsApproximateFloat64()}
 	shareable := device.AllowMultipleAllocations != nil && *device.AllowMultipleAllocations
 	if !shareable || hasMemory && defaultOf(memory) >= s.memory {
 		return s
 	}
-	shares, _ := Capacity(device, driver, CapacityShares)
 	if s.Replicas = int(shares.Value.Value()); s.Replicas == 0 {
 		return s
 	}
@@ -38,9 +38,9 @@ func ScaleOf(device *resourceapi.Device, driver string) Scale {
 // Part is the fraction of the device that a share is, in (0, 1], or 0 if that is not known. consumed
 // returns the share's amount of a capacity, 0 for none.
 //
-// Without replicas it is the share's part of the memory. With them it is the part of the replicas
-// that it keeps from others: its largest part of any capacity that a replica needs. So a replica is
-// 1/N, whether it takes no memory or a part that was rounded down.
+// It is the share's largest part of any capacity that others need. So a replica is 1/N, whether it
+// takes no memory or a part that was rounded down. Without replicas, the one of "shares" that every
+// claim takes does not count, so that sharing.maxShares does not raise the price of a small share.
 func (s Scale) Part(consumed func(capacity string) resource.Quantity) float64 {
 	part := func(capacity string, all float64) float64 {
 		if all <= 0 {
@@ -49,7 +49,10 @@ func (s Scale) Part(consumed func(capacity string) resource.Quantity) float64 {
 		amount := consumed(capacity)
 		return max(0, min(1, amount.AsApproximateFloat64()/all))
 	}
-	return max(part(CapacityMemory, s.memory), part(CapacityShares, float64(s.Replicas)), part(CapacityComputePercent, s.compute))
+	if shares := consumed(CapacityShares); s.Replicas == 0 && shares.CmpInt64(1) <= 0 {
+		return part(CapacityMemory, s.memory)
+	}
+	return max(part(CapacityMemory, s.memory), part(CapacityShares, s.shares), part(CapacityComputePercent, s.compute))
 }
 
 // Capacity returns a capacity of a driver's device, whose name may have the driver's domain.

@@ -20,7 +20,10 @@ func TestThePartOfADeviceThatAShareIs(t *testing.T) {
 		replicas                   int
 		want                       float64
 	}{
-		{"a share counts by its memory", plain, "memory=10Gi shares=4 computePercent=90", 0, 0.25},
+		{"a share counts by its memory", plain, "memory=10Gi shares=1 computePercent=90", 0, 0.25},
+		{"one share of few", plain, "memory=2Gi shares=1", 0, 0.05},
+		{"more of the shares than of the memory", plain, "memory=2Gi shares=4", 0, 0.5},
+		{"more of the memory than of the shares", plain, "memory=30Gi shares=2", 0, 0.75},
 		{"a whole GPU", plain, "memory=40Gi shares=1", 0, 1},
 		{"a replica of a device that has none any more", plain, "memory=0 shares=1", 0, 0},
 		{"capacities without policies", "memory=40Gi shares=4", "memory=4Gi shares=1", 0, 0.1},

@@ -109,3 +109,21 @@ func TestAPodWithOneOfItsTwoClaimsIsWokenForTheOther(t *testing.T) {
 		}
 	}
 }
+
+func TestARequestForSeveralSharesCostsItsDevice(t *testing.T) {
+	const partition = "mig.apportion.dev, selectors: [{cel: {expression: '" + seventh + "'}}]"
+	p := prices{installation(t), 80 << 30, 80 << 30}
+	for _, test := range []struct{ class, requests, allocated, want string }{
+		{"GPUS", "memory: 2Gi, shares: 1", "2Gi", "2Gi 2Gi"},
+		{"GPUS", "memory: 2Gi, shares: 2", "2Gi", "80Gi 80Gi"},
+		{"GPUS", "GPUS/memory: 2Gi, GPUS/shares: 81559", "2Gi", "80Gi 80Gi"},
+		{"GPUS", "memory: 90Gi, shares: 2", "90Gi", "90Gi 90Gi"},
+		{"GPUS", "shares: 2", "16Gi", "80Gi 16Gi"},
+		{partition, "memory: 2Gi, shares: 2", "2Gi", "10Gi 10Gi"},
+	} {
+		claim := decode[resourceapi.ResourceClaim](t, fmt.Sprintf("spec: {devices: {requests: [{name: a, exactly: {deviceClassName: %s, capacity: {requests: {%s}}}}]}}", test.class, test.requests))
+		if got := fmt.Sprint(quantity(p.of(claim).bytes), quantity(p.of(allocated(claim, test.allocated)).bytes)); got != test.want {
+			t.Errorf("before and after its allocation, a request for %s costs %s, want %s", test.requests, got, test.want)
+		}
+	}
+}
