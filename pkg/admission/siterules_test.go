@@ -173,3 +173,47 @@ func TestLoadDoesNotGetAPodPastTheCheckOfQuotas(t *testing.T) {
 		t.Errorf("another error is not left to the failure policy: %v", err)
 	}
 }
+
+func TestAPodThatJoinsAClaimStaysWithinItsQuota(t *testing.T) {
+	const quota = `{metadata: {namespace: team, name: %s}, status: {used: {%s}}, spec: {hard: {limits.apportion.dev/gpu-memory: 40Gi},
+  scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: %s, values: [borrowed]}]}}}`
+	const used = "limits.apportion.dev/gpu-memory: "
+
+	// Each claim has 10Gi, and the quota for borrowing is full.
+	for name, test := range map[string]struct{ guarantee, class, claims, want string }{
+		"an owned pod above its guarantee": {used + "31Gi", "", "borrower", "exceeded quota: guarantee, .*=10Gi, used: 31Gi.*with priorityClassName: borrowed"},
+		"an owned pod that fits":           {used + "30Gi", "", "borrower", ""},
+		"one claim that is named twice":    {used + "30Gi", "", "borrower borrower", ""},
+		"two claims":                       {used + "30Gi", "", "borrower other-borrower", "=20Gi, used: 30Gi"},
+		"a borrower joins a borrower":      {used + "40Gi", "borrowed", "borrower", ""},
+		"an owned pod joins an owned pod":  {used + "40Gi", "", "server", ""},
+		"a borrower joins an owned pod":    {used + "40Gi", "borrowed", "server", "exceeded quota: borrowing, .*without a priorityClassName"},
+		"a quota that is not enforced":     {"", "", "borrower other-borrower", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, `{"largestGPU": "80Gi"}`, "")
+			s.rules.memory = newQuotas(s.api, s.translator)
+			s.must(s.api.Tracker().Add(fromYAML[corev1.ResourceQuota](t, quota, "guarantee", test.guarantee, "NotIn")))
+			s.must(s.api.Tracker().Add(fromYAML[corev1.ResourceQuota](t, quota, "borrowing", used+"40Gi", "In")))
+			for pod, class := range map[string]string{"borrower": "borrowed", "other-borrower": "borrowed", "server": ""} {
+				s.must(s.api.Tracker().Add(fromYAML[corev1.Pod](t, "{metadata: {namespace: team, name: %s, uid: %[1]s}, spec: {priorityClassName: %q}}", pod, class)))
+				s.must(s.api.Tracker().Add(fromYAML[resourceapi.ResourceClaim](t,
+					"{spec: "+shareOf+", metadata: {namespace: team, name: %s, ownerReferences: [{kind: Pod, name: %[2]s, uid: %[2]s, controller: true}]}}", 10, pod)))
+			}
+
+			var entries []string
+			for i, claim := range strings.Fields(test.claims) {
+				entries = append(entries, fmt.Sprintf("{name: gpu-%d, resourceClaimName: %s}", i, claim))
+			}
+			got := s.refusal(podWith(strings.Join(entries, ","), "priorityClassName: "+test.class))
+			if !regexp.MustCompile(cmp.Or(test.want, "^$")).MatchString(got) {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+			for _, action := range s.api.Actions() {
+				if action.Matches("list", resourceClaims) {
+					t.Error("the check lists claims")
+				}
+			}
+		})
+	}
+}

@@ -134,9 +134,15 @@ func joinedClaim(r shell.Rig) {
 	awaitPods(r, "join", "borrow", 1)
 
 	claim := r.Do("kubectl get resourceclaims -n join -o jsonpath={.items[0].metadata.name}")
-	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: own, namespace: join}, spec: {terminationGracePeriodSeconds: 1,
+	joiner := fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: own, namespace: join}, spec: {terminationGracePeriodSeconds: 1,
 		resourceClaims: [{name: gpu, resourceClaimName: %s}],
 		containers: [{name: main, image: %q, command: [sleep, 1d], resources: {claims: [{name: gpu}]}}]}}`, claim, cluster.BusyboxImage)
+	if err := r.Cluster.Apply(r.Context(), []byte(joiner)); err == nil || !strings.Contains(err.Error(), "admitted with priorityClassName: borrowed") {
+		r.Fatalf("the claim is larger than the guarantee, but: %v", err)
+	}
+
+	setScopedQuota(r, "join", "guarantee", "NotIn", "borrowed", "20Gi")
+	r.Apply("%s", joiner)
 	awaitPods(r, "join", "own", 1)
 	awaitUseOf(r, "join", "guarantee", "20Gi")
 	awaitUseOf(r, "join", "borrowing", "20Gi")
