@@ -26,7 +26,10 @@ func Make(ctx context.Context, in *simulate.Input, options Options) (*Plan, erro
 			return nil, err
 		}
 	}
-	plan := &Plan{After: l.totals.public(), Steps: []Step{}, Blocked: l.blocked(), Incomplete: l.exhausted()}
+	plan := &Plan{After: l.totals.public(), Steps: []Step{}, Incomplete: l.exhausted()}
+	if plan.Blocked, err = l.blocked(ctx); err != nil {
+		return nil, err
+	}
 	path := slices.Clone(l.path)
 	l.backTo(0)
 	plan.Before = l.totals.public()
@@ -94,13 +97,44 @@ func (w *stepWatch) step() Step {
 }
 
 // blocked says what keeps each GPU partly used.
-func (l *layout) blocked() (all []Blocked) {
+func (l *layout) blocked(ctx context.Context) (all []Blocked, err error) {
 	for _, g := range l.gpus {
-		if g.whole && g.partlyUsed() {
-			all = append(all, l.whatBlocks(g))
+		if !g.whole || !g.partlyUsed() {
+			continue
+		}
+
+		b := l.whatBlocks(g)
+		if b.Obstacle.Kind == ObstacleNoRoom && b.Pod == "" {
+			if b.Pod, err = l.keptApart(ctx, g); err != nil {
+				return nil, err
+			}
+			if b.Pod != "" {
+				b.Obstacle.Kind = ObstacleSpreads
+			}
+		}
+		all = append(all, b)
+	}
+	return all, nil
+}
+
+// keptApart names a pod of a GPU that could move if it were allowed to join a pod that spreads.
+func (l *layout) keptApart(ctx context.Context, from *gpu) (string, error) {
+	tried := 0
+	for _, h := range from.allocations {
+		if !h.spreads() || !h.pod.movable() {
+			continue
+		}
+		for _, g := range l.gpus {
+			if g == from || tried == maxRefusals || !g.vacancy().mayTake(&h) || !slices.ContainsFunc(g.allocations, allocation.spreads) || !l.admits(h.pod, g.node) {
+				continue
+			}
+			tried++
+			if to, err := l.placementOn(ctx, h.pod, []*gpu{g}); err != nil || to.asGoodAs(h.pod.at) {
+				return h.pod.String(), err
+			}
 		}
 	}
-	return all
+	return "", nil
 }
 
 // whatBlocks names the obstacle that is hardest to remove.

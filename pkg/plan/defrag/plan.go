@@ -124,6 +124,8 @@ type Blocked struct {
 const (
 	// ObstacleNoRoom is for pods that may be moved, but for which no room was found.
 	ObstacleNoRoom simulate.ObstacleKind = "NoRoom"
+	// ObstacleSpreads is for a pod that spreads, and has room only beside another one that does.
+	ObstacleSpreads simulate.ObstacleKind = "Spreads"
 	// ObstacleMaxMoves is for more pods than [Options.MaxMoves] leaves moves for.
 	ObstacleMaxMoves simulate.ObstacleKind = "MaxMoves"
 	// ObstacleNotSelected is for a pod outside [Options.Nodes] or [Options.Namespaces].
@@ -141,6 +143,8 @@ func Describe(o simulate.Obstacle) string {
 	switch o.Kind {
 	case ObstacleNoRoom:
 		return "no room was found elsewhere"
+	case ObstacleSpreads:
+		return "it is kept apart from other pods that spread"
 	case ObstacleMaxMoves:
 		return "it would take more moves than are allowed"
 	case ObstacleNotSelected:

@@ -7,6 +7,7 @@ import (
 
 	"apportion.dev/apportion/pkg/plan/defrag"
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 func spread(gpu, name string, edits ...func(*plantest.Pod)) plantest.Pod {
@@ -37,6 +38,19 @@ func TestPodsThatSpreadAreKeptApart(t *testing.T) {
 				t.Errorf("steps (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestThePlanSaysThatPodsAreKeptApart(t *testing.T) {
+	for neighbor, want := range map[int]defrag.Blocked{
+		10: {Pod: "default/x", Obstacle: simulate.Obstacle{Kind: defrag.ObstacleSpreads}},
+		65: {Obstacle: simulate.Obstacle{Kind: defrag.ObstacleNoRoom}},
+	} {
+		c := build(t, nodes(2), spread("a0", "x"), spread("a1", "p", bare), share("a1", "q", neighbor, bare))
+		got := mustMake(t, c.Input(), defrag.Options{}).Blocked[0]
+		if got.Pod != want.Pod || got.Obstacle != want.Obstacle {
+			t.Errorf("with %dGi more in use on the other GPU, it says %+v, want %+v", neighbor, got, want)
+		}
 	}
 }
 
