@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -22,7 +23,7 @@ const wholeGPU = "nvidia.com/gpu: 1"
 type reader struct {
 	// steps are those that remain.
 	steps []page.Step
-	// dir has the saved files, kubectl and apportion.
+	// dir has the manifests, kubectl and apportion.
 	dir string
 }
 
@@ -31,17 +32,16 @@ func TestTheGuide(t *testing.T) {
 		t.Skip("starts a cluster; make e2e-long runs it")
 	}
 	options := cluster.OptionsForTests("quota", t.Output())
-	// Pods within their guarantees take two GPUs, which leaves the eight of the guide.
 	options.Nodes = []cluster.NodeSpec{
-		{Name: "a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
-		{Name: "b", FakeGPUs: "h100-sxm5-80gb:2", DefaultTimers: true},
+		{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
+		{Name: "node-b", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
 	}
 	options.DefaultRequestRate = true
 	r := shell.StartWith(t, options)
 
 	guide := newReader(r)
-	guide.followUntil(r, "kubectl apply -f work.yaml")
-	r.Step("production gets its GPUs back", guide.takeBack)
+	guide.followUntil(r, "kubectl apply -f demo/teams/sweep.yaml")
+	r.Step("each team gets what it owns", guide.takeBack)
 	r.Step("a team cannot use a higher priority", higherPriority)
 	r.Step("idle notebooks", guide.reclaim)
 
@@ -49,7 +49,7 @@ func TestTheGuide(t *testing.T) {
 	r.Step("scopes lift the need for keys only if they cover every pod", classRule)
 	r.Step("a member is told the right quota", memberAndScopes)
 	r.Step("a guarantee under a ceiling", guaranteeUnderCeiling)
-	r.Step("a pod that joins a borrower's claim is counted, but not refused", joinedClaim)
+	r.Step("a pod joins a borrower's claim only within its guarantee", joinedClaim)
 }
 
 func newReader(r shell.Rig) *reader {
@@ -61,6 +61,16 @@ func newReader(r shell.Rig) *reader {
 	dir := r.TempDir()
 	r.Must(os.Symlink(cli, filepath.Join(dir, "apportion")))
 	r.Must(os.Symlink(r.Cluster.Kubectl(), filepath.Join(dir, "kubectl")))
+
+	manifests, err := filepath.Glob("../../../demo/teams/*.yaml")
+	r.Must(err)
+	r.Must(os.MkdirAll(filepath.Join(dir, "demo/teams"), 0o755))
+	for _, path := range manifests {
+		text, err := os.ReadFile(path)
+		r.Must(err)
+		text = bytes.ReplaceAll(text, []byte("ubuntu:24.04"), []byte(cluster.BusyboxImage))
+		r.Must(os.WriteFile(filepath.Join(dir, "demo/teams", filepath.Base(path)), text, 0o644))
+	}
 	return &reader{steps: steps, dir: dir}
 }
 
@@ -78,9 +88,6 @@ func (g *reader) followUntil(r shell.Rig, prefix string) {
 		switch {
 		case step.File == "change.yaml":
 			r.Install(step.Text + "claimNamespaces: labeled")
-		case step.File != "":
-			text := strings.ReplaceAll(step.Text, "ubuntu:24.04", cluster.BusyboxImage)
-			r.Must(os.WriteFile(filepath.Join(g.dir, step.File), []byte(text), 0o644))
 		case step.Text == "":
 			r.Must(g.run(r.Context(), r, step))
 		default:
@@ -104,41 +111,34 @@ func (g *reader) run(ctx context.Context, r shell.Rig, step page.Step) error {
 	return step.Compare(string(output))
 }
 
+// takeBack begins on a fully borrowed cluster, whose borrowers have a budget that allows no disruption.
 func (g *reader) takeBack(r shell.Rig) {
-	for _, team := range []string{"research", "teaching"} {
-		r.Await("^serviceaccount/default", "kubectl get serviceaccounts -o name -n "+team)
-		awaitUseOf(r, team, "guarantee", "0")
-		pods{namespace: team, name: "own", count: 1, limit: wholeGPU}.create(r)
-		awaitPods(r, team, "own", 1)
+	r.Apply(`{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: sweep, namespace: teaching},
+		spec: {maxUnavailable: 0, selector: {matchLabels: {app: sweep}}}}`)
+	g.followUntil(r, "kubectl apply -f demo/teams/serve.yaml")
+
+	// The borrowers ignore SIGTERM, so they need all of their grace period.
+	const promised = time.Minute + 30*time.Second
+	for _, next := range []string{"kubectl apply -f demo/teams/train.yaml", "kubectl delete"} {
+		work, began := g.steps[0].Command, time.Now()
+		g.followUntil(r, next)
+		took := time.Since(began).Round(time.Second)
+		r.Logf("after %s, the pods ran within %s", work, took)
+		if took > promised {
+			r.Errorf("that is more than %s", promised)
+		}
 	}
-	g.followUntil(r, "kubectl scale")
-	first := strings.TrimSpace(r.Do("kubectl get pods -n production -o name"))
-
-	const evictions = "kubectl get events -A --field-selector=reason=Preempted -o jsonpath={.items[*].involvedObject.name}"
-	before := strings.Fields(r.Do(evictions))
-	began := time.Now()
-	g.followUntil(r, "kubectl delete -f work.yaml")
-	r.Logf("production's pods ran after %s, with the borrowers' grace period of 30s", time.Since(began).Round(time.Second))
+	r.Await("^node-a node-a node-a$", "kubectl get pods -n production -o jsonpath={..spec.nodeName}")
 	// nvidia-smi shows 81559 MiB for an H100.
-	awaitUseOf(r, "production", "guarantee", fmt.Sprint(4*81559, "Mi"))
+	awaitUseOf(r, "production", "guarantee", fmt.Sprint(6*81559, "Mi"))
 
-	// A pod above the guarantee waits, although four borrowers still run.
+	// A pod above the guarantee waits, although two borrowers still run.
 	pods{namespace: "production", name: "above", count: 1, limit: wholeGPU}.create(r)
 	r.Await(`exceeded quota: guarantee`, "kubectl events -n production --for=pod/above-0")
 	r.Log(r.Await(`(?s).*exceeded\s+quota:\s+guarantee.*borrow.*`, "apportion explain above-0 -n production"))
 
-	evicted := strings.Fields(r.Do(evictions))
-	if len(evicted) != len(before)+3 {
-		r.Errorf("want three evictions after %q, got %q", before, evicted)
-	}
-	for _, name := range evicted {
-		if !strings.HasPrefix(name, "sweep-") {
-			r.Errorf("%s was evicted, but did not borrow", name)
-		}
-	}
-	for _, pod := range []string{"-n production " + first, "-n research pod/own-0", "-n teaching pod/own-0"} {
-		r.Await("^Running$", "kubectl get -o jsonpath={.status.phase}{.metadata.deletionTimestamp} "+pod)
-	}
+	r.Await(`^(?:teaching ?){14}$`, "kubectl get events -A --field-selector=reason=Preempted -o jsonpath={.items[*].involvedObject.namespace}")
+	r.Await(`^ready=2,failed=,conditions=$`, "kubectl get job sweep -n teaching -o jsonpath=ready={.status.ready},failed={.status.failed},conditions={.status.conditions}")
 	r.Do("kubectl delete pod above-0 -n production")
 }
 

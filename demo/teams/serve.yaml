@@ -1,0 +1,13 @@
+# Three replicas with two GPUs each, which is all that production owns.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: serve, namespace: production}
+spec:
+  replicas: 3
+  strategy: {rollingUpdate: {maxSurge: 0}} # The quota has no room for a fourth pod.
+  selector: {matchLabels: {app: serve}}
+  template:
+    metadata: {labels: {app: serve}}
+    spec:
+      containers:
+        - {name: main, image: "ubuntu:24.04", command: [sleep, 1d], resources: {limits: {nvidia.com/gpu: 2}}}
