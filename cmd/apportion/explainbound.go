@@ -48,7 +48,7 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string
 	return cmp.Or(installation.Leftover(pod), problem), nil
 }
 
-// awaitedDevice says why a bound pod with devices has not started. It is empty for any other pod.
+// awaitedDevice says what is wrong with a device for which a bound pod waits. It is empty if nothing is.
 func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {
 	// The kubelet prepares a pod's devices before it creates the sandbox.
 	prepared := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
@@ -58,7 +58,6 @@ func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {
 		return ""
 	}
 
-	answer := ""
 	for _, claim := range in.Claims {
 		reserved := slices.ContainsFunc(claim.Status.ReservedFor, func(r resourceapi.ResourceClaimConsumerReference) bool { return r.Name == pod.Name && r.UID == pod.UID })
 		if !reserved || claim.Namespace != pod.Namespace || claim.Status.Allocation == nil {
@@ -69,9 +68,8 @@ func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {
 				return fmt.Sprintf("it cannot get its device %s: %s. Delete the pod, so that its replacement gets another device", result.Device, problem)
 			}
 		}
-		answer = fmt.Sprintf("it has not started yet. If its devices cannot be prepared, `kubectl events -n %s --for pod/%s` says why", pod.Namespace, pod.Name)
 	}
-	return answer
+	return ""
 }
 
 // deviceProblem is what the ResourceSlices say is wrong with an allocated device.

@@ -29,7 +29,7 @@ func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
 		{corev1.PodPending, "not-ready", "NVMLNotAnswering", "gpu-1.*does not answer.*Delete the pod"},
 		{corev1.PodPending, "not-ready", "PartitionsRefused", "gpu-1.*DCGM.*Delete the pod"},
 		{corev1.PodPending, "health", "lost", "health=lost:NoSchedule.*apportion doctor a"},
-		{corev1.PodPending, "cordoned", "", "kubectl events -n team --for pod/train"},
+		{corev1.PodPending, "cordoned", "", "^$"},
 		{corev1.PodRunning, "not-ready", "NVMLNotAnswering", "^$"},
 	} {
 		pod.Status.Phase = test.phase

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -122,12 +123,25 @@ func TestAMemberIsToldThatThePodWaitsForItsQuota(t *testing.T) {
 	wantExplanation(t, asMember(teamAtItsQuota(t)), "serve-new", "is held back by its quota", "waits for a node")
 }
 
-func TestAnAdministratorSeesTheEventsOfABoundPod(t *testing.T) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "bound"}, Spec: corev1.PodSpec{NodeName: "a"}, Status: corev1.PodStatus{Phase: corev1.PodPending}}
-	event := &corev1.Event{ObjectMeta: pod.ObjectMeta, Reason: "FailedPrepareDynamicResources", Message: "the device is in use"}
+func TestEverybodySeesWhyABoundPodCannotStart(t *testing.T) {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "a", GPUs: 2})
+	for _, name := range []string{"bound", "pulls"} {
+		c.AddPod(plantest.Pod{Namespace: "team-a", Name: name, Node: "a", Wants: plantest.GPUs(1)})
+	}
+	event := warningAbout("Pod", c.Input().Pods[0], "FailedPrepareDynamicResources", "the device is in use", time.Minute)
+	event.Source.Component = "kubelet"
+	objects := append(c.Objects(), event)
+	for _, object := range objects {
+		if pod, is := object.(*corev1.Pod); is {
+			pod.Status.Phase = corev1.PodPending
+		}
+	}
 
-	_, _, err := planCommand(t, fakeCluster(t, pod, event), "explain", "bound", "-n", "team-a")
-	if err == nil || !strings.Contains(err.Error(), "Its Event FailedPrepareDynamicResources says: the device is in use") {
-		t.Errorf("the answer is %v", err)
+	for _, cluster := range []*clients{fakeCluster(t, objects...), asMember(fakeCluster(t, objects...))} {
+		wantExplanation(t, cluster, "bound -n team-a", "cannot start. The Event FailedPrepareDynamicResources.*says: the device is in use", "Nothing is known")
+		if out, _, err := planCommand(t, cluster, "explain", "pulls", "-n", "team-a"); err != nil {
+			t.Errorf("a pod that is being created gives %q, %v", out, err)
+		}
 	}
 }

@@ -47,7 +47,7 @@ func TestExplainSaysWhatHasHappenedToAPodsGPU(t *testing.T) {
 			"llm":        `^Pod team-a/llm has used more GPU memory than its share. Request more.* Running on node a, with gpu-\w+.*MemoryOverrun, from 6\ds ago, says: It uses`,
 			"sts/llm":    `^Pod team-a/llm has used more GPU memory`,
 			"jupyter":    `^Pod team-a/jupyter was evicted for a pod with a higher priority.* no longer exists`,
-			"crashes":    `^Pod team-a/crashes has failed.* Events expire.* main exited with 1 \(Error\), and has the restart count 3`,
+			"crashes":    `^Pod team-a/crashes has failed. Its container main exited with 1 \(Error\), and has the restart count 3. It has a share of 19Gi`,
 			"job/train":  `^Pod team-a/train-x7k2p has had a fault of its GPU.* no longer exists.*gpu-1: lost`,
 			"deploy/ocr": `^ReplicaSet team-a/ocr-5d8f7 cannot create a pod.*failed calling webhook`,
 		} {

@@ -115,7 +115,7 @@ func TestALongHangEvictsOnlyThePodThatCannotStart(t *testing.T) {
 	r.Must(r.Machine("a").Stall("", "", fakegpu.Forever))
 	deploy(r, "late", 1, wholeGPU)
 	late := r.Await(`^late-\S+$`, "kubectl get pods -l app=late --field-selector=spec.nodeName=a -o jsonpath={.items[0].metadata.name}")
-	r.Await("cannot get its device.*does not answer", "apportion explain pod "+late)
+	r.Await(`(?s)cannot\s+get\s+its\s+device.*does\s+not\s+answer`, "apportion explain pod "+late)
 	r.Await("StuckPodEvicted", "kubectl get events")
 	r.Await("NotFound", "kubectl get pod "+late)
 	r.Logf("the pod that could not start was gone after %s", time.Since(began).Round(time.Second))

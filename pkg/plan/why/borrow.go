@@ -102,7 +102,10 @@ func covering(quotas []*corev1.ResourceQuota, priorityClass string) []*corev1.Re
 func prioritiesOf(known []*schedulingv1.PriorityClass, pods []*corev1.Pod, namespace string) map[string]int32 {
 	priorities := map[string]int32{}
 	for _, class := range known {
-		priorities[class.Name] = class.Value
+		// The chart's own class is for the pods of "apportion check".
+		if class.Labels["app.kubernetes.io/component"] != "check" {
+			priorities[class.Name] = class.Value
+		}
 	}
 	if len(known) > 0 {
 		return priorities

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/why"
 	"apportion.dev/apportion/pkg/protocol/memoryquota"
@@ -62,5 +63,22 @@ func TestForbiddenTemplatesAloneAreReported(t *testing.T) {
 	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver}, c.urgent)
 	if err != nil || !strings.Contains(strings.Join(answer.NotChecked, " "), "may not list ResourceClaimTemplates") {
 		t.Errorf("got %+v and %v", answer, err)
+	}
+}
+
+func TestAMemberLearnsWhatPreemptionHasLastDecided(t *testing.T) {
+	c := newCluster(t)
+	c.urgent.Status.Conditions = nil
+	var events []*corev1.Event
+	for i, reason := range []string{"Preempting", "NotPreempting", "Scheduled"} {
+		events = append(events, &corev1.Event{Type: corev1.EventTypeNormal, Reason: reason, Message: "a budget", LastTimestamp: metav1.Unix(int64(i), 0)})
+	}
+
+	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver, Events: events}, c.urgent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(textsOf(answer.Text().Obstacles), " "); got != "Its Event NotPreempting says: a budget" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -38,6 +38,12 @@ type Sentence struct {
 
 // Text puts the answer in words.
 func (a *Answer) Text() Text {
+	t := a.text()
+	t.Summary = joined([]string{t.Summary, a.EarlierPod})
+	return t
+}
+
+func (a *Answer) text() Text {
 	if a.partial != nil {
 		return *a.partial
 	}
