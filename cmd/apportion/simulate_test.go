@@ -372,7 +372,7 @@ spec:
 			}
 		}
 		stdout, stderr, err := planCommand(t, fakeCluster(t, objects...), "simulate", "--cluster", "-f", path, "--instance-types", "g6.xlarge")
-		if err != nil || strings.Contains(stderr, "team-a/running runs already") != (name != "claim") {
+		if err != nil || strings.Contains(stderr, "1 stay, 0 go and 0 come") != (name != "claim") {
 			t.Fatalf("%s: %v, %s", name, err, stderr)
 		}
 		check(t, stdout, planOfTheCluster)

@@ -249,12 +249,12 @@ func TestAWhatIfCountsDrainedPodsWhereThePlanPutsThem(t *testing.T) {
 	}
 	w.LeadWith([]*corev1.Pod{on("moves", corev1.PodRunning), on("stranded", corev1.PodRunning), on("stays", corev1.PodRunning), on("done", corev1.PodSucceeded)})
 
-	same(t, "Your pods: 0 on nodes that exist, 1 on new nodes, 1 not placed, 1 running already", w.Summary)
+	same(t, "Your pods: 0 on nodes that exist, 1 on new nodes, 1 not placed, 1 staying on their nodes", w.Summary)
 }
 
 func TestAWhatIfOfRunningPodsDoesNotLeadWithOtherPods(t *testing.T) {
 	w := gpumap.WhatIf{Summary: "all", Plan: &simulate.Plan{Totals: simulate.Totals{Pods: 1}}}
 	w.LeadWith([]*corev1.Pod{{Spec: corev1.PodSpec{NodeName: "n"}}})
 
-	same(t, "Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 running already", w.Summary)
+	same(t, "Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 staying on their nodes", w.Summary)
 }

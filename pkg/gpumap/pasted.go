@@ -59,7 +59,7 @@ func (w *WhatIf) LeadWith(pods []*corev1.Pod) {
 		w.Summary += fmt.Sprintf(", %d for nodes without GPUs", rest)
 	}
 	if running > 0 {
-		w.Summary += fmt.Sprintf(", %d running already", running)
+		w.Summary += fmt.Sprintf(", %d staying on their nodes", running)
 	}
 	if objects := len(w.Plan.Unplanned); objects > 0 {
 		w.Summary += fmt.Sprintf("; of your objects, %d cannot be planned", objects)

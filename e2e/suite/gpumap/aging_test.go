@@ -17,7 +17,7 @@ func changedWorkload(r rig) {
 	r.until(`$$('[title^="default/chat-"]').length >= 2`)
 
 	r.must(r.page.Drop(deployment))
-	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 running already")
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 staying on their nodes")
 	r.must(r.page.Drop(strings.Replace(deployment, "1Gi", "900Gi", 1)))
 	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 2 not placed")
 }

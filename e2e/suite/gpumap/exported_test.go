@@ -18,19 +18,19 @@ func exportedObjects(r rig) {
 	r.asideSays("default/waiting")
 
 	r.must(r.page.Drop(export("deployment/exported")))
-	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 running already")
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 2 staying on their nodes")
 
 	withPods := r.kubectl("", "get", "deployments,replicasets,pods", "-l", "app=exported", "-o", "yaml")
 	r.must(r.page.Drop(strings.Replace(withPods, "cpu: 10m", "cpu: 9k", 1)))
 	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 2 not placed")
 
 	r.must(r.page.Drop(export("pod/waiting")))
-	r.asideSays("Pod default/waiting exists already, so it adds no pod: 0 running, 1 pending")
-	r.until("$('#verdict').textContent.includes(', 1 not placed') && !/runs already|running already/.test($('aside').textContent)")
+	r.asideSays("of its pods, 1 stay, 0 go and 0 come")
+	r.until("$('#verdict').textContent.includes(', 1 not placed') && !/staying on their nodes/.test($('aside').textContent)")
 
 	pod := export("pod/" + r.kubectl("", "get", "pods", "-l", "app=exported", "-o=jsonpath={.items[0].metadata.name}"))
 	r.must(r.page.Drop(pod))
-	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 running already")
+	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 staying on their nodes")
 	r.must(r.page.Drop(strings.ReplaceAll(pod, "cpu: 10m", "cpu: 11m")))
 	r.asideSays("Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed")
 	r.must(r.page.Drop(strings.ReplaceAll(pod, "cpu: 10m", "cpu: 9k")))

@@ -27,7 +27,7 @@ func TestAPodWhoseClaimTemplateChangesDoesNotRunAlready(t *testing.T) {
 
 		files := mustLoad(t, pod+template(count))
 		files.MergeInto(in)
-		if said := fmt.Sprint(files.Warnings()); strings.Contains(said, "runs already") != runs {
+		if said := fmt.Sprint(files.Warnings()); strings.Contains(said, "stay, 0 go and 0 come") != runs {
 			t.Errorf("with a template for %d GPUs, it says %s", count, said)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -27,7 +26,6 @@ func (o *Objects) checkNodeNames(in *simulate.Input, clusterNodes []*corev1.Node
 	}
 
 	wantsDevices := in.WantsDevices()
-	recreated := sets.New[types.UID]()
 	var uncounted, unallocated []string
 	for _, pod := range o.Pods {
 		inCluster, exists := ofCluster[pod.Spec.NodeName]
@@ -44,14 +42,12 @@ func (o *Objects) checkNodeNames(in *simulate.Input, clusterNodes []*corev1.Node
 			continue
 		case inCluster || o.made.Has(pod):
 			pin(pod)
-			recreated.Insert(pod.UID)
 			if wantsDevices(pod) {
 				unallocated = append(unallocated, pod.Namespace+"/"+pod.Name)
 			}
 		}
 		counted = append(counted, pod)
 	}
-	removePods(in, recreated)
 
 	if len(uncounted) > 0 {
 		o.note("Not counted, as there are no Node objects for their nodes: pods " + display.Some(uncounted, 3))

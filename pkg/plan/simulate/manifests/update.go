@@ -36,10 +36,10 @@ func (o *Objects) applyUpdates(cluster, merged *simulate.Input) sets.Set[*corev1
 	instead := map[*corev1.Pod]*corev1.Pod{}
 	standIns := sets.New[*corev1.Pod]()
 	gone := sets.New[types.UID]()
+	var beyond []*corev1.Pod
 	for _, u := range updates {
 		pairs, left := pairing.pair(u.given, u.live)
 		added := len(u.given) - len(pairs)
-		about := fmt.Sprintf("%s %s/%s", u.kind, u.namespace, u.name)
 
 		// Without a number of replicas, the pods beyond the given ones may be an autoscaler's, and stay.
 		if len(u.live) > len(u.given) && !u.workload.HasReplicas() {
@@ -51,39 +51,26 @@ func (o *Objects) applyUpdates(cluster, merged *simulate.Input) sets.Set[*corev1
 				}
 				continue
 			}
-			left = nil
+			beyond, left = append(beyond, left...), nil
 		}
 
-		pending := 0
 		for given, live := range pairs {
 			instead[given] = standIn(given, live)
 			standIns.Insert(instead[given])
-			if simulate.Pending(live) {
-				pending++
-			}
 		}
 		for _, pod := range left {
 			gone.Insert(pod.UID)
 		}
 
-		switch {
-		case added+len(left) > 0:
-			about += fmt.Sprintf(" is planned as it will be after its update, in which its pods change: %d stay, %d go and %d come", len(pairs), len(left), added)
-		case pending > 0:
-			about += fmt.Sprintf(" exists already, so it adds no pod: %d running, %d pending", len(pairs)-pending, pending)
-		default:
-			about += " runs already with these requests and selectors, so it adds no pod"
-		}
+		about := fmt.Sprintf("%s %s/%s exists, and is planned as it will be once it is applied: of its pods, %d stay, %d go and %d come",
+			u.kind, u.namespace, u.name, len(u.live)-len(left), len(left), added)
 		o.aboutWorkloads = append(o.aboutWorkloads, about)
 	}
 
 	removePods(merged, gone)
 	o.replacePods(instead, merged.Pods)
-	for _, pod := range o.Pods {
-		if gone.Has(pod.UID) { // It was exported, and its status names claims that went with the live pod.
-			pod.Status = corev1.PodStatus{}
-		}
-	}
+	o.Pods = append(o.Pods, beyond...)
+	standIns.Insert(beyond...)
 	return standIns
 }
 

@@ -46,16 +46,16 @@ func TestAWorkloadIsPlannedAsItWillBeAfterItsUpdate(t *testing.T) {
 		placed, notPlaced int
 		says              string
 	}{
-		{"StatefulSet", "StatefulSet", "replicas: 2, template: GPU1", 0, 0, "runs already"},
-		{"ReplicaSet", "Deployment", "replicas: 2, template: GPU1", 0, 0, "runs already"},
-		{"ReplicaSet", "Deployment", "template: GPU1", 0, 0, "runs already"},
+		{"StatefulSet", "StatefulSet", "replicas: 2, template: GPU1", 0, 0, "stay, 0 go and 0 come"},
+		{"ReplicaSet", "Deployment", "replicas: 2, template: GPU1", 0, 0, "stay, 0 go and 0 come"},
+		{"ReplicaSet", "Deployment", "template: GPU1", 0, 0, "2 stay, 0 go and 0 come"},
 		{"ReplicaSet", "Deployment", "replicas: 3, template: GPU1", 0, 1, "2 stay, 0 go and 1 come"},
 		{"StatefulSet", "StatefulSet", "replicas: 2, template: GPU2", 1, 1, "0 stay, 2 go and 2 come"},
 		{"StatefulSet", "StatefulSet", "replicas: 0, template: GPU1", 0, 0, "0 stay, 2 go and 0 come"},
 		{"ReplicaSet", "Deployment", "replicas: 1, template: GPU2", 1, 0, "0 stay, 2 go and 1 come"},
 		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {tolerations: [{key: new}], containers: [{name: CONTAINER, resources: ASK1}]}}", 2, 0, "0 stay"},
 		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {nodeSelector: {pool: b}, containers: [{name: CONTAINER, resources: ASK1}]}}", 0, 2, "0 stay"},
-		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {containers: [{name: CONTAINER, resources: ASK1}]}}", 0, 0, "runs already"},
+		{"ReplicaSet", "Deployment", "replicas: 2, template: {spec: {containers: [{name: CONTAINER, resources: ASK1}]}}", 0, 0, "stay, 0 go and 0 come"},
 		{"ReplicaSet", "Deployment", "template: GPU2", 0, 0, "set its number of replicas"},
 		{"StatefulSet", "Deployment", "replicas: 2, template: GPU1", 0, 2, ""},
 	} {
