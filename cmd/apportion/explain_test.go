@@ -137,7 +137,7 @@ func TestSimulateSaysTheSameAsExplain(t *testing.T) {
 	}
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	_, answer, _ := strings.Cut(explained, "\n")
-	want := "NOT PLACED: team-a/urgent, team-a/urgent-2 " + words(answer) + " 2 pods: 0 on nodes that exist, 0 on 0 new nodes, 2 not placed"
+	want := "NOT PLACED: team-a/urgent, team-a/urgent-2 " + words(answer) + " 2 pods: 0 on nodes that exist, 0 on new nodes, 2 not placed"
 	if words(planned) != want || !strings.Contains(want, "Move team-b/notebook") {
 		t.Errorf("simulate says\n%s\nand explain\n%s", planned, explained)
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -125,4 +126,29 @@ func focusAfterDrain(s *scene) {
 	s.serve(fragmented(s.T).Objects(), gpumap.Everything, "panel=details&node=node-b")
 	s.enter("#drain", "")
 	s.until("document.activeElement.id === 'verdict' && $('#verdict').textContent.includes('not placed')")
+}
+
+func doubleClick(s *scene) {
+	var questions atomic.Int32
+	s.before = func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPost {
+			questions.Add(1)
+		}
+		return true
+	}
+	s.serve(fragmented(s.T).Objects(), gpumap.Everything, "panel=what-if")
+	s.until("$('#simulate') && ($('#simulate').click(), $('#simulate').click(), true)")
+	s.says("#verdict", "not placed")
+	if questions.Load() != 1 {
+		s.Errorf("it has asked %d times", questions.Load())
+	}
+}
+
+func panelTop(s *scene) {
+	s.must(chromedp.Do(s.page, chromedp.EmulateViewport(375, 400)))
+	defer func() { s.must(chromedp.Do(s.page, chromedp.EmulateViewport(1400, 900))) }()
+	s.serve(fragmented(s.T).Objects(), gpumap.Everything, "")
+	s.until("($('aside').scrollTop = 50) && $('aside').scrollTop > 0")
+	s.until("($('button.gpu').click(), true)")
+	s.until("$('#drain') && $('aside').scrollTop === 0")
 }

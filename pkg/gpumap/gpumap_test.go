@@ -225,6 +225,11 @@ func TestAnIdleShareBesideABusyOneCountsAsIdle(t *testing.T) {
 	totals := gpumap.TotalsOf(&gpumap.Map{Nodes: []*gpumap.Node{{GPUs: []gpumap.GPU{g}}}, Usage: gpumap.UsageOf(samples)})
 	same(t, 0.25, totals.Idle)
 	same(t, gpumap.Sum{Name: "idle", Parts: gpumap.Parts{Used: 0.25}, Idle: 0.25}, totals.Namespaces[1])
+
+	for viewer, want := range map[string]int{"idle": 1, "busy": 0} {
+		seen := gpumap.Map{Usage: gpumap.UsageOf(samples)}.For(func(namespace string) bool { return namespace == viewer })
+		same(t, want, len(seen.Usage["a"].IdleHolds))
+	}
 }
 
 func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {

@@ -2,6 +2,8 @@ package gpumap
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/prometheus/common/model"
 
@@ -13,27 +15,37 @@ const idleSeconds = "apportion_idle_seconds"
 // IdleQuery gets from Prometheus what [UsageOf] needs to find idle holders. Of several samples, the least is certain.
 const IdleQuery = `min by (__name__, UUID, uuid, namespace, claim, request) (` + idleSeconds + `)`
 
-// IdleHolds are the idle holds of one GPU.
-type IdleHolds map[holdKey]bool
+// IdleHold names a hold by the UUID of its GPU or partition, and by its holder.
+type IdleHold struct {
+	UUID      string `json:"uuid"`
+	Namespace string `json:"namespace"`
+	Claim     string `json:"claim"`
+	Request   string `json:"request"`
+}
 
-type holdKey struct{ gpuUUID, deviceUUID, namespace, claim, request string }
+type holdKey struct {
+	gpuUUID string
+	IdleHold
+}
 
 // addIdle notes the holds that are idle according to all their samples.
 func addIdle(usage map[string]Usage, samples model.Vector) {
 	busy := map[holdKey]bool{}
 	for _, s := range samples {
 		if m := s.Metric; m[model.MetricNameLabel] == idleSeconds {
-			key := holdKey{string(m["UUID"]), string(m["uuid"]), string(m["namespace"]), string(m["claim"]), string(m["request"])}
+			key := holdKey{string(m["UUID"]), IdleHold{string(m["uuid"]), string(m["namespace"]), string(m["claim"]), string(m["request"])}}
 			idle := float64(s.Value) >= gpu.IdleAfter.Seconds()
 			busy[key] = busy[key] || !idle
 		}
 	}
 
-	for key := range busy {
+	inOrder := func(a, b holdKey) int {
+		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim), cmp.Compare(a.Request, b.Request))
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(busy), inOrder) {
 		if u := usage[key.gpuUUID]; !busy[key] {
 			u.Idle = true
-			u.IdleHolds = cmp.Or(u.IdleHolds, &IdleHolds{})
-			(*u.IdleHolds)[key] = true
+			u.IdleHolds = append(u.IdleHolds, key.IdleHold)
 			usage[key.gpuUUID] = u
 		}
 	}
@@ -41,7 +53,7 @@ func addIdle(usage map[string]Usage, samples model.Vector) {
 
 // idlePart is the size of a hold if it is idle, and otherwise 0.
 func (u Usage) idlePart(g *GPU, h *Hold) float64 {
-	if u.Idle && (u.IdleHolds == nil || (*u.IdleHolds)[holdKey{g.UUID, cmp.Or(h.UUID, g.UUID), h.Namespace, h.Claim, h.Request}]) {
+	if u.Idle && (u.IdleHolds == nil || slices.Contains(u.IdleHolds, IdleHold{cmp.Or(h.UUID, g.UUID), h.Namespace, h.Claim, h.Request})) {
 		return h.Size
 	}
 	return 0

@@ -187,8 +187,8 @@ type Usage struct {
 	MemoryBytes *float64 `json:"memoryBytes,omitempty"`
 	// Idle says that at least one of the GPU's holders is idle, as "apportion owners --idle" defines that.
 	Idle bool `json:"idle,omitempty"`
-	// IdleHolds says which they are; with nil, Idle applies to all. It is not sent, because it names claims.
-	IdleHolds *IdleHolds `json:"-"`
+	// IdleHolds says which they are; with nil, Idle applies to all. A viewer gets only those that it may see.
+	IdleHolds []IdleHold `json:"idleHolds,omitempty"`
 }
 
 // Sum is over some GPUs, in whole GPUs.

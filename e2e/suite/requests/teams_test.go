@@ -64,12 +64,14 @@ func olderBorrower(p plane) {
 	p.dryRun("^labels=$", podIn("team", "", mainOnly), labels)
 
 	const tolerate = `patch pod older -n team --type=json -p [{"op":"add","path":"/spec/tolerations/-","value":{"operator":"Exists","key":"%s"}}]`
-	p.want("^labels=$", "", "annotate pod older -n team a=b"+labels)
+	p.want("annotated", "", "annotate pod older -n team a=b")
+	p.want("^labels=$", "", "get pod older -n team"+labels)
 	p.want("patched", "", fmt.Sprintf(tolerate, "nvidia.com/gpu"))
 	p.want("must not tolerate", "", fmt.Sprintf(tolerate, "apportion.dev/preempting"))
 
-	p.want(labeled, "", "label pod older -n team apportion.dev/borrowed=true"+labels)
-	p.want(labeled, "", "label pod older -n team apportion.dev/borrowed-"+labels)
+	p.want("labeled", "", "label pod older -n team apportion.dev/borrowed=true")
+	p.want("labeled", "", "label pod older -n team apportion.dev/borrowed-")
+	p.want(labeled, "", "get pod older -n team"+labels)
 }
 
 func budgets(p plane) {

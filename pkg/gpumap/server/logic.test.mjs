@@ -156,3 +156,12 @@ test('words for pending pods', () => {
   assert.deepEqual(['run `a b`.', 'a ` b'].map(room.pieces), [['run ', 'a b', '.'], ['a ` b']]);
   assert.equal(logic.applyChange({reasonsFrom: 'then'}, {nodes: []}).reasonsFrom, undefined);
 });
+test('a name in quotes finds a pod, a claim, a workload or a namespace, and no longer name', () => {
+  const gpu = {holds: [{namespace: 'vision', claim: 'held', pods: [{name: 'train', workload: 'Job/sweep'}]}]};
+  const found = name => logic.matches({q: logic.exactly(name)}, {}, gpu, {});
+  assert.deepEqual(['train', 'held', 'sweep', 'vision', 'tra'].map(found), [true, true, true, true, false]);
+});
+test('only the idle holder of a GPU is idle', () => {
+  const hold = {namespace: 'a', claim: 'c', request: 'r'}, usage = {g: {idleHolds: [{uuid: 'g', ...hold}]}};
+  assert.deepEqual([hold, {...hold, claim: 'd'}, {}].map(one => logic.isIdle(one, {uuid: 'g'}, usage)), [true, false, false]);
+});

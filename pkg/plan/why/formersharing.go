@@ -8,6 +8,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/diagnosis"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/spelling"
 )
 
 // The advice in this file is for pods that were written for another way of sharing GPUs.
@@ -33,6 +34,8 @@ func (a *Answer) resourceText() string {
 			return "Request nvidia.com/gpu instead, or set the chart values sharing.replicas and sharing.rename: see docs/guides/replicas.md."
 		case name == gpurequest.HAMiPriority:
 			return "Remove " + string(name) + ", which only HAMi's scheduler accepts."
+		case spelling.Distance(strings.ToLower(string(name)), devicemodel.ResourceGPU) <= 2 && name != devicemodel.ResourceGPU:
+			return "If " + string(name) + " is a misspelling, request " + devicemodel.ResourceGPU + " instead."
 		case deviceset.PartitionClassRemedy(name) != "":
 			return "Request the partition with apportion.dev/partition-memory, or " + deviceset.PartitionClassRemedy(name) + "."
 		}

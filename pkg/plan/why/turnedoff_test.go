@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/plantest"
@@ -74,6 +76,24 @@ func TestTheDriverIsBlamedOnlyWhereTheNodeWithholdsPartitionsForIt(t *testing.T)
 		help := strings.Join(textsOf(c.explain(why.Options{}).Text().Help), " ")
 		if strings.Contains(help, "allowOnHangingDrivers") != test.blamed {
 			t.Errorf("%s: the advice is %q; want the driver blamed: %t", name, help, test.blamed)
+		}
+	}
+}
+
+func TestAMisspelledCountGetsASuggestion(t *testing.T) {
+	for name, suggested := range map[corev1.ResourceName]bool{"nvidia.com/gpus": true, "nvidia.com/hostdev": false} {
+		c := plantest.New(t)
+		c.AddNode(plantest.Node{Name: "a", GPUs: 1})
+		pod := c.AddPod(plantest.Pod{Name: "typo", Edit: func(pod *corev1.Pod) {
+			pod.Spec.Containers[0].Resources.Requests = corev1.ResourceList{name: resource.MustParse("1")}
+		}})
+
+		_, answer, err := why.Explain(t.Context(), c.Input(), why.Options{}, pod)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if help := strings.Join(textsOf(answer.Text().Help), " "); strings.Contains(help, "request nvidia.com/gpu instead") != suggested {
+			t.Errorf("for %s, the help is %q", name, help)
 		}
 	}
 }

@@ -77,6 +77,10 @@ func checkValue(value any, t reflect.Type) *fault {
 		return nil
 	}
 	switch value := value.(type) {
+	case string:
+		if t.Kind() == reflect.Map {
+			return &fault{err: fmt.Errorf("%.100q is text where names and values are needed: put a space after each colon", value)}
+		}
 	case []any:
 		for i := 0; i < len(value) && t.Kind() == reflect.Slice; i++ {
 			if f := checkValue(value[i], t.Elem()); f != nil {
@@ -104,6 +108,8 @@ var counts = map[string]bool{"count": true, "replicas": true, "parallelism": tru
 // checkEntry checks one key of a map or struct of type t.
 func checkEntry(key string, value any, t reflect.Type) *fault {
 	switch {
+	case t == resourceListType && strings.Contains(key, ":"):
+		return &fault{err: errors.New("this is read as one name: put a space after its colon")}
 	case t == resourceListType:
 		q, err := quantity(value)
 		if whole := q.DeepCopy(); err == nil && isCounted(key) && !whole.RoundUp(0) {

@@ -25,6 +25,8 @@ func TestAmountsAreCheckedBeforeTheyAreParsed(t *testing.T) {
 		{&corev1.Pod{}, limits(`"nvidia.com/gpu": -1`), path + "nvidia.com/gpu: -1 is negative"},
 		{&corev1.Pod{}, limits(`"nvidia.com/gpu": 0.5`), path + "nvidia.com/gpu: 0.5 is a fraction"},
 		{&corev1.Pod{}, limits(`"nvidia.com/gpu": "1500m"`), path + "nvidia.com/gpu: 1500m is a fraction"},
+		{&corev1.Pod{}, limits(`"cpu:1": null`), path + "cpu:1: this is read as one name"},
+		{&corev1.ResourceRequirements{}, `{"limits": "cpu:1"}`, `limits: "cpu:1" is text where names and values are needed`},
 		{&corev1.Pod{}, limits(`"memory": "16GB"`), path + `memory: "16GB" is not a quantity`},
 		{&corev1.Pod{}, limits(`"cpu": " 1e-2000000000"`), path + `cpu: "1e-2000000000" has a huge exponent`},
 		{&corev1.Pod{}, limits(`"cpu": "1E+100"`), path + `cpu: "1E+100" has a huge exponent`},

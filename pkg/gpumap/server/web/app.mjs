@@ -64,7 +64,7 @@ function body() {
     <main>${banners()}${figures()}${nodes()}${legend}</main>`;
 }
 
-let frame = 0;
+let frame = 0, shownPanel;
 
 function draw() {
   frame = 0;
@@ -75,6 +75,10 @@ function draw() {
   for (const select of document.querySelectorAll('select')) {
     if (select.value !== state.view[select.name]) select.value = state.view[select.name];
   }
+  // All panels are drawn into one element, which would keep its scroll position.
+  const panel = `${state.view.panel} ${state.view.node} ${state.view.gpu}`;
+  if (panel !== shownPanel) document.querySelector('aside')?.scrollTo(0, 0);
+  shownPanel = panel;
   observePages();
   revealSelection();
 }

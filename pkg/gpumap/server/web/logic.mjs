@@ -60,8 +60,12 @@ export function matches(view, node, gpu, usage) {
   if (view.state && !inState || view.product && gpu.product !== view.product) return false;
   if (view.namespace && !holds.some(hold => hold.namespace === view.namespace)) return false;
   return !view.q || contains(view.q, [node.name, node.zone, node.pool, node.instanceType, gpu.name, gpu.uuid, gpu.product,
-    ...holds.flatMap(hold => [hold.profile, hold.uuid, ...keysOf(hold), ...(hold.pods ?? []).map(pod => `${hold.namespace}/${pod.name}`)])]);
+    ...holds.flatMap(hold => [hold.profile, hold.uuid, hold.namespace, hold.claim, ...keysOf(hold),
+      ...(hold.pods ?? []).flatMap(pod => [pod.name, `${hold.namespace}/${pod.name}`, pod.workload?.split('/')[1]])])]);
 }
+
+export const isIdle = (hold, gpu, usage) => (usage[gpu.uuid]?.idleHolds ?? []).some(idle =>
+  idle.uuid === (hold.uuid ?? gpu.uuid) && ['namespace', 'claim', 'request'].every(field => idle[field] === hold[field]));
 
 // exactly is the search for one name, and not for the longer ones that begin with it.
 export const exactly = name => `"${name}"`;

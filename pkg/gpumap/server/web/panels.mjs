@@ -1,6 +1,6 @@
 // The panels beside the nodes.
 import {html, nothing} from './third_party/lit-html.js';
-import {age, amount, counted, exactly, freeWords, gibibytes, holdWords, percent, plannedWords} from './logic.mjs';
+import {age, amount, counted, exactly, freeWords, gibibytes, holdWords, isIdle, percent, plannedWords} from './logic.mjs';
 import {askWhatIf, clearWhatIf, go, setWhatIf, state} from './state.mjs';
 import {history} from './history.mjs';
 import {answer, folded, lines, link, some, swatch} from './parts.mjs';
@@ -61,15 +61,15 @@ function gpuDetails(gpu) {
       'In use': memoryBytes !== undefined && gibibytes(memoryBytes), Utilization: utilization !== undefined && percent(utilization),
       Health: gpu.health?.state, Action: gpu.health?.action, Since: ago(gpu.health?.since), Cause: gpu.health?.cause, Taints: gpu.taints?.join(', '),
     })}
-    ${some(gpu.holds ?? [], holder)}`;
+    ${some(gpu.holds ?? [], hold => holder(hold, gpu))}`;
 }
 
-function holder(hold) {
+function holder(hold, gpu) {
   const {namespace} = hold;
   const jump = (text, key) => link(text, {lit: `${namespace}/${key}`, q: exactly(`${namespace}/${key}`)});
   return html`
     <div class="card">
-      <h3>${swatch(namespace)}${holdWords(hold)}</h3>
+      <h3>${swatch(namespace)}${holdWords(hold)}${isIdle(hold, gpu, state.map.usage) ? html` <small>idle</small>` : nothing}</h3>
       ${!namespace ? html`<p>in use</p>` : facts({
         Namespace: link(namespace, {namespace}), Claim: jump(hold.claim, 'ResourceClaim/' + hold.claim), Request: hold.request, Since: ago(hold.since), UUID: hold.uuid,
       })}
@@ -85,7 +85,9 @@ export async function takeFiles(files) {
 
 // The button that asked is disabled or gone, so the verdict takes the focus. On a narrow screen it is
 // below the panel's edge.
-async function ask(fields) {
+async function ask(fields = {}) {
+  // A double click asks twice before the button is disabled.
+  if (state.whatIf.busy && Object.entries(fields).every(([name, value]) => state.whatIf[name] === value)) return;
   const verdict = () => document.getElementById('verdict'), answered = askWhatIf(fields);
   requestAnimationFrame(() => verdict()?.focus());
   await answered;

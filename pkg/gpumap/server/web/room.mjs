@@ -4,7 +4,7 @@ import {contains, counted} from './logic.mjs';
 
 export const nameOf = ({namespace, name}) => name ? `${namespace}/${name}` : 'a pod of another namespace';
 
-export const passesFilters = (view, pod) => (!view.namespace || pod.namespace === view.namespace) && contains(view.q, [nameOf(pod), pod.name]);
+export const passesFilters = (view, pod) => (!view.namespace || pod.namespace === view.namespace) && contains(view.q, [nameOf(pod), pod.namespace, pod.name]);
 
 // cardsOf has one card for the replicas that share an explanation. The selected pod passes any filter,
 // leads its card, and is among the first `most`.

@@ -346,7 +346,8 @@ func reasonText(c simulate.Candidate) string {
 // PlanSummary returns a plan's totals in one line.
 func PlanSummary(plan *simulate.Plan) string {
 	t := plan.Totals
-	text := fmt.Sprintf("%s: %d on nodes that exist, %d on %s", counted(t.Pods, "pod"), t.OnNodes, t.OnNodeClaims, counted(t.NodeClaims, "new node"))
+	nodes := strings.TrimPrefix(counted(t.NodeClaims, "new node"), "0 ")
+	text := fmt.Sprintf("%s: %d on nodes that exist, %d on %s", counted(t.Pods, "pod"), t.OnNodes, t.OnNodeClaims, nodes)
 	// The bound assumes the largest instance type, so a lower one says nothing against many small, cheaper nodes.
 	if t.NodeClaims > 0 && t.NodeClaims == plan.LowerBound.Nodes {
 		text += fmt.Sprintf(" (at least %d needed)", plan.LowerBound.Nodes)

@@ -35,6 +35,6 @@ func TestAPlanHasTenAnswersAndCountsTheRest(t *testing.T) {
 	check(t, out.String(), want+`NOT PLACED: a/p-10, a/p-11, a/p-12, a/p-13 and 3 more
   For the reasons of 7 more pods, add --details, or ask `+"`apportion explain pod`"+` about one.
 
-0 pods: 0 on nodes that exist, 0 on 0 new nodes, 0 not placed
+0 pods: 0 on nodes that exist, 0 on new nodes, 0 not placed
 `)
 }
