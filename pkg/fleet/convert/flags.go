@@ -16,7 +16,7 @@ import (
 type flags struct {
 	migStrategy, driverRoot   string
 	gdrcopy, gds, mofed, imex *bool
-	// visibleDevices is only ever in the environment.
+	// visibleDevices is never in a config file.
 	visibleDevices string
 }
 

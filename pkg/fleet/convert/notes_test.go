@@ -29,9 +29,10 @@ func TestNoSettingIsDroppedInSilence(t *testing.T) {
 		file string
 		want []string
 	}{
-		"hidden GPUs":               {plugin("env: [{name: NVIDIA_VISIBLE_DEVICES, value: '0,1'}]"), []string{"NVIDIA_VISIBLE_DEVICES=0,1", "value excludeDevices", "!excludeDevices:"}},
-		"under the GPU Operator":    {"devicePlugin: {env: [{name: NVIDIA_VISIBLE_DEVICES, value: '2'}]}", []string{"NVIDIA_VISIBLE_DEVICES=2"}},
-		"a value that is elsewhere": {plugin("env: [{name: NVIDIA_VISIBLE_DEVICES, valueFrom: {}}]"), []string{"elsewhere: NVIDIA_VISIBLE_DEVICES"}},
+		"hidden GPUs":                 {plugin("env: [{name: NVIDIA_VISIBLE_DEVICES, value: '0,1'}]"), []string{"NVIDIA_VISIBLE_DEVICES=0,1", "value excludeDevices", "!excludeDevices:"}},
+		"hidden by the chart's value": {"devicePlugin: {nvidiaVisibleDevices: '0,1'}", []string{"NVIDIA_VISIBLE_DEVICES=0,1", "value excludeDevices"}},
+		"under the GPU Operator":      {"devicePlugin: {env: [{name: NVIDIA_VISIBLE_DEVICES, value: '2'}]}", []string{"NVIDIA_VISIBLE_DEVICES=2"}},
+		"a value that is elsewhere":   {plugin("env: [{name: NVIDIA_VISIBLE_DEVICES, valueFrom: {}}]"), []string{"elsewhere: NVIDIA_VISIBLE_DEVICES"}},
 		"what NVIDIA's chart always sets": {
 			plugin("env: [{name: MPS_ROOT, value: /mps}, {name: NVIDIA_VISIBLE_DEVICES, value: all}, {name: NVIDIA_DRIVER_CAPABILITIES, value: utility}]"), []string{"!#"},
 		},

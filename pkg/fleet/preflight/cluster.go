@@ -126,10 +126,12 @@ func isGPULike(name corev1.ResourceName) bool { return gpuLikeResource.MatchStri
 func (c *cluster) unservedResources(node *corev1.Node) []string {
 	// HAMi's resourceName can be in any domain.
 	renamedByHAMi := len(advertised(node)) == 0 && c.runsHAMi(node)
+	// NVIDIA's network cards have the same domain, so an unknown name counts only where a device plugin seems to offer no GPU.
+	renamedByModel := len(advertised(node)) == 0 && hasGPU(node) && slices.ContainsFunc(c.plugins, func(set *appsv1.DaemonSet) bool { return runsOn(set)(node) })
 
 	var names []string
 	for name, amount := range node.Status.Allocatable {
-		ofGPUs := isGPULike(name) || (renamedByHAMi && strings.Contains(string(name), "gpu"))
+		ofGPUs := isGPULike(name) || (renamedByHAMi && strings.Contains(string(name), "gpu")) || (renamedByModel && strings.HasPrefix(string(name), "nvidia.com/"))
 		if ofGPUs && amount.Sign() > 0 && !isGPUResource(name) && !gpurequest.IsSize(name) {
 			names = append(names, string(name))
 		}

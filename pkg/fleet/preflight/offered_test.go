@@ -52,6 +52,15 @@ func TestNodesThatAreKeptFromTheDevicePlugin(t *testing.T) {
 	wantSaid(t, WithheldNodes, cluster+fmt.Sprintf(ourClass, ""), "!Node")
 }
 
+func TestGPUsThatAreNamedByTheirModel(t *testing.T) {
+	cluster := fmt.Sprintf(pluginWith, "plugin", "v0.18.0", `nodeSelector: {run: "true"}`) + `
+- {kind: Node, metadata: {name: by-model, labels: {nvidia.com/gpu.present: "true", run: "true"}}, status: {allocatable: {nvidia.com/a100: 4}}}
+- {kind: Node, metadata: {name: with-a-card, labels: {run: "true"}}, status: {allocatable: {nvidia.com/gpu: 4, nvidia.com/hostdev: 1}}}
+- {kind: Node, metadata: {name: only-a-card, labels: {run: "true"}}, status: {allocatable: {nvidia.com/hostdev: 1}}}
+- {kind: Node, metadata: {name: migrated, labels: {nvidia.com/gpu.present: "true"}}, status: {allocatable: {nvidia.com/hostdev: 1}}}`
+	wantSaid(t, Settings, cluster, "Node by-model: nvidia.com/a100", "!hostdev")
+}
+
 func TestHiddenGPUsBlockTheMigration(t *testing.T) {
 	const node = `
 - {kind: Node, metadata: {name: a, labels: {nvidia.com/gpu.count: "2"}}, status: {capacity: {nvidia.com/gpu: %d}, allocatable: {nvidia.com/gpu: 1}}}`
