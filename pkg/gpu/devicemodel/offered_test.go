@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestADisplayAdapterIsOfferedOnlyWhileItIsAllocated(t *testing.T) {
+func TestADisplayAdapterIsOfferedOnlyIfThePolicyKeepsIt(t *testing.T) {
 	compute := l4("GPU-11111111-1111-1111-1111-111111111111", "0000:01:00.0")
 	display := l4("GPU-22222222-2222-2222-2222-222222222222", "0000:c1:00.0")
 	display.ProductName = "NVIDIA DGX Display"
