@@ -142,7 +142,7 @@ func TestANamespaceWithoutTheLabelKeepsOnlyTheDevicePluginsResources(t *testing.
 	p.awaitRefusalOf("by-template")
 	p.awaitRefusalOf("by-name")
 	p.want(allowclaims.Refusal("web"), "", "apportion explain -n web by-template")
-	p.want(allowclaims.Refusal("web"), "", "apportion doctor")
+	p.want(allowclaims.Command([]string{"web"}), "", "apportion doctor")
 
 	t.Log("the policies do not need the webhook")
 	p.stopWebhook()
@@ -236,7 +236,7 @@ func TestRunningPodsDoNotDependOnTheLabel(t *testing.T) {
   template: {metadata: {labels: {app: serve}}, spec: {containers: [{name: main, image: x, resources: {limits: {`+share+`}}}]}}}}`, "create -n web -f -")
 	p.await(allowclaims.Refusal("web"), "", "apportion explain -n web replicaset/serve")
 	p.tenantIsTold("replicaset/serve")
-	p.want("could not be replaced.* label --overwrite namespace web apportion.dev/allow-claims=true", "", "apportion doctor")
+	p.want(allowclaims.Command([]string{"web"}), "", "apportion doctor")
 
 	t.Log("the claims of running pods can be updated, released and deleted")
 	p.want("labeled", "", "label pods,resourceclaims --all -n web a=b"+asTenant)

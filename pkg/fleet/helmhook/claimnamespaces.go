@@ -7,13 +7,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"apportion.dev/apportion/pkg/fleet/stranded"
 	"apportion.dev/apportion/pkg/protocol/allowclaims"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/util/pages"
-	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 // refuseToForbidClaims fails if the target would take claims from a namespace that uses them, and about
@@ -41,58 +40,28 @@ func (r Release) refuseToForbidClaims(ctx context.Context, target Target) error 
 		rule.Classes = append(rule.Classes, &classes.Items[i])
 	}
 
-	users, err := r.namespacesWithClaims(ctx, rule)
-	if err != nil {
+	users := gpurequest.NewLabelUsers(rule, gpurequest.Settings{})
+	if err := stranded.EachClaim(ctx, r.API, users.AddClaim); err != nil {
 		return err
 	}
+	if err := pages.Each(ctx, stranded.PageOf[resourceapi.ResourceClaimTemplateList](r.API), metav1.ListOptions{}, users.AddTemplate); err != nil {
+		return fmt.Errorf("list ResourceClaimTemplates: %w", err)
+	}
+	if err := pages.Each(ctx, stranded.PageOf[corev1.PodList](r.API), metav1.ListOptions{}, users.AddPod); err != nil {
+		return fmt.Errorf("list pods: %w", err)
+	}
 
-	var undecided []string
-	for _, name := range sets.List(users) {
-		var namespace corev1.Namespace
-		err := r.API.Get(ctx, client.ObjectKey{Name: name}, &namespace)
-		if client.IgnoreNotFound(err) != nil {
+	namespaces := make([]corev1.Namespace, len(users.Candidates()))
+	for i, name := range users.Candidates() {
+		// A namespace that is gone stays without a name, which nothing uses.
+		if err := r.API.Get(ctx, client.ObjectKey{Name: name}, &namespaces[i]); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("get Namespace %s: %w", name, err)
 		}
-		if err == nil && rule.AwaitsDecision(&namespace) {
-			undecided = append(undecided, name)
-		}
 	}
+	undecided := users.Undecided(namespaces)
 	if len(undecided) == 0 {
 		return nil
 	}
 	return fmt.Errorf("with claimNamespaces=labeled, some namespaces could no longer start pods with the GPU shares, partitions or claims that they use. "+
 		"Allow them with this command, or deny them with the value false, and repeat the upgrade: %s", allowclaims.Command(undecided))
-}
-
-// namespacesWithClaims returns the namespaces that have claims, templates or pods which the rule covers.
-func (r Release) namespacesWithClaims(ctx context.Context, rule allowclaims.Rule) (sets.Set[string], error) {
-	users := sets.New[string]()
-	err := stranded.EachClaim(ctx, r.API, func(claim *resourceapi.ResourceClaim) {
-		if rule.CoversClaim(claim) {
-			users.Insert(claim.Namespace)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-
-	err = pages.Each(ctx, stranded.PageOf[resourceapi.ResourceClaimTemplateList](r.API), metav1.ListOptions{}, func(template *resourceapi.ResourceClaimTemplate) {
-		if rule.CoversDevices(template.Spec.Spec.Devices) {
-			users.Insert(template.Namespace)
-		}
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list ResourceClaimTemplates: %w", err)
-	}
-
-	// The scheduler's claim for a class that a pod names in its limits looks like that for a plain count.
-	err = pages.Each(ctx, stranded.PageOf[corev1.PodList](r.API), metav1.ListOptions{}, func(pod *corev1.Pod) {
-		if !podstatus.Ended(pod) && rule.CoversPod(&pod.Spec) {
-			users.Insert(pod.Namespace)
-		}
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list pods: %w", err)
-	}
-	return users, nil
 }

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"apportion.dev/apportion/pkg/fleet/irreplaceable"
 	"apportion.dev/apportion/pkg/protocol/allowclaims"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/util/pages"
@@ -95,23 +94,23 @@ func (c *cluster) claimNamespaces() []Finding {
 		return nil
 	}
 
-	users := c.namespacesWithClaims(rule)
-	withCounts := sets.New[string]()
+	settings := c.chartValues().Requests
+	settings.HAMi = true // Its pods need claims after a migration.
+	users := gpurequest.NewLabelUsers(rule, settings)
+	for i := range c.Claims {
+		users.AddClaim(&c.Claims[i])
+	}
+	for i := range c.Templates {
+		users.AddTemplate(&c.Templates[i])
+	}
 	for i := range c.Pods {
-		if len(largestRequests(&c.Pods[i])) > 0 {
-			withCounts.Insert(c.Pods[i].Namespace)
-		}
+		users.AddPod(&c.Pods[i])
 	}
 
-	requests := c.chartValues().Requests
-	var names, objects []string
-	for i := range c.Namespaces {
-		namespace := &c.Namespaces[i]
-		converted := withCounts.Has(namespace.Name) && requests.CountsIn(namespace.Labels)
-		if rule.AwaitsDecision(namespace) && (converted || users.Has(namespace.Name)) {
-			names = append(names, namespace.Name)
-			objects = append(objects, ref("Namespace", namespace))
-		}
+	names := users.Undecided(c.Namespaces)
+	var objects []string
+	for _, name := range names {
+		objects = append(objects, "Namespace "+name)
 	}
 
 	findings := found(Warning, objects,
@@ -127,55 +126,6 @@ func (c *cluster) claimNamespaces() []Finding {
 			Message: "ResourceClaimTemplates could not be read, so more namespaces may need the label " + allowclaims.Label + ".",
 			Remedy:  "Allow list on " + string(ClaimTemplates) + ".",
 		})
-	}
-	return findings
-}
-
-// namespacesWithClaims includes those whose pods request HAMi's resources, which become claims.
-func (c *cluster) namespacesWithClaims(rule allowclaims.Rule) sets.Set[string] {
-	users := sets.New[string]()
-	for i := range c.Claims {
-		if rule.CoversClaim(&c.Claims[i]) {
-			users.Insert(c.Claims[i].Namespace)
-		}
-	}
-
-	// The webhook generates a template even for a pod that the installed rule then refuses.
-	refusesPods := c.installedRule().Choice == allowclaims.Labeled
-	for _, template := range c.Templates {
-		isLeftover := refusesPods && gpurequest.LooksGenerated(template.Name)
-		if !isLeftover && rule.CoversDevices(template.Spec.Spec.Devices) {
-			users.Insert(template.Namespace)
-		}
-	}
-
-	for i := range c.Pods {
-		if pod := &c.Pods[i]; rule.CoversPod(&pod.Spec) || hasLimit(pod, gpurequest.IsHAMi) {
-			users.Insert(pod.Namespace)
-		}
-	}
-	return users
-}
-
-func (c *cluster) irreplaceablePods() []Finding {
-	rule := c.chosenRule()
-	installation, err := gpurequest.Find(c.options.DriverName, rule.Classes)
-	if err != nil {
-		return nil // The check quota-keys reports that.
-	}
-
-	finder := irreplaceable.NewFinder(irreplaceable.Cluster{Rule: rule, Installation: installation, Namespaces: c.Namespaces, Claims: c.Claims, Quotas: c.Quotas})
-	for i := range c.Pods {
-		finder.Add(&c.Pods[i])
-	}
-
-	var findings []Finding
-	for _, group := range finder.Groups() {
-		var pods []string
-		for _, name := range group.Pods {
-			pods = append(pods, "Pod "+name)
-		}
-		findings = append(findings, found(Warning, pods, group.Problem, group.Remedy)...)
 	}
 	return findings
 }

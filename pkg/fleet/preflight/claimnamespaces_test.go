@@ -148,25 +148,3 @@ func TestARoleThatMayNotListTemplatesKeepsItsExitStatus(t *testing.T) {
 		t.Errorf("not checked: %v; findings: %v", r.NotChecked, findingsOf(r, ClaimNamespaces))
 	}
 }
-
-func TestRunningPodsThatCouldNotBeReplaced(t *testing.T) {
-	const (
-		quota   = `{kind: ResourceQuota, metadata: {namespace: team, name: q}, spec: {hard: {requests.nvidia.com/gpu: 4, %s}}}`
-		warning = "Warning irreplaceable-pods: Pod team/p"
-	)
-	for _, test := range []struct {
-		name, choice, labels, quota string
-		want                        []string
-	}{
-		{"without the label", "labeled", "", "mig.apportion.dev.deviceclass.resource.k8s.io/devices: 4", []string{warning}},
-		{"with the label", "labeled", `apportion.dev/allow-claims: "true"`, "mig.apportion.dev.deviceclass.resource.k8s.io/devices: 4", nil},
-		{"without the key", "all", "", "pods: 9", []string{warning}},
-		{"exempt from the check", "all", "apportion.dev/site-rules: ignore", "pods: 9", nil},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			r := Check(snapshotOf(t, fmt.Sprintf(classWith, test.choice), migClass, fmt.Sprintf(teamWith, test.labels), fmt.Sprintf(quota, test.quota),
-				claimPod, fmt.Sprintf(claimOf, "", "mig.apportion.dev")))
-			wantFindings(t, findingsOf(r, IrreplaceablePods), test.want...)
-		})
-	}
-}

@@ -80,7 +80,7 @@ func (r Report) Problems() string {
 	}
 	for _, f := range r.Findings {
 		lacking := f.Severity == Warning && slices.Contains([]Name{HAMi, UnrequestedGPUs, NVIDIADRADriver, NodeSelector}, f.Check)
-		aboutClaims := slices.Contains([]Name{AdmissionPolicies, ClaimNamespaces, IrreplaceablePods}, f.Check)
+		aboutClaims := slices.Contains([]Name{AdmissionPolicies, ClaimNamespaces}, f.Check)
 		if !f.Ignored && (lacking || aboutClaims) {
 			f.write(&out)
 		}

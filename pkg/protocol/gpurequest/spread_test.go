@@ -3,6 +3,9 @@ package gpurequest
 import (
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	resourceapi "k8s.io/api/resource/v1"
 )
 
 func TestWhichPodsAreSpread(t *testing.T) {
@@ -107,5 +110,19 @@ func TestWhichSharesAreSpread(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestWithoutSpreadUndoesSpread(t *testing.T) {
+	plain := resourceapi.DeviceRequest{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
+		DeviceClassName: "gpu.apportion.dev", Count: 1, Tolerations: []resourceapi.DeviceToleration{{Key: "example.com/repair"}},
+	}}
+	spread := *plain.DeepCopy()
+	Spread(&spread)
+	for i := range spread.FirstAvailable {
+		spread.FirstAvailable[i].Tolerations = plain.Exactly.Tolerations
+	}
+	if diff := cmp.Diff(plain, WithoutSpread(spread)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -32,41 +32,36 @@ func labeledClass(counts string) *resourceapi.DeviceClass {
 func TestNamespacesWithoutTheLabel(t *testing.T) {
 	template := []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: new("abc.limits." + drivername.Default)}}
 	count := []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}}}}
-	const pending = `pods are refused: web. The API server says: "` + teamRefusal
-	const withheld = "because they may not use claims: team."
+	handwritten := []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: new("own")}}
 
 	for name, test := range map[string]struct {
-		counts, label, event, scheduler string
-		spec                            corev1.PodSpec
-		want                            string
+		counts, scheduler, templateClass string
+		spec                             corev1.PodSpec
+		want                             bool
 	}{
-		"refused at creation":           {spec: corev1.PodSpec{ResourceClaims: template}, event: byPolicy + teamRefusal, want: pending},
-		"refused by a quota":            {spec: corev1.PodSpec{ResourceClaims: template}, event: "exceeded quota"},
-		"refused at allocation":         {scheduler: byPolicy + teamRefusal, want: pending},
+		"a share":                       {spec: corev1.PodSpec{NodeName: "a", ResourceClaims: template}, want: true},
+		"a handwritten template":        {spec: corev1.PodSpec{ResourceClaims: handwritten}, templateClass: drivername.Default, want: true},
+		"another driver's template":     {spec: corev1.PodSpec{ResourceClaims: handwritten}, templateClass: "nic.example.com"},
+		"refused at allocation":         {scheduler: byPolicy + teamRefusal, want: true},
 		"no room":                       {scheduler: "0/2 nodes are available"},
-		"running share":                 {spec: corev1.PodSpec{NodeName: "a", ResourceClaims: template}, want: "could not be replaced"},
-		"running count":                 {spec: corev1.PodSpec{NodeName: "a", Containers: count}},
-		"all counts, with a GPU pod":    {counts: "all", spec: corev1.PodSpec{Containers: count}, want: withheld},
+		"a count":                       {spec: corev1.PodSpec{NodeName: "a", Containers: count}},
+		"all counts, with a GPU pod":    {counts: "all", spec: corev1.PodSpec{Containers: count}, want: true},
 		"all counts, without a GPU pod": {counts: "all"},
-		"labeled for counts":            {counts: "labeled", label: "true", want: withheld},
 		"not labeled for counts":        {counts: "labeled", spec: corev1.PodSpec{Containers: count}},
 	} {
-		for _, allowed := range []string{"", "true"} {
+		for _, allowed := range []string{"", "true", "false"} {
 			s := newAPIServer(t)
 			s.add("deviceclasses", labeledClass(test.counts))
-			s.add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{
-				"apportion.dev/allow-claims": allowed, "apportion.dev/translate-counts": test.label,
-			}}})
+			s.add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{"apportion.dev/allow-claims": allowed}}})
 			s.add("pods", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "web", UID: "web"}, Spec: test.spec, Status: corev1.PodStatus{
 				Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: test.scheduler}},
 			}})
-			s.add("events", &corev1.Event{
-				ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, InvolvedObject: corev1.ObjectReference{UID: "web"}, Reason: "FailedResourceClaimCreation", Message: test.event,
-			})
+			own := &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "own"}}
+			own.Spec.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: test.templateClass}}}
+			s.add("resourceclaimtemplates", own)
 
 			got := strings.Join(s.check("").Warnings, "\n")
-			wanted := test.want != "" && allowed == ""
-			if strings.Contains(got, allowTeam) != wanted || (wanted && !strings.Contains(got, test.want)) {
+			if strings.Contains(got, allowTeam) != (test.want && allowed == "") {
 				t.Errorf("%s, with the label %q: got %q", name, allowed, got)
 			}
 		}
