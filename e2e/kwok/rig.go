@@ -131,6 +131,7 @@ func NewWith(t *testing.T, options Options) Rig {
 	r.Client = kubernetes.NewForConfigOrDie(r.Central.Config)
 	r.Types, err = typefile.Load([]string{TypeFile}, typefile.Options{})
 	r.Must(err)
+	r.goTool("-C", karpenterModule, "mod", "download", "sigs.k8s.io/karpenter") // Until then, the module has no directory.
 	source := r.goTool("list", "-C", karpenterModule, "-m", "-f={{.Dir}}", "sigs.k8s.io/karpenter")
 	r.Kubectl("", "create", "-f", source+"/pkg/apis/crds", "-f", source+"/kwok/apis/crds")
 	r.Kubectl("", "wait", "--for=condition=Established", "crd", "--all")
