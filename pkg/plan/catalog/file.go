@@ -93,7 +93,7 @@ func LoadFile(path string) (types []InstanceType, err error) {
 }
 
 // Load reads instance types and the products that come with them, as YAML or JSON in the format
-// that docs/reference/simulate.md shows. A product in the input replaces a known one of the same name, for
+// that docs/reference/instance-types.md shows. A product in the input replaces a known one of the same name, for
 // these types only. Unknown fields are an error, as are values that would describe an impossible
 // node. The error is a single line.
 func Load(r io.Reader) ([]InstanceType, error) {
