@@ -24,6 +24,9 @@ func exportedObjects(r rig) {
 	r.must(r.page.Drop(strings.Replace(withPods, "cpu: 10m", "cpu: 9k", 1)))
 	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 2 not placed")
 
+	r.must(r.page.Drop(strings.Replace(export("deployment/exported"), "\n  replicas: 2\n", "\n", 1)))
+	r.asideSays("0 not placed, 2 staying on their nodes")
+
 	r.must(r.page.Drop(export("pod/waiting")))
 	r.asideSays("of its pods, 1 stay, 0 go and 0 come")
 	r.until("$('#verdict').textContent.includes(', 1 not placed') && !/staying on their nodes/.test($('aside').textContent)")
@@ -35,4 +38,11 @@ func exportedObjects(r rig) {
 	r.asideSays("Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed")
 	r.must(r.page.Drop(strings.ReplaceAll(pod, "cpu: 10m", "cpu: 9k")))
 	r.asideSays("Your pods: 0 on nodes that exist, 0 on new nodes, 1 not placed")
+
+	r.must(r.page.Drop(strings.ReplaceAll(pod, "1Gi", "200Gi")))
+	r.asideSays("its annotation apportion.dev/requested does not match")
+	// The copy keeps the UID, and gets a share of its own.
+	r.must(r.page.Drop(strings.Replace(pod, "\n  name: exported-", "\n  name: copy-", 1)))
+	r.asideSays("Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed")
+	r.until("!$('aside').textContent.includes('1 go')")
 }
