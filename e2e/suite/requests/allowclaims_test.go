@@ -221,7 +221,7 @@ func TestRunningPodsDoNotDependOnTheLabel(t *testing.T) {
 		p.awaitNode(pod)
 	}
 
-	p.want("labeled", "", "label namespace web --overwrite "+allowclaims.Label+"=false")
+	p.want("labeled", "", "label namespace web "+allowclaims.Label+"-")
 	p.awaitRefusals("web")
 
 	t.Log("new pods get nothing from older objects")
