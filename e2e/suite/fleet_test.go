@@ -80,6 +80,9 @@ func TestTheOperator(t *testing.T) {
 	})
 	kubectl(t, "delete daemonsets --all --cascade=foreground")
 	kubectl(t, "delete gpunodes --all")
+	// The kubelet plugin has told a device plugin to stay away from these nodes.
+	kubectl(t, "label nodes --all", fleet.LabelDevicePlugin+"-")
+	kubectl(t, "annotate nodes --all", fleet.AnnotationFence+"-")
 	_ = t.Run("moves nodes from the device plugin and back", func(t *testing.T) { migrateAndReturn(t, helm) }) &&
 		t.Run("says that a plugin is dead", deadPlugin) &&
 		t.Run("gives a node its profile", profileByLabel) &&
