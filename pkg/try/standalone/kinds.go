@@ -107,6 +107,8 @@ func newSelector(info *request.RequestInfo, query url.Values) (selector, error) 
 func fieldsOf(o object) fields.Set {
 	set := fields.Set{"metadata.name": o.GetName(), "metadata.namespace": o.GetNamespace()}
 	switch o := o.(type) {
+	case *corev1.Event:
+		set["reason"], set["involvedObject.kind"] = o.Reason, o.InvolvedObject.Kind
 	case *corev1.Pod:
 		set[nodeField], set["status.phase"] = o.Spec.NodeName, string(o.Status.Phase)
 	case *resourceapi.ResourceSlice:
