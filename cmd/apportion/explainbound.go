@@ -51,10 +51,7 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string
 // awaitedDevice says what is wrong with a device for which a bound pod waits. It is empty if nothing is.
 func awaitedDevice(pod *corev1.Pod, in *simulate.Input) string {
 	// The kubelet prepares a pod's devices before it creates the sandbox.
-	prepared := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue
-	})
-	if pod.Status.Phase != corev1.PodPending || prepared {
+	if !podstatus.AwaitsSandbox(pod) {
 		return ""
 	}
 

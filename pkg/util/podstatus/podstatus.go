@@ -28,6 +28,13 @@ func Unready(pod *corev1.Pod) bool {
 	})
 }
 
+// AwaitsSandbox reports whether a pod is Pending, and the kubelet has yet to create its sandbox.
+func AwaitsSandbox(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && !slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue
+	})
+}
+
 // NodeReady reports whether a node's kubelet reports, so that the status of its pods is current.
 func NodeReady(node *corev1.Node) bool {
 	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
