@@ -139,7 +139,8 @@ func migrateAndReturn(t *testing.T, helm string) {
 	logGPUNodes(t)
 	s.start(on(a, usesResource("new-a", gpuResource)), on(b, usesResource("new-b", gpuResource)))
 
-	setFleet(t, "{migration: {mode: Replace, maxParallel: 1}}")
+	// The device plugins hide all GPUs but one, which preflight rightly reports.
+	setFleet(t, "{migration: {mode: Replace, maxParallel: 1, preflight: {ignore: [fewer-pods]}}}")
 	wantGPUNode(t, a.Name, "Draining "+s.name+"/old-a")
 	s.running("new-a")
 	s.running("old-a")
