@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/mod/semver"
+
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/internal/shell"
 )
@@ -31,12 +33,16 @@ func TestTheSuccessorOfAForceDeletedPodOwnsWhatItUses(t *testing.T) {
 	r.Apply(class, strings.TrimPrefix(used, "gpu-"))
 	r.Do("kubectl delete pod first --force")
 	r.Await("^$", allocated)
-	if got := start("second"); got != used || r.Do(allocated) == used {
+	got := start("second")
+
+	// From 1.38 on, the kubelet shortens the grace period, so the first pod may be gone in time.
+	mayBeGone := semver.Compare("v"+strings.TrimPrefix(release, "v"), "v1.38.0") >= 0
+	if got != used && !mayBeGone || r.Do(allocated) == used {
 		t.Fatalf("the successor has %s and its claim has %s; if the kubelet no longer reuses %s, update docs/troubleshooting.md", got, r.Do(allocated), used)
 	}
 
 	owners := "kubectl exec -n apportion-system daemonset/apportion-kubelet-plugin -- apportion owners --socket=" + cluster.PluginDir + "/ownership/ownership.sock"
-	r.Await(used+".* second ", owners)
+	r.Await(got+".* second ", owners)
 	if rows := regexp.MustCompile(".* second .*").FindAllString(r.Do(owners), -1); len(rows) != 1 {
 		t.Errorf("the successor owns\n%s", strings.Join(rows, "\n"))
 	}
