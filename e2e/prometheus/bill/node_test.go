@@ -219,6 +219,10 @@ func podObject(c *claim, started bool) *corev1.Pod {
 		NodeName: nodeName, ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &c.name}},
 		Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
 	}
+	// Every sum must hold across the label priority_class.
+	if p.kind == "Job" {
+		o.Spec.PriorityClassName = "borrowed"
+	}
 	o.Status.Phase = corev1.PodPending
 	if started {
 		o.Status = corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{{
