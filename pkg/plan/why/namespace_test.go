@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -33,7 +34,7 @@ func TestANamespaceShowsOnlyTheObstaclesThatAreCertain(t *testing.T) {
 			quota.Status.Used = corev1.ResourceList{memoryquota.Key: resource.MustParse("1Gi"), "pods": resource.MustParse("1")}
 			c.Quotas = append(c.Quotas, quota)
 		}, "Its ResourceClaimTemplate typo does not exist. Kubernetes has not created its ResourceClaim yet. " +
-			"ResourceQuota q has 1Gi of 8Gi limits.apportion.dev/gpu-memory in use. Its Event FailedResourceClaimCreation says: refused"},
+			"ResourceQuota q has 1Gi of 8Gi limits.apportion.dev/gpu-memory in use. The Event FailedResourceClaimCreation, from 0s ago, says: refused."},
 		"forbidden claims":  {func(c *cluster) { c.Claims = nil }, ""},
 		"forbidden classes": {func(c *cluster) { c.Classes = nil }, ""},
 		"forbidden slices":  {func(c *cluster) { c.Slices = nil }, ""},
@@ -74,11 +75,11 @@ func TestAMemberLearnsWhatPreemptionHasLastDecided(t *testing.T) {
 		events = append(events, &corev1.Event{Type: corev1.EventTypeNormal, Reason: reason, Message: "a budget", LastTimestamp: metav1.Unix(int64(i), 0)})
 	}
 
-	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver, Events: events}, c.urgent)
+	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver, Events: events, Now: time.Unix(61, 0)}, c.urgent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(textsOf(answer.Text().Obstacles), " "); got != "Its Event NotPreempting says: a budget" {
+	if got := strings.Join(textsOf(answer.Text().Obstacles), " "); got != "The Event NotPreempting, from 60s ago, says: a budget." {
 		t.Errorf("got %q", got)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate/internal/noderesources"
@@ -229,6 +230,21 @@ func RulesOf(in *Input) (allocator.Rules, error) {
 		}
 	}
 	return newest, nil
+}
+
+// ClaimSpec returns the spec of the claim or the template that a pod's entry names. It is nil if that is missing.
+func (in *Input) ClaimSpec(namespace string, entry corev1.PodResourceClaim) *resourceapi.ResourceClaimSpec {
+	for _, claim := range in.Claims {
+		if claim.Namespace == namespace && claim.Name == ptr.Deref(entry.ResourceClaimName, "") {
+			return &claim.Spec
+		}
+	}
+	for _, template := range in.ClaimTemplates {
+		if template.Namespace == namespace && template.Name == ptr.Deref(entry.ResourceClaimTemplateName, "") {
+			return &template.Spec.Spec
+		}
+	}
+	return nil
 }
 
 // WantsDevices returns a test for pods that have claims, or request a resource that a class serves.
