@@ -82,10 +82,10 @@ func (t terminal) installApportion(nodes []cluster.NodeSpec) {
 	standIns := fmt.Sprintf(`docker() { :; }; git() { :; }
 		helm() { command helm "$@" --values fake.yaml --set image.repository=%s,image.tag=%s,image.pullPolicy=Never; }
 		`, repository, tag)
-	const step = "1. Install Apportion"
-	t.run(t.read(shortGuide, step, firstScript))
+	const step = "Install beside the device plugin"
+	t.run(t.read(migration, step, firstScript))
 	t.run(standIns + t.read("install.md", "Install the chart", firstScript))
-	t.run(t.read(shortGuide, step, "and run `(.*?)`"))
+	t.run(t.read(migration, step, "if there are any: `(.*?)`"))
 }
 
 const restrictedByDefault = `
