@@ -92,3 +92,35 @@ func TestTheBoundsRuleOutNoWayToEmptyAGPU(t *testing.T) {
 		t.Errorf("only %d GPUs can be emptied, and %d are ruled out", possible, ruledOut)
 	}
 }
+
+func TestTheBoundsRuleOutNoWayToGainALargePartition(t *testing.T) {
+	var possible, ruledOut int
+	for seed := range uint64(80) {
+		l := scattered(t, seed)
+		for _, g := range l.gpus {
+			for _, a := range g.largeAreas() {
+				aim := goal{areas: []area{a}, want: l.totals}
+				aim.want.large++
+				if len(aim.leaving()) == 0 {
+					continue
+				}
+
+				// The search itself has no such bound.
+				mayGain := l.mayGainLarge(g, aim.leaving())
+				gains, err := l.reach(t.Context(), aim, 0)
+				l.backTo(0)
+				switch {
+				case err != nil || (gains && !mayGain):
+					t.Errorf("seed %d: mayGainLarge rules out %s, where the search gains; error %v", seed, g.Name, err)
+				case gains:
+					possible++
+				case !mayGain:
+					ruledOut++
+				}
+			}
+		}
+	}
+	if possible < 10 || ruledOut < 10 {
+		t.Errorf("only %d large partitions can be gained, and %d are ruled out", possible, ruledOut)
+	}
+}

@@ -3,6 +3,7 @@ package defrag
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -36,6 +37,8 @@ type gpu struct {
 	devices  []*resourceapi.Device
 	// ids are those of its devices; nil until they are needed.
 	ids []schedulerapi.DeviceID
+	// smallestLarge returns the memory of its smallest large partition.
+	smallestLarge func() int64
 	// open says that new pods can get some device of it, and whole that one such device is all of it.
 	open, whole bool
 
@@ -103,6 +106,15 @@ func (g *gpu) describe(nodeTakesPods bool) {
 		sum += memoryOf(d)
 	}
 	g.memory = cmp.Or(g.memory, sum)
+	g.smallestLarge = sync.OnceValue(func() int64 {
+		least := g.memory
+		for _, d := range g.devices {
+			if g.isLarge(d) {
+				least = min(least, memoryOf(d))
+			}
+		}
+		return least
+	})
 	g.open = nodeTakesPods && slices.ContainsFunc(g.devices, func(d *resourceapi.Device) bool { return !deviceset.Tainted(d) })
 }
 

@@ -29,11 +29,31 @@ func (l *layout) freePartitions(ctx context.Context) error {
 		if len(pods) == 0 || slices.ContainsFunc(pods, func(p *pod) bool { return !p.movable() || p.onlyLarge() }) {
 			continue
 		}
+		if !l.mayGainLarge(a.gpu, pods) {
+			continue
+		}
 		if _, err := l.reach(ctx, g, 0); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// mayGainLarge is false if a GPU, and those that can take its pods, have too little memory left for one more
+// large partition. Moves among them add nothing to that memory, unless a pod also frees a device elsewhere.
+func (l *layout) mayGainLarge(from *gpu, pods []*pod) bool {
+	if slices.ContainsFunc(pods, func(p *pod) bool { return len(p.at.allocations) > 1 }) {
+		return true
+	}
+
+	smallest := slices.MinFunc(pods, func(a, b *pod) int { return cmp.Compare(a.memory(), b.memory()) }).memory()
+	var spare int64
+	for _, g := range l.gpus {
+		if g == from || g.use.besideLarge >= smallest {
+			spare += g.use.left - int64(g.use.large)*g.smallestLarge()
+		}
+	}
+	return spare >= from.smallestLarge()
 }
 
 func (p *pod) onlyLarge() bool {
