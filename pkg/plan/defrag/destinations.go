@@ -81,7 +81,7 @@ func (s *moveSearch) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 			}
 			// Several devices may need several GPUs. Free ones come in only if the others do not do.
 			seen[g.node] = true
-			all := slices.DeleteFunc(slices.Clone(g.node.gpus), func(other *gpu) bool { return !s.mayUse(p, other, extra) })
+			all := slices.DeleteFunc(slices.Clone(g.node.gpus), func(other *gpu) bool { return !s.mayUse(p, other.id, extra) })
 			used := slices.DeleteFunc(slices.Clone(all), (*gpu).free)
 			if len(used) > 1 && !yield(used) || len(all) > max(1, len(used)) && !yield(all) {
 				return
@@ -91,8 +91,8 @@ func (s *moveSearch) openings(p *pod, extra int) iter.Seq[[]*gpu] {
 }
 
 // mayUse says whether a GPU might take one of a pod's devices without defeating the goal.
-func (s *moveSearch) mayUse(p *pod, g *gpu, extra int) bool {
-	v := s.vacancies[g.id]
+func (s *moveSearch) mayUse(p *pod, id, extra int) bool {
+	g, v := s.gpus[id], s.vacancies[id]
 	for i := range p.at.allocations {
 		switch h := &p.at.allocations[i]; {
 		case h.gpu == g:
@@ -120,8 +120,8 @@ func (s *moveSearch) candidates(p *pod, extra int) []*gpu {
 		gpu   *gpu
 	}
 	var all []candidate
-	for _, g := range s.gpus {
-		if !s.mayUse(p, g, extra) {
+	for id, g := range s.gpus {
+		if !s.mayUse(p, id, extra) {
 			continue
 		}
 		// The order is packed into one number, so that a large cluster is sorted quickly. From the top: 1
