@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
@@ -20,6 +21,8 @@ import (
 	"apportion.dev/apportion/pkg/plan/busynodes"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/memoryquota"
 )
 
 const (
@@ -34,7 +37,8 @@ const (
 type Options struct {
 	Nodes int
 	// Mixed gives the nodes three products, and fills each differently, with 30 pods. They publish all
-	// partitions, also those without room, which is the most that a reader can get.
+	// partitions, also those without room, which is the most that a reader can get. Each team has a
+	// quota on GPU memory, and its pods can move.
 	Mixed bool
 }
 
@@ -75,12 +79,15 @@ func Team(n int) string { return fmt.Sprint("team-", n%teams) }
 // Populate creates the objects.
 func Populate(ctx context.Context, client kubernetes.Interface, o Options) error {
 	for _, class := range manifests.DriverClasses(catalog.DefaultDriverName) {
+		if o.Mixed && class.Name == workload.GPUClass {
+			class.Annotations[gpurequest.SettingsAnnotation] = `{"largestGPU": "141Gi"}`
+		}
 		if _, err := client.ResourceV1().DeviceClasses().Create(ctx, class, create); err != nil {
 			return err
 		}
 	}
 	for n := range teams {
-		_, err := client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: Team(n)}}, create)
+		err := addTeam(ctx, client, Team(n), o.Mixed)
 		if pod := workload.PodWith("waiting"); err == nil && n < PendingPods {
 			pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
 			_, err = client.CoreV1().Pods(Team(n)).Create(ctx, pod, create)
@@ -95,6 +102,38 @@ func Populate(ctx context.Context, client kubernetes.Interface, o Options) error
 		group.Go(func() error { return addNode(ctx, client, n, o.Mixed) })
 	}
 	return group.Wait()
+}
+
+func addTeam(ctx context.Context, client kubernetes.Interface, name string, hasQuota bool) error {
+	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{memoryquota.Label: fmt.Sprint(hasQuota)}}}
+	if _, err := client.CoreV1().Namespaces().Create(ctx, namespace, create); err != nil || !hasQuota {
+		return err
+	}
+
+	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: "gpus"}}
+	quota.Spec.Hard = corev1.ResourceList{memoryquota.Key: resource.MustParse("1Pi")}
+	_, err := client.CoreV1().ResourceQuotas(name).Create(ctx, quota, create)
+	for kind, request := range requests {
+		if err == nil {
+			_, err = client.ResourceV1().ResourceClaimTemplates(name).Create(ctx, workload.Template(kind, workload.Asks(workload.Request("gpu", request))), create)
+		}
+	}
+	return err
+}
+
+// requests are the templates of a mixed cluster, by their names.
+var requests = map[string]resourceapi.ExactDeviceRequest{
+	"whole": workload.WholeOf(""), "share": workload.ShareOf("6Gi", ""), "partition": workload.Wanted(workload.MIGClass, workload.Is("profile", "1g.10gb")),
+}
+
+func templateOf(result resourceapi.DeviceRequestAllocationResult) string {
+	switch memory := result.ConsumedCapacity["memory"]; {
+	case strings.Contains(result.Device, "-mig-"):
+		return "partition"
+	case memory.String() == "6Gi":
+		return "share"
+	}
+	return "whole"
 }
 
 func addNode(ctx context.Context, client kubernetes.Interface, n int, mixed bool) error {
@@ -141,25 +180,39 @@ func addNode(ctx context.Context, client kubernetes.Interface, n int, mixed bool
 	}
 	for i, result := range results {
 		result.Request, result.ShareID = "gpu", new(types.UID(uuid.NewString()))
-		if err := addHolder(ctx, client, Team(n+i), fmt.Sprintf("serve-%d-%d", n, i), result); err != nil {
+		if err := addHolder(ctx, client, Team(n+i), fmt.Sprintf("serve-%d-%d", n, i), result, mixed); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func addHolder(ctx context.Context, client kubernetes.Interface, namespace, name string, result resourceapi.DeviceRequestAllocationResult) error {
-	pod := workload.UsesClaim(name, name+"-gpu")
+func addHolder(ctx context.Context, client kubernetes.Interface, namespace, name string, result resourceapi.DeviceRequestAllocationResult, movable bool) error {
+	pod, request := workload.UsesClaim(name, name+"-gpu"), requests["whole"]
+	if movable {
+		pod, request = workload.UsesTemplate(name, templateOf(result)), requests[templateOf(result)]
+		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	}
 	pod.Spec.NodeName, pod.Labels = result.Pool, map[string]string{"app": "serve", "pod-template-hash": "5d8f7c9b64"}
 	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "serve-5d8f7c9b64", UID: types.UID(namespace), Controller: new(true)}}
 	pod, err := client.CoreV1().Pods(namespace).Create(ctx, pod, create)
 	if err != nil {
 		return err
 	}
+
+	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name + "-gpu"}, Spec: workload.Asks(workload.Request("gpu", request))}
+	if movable {
+		claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
+		pod.Status.Phase = corev1.PodRunning
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: workload.Entry, ResourceClaimName: new(claim.Name)}}
+		if _, err := client.CoreV1().Pods(namespace).UpdateStatus(ctx, pod, metav1.UpdateOptions{}); err != nil {
+			return err
+		}
+	}
+
 	claims := client.ResourceV1().ResourceClaims(namespace)
-	claim, err := claims.Create(ctx, &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: name + "-gpu"}, Spec: workload.Asks(workload.Request("gpu", resourceapi.ExactDeviceRequest{DeviceClassName: workload.GPUClass})),
-	}, create)
+	claim, err = claims.Create(ctx, claim, create)
 	if err != nil {
 		return err
 	}
