@@ -140,8 +140,10 @@ func TestMPSControlEndsWhenTerminated(t *testing.T) {
 			c := mpsControl{shell, t.TempDir(), filepath.Join(m.DriverRoot(), "usr/bin/nvidia-cuda-mps-control")}
 			daemon := c.start(t)
 			must(t, daemon.Process.Signal(syscall.SIGTERM))
-			if err := daemon.Wait(); err != nil {
-				t.Error(err)
+			// A daemon that ends in another way has trapped the signal, and may sleep through the next one.
+			err := daemon.Wait()
+			if daemon.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
+				t.Errorf("the daemon ends with %v, want the end by the signal itself", err)
 			}
 		})
 	}

@@ -10,7 +10,8 @@
 # folder. A CUDA program announces itself with the line "client UID" and gets no answer.
 #
 # Exit statuses, and where output goes, are those of the programs of drivers 535.261.03,
-# 550.163.01 and 555.58.02.
+# 550.163.01 and 555.58.02, except that a signal kills this daemon. It sets no trap, because a
+# shell that gets a trapped signal just before "read" goes on waiting for a line.
 branch=@BRANCH@
 pipe=${CUDA_MPS_PIPE_DIRECTORY:-/tmp/nvidia-mps}
 # status is 1 once a server has failed; the daemon and "quit" end with it.
@@ -78,7 +79,6 @@ serve() {
 	exec 6<>"$pipe/control_lock" 7<>"$pipe/.control" 8<>"$pipe/reply" || exit 1
 	echo free >&6
 	percent=100 pinned=0M
-	trap finish TERM INT
 	note "Starting control daemon using socket $pipe/control"
 	note "CUDA_VISIBLE_DEVICES=${CUDA_VISIBLE_DEVICES-} $multiuser"
 	echo $$ >"$pipe/nvidia-cuda-mps-control.pid"
