@@ -91,3 +91,11 @@ func TestTheExcerptHasTheMessageBeforeALongLog(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestTheExcerptNamesATestThatTimedOut(t *testing.T) {
+	output := "unrelated\n" + strings.Repeat("ok  \tanother/package\t1s\n", 200) +
+		"panic: test timed out after 20m0s\n\trunning tests:\n\t\tTestA (19m55s)\n" + strings.Repeat("\ta frame\n", 200)
+	if got := excerpt(output); !strings.Contains(got, "TestA") || strings.Contains(got, "unrelated") {
+		t.Error(got)
+	}
+}

@@ -134,6 +134,9 @@ func logged(ctx context.Context, path string, argv []string) (time.Duration, err
 	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
 }
 
+// failure matches the verdict of a failed test. A test that panics or times out may get none.
+var failure = regexp.MustCompile(`^(--- FAIL|panic: )`)
+
 // excerpt is what comes before and after each failed test, and the end of the output. It ends with what
 // failed tests have said first, which "go test -v" may print long before their verdicts.
 func excerpt(output string) string {
@@ -142,7 +145,7 @@ func excerpt(output string) string {
 	var kept []string
 	for i, line := range lines {
 		near := lines[max(0, i-around):min(len(lines), i+around)]
-		if i >= len(lines)-around || slices.ContainsFunc(near, func(l string) bool { return strings.HasPrefix(l, "--- FAIL") }) {
+		if i >= len(lines)-around || slices.ContainsFunc(near, failure.MatchString) {
 			kept = append(kept, line)
 		}
 	}
