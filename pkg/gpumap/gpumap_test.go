@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
+	"apportion.dev/apportion/pkg/gpu/products"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/busynodes"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -143,12 +144,28 @@ func TestAPlannedShareLiesBehindThoseThatAreThere(t *testing.T) {
 	}}}, gpumap.WhatIfOf(driver, busy(t, busynodes.Way{}), plan, gpumap.Everything).Taken)
 }
 
-func TestAFullyUsedHalfOfAnRTXPRO6000IsHalfOfItsUtilization(t *testing.T) {
-	half := &model.Sample{Value: 1, Metric: model.Metric{
-		model.MetricNameLabel: "DCGM_FI_PROF_GR_ENGINE_ACTIVE", "UUID": "a", "GPU_I_ID": "1", "GPU_I_PROFILE": "2g.48gb",
-		"modelName": "NVIDIA RTX PRO 6000 Blackwell Server Edition",
-	}}
-	same(t, map[string]gpumap.Usage{"a": {Utilization: new(0.5)}}, gpumap.UsageOf(model.Vector{half}))
+func TestABusyPartitionCountsByItsPartOfTheComputeSlices(t *testing.T) {
+	// From "Supported GPUs" in NVIDIA's MIG User Guide.
+	slicesOf := map[string]int{
+		"NVIDIA RTX PRO 4500 Blackwell Server Edition": 2, "NVIDIA RTX PRO 5000 Blackwell": 2,
+		"NVIDIA RTX PRO 6000 Blackwell Max-Q Workstation Edition": 4, "NVIDIA H20": 7,
+	}
+	for _, product := range products.All() {
+		if product.MIG != nil {
+			for _, profile := range product.MIG.Profiles {
+				slicesOf[product.ProductName] = max(slicesOf[product.ProductName], profile.Slices)
+			}
+		}
+	}
+	for name, count := range slicesOf {
+		usage := gpumap.UsageOf(model.Vector{{Value: 1, Metric: model.Metric{
+			model.MetricNameLabel: "DCGM_FI_PROF_GR_ENGINE_ACTIVE", "UUID": "a", "GPU_I_ID": "1", "GPU_I_PROFILE": "1g.24gb",
+			"modelName": model.LabelValue(name),
+		}}})
+		if got := *usage["a"].Utilization; math.Abs(got-1/float64(count)) > 0.001 {
+			t.Errorf("one busy slice of an %s is %g of it, want one in %d", name, got, count)
+		}
+	}
 }
 
 func TestUsageOfGPUsAndOfPartitions(t *testing.T) {
