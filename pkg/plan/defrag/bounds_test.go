@@ -124,3 +124,30 @@ func TestTheBoundsRuleOutNoWayToGainALargePartition(t *testing.T) {
 		t.Errorf("only %d large partitions can be gained, and %d are ruled out", possible, ruledOut)
 	}
 }
+
+func TestNoEffortGoesIntoLargePartitionsThatAreRuledOut(t *testing.T) {
+	hopeless := 0
+	for seed := range uint64(80) {
+		l := scattered(t, seed)
+		var asked, mayGain bool
+		for _, g := range l.gpus {
+			for _, a := range g.largeAreas() {
+				if pods := (goal{areas: []area{a}}).leaving(); len(pods) > 0 {
+					asked, mayGain = true, mayGain || l.mayGainLarge(g, pods)
+				}
+			}
+		}
+		if !asked || mayGain {
+			continue
+		}
+
+		hopeless++
+		before := l.effort
+		if err := l.freePartitions(t.Context()); err != nil || l.effort > before {
+			t.Errorf("seed %d: the search spent an effort of %d; error %v", seed, l.effort-before, err)
+		}
+	}
+	if hopeless < 5 {
+		t.Errorf("only %d nodes can gain no large partition", hopeless)
+	}
+}
