@@ -118,7 +118,7 @@ func (m *machine) startNode(t *testing.T) *node {
 	t.Helper()
 	// The plugin needs the device nodes of nvidia-uvm, which the first CUDA program after a boot creates.
 	if _, err := os.Stat("/dev/nvidia-uvm"); err != nil {
-		_, err := container.Output(m.ctx, []string{"CUDA_VISIBLE_DEVICES=" + m.GPU.UUID}, program("probe"))
+		_, err := container.Output(m.ctx, append(m.Host.LibraryPath(), "CUDA_VISIBLE_DEVICES="+m.GPU.UUID), program("probe"))
 		must(t, err)
 	}
 

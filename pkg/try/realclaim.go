@@ -221,18 +221,8 @@ func checkResults(seen *measure.Report) error {
 	return nil
 }
 
-// libraryPath lets a program outside a container find the NVIDIA driver.
-func (t *trial) libraryPath() []string {
-	// A directory that has a C library is either searched already, or belongs to another system.
-	libraries := filepath.Dir(t.host.Driver.Library)
-	if _, err := os.Stat(filepath.Join(libraries, "libc.so.6")); err != nil {
-		return []string{"LD_LIBRARY_PATH=" + libraries}
-	}
-	return nil
-}
-
 func (c *claimTrial) directEnvironment() []string {
-	env := append(c.libraryPath(), "CUDA_VISIBLE_DEVICES="+c.uuid, "CUDA_CACHE_DISABLE=1")
+	env := append(c.host.LibraryPath(), "CUDA_VISIBLE_DEVICES="+c.uuid, "CUDA_CACHE_DISABLE=1")
 	if c.fakeMachine != "" {
 		env = append(env, "APPORTION_FAKE_DEV="+filepath.Join(c.host.Root, "dev"))
 	}

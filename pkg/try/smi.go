@@ -28,9 +28,6 @@ func (t *trial) driverProgram(ctx context.Context, name string, args ...string) 
 	if err != nil {
 		return "", err
 	}
-	if program.Root == "/" {
-		program.Env = append(program.Env, t.libraryPath()...)
-	}
 
 	ctx, cancel := context.WithTimeout(ctx, driverProgramTimeout)
 	defer cancel()

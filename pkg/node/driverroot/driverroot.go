@@ -62,27 +62,27 @@ func program(root, path string) (Program, error) {
 	if err != nil {
 		return Program{}, fmt.Errorf("read the program %s: %w", path, err)
 	}
-	here := Program{Path: path, Root: "/", Env: []string{"PATH=" + filepath.Dir(path) + ":" + searchPath}}
-	if root == "/" {
-		return here, nil
-	}
-	if loader != "" {
+
+	p := Program{Path: path, Root: "/"}
+	if root != "/" && loader != "" {
 		within, err := securejoin.SecureJoin(root, loader)
 		if err != nil {
 			return Program{}, fmt.Errorf("look for %s in the driver root %s: %w", loader, root, err)
 		}
 		if _, err := os.Stat(within); err == nil {
-			inside := strings.TrimPrefix(path, root)
-			return Program{Path: inside, Root: root, Env: []string{"PATH=" + filepath.Dir(inside) + ":" + searchPath}}, nil
+			p = Program{Path: strings.TrimPrefix(path, root), Root: root}
 		}
 	}
+	p.Env = []string{"PATH=" + filepath.Dir(p.Path) + ":" + searchPath}
+
+	// Even in a whole system, the loader may not know the driver's directory, such as /usr/local/nvidia/lib64.
 	library, err := driverfiles.Library(root)
 	if err == nil {
-		here.Env = append(here.Env, "LD_LIBRARY_PATH="+filepath.Dir(library))
+		p.Env = append(p.Env, "LD_LIBRARY_PATH="+filepath.Join("/", strings.TrimPrefix(filepath.Dir(library), p.Root)))
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return Program{}, err
 	}
-	return here, nil
+	return p, nil
 }
 
 // interpreter is the dynamic loader that an ELF program names; empty for a static

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -92,6 +93,17 @@ func TestAProgramOfADriversFilesAloneGetsTheDriversLibraries(t *testing.T) {
 	}
 }
 
+func TestAProgramOfAWholeSystemFindsLibrariesThatItsLoaderDoesNotKnow(t *testing.T) {
+	data, loader := dynamic(t)
+	root := t.TempDir()
+	write(t, filepath.Join(root, "usr/local/nvidia/bin/tool"), data)
+	write(t, filepath.Join(root, "usr/local/nvidia/lib64/libnvidia-ml.so.1"), []byte("ELF"))
+	write(t, filepath.Join(root, loader), nil)
+	if p := find(t, root); p.Root != root || !slices.Contains(p.Env, "LD_LIBRARY_PATH=/usr/local/nvidia/lib64") {
+		t.Errorf("%+v", p)
+	}
+}
+
 func TestAScriptRunsHere(t *testing.T) {
 	root := t.TempDir()
 	write(t, filepath.Join(root, "usr/bin/tool"), []byte("#!/bin/sh\necho \"$1\"\n"))
@@ -103,7 +115,7 @@ func TestAScriptRunsHere(t *testing.T) {
 
 func TestThisSystemIsARootToo(t *testing.T) {
 	p, err := Find("/", "sh")
-	if err != nil || p.Root != "/" || len(p.Env) != 1 {
+	if err != nil || p.Root != "/" {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

@@ -70,6 +70,16 @@ func Open(o Options) (*Host, error) {
 	return &Host{Options: o, Driver: driver, Calls: nvmlcalls.Track(lib), lib: lib}, nil
 }
 
+// LibraryPath returns the variables with which a program outside a container finds the NVIDIA driver.
+func (h *Host) LibraryPath() []string {
+	// A directory that has a C library is either searched already, or belongs to another system.
+	libraries := filepath.Dir(h.Driver.Library)
+	if _, err := os.Stat(filepath.Join(libraries, "libc.so.6")); err != nil {
+		return []string{"LD_LIBRARY_PATH=" + libraries}
+	}
+	return nil
+}
+
 // IsNode reports whether this process runs beside a kubelet or in a pod.
 func IsNode() bool {
 	return hasKubelet(os.DirFS("/proc")) || os.Getenv("KUBERNETES_SERVICE_HOST") != ""
