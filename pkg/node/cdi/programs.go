@@ -16,6 +16,10 @@ var programs = []string{
 	"nvidia-smi", "nvidia-debugdump", "nvidia-persistenced", "nvidia-cuda-mps-control", "nvidia-cuda-mps-server", "nvidia-imex", "nvidia-imex-ctl",
 }
 
+// usualPath is the PATH of most images. nvcdi mounts a program where this process's PATH has it, which
+// may be elsewhere.
+var usualPath = []string{"/usr/local/sbin/", "/usr/local/bin/", "/usr/sbin/", "/usr/bin/", "/sbin/", "/bin/"}
+
 // optixData is for OptiX's denoiser. Like some programs, Debian has it behind /etc/alternatives.
 const optixData = "/usr/share/nvidia/nvoptix.bin"
 
@@ -31,11 +35,16 @@ func (i *installation) addMissedFiles(edits *specs.ContainerEdits) error {
 	return addMissed(edits, optixData, func() (string, error) { return driverfiles.File(i.root, optixData) })
 }
 
-// addMissed mounts the file that find returns at a path, unless the edits have one of that name.
+// addMissed mounts the file that find returns at a path, unless the edits have one of that name
+// where containers look for it.
 func addMissed(edits *specs.ContainerEdits, at string, find func() (string, error)) error {
-	if slices.ContainsFunc(edits.Mounts, func(m *specs.Mount) bool { return path.Base(m.ContainerPath) == path.Base(at) }) {
-		return nil
+	for _, m := range edits.Mounts {
+		dir, name := path.Split(m.ContainerPath)
+		if m.ContainerPath == at || (name == path.Base(at) && slices.Contains(usualPath, dir)) {
+			return nil
+		}
 	}
+
 	file, err := find()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

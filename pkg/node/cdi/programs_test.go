@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"apportion.dev/apportion/pkg/fake/fakeroot"
@@ -35,5 +37,30 @@ func TestContainersGetTheFilesBehindDebiansAlternatives(t *testing.T) {
 	}
 	if len(files) > 0 {
 		t.Errorf("containers lack %v", files)
+	}
+}
+
+func TestAProgramIsInTheUsualPathOnceWhereverThePluginsPathHasIt(t *testing.T) {
+	for dir, want := range map[string]string{"/usr/local/nvidia/bin": "/usr/bin/nvidia-smi", "/usr/local/bin": "/usr/local/bin/nvidia-smi"} {
+		t.Setenv("PATH", dir+":/usr/bin:/bin")
+		f := searchingFixture(t, fakeroot.LayoutHost)
+		if err := os.Remove(f.machine.DriverRoot() + "/usr/bin/nvidia-smi"); err != nil {
+			t.Fatal(err)
+		}
+		f.putFile(t, dir+"/nvidia-smi", "ELF")
+		if err := os.Chmod(f.machine.DriverRoot()+dir+"/nvidia-smi", 0o755); err != nil {
+			t.Fatal(err)
+		}
+
+		spec, _ := f.write(t, f.gpus[0])
+		var got []string
+		for _, m := range spec.ContainerEdits.Mounts {
+			if filepath.Base(m.ContainerPath) == "nvidia-smi" && !strings.HasPrefix(m.ContainerPath, "/usr/local/nvidia") {
+				got = append(got, m.ContainerPath)
+			}
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("with the program in %s, containers find %q, want %s", dir, got, want)
+		}
 	}
 }
