@@ -7,7 +7,7 @@ import (
 
 // The linker sets these (-X): version for a release, and commit where Go cannot see the repository.
 var (
-	version = "0.17.0-dev"
+	version = "0.18.0-dev"
 	commit  string
 )
 

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAReleasedMachineLoadsWhole(t *testing.T) {
-	for _, name := range []string{"first/fake-machine.json", "92dca42/fake-machine.json", "e74c5e7/fake-machine.json", "2a0c06d/fake-machine.json", "d702ba0/fake-machine.json", "983f799/fake-machine.json", "7d9ce34c/fake-machine.json"} {
+	for _, name := range []string{"first/fake-machine.json", "92dca42/fake-machine.json", "e74c5e7/fake-machine.json", "2a0c06d/fake-machine.json", "d702ba0/fake-machine.json", "983f799/fake-machine.json", "7d9ce34c/fake-machine.json", "fe353940/fake-machine.json"} {
 		sample := samples.Read(t, name)
 		loaded, err := parseState(sample, t.TempDir())
 		if err != nil {

@@ -31,3 +31,13 @@ func TestReleasedSlicesKeepTheirTurnsAndWithheldPartitions(t *testing.T) {
 		}
 	}
 }
+
+// One of the sample's two T4 has a taint, and its node has woken kube-scheduler.
+func TestReleasedSlicesOfAWokenSchedulerLoadWhole(t *testing.T) {
+	sample := samples.Read(t, "fe353940/slices.json")
+	var published []*resourceapi.ResourceSlice
+	if err := json.Unmarshal(sample, &published); err != nil {
+		t.Fatal(err)
+	}
+	samples.Whole(t, sample, published)
+}

@@ -34,6 +34,7 @@ func TestReleasedRecordsKeepTheirStates(t *testing.T) {
 		{"2a0c06d/health-probation.json", "Probation", false},
 		{"2a0c06d/health-failed.json", "Failed", true},
 		{"d702ba0/health-silent.json", "Lost", true},
+		{"fe353940/health-xid-46.json", "ResetRequired", false},
 	} {
 		t.Run(test.file, func(t *testing.T) {
 			sample := samples.Read(t, test.file)

@@ -28,6 +28,18 @@ func TestReleasedPodsLoadWhole(t *testing.T) {
 	samples.Whole(t, samples.Read(t, "first/pods.json"), list.Items)
 }
 
+func TestReleasedPodsKeepTheirPriorityClass(t *testing.T) {
+	pods, err := decodePods(samples.Read(t, "fe353940/pods.pb"))
+	if err != nil || len(pods) != 2 {
+		t.Fatalf("got %d pods and %v", len(pods), err)
+	}
+	for _, pod := range pods {
+		if pod.Spec.PriorityClassName != "owned" {
+			t.Errorf("pod %s has the priority class %q", pod.Name, pod.Spec.PriorityClassName)
+		}
+	}
+}
+
 func TestNewerPodsAreRefused(t *testing.T) {
 	// Field 1000, a varint, is 2.
 	newer := append(samples.Read(t, "first/pods.pb"), 0xc0, 0x3e, 2)

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-//go:embed first 5202e85 853ff05 606a82f 92dca42 e74c5e7 9fb8d10 27d9588 2a0c06d d702ba0 983f799 dd9c006 af671882 c57d7602 7d9ce34c
+//go:embed first 5202e85 853ff05 606a82f 92dca42 e74c5e7 9fb8d10 27d9588 2a0c06d d702ba0 983f799 dd9c006 af671882 c57d7602 7d9ce34c fe353940
 var files embed.FS
 
 // Read returns a sample, such as "first/fence.json".
