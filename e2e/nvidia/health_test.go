@@ -59,7 +59,7 @@ func TestAnXidIsHeardWhileAReopeningWaitsForAnotherGPU(t *testing.T) {
 
 		m.takeCalls()
 		n.awaitCall(0, allocateDevice, n.plugin.PID())
-		m.sendXid(1, 140)
+		m.sendXid(1, 46)
 		n.await("the taint of the Xid", func() bool { return n.taints(1) == reset })
 	})
 }

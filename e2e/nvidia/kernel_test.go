@@ -211,7 +211,11 @@ func (m *machine) repair() { m.control("repair") }
 // makeGeForce changes the brand of a GPU, which is otherwise one for data centers.
 func (m *machine) makeGeForce(gpu int) { m.control("geforce", gpu) }
 
-func (m *machine) sendXid(gpu, xid int) { m.control("xid", gpu, xid) }
+// sendXid writes an error to the kernel's log. Except for 119 and 140, NVML gets it too.
+func (m *machine) sendXid(gpu, xid int) {
+	m.t.Helper()
+	run(m.t, "double/machine.sh", "xid", fmt.Sprint(gpu), fmt.Sprint(xid))
+}
 
 // runWorkload starts a process that uses memory of a GPU, or of one of its GPU instances, and
 // returns its ID.

@@ -56,7 +56,7 @@ func TestAReleaseDuringAHangLeavesTheOtherGPUsHeard(t *testing.T) {
 		n.awaitTaints("", "not-ready=NVMLNotAnswering")
 		n.observe(time.Second) // The registration has several calls.
 
-		m.sendXid(0, 140)
+		m.sendXid(0, 46)
 		n.awaitTaints("health=reset", "not-ready=NVMLNotAnswering")
 	})
 }

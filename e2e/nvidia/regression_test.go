@@ -133,8 +133,8 @@ func TestAnXidIsHeardWhileThePackagesDifferFromTheModule(t *testing.T) {
 		old := m.installFiles(m.other)
 		n.awaitDriverChanging()
 		n.awaitReadings(3)
-		m.sendXid(1, 140)
-		n.awaitMetric("DCGM_FI_DEV_XID_ERRORS", 1, none, 140)
+		m.sendXid(1, 46)
+		n.awaitMetric("DCGM_FI_DEV_XID_ERRORS", 1, none, 46)
 		n.awaitMetric("DCGM_FI_DEV_XID_ERRORS", 0, none, 0)
 
 		m.installFiles(old)

@@ -194,6 +194,10 @@ const (
 // hold much memory of a free GPU. It does not decide the stage.
 const ConditionFreeMemory = "FreeMemory"
 
+// ConditionKernelLog is the type of a condition that a GPUNode has only while Xid errors may be missed, because
+// the kernel's log cannot be read or has lost lines. It does not decide the stage.
+const ConditionKernelLog = "KernelLog"
+
 // ConditionPartitions is the type of a condition that a GPUNode has only while it offers no new partitions,
 // because its NVIDIA driver can hang with them.
 const ConditionPartitions = "Partitions"

@@ -32,6 +32,8 @@ chmod +x /run/usr/local/sbin/runc
 cp -a "$machine/root/usr" /run
 mount -n -t overlay -o lowerdir=/run/usr:/usr overlay /usr
 cp -a "$machine/root/dev/." /dev
+# The kubelet needs the real one.
+rm /dev/kmsg
 mknod /dev/kmsg c 1 11
 for path in /proc/devices /proc/driver /sys/module; do
 	mount -n --bind "$machine/root$path" $path

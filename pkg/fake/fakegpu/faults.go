@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"golang.org/x/sys/unix"
 
 	"apportion.dev/apportion/pkg/fake/chassis"
@@ -159,11 +158,11 @@ func (m *Machine) Heal(id, property string) error {
 	})
 }
 
-// RaiseXID raises an XID on a GPU. Every process that waits for it wakes. If NVIDIA's
-// catalog links it to the recovery action, the driver asks for a reset from then on.
+// RaiseXID raises an XID on a GPU. It is written to the fake kernel's log, and except for 119 and 140,
+// every process that waits for it wakes. If NVIDIA's catalog links it to the recovery action, the driver asks for a reset from then on.
 func (m *Machine) RaiseXID(id string, xid uint64) error {
 	return m.changeGPU(id, func(v gpuView) error {
-		v.state.addEvent(v.uuid, nvml.EventTypeXidCriticalError, xid)
+		v.raiseXID(xid, noInstance)
 		if fakeroot.Branch(v.state.DriverVersion) >= linkedSince[xid] {
 			v.become(v.Condition.After(xid))
 		}
@@ -177,7 +176,7 @@ func (m *Machine) RaiseInstanceXID(id string, xid uint64, instance int) error {
 		if _, ok := v.instance(instance); !ok {
 			return inputErrorf("GPU %s has no GPU instance %d", v.uuid, instance)
 		}
-		v.state.addInstanceEvent(v.uuid, nvml.EventTypeXidCriticalError, xid, uint32(instance))
+		v.raiseXID(xid, uint32(instance))
 		return nil
 	})
 }
@@ -241,6 +240,9 @@ func (m *Machine) SetDriverVersion(version string) (err error) {
 		defer func() { err = errors.Join(err, release()) }()
 	}
 	return m.update(func(st *state) error {
+		if version != "" && version != st.DriverVersion {
+			st.unlogged = append(st.unlogged, driverLoaded)
+		}
 		st.DriverVersion = version
 		for _, v := range st.present() {
 			if version == "" {

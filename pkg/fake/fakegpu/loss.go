@@ -44,7 +44,7 @@ func (m *Machine) LoseGPUWith(id, code string) error {
 			return nil
 		}
 		if !v.Lost {
-			v.state.addEvent(v.uuid, nvml.EventTypeXidCriticalError, XIDFallenOffBus)
+			v.raiseXID(XIDFallenOffBus, noInstance)
 		}
 		v.Lost, v.LossCode = true, ""
 		return nil

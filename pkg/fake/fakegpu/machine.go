@@ -99,7 +99,7 @@ func Create(dir string, spec Spec) (machine *Machine, err error) {
 			return nil, err
 		}
 	}
-	if err := m.root.Put(fakeroot.FilesOf(st.inRoot())); err != nil {
+	if err := errors.Join(m.store.logBoot(), m.root.Put(fakeroot.FilesOf(st.inRoot()))); err != nil {
 		return nil, err
 	}
 	if existing == nil {
@@ -218,6 +218,8 @@ func (m *Machine) update(change func(*state) error) (err error) {
 		return err
 	}
 	next.Generation++
+	lines := next.unlogged
+	next.unlogged = nil
 	changed, dropped := fakeroot.Diff(current.inRoot(), next.freeze().inRoot())
 	// Readers initialise NVML again when a GPU is bound, and only then, so NVML must have it by then.
 	bindings := changed.CutBindings()
@@ -227,7 +229,7 @@ func (m *Machine) update(change func(*state) error) (err error) {
 	if err := m.store.write(next); err != nil {
 		return err
 	}
-	if err := m.root.Put(bindings); err != nil {
+	if err := errors.Join(m.store.log(lines...), m.root.Put(bindings)); err != nil {
 		return err
 	}
 	return m.root.Remove(dropped)

@@ -66,6 +66,8 @@ type state struct {
 	// LastEvent is the sequence number of the latest event.
 	LastEvent uint64 `json:"lastEvent"`
 
+	// unlogged are the lines that a change adds to the kernel's log.
+	unlogged []string
 	// dir is the machine's folder.
 	dir string
 	// views caches the result of present, for a state that no longer changes.

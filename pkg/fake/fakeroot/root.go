@@ -49,10 +49,14 @@ func charDevice(major, minor uint32) file {
 // Files are the files of a driver root, by path in it.
 type Files map[string]file
 
+// KernelLog is the file beside a driver root that its /dev/kmsg leads to.
+const KernelLog = "kmsg"
+
 // FilesOf are all files of a machine's driver root.
 func FilesOf(m Machine) Files {
 	files := instanceFiles(m)
 	addSysfs(files, m)
+	files["dev/kmsg"] = symlink("../../" + KernelLog)
 	if m.DriverVersion == "" {
 		return files
 	}

@@ -14,12 +14,29 @@ import (
 // access.
 func SysFS(driverRoot string) fs.ReadLinkFS { return sysfs(filepath.Join(driverRoot, "sys")) }
 
+// KernelLog returns a function for [Options.KernelLog]. A driver root with a sysfs of its own never gets this
+// machine's log, in which the same PCI addresses may mean other GPUs.
+func KernelLog(driverRoot string) func() string {
+	return func() string {
+		own := filepath.Join(driverRoot, "dev/kmsg")
+		if _, err := os.Lstat(own); err == nil || sysfs(filepath.Join(driverRoot, "sys")).exists() {
+			return own
+		}
+		return "/dev/kmsg"
+	}
+}
+
 // sysfs is the path of a driver root's own sysfs, which may not exist.
 type sysfs string
 
+func (s sysfs) exists() bool {
+	_, err := os.Stat(filepath.Join(string(s), "bus/pci/devices"))
+	return err == nil
+}
+
 // fs is the sysfs that is read.
 func (s sysfs) fs() fs.FS {
-	if _, err := os.Stat(filepath.Join(string(s), "bus/pci/devices")); err == nil {
+	if s.exists() {
 		return os.DirFS(string(s))
 	}
 	return os.DirFS("/sys")

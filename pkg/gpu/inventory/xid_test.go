@@ -119,3 +119,20 @@ func TestNoXIDIsLostWhileANeighbourIsLostOrTheDriverIsReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestFakeGPUsNeverGetTheHostsLog(t *testing.T) {
+	for _, gpus := range [][]string{nil, {"l4"}} {
+		machine, err := fakegpu.Create(t.TempDir(), fakegpu.Spec{Node: "node-a", GPUs: gpus})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := KernelLog(machine.DriverRoot())(); got != machine.DriverRoot()+"/dev/kmsg" {
+			t.Errorf("a fake machine with the GPUs %q has the log %s", gpus, got)
+		}
+	}
+
+	// A driver root with only the driver's files, as on GKE.
+	if got := KernelLog(t.TempDir())(); got != "/dev/kmsg" {
+		t.Errorf("got the log %s", got)
+	}
+}

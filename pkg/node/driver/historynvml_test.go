@@ -328,12 +328,11 @@ func (o *observedNVML) EventSetCreate() (nvml.EventSet, nvml.Return) {
 
 func (s *observedSet) Wait(milliseconds uint32) (nvml.EventData, nvml.Return) {
 	event, ret := s.EventSet.Wait(milliseconds)
-	if ret == nvml.SUCCESS && event.EventType == nvml.EventTypeXidCriticalError && event.EventData == 140 {
+	if ret == nvml.SUCCESS && event.EventType == nvml.EventTypeXidCriticalError && event.EventData == 46 {
 		s.o.tell(func() {
 			s.o.w.note("the Xid of GPU %d is heard", s.gpu)
 			g := &s.o.w.gpus[s.gpu]
 			g.heard = true
-			g.everHeard = true
 			g.readingsToWithhold = 0
 		})
 	}

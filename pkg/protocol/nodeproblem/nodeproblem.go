@@ -116,6 +116,11 @@ var table = map[fleet.Reason]Definition{
 	fleet.NoPassthrough:      {Summary: "the GPU cannot be passed through", Remedy: "follow docs/guides/virtual-machines.md", StopsPods: true, Withholds: VFIO},
 	fleet.IMEXNotReady:       {Summary: "the IMEX daemon is not ready", Remedy: "read the log of the node's IMEX pod", StopsPods: true, Withholds: Channels},
 	fleet.DriverMayHang:      {Summary: "the NVIDIA driver can hang with new partitions", Remedy: "upgrade the NVIDIA driver, or set `partitions.allowOnHangingDrivers`"},
+	fleet.LogUnreadable:      {Summary: "the kernel's log cannot be read, so Xid errors can be missed", Remedy: "let the kubelet plugin read /dev/kmsg"},
+	fleet.LogLinesLost: {
+		Summary: "the kernel has overwritten lines of its log before they were read, so an Xid error may have been missed",
+		Remedy:  "search for \"NVRM: Xid\" with `journalctl -k` on the node, and raise the kernel's parameter log_buf_len if this recurs",
+	},
 	fleet.MemoryWithoutClaim: {Summary: "processes without a claim hold much of the GPU's memory", Remedy: "find them with `nvidia-smi` on the node, and stop them"},
 }
 
