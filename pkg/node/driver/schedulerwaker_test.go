@@ -122,3 +122,44 @@ func TestAWakeDoesNotFailThePublication(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedWakeIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "l4")
+	gpu := r.published(1)[0].Name
+	view := r.active().waker.view
+
+	// The API server fails requests of one kind for the first five seconds.
+	for _, verb := range []string{"get", "list", "update"} {
+		synctest.Test(t, func(t *testing.T) {
+			client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "slice"}})
+			client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{GitVersion: "v1.37.2"}
+			start := time.Now()
+			woken := 0
+			client.PrependReactor("*", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+				if action.GetVerb() == verb && time.Since(start) < 5*time.Second {
+					return true, nil, apierrors.NewServiceUnavailable("restarting")
+				}
+				if action.GetVerb() == "update" {
+					woken++
+				}
+				return false, nil, nil
+			})
+
+			claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: "a"}}
+			claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{
+				Driver: r.config.DriverName, Device: gpu, ShareID: new(types.UID("a")),
+				ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse("4Gi")},
+			}}}}
+			waker := newSchedulerWaker(inputs{Providers: Providers{Client: client}, config: r.config, publisher: newPublisher(r.config, client), view: view})
+			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+			defer stop()
+			waker.note(claim)
+			waker.run(ctx)
+
+			if woken != 1 {
+				t.Errorf("after a failed %s, the scheduler was woken %d times within a minute, want once", verb, woken)
+			}
+		})
+	}
+}
