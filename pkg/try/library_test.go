@@ -21,7 +21,9 @@ func limited() *measure.Report {
 
 func TestTheLibraryPassesOnlyIfItLimitsTheShare(t *testing.T) {
 	for want, edit := range map[string]func(*measure.Report){
-		"sees a GPU of 2Gi":      func(*measure.Report) {},
+		"sees a GPU of 2048 MiB": func(*measure.Report) {},
+		"sees a GPU of 1988 MiB": func(r *measure.Report) { r.Context.TotalBytes = 1988 << 20 },
+		"a total of 1024 MiB":    func(r *measure.Report) { r.Context.TotalBytes = 1024 << 20 },
 		"a total of 24000 MiB":   func(r *measure.Report) { r.Context.TotalBytes = 24000 << 20 },
 		"only 1331 MiB after":    func(r *measure.Report) { r.Free.After -= 417 << 20 },
 		"was refused 768 MiB":    func(r *measure.Report) { r.Allocations[0] = r.Allocations[1] },

@@ -62,7 +62,7 @@ func deployments(r shell.Rig) {
 			spec: {selector: {matchLabels: {app: %[1]s}}, template: {metadata: {labels: {app: %[1]s}}, spec: %s}}}`, name, spec("node-a", limits))
 	}
 	for _, want := range []struct{ amount, env, profile string }{
-		{"20Gi", `BYTES=21474836480\s+\w+FRACTION=1.0000\s+\w+UTILIZATION=0.9000`, "1g.20gb"},
+		{"20Gi", `BYTES=21329084416\s+\w+FRACTION=1.0000\s+\w+UTILIZATION=0.9000`, "1g.20gb"},
 		{"40Gi", `BYTES=42949672960\s+\w+FRACTION=1.0000`, "3g.40gb"},
 	} {
 		deploy("share", "apportion.dev/gpu-memory: "+want.amount)

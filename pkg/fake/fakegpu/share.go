@@ -3,6 +3,8 @@ package fakegpu
 import (
 	"io/fs"
 	"os"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -20,6 +22,8 @@ type share struct {
 	name string
 	// bytes is 0 for no limit.
 	bytes uint64
+	// mayBurst is true if less than that is reserved.
+	mayBurst bool
 }
 
 // share returns that of the GPU, or of one of its GPU instances. Like the library, it has no limit if the
@@ -34,7 +38,8 @@ func (v gpuView) share(instance *int) share {
 	if err != nil {
 		return share{}
 	}
-	return share{name: strings.Join(files, " "), bytes: uint64(limit)}
+	isMark := func(file string) bool { return path.Base(file) == sharefile.BurstMark }
+	return share{name: strings.Join(files, " "), bytes: uint64(limit), mayBurst: slices.ContainsFunc(files, isMark)}
 }
 
 // within lowers a device's memory to what the processes of a share see of it.
@@ -52,6 +57,9 @@ func (v gpuView) within(s share, memory nvml.Memory_v2) nvml.Memory_v2 {
 
 	total := min(memory.Total, s.bytes)
 	usable := min(memory.Total-memory.Reserved, s.bytes)
-	free := min(memory.Free, left)
+	free := min(usable, left)
+	if s.mayBurst {
+		free = min(memory.Free, left)
+	}
 	return nvml.Memory_v2{Total: total, Reserved: total - usable, Used: usable - free, Free: free}
 }

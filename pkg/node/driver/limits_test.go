@@ -72,7 +72,7 @@ func TestANodeWhoseLimitsWorkLimitsShares(t *testing.T) {
 	r.prepare(r.claim("whole", gpus[0].Name), r.claimOf("part", gpus[1].Name, "1Gi"))
 	for uid, want := range map[string]string{
 		"whole": "clear-memory-limit --gpu " + *gpus[0].Attributes["uuid"].StringValue,
-		"part":  "limit-memory --gpu " + *gpus[1].Attributes["uuid"].StringValue + " --soft 1073741824 --hard 1073741824",
+		"part":  "limit-memory --gpu " + *gpus[1].Attributes["uuid"].StringValue + " --soft 1061158912 --hard 1061158912",
 	} {
 		if got := r.limitHookOf(uid); got != want {
 			t.Errorf("the hook of claim %s is %q, want %q", uid, got, want)

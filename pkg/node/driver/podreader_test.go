@@ -25,7 +25,7 @@ func TestTheStatusSaysWhetherAShareHasTheLibrary(t *testing.T) {
 		annotation, mount         string
 		reason, message           string
 	}{
-		"default":             {reason: "LimitedByLibrary", message: "8589934592 bytes"},
+		"default":             {reason: "LimitedByLibrary", message: "8492417024 bytes"},
 		"declined":            {annotation: "false", reason: "NotSupported", message: "pod first declines it"},
 		"declined at once":    {annotation: "false", unknown: true, reason: "NotSupported", message: "pod first declines it"},
 		"a volume at /etc":    {mount: "/etc", reason: "NotSupported", message: "mounts a volume at /etc"},
