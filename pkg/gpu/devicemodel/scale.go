@@ -35,6 +35,9 @@ func ScaleOf(device *resourceapi.Device, driver string) Scale {
 	return s
 }
 
+// HasMPSReplicas reports whether a claim that names no amounts is limited to a part of the memory.
+func (s Scale) HasMPSReplicas() bool { return s.Replicas > 0 && s.memory > 0 }
+
 // Part is the fraction of the device that a share is, in (0, 1], or 0 if that is not known. consumed
 // returns the share's amount of a capacity, 0 for none.
 //

@@ -38,7 +38,8 @@ func TestWarningsAboutAClaim(t *testing.T) {
 	}
 
 	for _, test := range []struct{ settings, requests, config, constraints, want string }{
-		{requests: share("memory: 1Mi, computePercent: 1")},
+		{requests: share("memory: 1Gi, computePercent: 1")},
+		{requests: share("memory: 1023Mi"), want: "request b asks for less than 1Gi of GPU memory"},
 		{requests: share("memory: 1048575"), want: "request b asks for 1048575 bytes"},
 		{requests: share("gpu.apportion.dev/memory: 1Gi"), want: "write the capacity memory without its domain"},
 		{requests: share("Memory: 1Gi"), want: "the nearest valid name is memory"},
