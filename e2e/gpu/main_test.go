@@ -31,10 +31,12 @@ type question struct {
 var questions = []question{
 	{"try-real", 90 * time.Second, testTryReal},
 	{"refusal", time.Minute, testRefusal},
+	{"full", time.Minute, testFull},
 	{"sizes", time.Minute, testSizes},
 	{"count", time.Minute, testCount},
 	{"pools", time.Minute, testPools},
-	{"context", time.Minute, testContext},
+	// The first import of PyTorch may read gigabytes from a cold disk.
+	{"context", 3 * time.Minute, testContext},
 	{"programs", 150 * time.Second, testPrograms},
 	{"kill", time.Minute, testKill},
 	{"bill", 90 * time.Second, testBill},

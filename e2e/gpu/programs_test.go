@@ -33,8 +33,8 @@ func (p *pod) startPython(t *testing.T, module string, arguments ...string) *pro
 	return p.start(t, append([]string{python, "/programs/programs.py"}, arguments...)...)
 }
 
-// A context fits in the room that the manual leaves for it, also with cuBLAS and cuDNN. So in the smallest
-// share that has a limit, a program gets all that APPORTION_GPU_MEMORY_UTILIZATION tells it to take.
+// A context fits in the room that the manual leaves for it, also with cuBLAS and cuDNN. So a
+// program starts in a share of 1Gi, and in one of 2Gi it gets all that APPORTION_GPU_MEMORY_UTILIZATION tells it to take.
 func testContext(t *testing.T, m *machine) {
 	m.needKernels(t)
 	n := m.startNodeWithLimits(t)
@@ -46,7 +46,7 @@ func testContext(t *testing.T, m *machine) {
 	}
 
 	t.Run("bare", func(t *testing.T) {
-		probe, _ := n.admit(t, share{mib: 2048}).startProbe(t)
+		probe, _ := n.admit(t, share{mib: 1024}).startProbe(t)
 		check(t, probe.nvmlMiB())
 	})
 	t.Run("cuBLAS and cuDNN", func(t *testing.T) {
@@ -75,7 +75,7 @@ func testPrograms(t *testing.T, m *machine) {
 
 			program := n.admit(t, share{mib: shareMiB}).startPython(t, module, strings.Fields(arguments)...)
 			finished := program.answer()
-			if finished.TotalMiB != shareMiB {
+			if finished.TotalMiB != m.limitOf(shareMiB) {
 				t.Errorf("CUDA reports a total of %d MiB", finished.TotalMiB)
 			}
 			wantNear(t, "the count at the end", finished.UsedMiB, program.nvmlMiB())

@@ -36,10 +36,19 @@ func smallPartition(gpu int) sight {
 	return sight{uuid: partitionUUID(gpu, 7), multiprocessors: 16, memoryMiB: 9984, allowedMiB: 9000, refusedMiB: 1000}
 }
 
-// inShare is the device as the memory library shows it to a share. CUDA's context takes less than 1 GiB of that.
-func (s sight) inShare(mib int) sight {
-	s.memoryMiB = mib
-	s.allowedMiB = mib - 1024
+// limitOf is the size of a share of a GPU, less its part of what the driver keeps.
+func limitOf(mib int) int { return mib * (totalMiB - reservedMiB) / totalMiB }
+
+// inShare is the device as the memory library shows it to shares. CUDA's context takes less than 1 GiB of that.
+func (s sight) inShare(sizesMiB ...int) sight {
+	s.memoryMiB = 0
+	for _, mib := range sizesMiB {
+		if strings.HasPrefix(s.uuid, "GPU-") {
+			mib = limitOf(mib)
+		}
+		s.memoryMiB += mib
+	}
+	s.allowedMiB = s.memoryMiB - 1024
 	s.refusedMiB = 1024
 	return s
 }

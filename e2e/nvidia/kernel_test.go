@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,8 @@ type setup struct {
 	gpus int
 	// short has the test run with -short too, and then only on the driver of trixie.
 	short bool
+	// cuda13 has the test run once more, with the libcuda of [cuda13Variable].
+	cuda13 bool
 	// upgrade provides [machine.other].
 	upgrade bool
 	// mps provides the programs for [machine.startPluginWithMPS].
@@ -50,7 +53,11 @@ func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 		t.Parallel()
 	}
 
-	for _, s := range suites {
+	all := suites
+	if needs.cuda13 {
+		all = append(slices.Clone(suites), withCUDA13)
+	}
+	for _, s := range all {
 		other := trixie
 		if s == trixie {
 			other = bookworm
@@ -59,7 +66,10 @@ func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 		switch {
 		case testing.Short() && s != trixie:
 		case !isolated():
-			t.Run(s.name, func(t *testing.T) {
+			t.Run(s.String(), func(t *testing.T) {
+				if s == withCUDA13 && os.Getenv(cuda13Variable) == "" {
+					t.Skipf("set %s to a directory with the libcuda.so.1 of CUDA 13", cuda13Variable)
+				}
 				t.Parallel()
 				buildDouble(t, s)
 				if needs.upgrade {
@@ -76,15 +86,31 @@ func overDouble(t *testing.T, needs setup, test func(*testing.T, *machine)) {
 					return []string{"double/machine.sh", "boot", d.Root, d.doubleDir(), d.Version, fmt.Sprint(needs.gpus)}
 				})
 			})
-		case s.name == os.Getenv(suiteVariable):
-			t.Run(s.name, func(t *testing.T) {
+		case s.String() == os.Getenv(suiteVariable):
+			t.Run(s.String(), func(t *testing.T) {
 				m := &machine{t: t, driver: driverIn(t, s, os.Getenv(rootVariable)), gpus: needs.gpus}
 				if needs.upgrade {
 					m.other = cachedDriver(t, other)
 				}
+				if s == withCUDA13 {
+					m.installCUDA13()
+				}
 				test(t, m)
 			})
 		}
+	}
+}
+
+// cuda13Variable may name a directory with the libraries of NVIDIA's package cuda-compat 13.
+const cuda13Variable = "E2E_CUDA_13"
+
+// installCUDA13 replaces the driver's libcuda. That of cuda-compat works with older kernel modules too.
+func (m *machine) installCUDA13() {
+	for _, name := range []string{"libcuda.so", "libnvidia-ptxjitcompiler.so"} {
+		run(m.t, "cp", "--dereference", filepath.Join(os.Getenv(cuda13Variable), name+".1"), filepath.Join(m.LibraryDir, name+"."+m.Version))
+	}
+	if got := run(m.t, "chroot", m.Root, "/usr/bin/nvidia-smi"); !strings.Contains(got, "CUDA Version: 13.") {
+		m.t.Fatalf("%s has no libcuda of CUDA 13:\n%s", cuda13Variable, got)
 	}
 }
 

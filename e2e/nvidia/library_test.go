@@ -38,7 +38,7 @@ func (p *pod) with(other *pod) *pod {
 }
 
 func TestAShareLooksLikeAGPUOfItsSize(t *testing.T) {
-	overDouble(t, setup{gpus: 4}, func(t *testing.T, m *machine) {
+	overDouble(t, setup{gpus: 4, cuda13: true}, func(t *testing.T, m *machine) {
 		m.allowPartitions(3)
 		n := m.startPlugin()
 		tenGi := amounts{"memory": "10Gi"}
@@ -61,7 +61,7 @@ func TestAShareLooksLikeAGPUOfItsSize(t *testing.T) {
 		t.Log("NVML shows the share, with the use that it shows on the host")
 		query := []string{"--query-gpu=memory.total,memory.used", "--format=csv,noheader,nounits", "-i", gpuUUID(1)}
 		_, usedOnHost, _ := strings.Cut(m.smi(query...), ",")
-		if got := share.container(cudaProgram{}).output(t, append([]string{"nvidia-smi"}, query...)...); !isNear(t, got, "10240,"+usedOnHost) {
+		if got := share.container(cudaProgram{}).output(t, append([]string{"nvidia-smi"}, query...)...); !isNear(t, got, fmt.Sprint(limitOf(10240), ",", usedOnHost)) {
 			t.Errorf("the container's nvidia-smi prints %q, and the host's has the use %q", got, usedOnHost)
 		}
 
@@ -71,12 +71,12 @@ func TestAShareLooksLikeAGPUOfItsSize(t *testing.T) {
 
 		t.Log("a container with a share and a whole GPU")
 		got := share.with(n.admit(gpuName(2), nil)).run(cudaProgram{}).Devices
-		if len(got) != 2 || got[0].MemoryBytes != 10240*mebibyte || got[1].MemoryBytes != (totalMiB-reservedMiB)*mebibyte {
+		if len(got) != 2 || got[0].MemoryBytes != uint64(limitOf(10240))*mebibyte || got[1].MemoryBytes != (totalMiB-reservedMiB)*mebibyte {
 			t.Errorf("CUDA sees %+v", got)
 		}
 
 		t.Log("a container with two shares of one GPU")
-		share.with(n.admit(gpuName(1), amounts{"memory": "5Gi"})).sees(nobody, wholeGPU(1).inShare(15360))
+		share.with(n.admit(gpuName(1), amounts{"memory": "5Gi"})).sees(nobody, wholeGPU(1).inShare(10240, 5120))
 	})
 }
 
@@ -101,7 +101,7 @@ func withFiles(paths ...string) func(*container) {
 }
 
 func TestAWorkerThatOutlivesItsProgramHoldsNoMemory(t *testing.T) {
-	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
+	overDouble(t, setup{gpus: 1, cuda13: true}, func(t *testing.T, m *machine) {
 		const program = "/run/leave-worker"
 		run(t, "cc", "-w", "-o", program, "testdata/leave-worker.c", "-ldl")
 
@@ -166,7 +166,7 @@ func TestPyTorchKeepsItsCacheWithinItsShare(t *testing.T) {
 		if _, err := fmt.Sscanf(figures, "total %d tensors %d cache %d", &total, &tensors, &cache); err != nil {
 			t.Fatalf("the training did not finish: %v", err)
 		}
-		if total != 19<<10 || tensors < 12<<10 || cache > total {
+		if total != limitOf(19<<10) || tensors < 12<<10 || cache > total {
 			t.Errorf("PyTorch has a GPU of %d MiB, with at most %d MiB of tensors and %d of cache", total, tensors, cache)
 		}
 	})

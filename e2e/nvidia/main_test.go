@@ -26,12 +26,18 @@ type suite struct {
 	name string
 	// optional says that Debian empties the suite now and then.
 	optional bool
+	// variant tells a suite whose driver is changed from the original one.
+	variant string
 }
+
+func (s suite) String() string { return s.name + s.variant }
 
 var (
 	bookworm = suite{name: "bookworm"}
 	trixie   = suite{name: "trixie"}
 	suites   = []suite{bookworm, trixie, {name: "experimental", optional: true}}
+	// NVIDIA supports the libcuda of CUDA 13 over the kernel module of driver 535.
+	withCUDA13 = suite{name: "bookworm", variant: "-cuda13"}
 )
 
 // A test learns from these variables that it runs in its namespaces, and with what.
@@ -194,7 +200,7 @@ func runIsolated(t *testing.T, s suite, deadline time.Duration, wrapper func(dri
 	}
 	namespaces := []string{"--mount", "--propagation=private", "--net", "--pid", "--kill-child", "--mount-proc", "./isolate.sh", root}
 	cmd := exec.CommandContext(t.Context(), "unshare", slices.Concat(namespaces, command)...)
-	cmd.Env = append(os.Environ(), suiteVariable+"="+s.name, rootVariable+"="+root)
+	cmd.Env = append(os.Environ(), suiteVariable+"="+s.String(), rootVariable+"="+root)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := cmd.CombinedOutput()
 	// The mark keeps tools from taking the lines for those of this process.

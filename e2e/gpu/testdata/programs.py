@@ -133,6 +133,9 @@ def consume(tensors, results):
 def ipc():
     """A tensor that two processes use counts once. Counted twice, it would leave the second no memory."""
     import torch
+    # With expandable segments, the consumer takes a descriptor from this process, which Yama forbids by default.
+    PR_SET_PTRACER, ANY = 0x59616D61, ctypes.c_ulong(-1)
+    ctypes.CDLL(None).prctl(PR_SET_PTRACER, ANY, 0, 0, 0)
     processes = torch.multiprocessing.get_context("spawn")
     tensors, results = processes.Queue(), processes.Queue()
     consumer = processes.Process(target=consume, args=(tensors, results), daemon=True)
