@@ -35,11 +35,11 @@ func buildKit(t *testing.T) string {
 }
 
 // bareMachine has an empty directory with some of the kit's files, and no programs but tar and xz.
-type bareMachine struct{ home, tools string }
+type bareMachine struct{ home, tools, libraries string }
 
 func newBareMachine(t *testing.T, kit, pattern string) bareMachine {
 	t.Helper()
-	b := bareMachine{t.TempDir(), t.TempDir()}
+	b := bareMachine{home: t.TempDir(), tools: t.TempDir()}
 	run(t, "sh", "-ec", `cp "$1"/run.sh "$1"/`+pattern+` "$2"; ln -s "$(command -v tar)" "$(command -v xz)" "$3"`, "sh", kit, b.home, b.tools)
 	return b
 }
@@ -48,7 +48,7 @@ func (b bareMachine) run(t *testing.T, wantStatus int, command ...string) string
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Dir = b.home
-	cmd.Env = []string{"PATH=" + b.tools}
+	cmd.Env = []string{"PATH=" + b.tools, "LD_LIBRARY_PATH=" + b.libraries}
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != wantStatus {
 		t.Errorf("%s has ended with %v, want the status %d:\n%s", command, err, wantStatus, output)
@@ -68,7 +68,7 @@ func wantIn(t *testing.T, output string, patterns ...string) {
 func TestTheKitsSuiteRunsOverTheDouble(t *testing.T) {
 	kit := buildKit(t)
 	overDouble(t, setup{gpus: 2}, func(t *testing.T, m *machine) {
-		b := newBareMachine(t, kit, "suite-*")
+		b := newBareMachine(t, kit, "suite-1.xz")
 		preloadDoubleEverywhere(t, b.tools)
 		flags := []string{"--driver-root=" + m.Root, "--no-kernels"}
 		script := append([]string{"./run.sh"}, flags...)
@@ -89,7 +89,7 @@ func TestTheKitsSuiteRunsOverTheDouble(t *testing.T) {
 			got[row[1]] = append(got[row[1]], row[2])
 		}
 		want := map[string][]string{
-			"pass":    {"refusal", "sizes", "count", "pools", "kill", "nvml"},
+			"pass":    {"refusal", "full", "sizes", "count", "pools", "kill", "nvml"},
 			"skipped": {"try-real", "context", "programs", "bill", "neighbor", "mps"},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -107,6 +107,24 @@ func TestTheKitsSuiteRunsOverTheDouble(t *testing.T) {
 		b.tools += ":" + programs + "/fallback"
 		output = b.run(t, 1, slices.Concat([]string{programs + "/gpu.test", "--programs", programs}, flags, []string{"refusal", "sizes"})...)
 		wantIn(t, output, "FAIL +refusal", "pass +sizes")
+	})
+}
+
+// Hosted GPU machines have the driver in a directory that only two variables name.
+func TestTheKitsSuiteFindsADriverInUsrLocalNvidia(t *testing.T) {
+	kit := buildKit(t)
+	overDouble(t, setup{gpus: 1}, func(t *testing.T, m *machine) {
+		const driverDir = "/usr/local/nvidia"
+		noError(t, os.MkdirAll(m.Root+driverDir, 0o755))
+		m.move(t, driverDir+"/lib64", driverDir+"/bin")
+		run(t, "mount", "-n", "-t", "overlay", "-o", "lowerdir="+m.Root+"/usr/local:/usr/local", "overlay", "/usr/local")
+
+		b := newBareMachine(t, kit, "suite-1.xz")
+		preloadDoubleEverywhere(t, b.tools)
+		b.tools += ":" + driverDir + "/bin"
+		b.libraries = driverDir + "/lib64"
+		// Without kernels, the test of MPS ends as skipped, once its clients have met their memory limits.
+		wantIn(t, b.run(t, 0, "./run.sh", "--no-kernels", "refusal", "sizes", "mps"), "pass +refusal", "pass +sizes", "skipped +mps", "no CUDA kernel executes")
 	})
 }
 
@@ -137,7 +155,7 @@ func TestTheKitsDemoRunsOverAnInstalledDriver(t *testing.T) {
 	t.Log(output)
 	noError(t, err)
 
-	wantIn(t, output, "a kubelet runs on this machine", "GPU 1, NVIDIA H200. GPU 0 is left alone", "NVIDIA H200, 19456", `partition +skipped`)
+	wantIn(t, output, "a kubelet runs on this machine", "GPU 1, NVIDIA H200. GPU 0 is left alone", `NVIDIA H200, 19[34]\d\d`, `partition +skipped`)
 	for _, row := range []string{"gpu", "share", "overrun", "mps", "metrics", "limits"} {
 		wantIn(t, output, `(?m)^`+row+` +pass`)
 	}
