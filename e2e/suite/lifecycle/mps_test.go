@@ -36,7 +36,7 @@ func (r *release) changesBesideMPS(t *testing.T) {
 	r.awaitFleet(t)
 	r.unchanged(t, before)
 
-	t.Log("A direct edit waits, and an accepted change and its rollback do not.")
+	t.Log("A direct edit waits, and an accepted change does not. Its rollback needs a decision of its own.")
 	r.kubectl(t, "patch", "gpufleet", "default", "--type=merge", `--patch={"spec": {"labels": false}}`)
 	r.awaitOutput(t, "MPSPodsRemain", "get", "gpufleet", "default", "--output", `jsonpath={.status.conditions[?(@.type=="Stalled")].reason}`)
 	r.survivors(t, before, nodeA, nodeB)
@@ -46,7 +46,12 @@ func (r *release) changesBesideMPS(t *testing.T) {
 	labels := []string{"get", "pods", "--namespace", namespace, "--selector=app.kubernetes.io/component=kubelet-plugin", "--output=jsonpath={.items[*].metadata.labels.x}"}
 	r.deploy(t, current, withOperator, "podLabels.x=y", interruptMPS)
 	r.awaitOutput(t, "y y", labels...)
-	r.rollback(t, good, current)
+	r.awaitFleet(t)
+	r.awaitPlugins(t, current)
+	output, err := r.helm(t, "rollback", good)
+	refusedForMPS(t, output, err)
+	_, err = r.helm(t, "rollback", good, "--no-hooks")
+	must(t, err)
 	r.awaitOutput(t, "", labels...)
 	r.stop(t, "mps")
 }

@@ -26,6 +26,11 @@ func (r Release) refuseToEndMPS(ctx context.Context, now installation, target Ta
 		return nil
 	}
 
+	// A rollback may be the only way out of a bad update.
+	if target.IsRollback && slices.ContainsFunc(now.sets, isTroubledPlugin) {
+		return nil
+	}
+
 	replaced, err := r.replacedPlugins(ctx, now, target, nodes)
 	if err != nil {
 		return err
@@ -35,12 +40,29 @@ func (r Release) refuseToEndMPS(ctx context.Context, now installation, target Ta
 		return nil
 	}
 
-	ways := "set updateStrategy.type=OnDelete (with Helm 4, use --wait=legacy in place of --wait) and update one node at a time, or "
-	if isOnDelete(target.Templates.Plugin) {
-		ways = "" // A node that changes its profile gets a new pod anyway.
-	}
 	return fmt.Errorf("the change replaces the kubelet plugin's pods, which ends the GPU work of these pods under MPS: %s; "+
-		"delete them first, or %sset mps.acceptInterruption=true and restart them afterwards", stranded.Names(clients), ways)
+		"delete them first, or %s and restart them afterwards", stranded.Names(clients), target.otherWays(now))
+}
+
+// otherWays says how to go on without deleting the pods that use MPS.
+func (t Target) otherWays(now installation) string {
+	const accept = "set mps.acceptInterruption=true"
+	switch {
+	case t.IsRollback && (t.Fleet == nil) == (now.fleet == nil):
+		return "repeat the rollback with --no-hooks"
+	case t.IsRollback: // Only the hook can hand the DaemonSets over.
+		return `roll back to the running revision, apply the other one's values with "helm upgrade", ` + accept
+	case isOnDelete(t.Templates.Plugin): // A node that changes its profile gets a new pod anyway.
+		return accept
+	}
+	return "set updateStrategy.type=OnDelete (with Helm 4, use --wait=legacy in place of --wait) and update one node at a time, or " + accept
+}
+
+// isTroubledPlugin reports whether the update of a kubelet plugin's DaemonSet is unfinished, or one of its pods is not ready.
+func isTroubledPlugin(set *appsv1.DaemonSet) bool {
+	s := set.Status
+	isSettled := s.ObservedGeneration >= set.Generation && min(s.UpdatedNumberScheduled, s.NumberReady) >= s.DesiredNumberScheduled
+	return isPlugin(set) && !isSettled
 }
 
 // leavesAlone reports whether the target gives the operator what it has already.

@@ -116,3 +116,30 @@ func TestOnlyTheProfileOfAnMPSPodsNodeCounts(t *testing.T) {
 		})
 	}
 }
+
+func TestARollbackEndsWorkUnderMPSOnlyToLeaveABadUpdate(t *testing.T) {
+	for name, test := range map[string]struct {
+		updated, ready int32
+		target         Target
+		way            string
+	}{
+		"all is well":              {2, 2, plain(newImage), "--no-hooks"},
+		"it turns the operator on": {2, 2, withFleet(fleet.GPUFleetSpec{Image: "new"}), "mps.acceptInterruption=true"},
+		"it replaces no pod":       {2, 2, plain(), ""},
+		"the update is unfinished": {1, 2, plain(newImage), ""},
+		"a plugin is not ready":    {2, 1, plain(newImage), ""},
+	} {
+		r := newRelease(t, interceptor.Funcs{}, node("a"), node("b"), mpsClaim("server", "a"))
+		apply(t, r, managerHelm, plugin())
+		set := plugin()
+		exists(t, r, set)
+		set.Status = appsv1.DaemonSetStatus{ObservedGeneration: set.Generation, DesiredNumberScheduled: 2, UpdatedNumberScheduled: test.updated, NumberReady: test.ready}
+		must(t, r.API.Status().Update(t.Context(), set))
+
+		test.target.IsRollback = true
+		err := r.PreUpgrade(t.Context(), test.target, fstest.MapFS{})
+		if (err == nil) != (test.way == "") || (err != nil && !(strings.Contains(text(err), test.way) && strings.Contains(text(err), "team/server"))) {
+			t.Errorf("when %s, got the error %v, want the way %q", name, err, test.way)
+		}
+	}
+}
