@@ -21,7 +21,8 @@ func (p *Preparer) Held() (map[inventory.Partition]*mig.Instance, error) {
 				continue
 			}
 			held[d.partition()] = nil
-			if _, undoing := p.undoing.Load(r.Claim.UID); r.State == Prepared && !undoing {
+			// An undo that has failed may have destroyed the partition first.
+			if _, undoing := p.undoing.Load(r.Claim.UID); !undoing && !p.awaitsUndo(r) {
 				held[d.partition()] = d.MIG
 			}
 		}

@@ -3,6 +3,7 @@ package prepare
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -333,5 +334,22 @@ func TestAnAdministratorsPartitionThatIsGoneIsCreatedOnDemand(t *testing.T) {
 	}
 	if err := n.Unprepare(t.Context(), "1"); err != nil || len(n.mig.list()) > 0 {
 		t.Errorf("Unprepare: %v, and %q are left", err, n.mig.list())
+	}
+}
+
+// The plugin said that somebody else had destroyed the partition.
+func TestAPartitionIsNotLostIfItsRecordCannotBeRemoved(t *testing.T) {
+	n := newMIGNode(t, t.TempDir())
+	n.mustPrepare(t, claim("1", result("gpu-a-mig-3g-20gb-0")))
+	// A directory that is not empty cannot be removed like a file, and its name is tried first.
+	must(t, os.MkdirAll(n.store.path("1", Preparing)+"/obstacle", 0o700))
+	if err := n.Unprepare(t.Context(), "1"); err == nil || len(n.mig.list()) > 0 {
+		t.Fatalf("got the error %v and the partitions %q", err, n.mig.list())
+	}
+
+	held, err := n.Held()
+	must(t, err)
+	if instance, isOurs := held[inventory.Partition{GPU: "GPU-a", Profile: "3g.20gb"}]; !isOurs || instance != nil {
+		t.Errorf("the partition should count as being removed, but got %+v", held)
 	}
 }
