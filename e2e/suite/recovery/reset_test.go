@@ -32,3 +32,23 @@ func TestANodeThatIsResetWithoutARebootGetsItsGPUsBack(t *testing.T) {
 	r.Patience = 6 * time.Minute
 	r.Await(`^GPU 0.*\nGPU 1.*\n$`, "kubectl exec two -- nvidia-smi -L")
 }
+
+// The plugin's containers kept their mounts of the deleted directories, and mps never answered again.
+func TestANodeWhoseKubeletDirectoryIsEmptiedRecovers(t *testing.T) {
+	r := shell.Start(t, "wiped", cluster.NodeSpec{Name: "a", FakeGPUs: "l4:2", DefaultTimers: true})
+	r.Install("{}")
+	node := r.Cluster.Node("a")
+	deploy(r, "whole", spec(node, "nvidia.com/gpu: 1"))
+
+	r.Must(node.StopKubelet(t.Context()))
+	for _, name := range []string{"plugins", "plugins_registry", "dra_manager_state"} {
+		r.Must(os.RemoveAll(node.BackingPath("/var/lib/kubelet/" + name)))
+	}
+	r.Must(node.StartKubelet(t.Context()))
+
+	started := time.Now()
+	deploy(r, "mps", spec(node, "apportion.dev/gpu-memory: 4Gi, apportion.dev/gpu-compute-percent: 50"))
+	r.Await("True", `kubectl get resourceclaims -o jsonpath={..conditions[?(@.type=="MPS")].status}`)
+	r.Await(`(?m)^a .* Ready `, "apportion doctor")
+	t.Logf("the node is ready after %s", time.Since(started).Round(time.Second))
+}
