@@ -46,4 +46,17 @@ func TestTheSuccessorOfAForceDeletedPodOwnsWhatItUses(t *testing.T) {
 	if rows := regexp.MustCompile(".* second .*").FindAllString(r.Do(owners), -1); len(rows) != 1 {
 		t.Errorf("the successor owns\n%s", strings.Join(rows, "\n"))
 	}
+	if got != used {
+		return
+	}
+
+	t.Log("the next pod waits for the old GPU to be free, instead of being bound to it")
+	const taints = "kubectl get resourceslices -o jsonpath={..taints[*].value}"
+	r.Await("^UsedWithoutAllocation$", taints)
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: third, namespace: default}, spec: %s}`, spec(r.Cluster.Node("a"), "nvidia.com/gpu: 1"))
+	r.Await("Unschedulable", "kubectl get pod third -o jsonpath={.status.conditions[*].reason}")
+	r.Await("default/second uses device "+used, "apportion doctor")
+	r.Do("kubectl delete pod second --grace-period=1")
+	r.Await("GPU 0", "kubectl exec third -- nvidia-smi -L")
+	r.Await("^$", taints)
 }

@@ -102,6 +102,10 @@ var table = map[fleet.Reason]Definition{
 		Summary: "what an ended claim left on the GPU cannot be removed", Remedy: "stop the programs that hold the GPU open, or drain and reboot the node",
 		StopsPods: true, Withholds: GPUs,
 	},
+	fleet.UsedWithoutAllocation: {
+		Summary: "after a forced deletion, a pod uses another device than its claim is allocated", Remedy: "delete that pod without --force, or wait for it to end",
+		StopsPods: true, Withholds: GPUs,
+	},
 	// The affected GPUs are those with replicas under MPS. Others stay on offer for claims without MPS.
 	fleet.MPSNotAnswering: {
 		Summary: "the container mps does not answer", Remedy: "read the log of the container mps in the pod of the node's kubelet plugin",
