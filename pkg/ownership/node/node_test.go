@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,7 +23,7 @@ func TestTheLastOwnersAreKeptWhileRecordsCannotBeRead(t *testing.T) {
 	}}
 	var failing error
 	o := New(Options{
-		NodeName: "node-a", Client: fake.NewSimpleClientset(),
+		NodeName: "node-a", Client: fake.NewSimpleClientset(), Socket: filepath.Join(t.TempDir(), "s"),
 		Held: func() ([]ownership.Owner, error) { return held, failing },
 	})
 	o.said = true // The time for the first answer is over.

@@ -19,11 +19,10 @@ import (
 	"k8s.io/klog/v2"
 
 	ownershipv1 "apportion.dev/apportion/api/ownership/v1"
+	"apportion.dev/apportion/pkg/ownership/journal"
 )
 
 const (
-	// socketMode lets only root connect, which requires write permission.
-	socketMode = 0o600
 	// longestPath is what fits into a Unix socket's address (sun_path in unix(7)).
 	longestPath = 107
 	// A request has a generation; anything far larger is not a request.
@@ -35,10 +34,10 @@ const (
 )
 
 // Serve answers on a Unix socket, which only root can connect to, until the context ends. The
-// socket's folder must exist. An existing socket is replaced: it was left by a dead process, or
-// belongs to one that is about to exit.
+// socket's folder must exist. An existing socket is replaced. This one stays when the process ends, as
+// [journal.SocketMode] requires.
 func (s *Server) Serve(ctx context.Context, socketPath string) error {
-	listener, socket, err := listen(ctx, socketPath)
+	listener, err := listen(ctx, socketPath)
 	if err != nil {
 		return fmt.Errorf("ownership service: %w", err)
 	}
@@ -63,7 +62,7 @@ func (s *Server) Serve(ctx context.Context, socketPath string) error {
 		// The context ended before the server started.
 		err = nil
 	}
-	if err := errors.Join(err, removeSocket(socketPath, socket)); err != nil {
+	if err != nil {
 		return fmt.Errorf("ownership service: %w", err)
 	}
 	return nil
@@ -71,34 +70,34 @@ func (s *Server) Serve(ctx context.Context, socketPath string) error {
 
 // listen makes the socket with its mode: at no moment can anyone but root connect, and the
 // process's umask, which all its threads share, stays as it is.
-func listen(ctx context.Context, path string) (net.Listener, fs.FileInfo, error) {
+func listen(ctx context.Context, path string) (net.Listener, error) {
 	if len(path) > longestPath {
-		return nil, nil, fmt.Errorf("%s has %d characters and a socket's path at most %d: choose a shorter folder", path, len(path), longestPath)
+		return nil, fmt.Errorf("%s has %d characters and a socket's path at most %d: choose a shorter folder", path, len(path), longestPath)
 	}
 	if err := removeStale(path); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	config := net.ListenConfig{Control: func(_, _ string, connection syscall.RawConn) error {
 		// Linux makes the file with the mode that the socket has when it is bound,
 		// less the umask (unix_bind_bsd in net/unix/af_unix.c). Only then can anybody
 		// connect.
 		var err error
-		return errors.Join(connection.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), socketMode) }), err)
+		return errors.Join(connection.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), journal.SocketMode) }), err)
 	}}
 	listener, err := config.Listen(ctx, "unix", path)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// When this process ends the path may be another process's socket.
 	listener.(*net.UnixListener).SetUnlinkOnClose(false)
 	info, err := os.Lstat(path)
-	if err == nil && info.Mode().Perm()&^socketMode != 0 {
-		err = fmt.Errorf("%s has mode %o, more than %o: the file system does not keep modes; choose another folder", path, info.Mode().Perm(), socketMode)
+	if err == nil && info.Mode().Perm()&^journal.SocketMode != 0 {
+		err = fmt.Errorf("%s has mode %o, more than %o: the file system does not keep modes; choose another folder", path, info.Mode().Perm(), journal.SocketMode)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(err, listener.Close())
+		return nil, errors.Join(err, listener.Close())
 	}
-	return listener, info, nil
+	return listener, nil
 }
 
 // removeStale removes a socket, and nothing else at its path.
@@ -110,18 +109,6 @@ func removeStale(path string) error {
 		return err
 	case info.Mode().Type() != fs.ModeSocket:
 		return fmt.Errorf("%s is in the way and is not a socket: remove it", path)
-	}
-	return os.Remove(path)
-}
-
-// removeSocket removes the path if it still leads to the socket.
-func removeSocket(path string, socket fs.FileInfo) error {
-	info, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(info, socket) {
-		return nil
-	}
-	if err != nil {
-		return err
 	}
 	return os.Remove(path)
 }

@@ -18,6 +18,7 @@ import (
 
 	ownershipv1 "apportion.dev/apportion/api/ownership/v1"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/ownership/journal"
 )
 
 // listens is closed by the log line that says that the service listens.
@@ -109,9 +110,6 @@ func TestServe(t *testing.T) {
 	if _, err := stream.Recv(); err == nil {
 		t.Error("the watch goes on after the server has ended")
 	}
-	if _, err := os.Lstat(socket); !os.IsNotExist(err) {
-		t.Errorf("the socket is still there: %v", err)
-	}
 }
 
 // Whoever makes pods writes any bytes into their owner references.
@@ -198,14 +196,14 @@ func TestStopWithASlowWatcher(t *testing.T) {
 func TestOnlyRootCanConnect(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	umask := syscall.Umask(0)
-	listener, info, err := listen(t.Context(), socket)
+	listener, err := listen(t.Context(), socket)
 	syscall.Umask(umask)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = listener.Close() }()
-	if got := info.Mode(); got != fs.ModeSocket|0o600 {
-		t.Errorf("the socket's mode is %v", got)
+	if info, err := os.Lstat(socket); err != nil || info.Mode() != fs.ModeSocket|0o700 {
+		t.Errorf("the socket is %v, with the error %v", info, err)
 	}
 }
 
@@ -265,27 +263,6 @@ func TestSocketInTheWay(t *testing.T) {
 	}
 }
 
-// During an update the old process ends after the new one has started.
-func TestAnOldServerLeavesTheNewOnesSocket(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
-	old := New()
-	stopOld := serve(t, old, socket)
-	old.Set(owners(owner("a", "1", "p")), "", noon)
-	watcher := watch(t, socket)
-	next(t, watcher, "snapshot 1: a=1/p")
-	listener, info, err := listen(t.Context(), socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
-	if err := stopOld(); err != nil {
-		t.Error(err)
-	}
-	if now, err := os.Lstat(socket); err != nil || !os.SameFile(now, info) {
-		t.Errorf("the new socket is gone: %v", err)
-	}
-}
-
 func TestServeAfterTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -294,8 +271,8 @@ func TestServeAfterTheEnd(t *testing.T) {
 		if err := New().Serve(ctx, socket); err != nil {
 			t.Error(err)
 		}
-		if _, err := os.Lstat(socket); !os.IsNotExist(err) {
-			t.Errorf("the socket is still there: %v", err)
+		if !(journal.Journal{Socket: socket}).IsKept() {
+			t.Error("the next process cannot tell that this one kept the journal")
 		}
 	}
 }

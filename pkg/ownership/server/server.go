@@ -7,6 +7,7 @@
 package server
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -19,6 +20,9 @@ import (
 // Server is the ownership service of one process.
 type Server struct {
 	ownershipv1.UnimplementedOwnershipServer
+
+	// Unnamed, if set, is called before a Go program without a user agent of its own begins to watch.
+	Unnamed func(context.Context)
 
 	// setting is held by one Set at a time, so that mu is held only briefly.
 	setting sync.Mutex

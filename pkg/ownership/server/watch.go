@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	ownershipv1 "apportion.dev/apportion/api/ownership/v1"
@@ -34,6 +36,11 @@ func (s *Server) List(context.Context, *ownershipv1.ListRequest) (*ownershipv1.L
 
 // Watch implements the service.
 func (s *Server) Watch(request *ownershipv1.WatchRequest, stream grpc.ServerStreamingServer[ownershipv1.WatchResponse]) error {
+	agent := metadata.ValueFromIncomingContext(stream.Context(), "user-agent")
+	if s.Unnamed != nil && strings.HasPrefix(strings.Join(agent, ""), "grpc-go/") {
+		s.Unnamed(stream.Context())
+	}
+
 	sent, news := s.now()
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
