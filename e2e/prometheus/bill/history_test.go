@@ -82,6 +82,8 @@ type exporterLife struct {
 	period
 	address string
 	found   time.Duration
+	// old is true for an exporter of 0.17.0, which keeps no bookmark.
+	old bool
 }
 
 type history struct {
@@ -106,13 +108,19 @@ type history struct {
 	outages periods
 	// interruptions are the faults whose time the manual says may go unbilled.
 	interruptions periods
+	// The exporter is down during restarts. Their time is billed late, and their energy is not.
+	restarts periods
+	// The kubelet plugin is that of 0.17.0 if it starts while rolledBack.
+	rolledBack periods
+	// clockSteps say by how much the node's clock is set forward, and when.
+	clockSteps map[time.Duration]time.Duration
 
 	steps [gpus][]step
 	next  int
 }
 
 func newHistory(seed uint64, length time.Duration) *history {
-	h := &history{random: rand.New(rand.NewPCG(seed, 13)), billed: period{lead, lead + length}, collectEvery: 5 * second}
+	h := &history{random: rand.New(rand.NewPCG(seed, 13)), billed: period{lead, lead + length}, collectEvery: 5 * second, clockSteps: map[time.Duration]time.Duration{}}
 	h.exporters = []exporterLife{{period: period{0, h.end()}, address: "10.0.0.1:9400"}}
 	return h
 }
@@ -141,7 +149,7 @@ func (h *history) restartExporter(newPod bool, down period) {
 	last := &h.exporters[len(h.exporters)-1]
 	next := *last
 	last.to = down.from
-	next.from = down.to
+	next.from, next.old = down.to, false
 	if newPod {
 		next.address = fmt.Sprintf("10.0.%d.2:9400", len(h.exporters))
 		next.found = down.to + h.between(5*second, 20*second)

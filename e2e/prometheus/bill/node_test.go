@@ -28,8 +28,10 @@ import (
 	"apportion.dev/apportion/pkg/metrics/exporter"
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
+	"apportion.dev/apportion/pkg/ownership/journal"
 	ownershipnode "apportion.dev/apportion/pkg/ownership/node"
 	"apportion.dev/apportion/pkg/plan/catalog"
+	"apportion.dev/apportion/pkg/util/uptime"
 )
 
 const driver, nodeName = "gpu.apportion.dev", "node-a"
@@ -83,14 +85,14 @@ func play(t *testing.T, h *history, more func(*node) []event) {
 	hardware := catalog.Node(instance)
 	hardware.GPUs = hardware.GPUs[:gpus]
 
-	// A listener would stop the virtual clock, so the socket lies below a file.
-	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, nil, 0o600))
+	// A listener would stop the virtual clock, so a file takes the socket's place.
+	socket := filepath.Join(t.TempDir(), "socket")
+	must(t, os.WriteFile(socket, nil, 0o600))
 
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{
 			t: t, h: h, ctx: klog.NewContext(t.Context(), logr.Discard()), start: time.Now(), api: fake.NewSimpleClientset(),
-			gpus: hardware.GPUs, socket: filepath.Join(file, "socket"), held: map[*claim]ownership.Owner{}, running: map[*exporterLife]*process{},
+			gpus: hardware.GPUs, socket: socket, held: map[*claim]ownership.Owner{}, running: map[*exporterLife]*process{},
 		}
 		for gpu := range gpus {
 			policy := devicemodel.Policy{}
@@ -126,6 +128,10 @@ func (n *node) events() []event {
 		all = append(all, event{p.from, n.stopPlugin}, event{p.to, n.startPlugin})
 	}
 
+	for at, step := range n.h.clockSteps {
+		all = append(all, event{at, func() { n.stepClock(step) }})
+	}
+
 	for i := range n.h.exporters {
 		life := &n.h.exporters[i]
 		all = append(all, event{life.from, func() { n.startExporter(life) }}, event{life.to, func() {
@@ -145,6 +151,28 @@ func (n *node) events() []event {
 		}}, event{c.to, func() { n.unprepare(c) }})
 	}
 	return all
+}
+
+// stepClock moves the times that were noted earlier, because the virtual clock cannot be set.
+func (n *node) stepClock(step time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c, o := range n.held {
+		o.Since = o.Since.Add(-step)
+		n.held[c] = o
+	}
+	n.plugin.Changed()
+}
+
+// journal is that of the present boot.
+func (n *node) journal() *journal.Journal {
+	booted := time.Duration(0)
+	for _, off := range n.h.off {
+		if off.to <= n.now() {
+			booted = off.to
+		}
+	}
+	return &journal.Journal{Socket: n.socket, Clock: uptime.Clock{Boot: booted.String(), Booted: n.start.Add(booted)}}
 }
 
 // background runs f until the result is called.
@@ -174,7 +202,13 @@ func (n *node) startPlugin() {
 	}
 	n.mu.Unlock()
 
-	o := ownershipnode.New(ownershipnode.Options{NodeName: nodeName, Client: n.api, Socket: n.socket, Allocated: allocated, Held: func() ([]ownership.Owner, error) {
+	// Release 0.17.0 leaves the journal and the bookmark alone.
+	socket, mode := n.socket, os.FileMode(journal.SocketMode)
+	if n.h.rolledBack.have(n.now()) {
+		socket, mode = filepath.Join(n.socket, "nowhere"), 0o600
+	}
+
+	o := ownershipnode.New(ownershipnode.Options{NodeName: nodeName, Client: n.api, Socket: socket, Clock: n.journal().Clock, Allocated: allocated, Held: func() ([]ownership.Owner, error) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		for _, p := range n.running {
@@ -188,9 +222,12 @@ func (n *node) startPlugin() {
 		return owners, nil
 	}})
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	n.plugin = o
 	n.endPlugin = n.background(o.Run)
+	n.mu.Unlock()
+
+	synctest.Wait()
+	must(n.t, os.Chmod(n.socket, mode))
 }
 
 func (n *node) stopPlugin() {
@@ -316,10 +353,19 @@ func (n *node) startExporter(life *exporterLife) {
 	p := &process{node: n, news: make(chan struct{}, 1)}
 	p.news <- struct{}{}
 
+	// The kubelet plugin of this release knows an old exporter by its connection, which is only modelled here.
+	kept := n.journal()
+	if life.old {
+		if !n.h.rolledBack.have(n.now()) {
+			must(n.t, kept.DropBookmark())
+		}
+		kept = nil
+	}
+
 	// The options are the chart's, as cmd/apportion-exporter passes them on.
 	p.exporter = exporter.New(exporter.Options{
 		Hostname: nodeName, Interval: n.h.collectEvery, MaxSampleAge: max(10*n.h.collectEvery, 50*second),
-		ContainerOf: func(pid int) (string, bool) { return strconv.Itoa(pid), true },
+		ContainerOf: func(pid int) (string, bool) { return strconv.Itoa(pid), true }, Journal: kept,
 	})
 	n.mu.Lock()
 	defer n.mu.Unlock()
