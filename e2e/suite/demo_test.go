@@ -44,7 +44,8 @@ func TestTheDemosOfSharingRun(t *testing.T) {
 	if one.Pool == two.Pool && one.Device != two.Device {
 		t.Errorf("the limited shares are of %s and %s", one.Device, two.Device)
 	}
-	if smi := s.exec("limited-shares-1", work, "nvidia-smi"); !strings.Contains(smi, " 10240MiB ") {
+	// That is 10Gi less its part of what the driver keeps of an H100, or of an A100.
+	if smi := s.exec("limited-shares-1", work, "nvidia-smi"); !strings.Contains(smi, " 10170MiB ") && !strings.Contains(smi, " 10124MiB ") {
 		t.Errorf("a share of 10Gi sees\n%s", smi)
 	}
 	if r := s.resultsOf("share-per-container"); len(r) != 2 || r[0].Device != r[1].Device {

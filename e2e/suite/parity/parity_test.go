@@ -144,7 +144,7 @@ func (r *rig) podsGetWhatTheyHad(t *testing.T) {
 		// A T4 has 15360 MiB.
 		for text, want := range map[string]bool{
 			"CUDA_MPS_ACTIVE_THREAD_PERCENTAGE=25\n":     p.node == mps.node,
-			"CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0=3840M\n": p.node == mps.node,
+			"CUDA_MPS_PINNED_DEVICE_MEM_LIMIT=0=3728M\n": p.node == mps.node,
 			"1g.10gb": p.node == single.node,
 		} {
 			if strings.Contains(sees, text) != want {
