@@ -365,7 +365,7 @@ func (n *node) startExporter(life *exporterLife) {
 	// The options are the chart's, as cmd/apportion-exporter passes them on.
 	p.exporter = exporter.New(exporter.Options{
 		Hostname: nodeName, Interval: n.h.collectEvery, MaxSampleAge: max(10*n.h.collectEvery, 50*second),
-		ContainerOf: func(pid int) (string, bool) { return strconv.Itoa(pid), true }, Journal: kept,
+		ContainerOf: func(pid int) (string, bool) { return strconv.Itoa(pid), true }, Journal: kept, Pod: life.address,
 	})
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -30,6 +30,9 @@ type bookmark struct {
 	stored.Header
 	uptime.Moment
 	Owed []owed `json:"owed,omitempty"`
+	// Pod is the exporter's, and ScrapeInterval the time between its last two scrapes.
+	Pod            string        `json:"pod"`
+	ScrapeInterval time.Duration `json:"scrapeInterval,omitempty"`
 }
 
 // owed is the time of a total that is still served as 0.
@@ -48,7 +51,7 @@ func (e *Exporter) bookmark() *bookmark {
 		return nil
 	}
 
-	b := &bookmark{Header: stored.Header{Version: stored.First}, Moment: e.o.Journal.Clock.Moment(e.charger.now)}
+	b := &bookmark{Header: stored.Header{Version: stored.First}, Moment: e.o.Journal.Clock.Moment(e.charger.now), Pod: e.o.Pod}
 	for k, t := range e.charger.totals {
 		if k.namespace != "" && t.seconds > 0 && e.charger.servesZero(t.firstTimed) {
 			b.Owed = append(b.Owed, owed{k.model, k.namespace, k.priorityClass, k.ofWorkload, k.workload, t.seconds})
@@ -61,17 +64,31 @@ func (e *Exporter) bookmark() *bookmark {
 type bookmarkFile struct {
 	mu      sync.Mutex
 	saved   *bookmark
+	scraped time.Time
 	failing bool
 }
 
-// save must return before a scraper gets the values. The bookmark never moves back, however scrapes overlap.
-func (f *bookmarkFile) save(j *journal.Journal, b *bookmark) (ok bool) {
+// noteScrape must return before a scraper gets the values. The bookmark never moves back, however scrapes overlap.
+func (f *bookmarkFile) noteScrape(j *journal.Journal, served *bookmark, now time.Time) {
+	if served == nil {
+		return
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if b == nil || f.saved != nil && f.saved.Boot == b.Boot && f.saved.Uptime >= b.Uptime {
-		return true
-	}
 
+	b := *served
+	if !f.scraped.IsZero() {
+		b.ScrapeInterval = min(now.Sub(f.scraped), beginsAtZero)
+	}
+	f.scraped = now
+	if f.saved == nil || f.saved.Uptime < b.Uptime {
+		if f.save(j, &b) {
+			f.saved = &b
+		}
+	}
+}
+
+func (f *bookmarkFile) save(j *journal.Journal, b *bookmark) (ok bool) {
 	data, err := json.Marshal(b)
 	if err == nil {
 		err = atomicfile.WriteVolatile(j.BookmarkFile(), data, 0o600)
@@ -84,7 +101,7 @@ func (f *bookmarkFile) save(j *journal.Journal, b *bookmark) (ok bool) {
 		f.failing = true
 		return false
 	}
-	f.saved, f.failing = b, false
+	f.failing = false
 	return true
 }
 
@@ -103,7 +120,7 @@ func (e *Exporter) catchUp() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	// A bookmark that cannot be replaced would be used again by each restart.
+	// A bookmark that cannot be replaced would be used again by each restart. No scrape saves one yet.
 	if err != nil || !e.scraped.save(j, last) {
 		return err
 	}
@@ -114,7 +131,13 @@ func (e *Exporter) catchUp() error {
 			c.total(totalKey{o.Model, o.Namespace, o.PriorityClass, o.OfWorkload, o.Workload}).addTime(o.Seconds)
 		}
 	}
-	return c.chargePast(j, latest(j.Clock.Time(last.Moment), c.now.Add(-longestOutage)))
+
+	since := j.Clock.Time(last.Moment)
+	if last.Pod != e.o.Pod {
+		// The old pod's series have ended, and Prometheus extends those by half an interval.
+		since = since.Add(max(last.ScrapeInterval, 0) / 2)
+	}
+	return c.chargePast(j, latest(since, c.now.Add(-longestOutage)))
 }
 
 // chargePast charges the journal's owners by the same rules as present ones. Only the totals get that time,

@@ -1,12 +1,17 @@
 package exporter
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
+	"time"
 
 	"apportion.dev/apportion/pkg/ownership"
 	"apportion.dev/apportion/pkg/ownership/journal"
+	"apportion.dev/apportion/pkg/protocol/metricstoken"
 	"apportion.dev/apportion/pkg/util/uptime"
 )
 
@@ -142,4 +147,42 @@ func TestABookmarkThatCannotBeReplacedIsNotUsed(t *testing.T) {
 	n.must(os.Chmod(dir, 0o500))
 	t.Cleanup(func() { n.must(os.Chmod(dir, 0o700)) })
 	n.export(400, 600).wantTeamBilled("200")
+}
+
+func TestANewPodLeavesToPrometheusWhatItExtrapolates(t *testing.T) {
+	for pod, want := range map[string]string{"": "300", "another": "285"} {
+		n := newNode(t)
+		n.holds(0, job(0, "a"))
+		r := n.export(0, 200)
+		r.o.Pod = pod
+		r.scraped.noteScrape(r.o.Journal, r.bookmark(), at(270))
+		r.Update(sample(300, gpu(0)))
+		r.scraped.noteScrape(r.o.Journal, r.bookmark(), at(300))
+		n.export(400, 600).wantTeamBilled(want)
+	}
+}
+
+func TestAClientWithoutTheTokenGetsNoNamesAndMovesNoBookmark(t *testing.T) {
+	n := newNode(t)
+	held := job(0, "secret-job")
+	held.Request, held.Consumers[0].Containers[0].Name = "secret-request", "secret-container"
+	held.Claim.UID, held.Consumers[0].UID, held.Consumers[0].Labels = "c1", "p1", map[string]string{"app": "secret-app"}
+	n.holds(0, held)
+	r := n.export(0, 200)
+	r.o.PodLabels, r.o.TokenFile, r.views = []string{"app"}, filepath.Join(t.TempDir(), "token"), nil
+	r.Update(sample(300, gpu(0, number(40))))
+
+	answer := httptest.NewRecorder()
+	handlerOf(t, r.Exporter).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	text := answer.Body.String()
+	if leak := regexp.MustCompile(`.*(secret|"team"|apportion_namespace_|apportion_workload_).*`).FindString(text); leak != "" {
+		t.Errorf("the answer has %s", leak)
+	}
+	if !regexp.MustCompile(`(?s)DCGM_FI_DEV_GPU_TEMP\{[^}]*\} 40.*owner_info\{[^}]*pod_uid="p1"`).MatchString(text) {
+		t.Errorf("the answer lacks the temperature or the owner's UID:\n%s", text)
+	}
+	if !metricstoken.MarkBeside(n.plugin.Socket).IsSet(time.Now()) {
+		t.Error("the kubelet plugin cannot know of the scrape")
+	}
+	n.export(400, 600).wantTeamBilled("400")
 }
