@@ -280,3 +280,20 @@ func TestAWhatIfOfRunningPodsDoesNotLeadWithOtherPods(t *testing.T) {
 
 	same(t, "Your pods: 0 on nodes that exist, 0 on new nodes, 0 not placed, 1 staying on their nodes", w.Summary)
 }
+
+func TestIdleHoldersAreFoundWithoutTheirNames(t *testing.T) {
+	g := gpumap.GPU{UUID: "a"}
+	var samples model.Vector
+	for name, seconds := range map[string]model.SampleValue{"idle": 60, "busy": 0, "gone": 60} {
+		if name != "gone" {
+			holder := gpumap.Holder{Namespace: "team", Claim: "c", Request: name, ID: gpumap.HoldID{ClaimUID: "uid", Device: "gpu-a", ShareID: name}}
+			g.Holds = append(g.Holds, gpumap.Hold{Span: gpumap.Span{Size: 0.25}, Holder: holder})
+		}
+		samples = append(samples, &model.Sample{Value: seconds, Metric: model.Metric{
+			"__name__": "apportion_idle_seconds", "UUID": "a", "uuid": "a", "claim_uid": "uid", "device": "gpu-a", "share_id": model.LabelValue(name),
+		}})
+	}
+
+	usage := gpumap.UsageOf(gpumap.NameHolders(samples, []*gpumap.Node{{GPUs: []gpumap.GPU{g}}}))
+	same(t, []gpumap.IdleHold{{UUID: "a", Namespace: "team", Claim: "c", Request: "idle"}}, usage["a"].IdleHolds)
+}

@@ -28,6 +28,30 @@ type holdKey struct {
 	IdleHold
 }
 
+// HoldID has the labels by which an exporter tells holds apart without naming them.
+type HoldID struct{ ClaimUID, Device, ShareID string }
+
+// NameHolders gives samples of idle time the names of their holders on some nodes, and drops those of other holders.
+func NameHolders(samples model.Vector, nodes []*Node) model.Vector {
+	holders := map[HoldID]Holder{}
+	for _, node := range nodes {
+		for _, g := range node.GPUs {
+			for _, h := range g.Holds {
+				holders[h.ID] = h.Holder
+			}
+		}
+	}
+
+	return slices.DeleteFunc(samples, func(s *model.Sample) bool {
+		m := s.Metric
+		h, known := holders[HoldID{string(m["claim_uid"]), string(m["device"]), string(m["share_id"])}]
+		if known {
+			m["namespace"], m["claim"], m["request"] = model.LabelValue(h.Namespace), model.LabelValue(h.Claim), model.LabelValue(h.Request)
+		}
+		return !known && m[model.MetricNameLabel] == idleSeconds
+	})
+}
+
 // addIdle notes the holds that are idle according to all their samples.
 func addIdle(usage map[string]Usage, samples model.Vector) {
 	busy := map[holdKey]bool{}

@@ -142,11 +142,13 @@ type Hold struct {
 
 // Holder is who has a device.
 type Holder struct {
-	Namespace string    `json:"namespace,omitempty"`
-	Claim     string    `json:"claim,omitempty"`
-	Request   string    `json:"request,omitempty"`
-	Since     time.Time `json:"since,omitzero"`
-	Pods      []Pod     `json:"pods,omitempty"`
+	Namespace string `json:"namespace,omitempty"`
+	Claim     string `json:"claim,omitempty"`
+	Request   string `json:"request,omitempty"`
+	// ID finds the holder in metrics without names.
+	ID    HoldID    `json:"-"`
+	Since time.Time `json:"since,omitzero"`
+	Pods  []Pod     `json:"pods,omitempty"`
 }
 
 // Pod uses a device.

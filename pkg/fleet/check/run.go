@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -201,8 +200,7 @@ func (c *checker) partition(ctx context.Context, t target) (Row, error) {
 		return row, nil
 	}
 	if witness {
-		remains := func(all []series) bool { return slices.ContainsFunc(all, owner.samePartition) }
-		if err := c.awaitMetrics(ctx, t.node, func(all []series) bool { return !remains(all) }); err != nil {
+		if err := c.awaitMetrics(ctx, t.node, func(all []series) bool { return !owner.partitionRemains(all) }); err != nil {
 			row.Status, row.Advice = Fail, "read the plugin's log: "+logs(t.node.plugin, pluginContainer)
 			row.Measured += fmt.Sprintf("; the exporter has not seen it removed: %v", err)
 			return row, nil

@@ -18,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/rest"
 	clienttesting "k8s.io/client-go/testing"
@@ -71,6 +72,7 @@ func newRig(exporterArgs ...string) *rig {
 				object.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu"}}
 				return true, object, r.webhookErr
 			}
+			object.UID = types.UID("uid-of-" + object.Name)
 			r.pod, r.device = object, "gpu-00000001"
 			if strings.Contains(object.Name, "partition") {
 				r.device += "-mig-1g-10gb-0"
@@ -123,7 +125,7 @@ func (r *rig) owners() string {
 	if r.pod == nil {
 		return ""
 	}
-	return reading + fmt.Sprintf("apportion_device_owner_info{UUID=\"u\",GPU_I_ID=\"9\",device=%q,namespace=\"system\",pod=%q} 1\n", r.device, r.pod.Name)
+	return reading + fmt.Sprintf("apportion_device_owner_info{UUID=\"u\",GPU_I_ID=\"9\",device=%q,pod_uid=%q} 1\n", r.device, r.pod.UID)
 }
 
 func (r *rig) run(ctx context.Context) (Result, error) {
@@ -327,4 +329,14 @@ func TestARefusalOfTheRuntimeIsQuoted(t *testing.T) {
 			t.Errorf("the check says %v:\n%s", err, text)
 		}
 	})
+}
+
+func TestAnotherPodsPartitionInTheSamePlaceIsNoLeftover(t *testing.T) {
+	of := func(metric, claim string) series {
+		return series{"__name__": metric, "UUID": "u", "GPU_I_ID": "9", "claim_uid": claim}
+	}
+	owner, read := of(ownerMetric, "ours"), of("DCGM_FI_DEV_FB_USED", "")
+	if !owner.partitionRemains([]series{read}) || owner.partitionRemains([]series{read, of(ownerMetric, "theirs")}) || owner.partitionRemains(nil) {
+		t.Error("a partition remains only while it is read and has no other owner")
+	}
 }

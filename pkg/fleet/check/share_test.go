@@ -40,7 +40,7 @@ func (s *libraryScene) run(t *testing.T) Row {
 	r.shareReport = s.report
 	r.scrape = func(string) (string, error) {
 		const used = "apportion_share_memory_used_bytes"
-		return fmt.Sprintf("# TYPE %s gauge\n%[1]s{namespace=\"system\",pod=%q} %d\n%[1]s{namespace=\"system\",pod=\"other\"} 1\n", used, r.pod.Name, s.nvmlMiB<<20), s.scrapeErr
+		return fmt.Sprintf("# TYPE %s gauge\n%[1]s{pod_uid=%q} %d\n%[1]s{pod_uid=\"other\"} 1\n", used, r.pod.UID, s.nvmlMiB<<20), s.scrapeErr
 	}
 	r.PrependReactor("get", "resourceclaims", func(clienttesting.Action) (bool, runtime.Object, error) {
 		claim := holding("a", "gpu-00000001")

@@ -93,6 +93,7 @@ func (c *checker) create(ctx context.Context, feature Feature, t target, pod *co
 	if err != nil {
 		return fmt.Errorf("create pod %s/%s: %w", pod.Namespace, pod.Name, err)
 	}
+	pod.UID = created.UID
 	claim, err := newClaim(feature, t, created)
 	if err == nil && feature == Channel {
 		err = c.createDomain(ctx, claim)

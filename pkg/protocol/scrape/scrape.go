@@ -1,5 +1,5 @@
 // Package scrape reads the current values of the exporter's metrics: from a Prometheus, or from the
-// exporters themselves. It sends no credentials to either.
+// exporters themselves. It sends no credentials to either, so a cluster's exporters give it UIDs and no names.
 package scrape
 
 import (
@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"apportion.dev/apportion/pkg/protocol/chartpod"
+	"apportion.dev/apportion/pkg/protocol/metricstoken"
 )
 
 const (
@@ -125,9 +126,13 @@ func (s Scraper) read(ctx context.Context, e *Exporter, wanted func(string) bool
 
 func (s Scraper) open(ctx context.Context, e *Exporter) (io.ReadCloser, error) {
 	if s.Namespace == "" && s.Client != nil {
-		return s.Client.CoreV1().Pods(e.namespace).ProxyGet("http", e.name, e.port, "metrics", nil).Stream(ctx)
+		return s.Client.CoreV1().Pods(e.namespace).ProxyGet("http", e.name, e.port, "metrics", map[string]string{metricstoken.OwnParameter: "true"}).Stream(ctx)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(e.address, e.port)+"/metrics", nil)
+	url := "http://" + net.JoinHostPort(e.address, e.port) + "/metrics"
+	if s.Namespace != "" {
+		url += "?" + metricstoken.OwnParameter + "=true"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
