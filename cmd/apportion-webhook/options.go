@@ -10,12 +10,14 @@ import (
 
 	"apportion.dev/apportion/cmd/internal/apiserver"
 	"apportion.dev/apportion/pkg/admission"
+	"apportion.dev/apportion/pkg/protocol/metricstoken"
 )
 
 // options are the program's flags.
 type options struct {
-	config     admission.Config
-	kubeconfig string
+	tokenSecret metricstoken.Secret
+	config      admission.Config
+	kubeconfig  string
 }
 
 func defaultOptions() *options {
@@ -42,6 +44,7 @@ func (o *options) AddFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.Packing, "packing", false, "Make new pods prefer nodes where their share or partition fits on a partly used GPU. This webhook is served at "+admission.PackPath+".")
 	flags.BoolVar(&c.Translate, "translate", false, "Also turn the GPU requests in the limits of new pods into claims, and warn about likely mistakes in claims.")
 	flags.BoolVar(&c.MemoryQuota, "memory-quota", false, "Also enforce ResourceQuotas on GPU memory. This needs --translate.")
+	o.tokenSecret.AddFlags(flags)
 	flags.StringVar(&o.kubeconfig, "kubeconfig", "", "Kubeconfig file; the pod's service account is used if empty.")
 }
 
@@ -50,7 +53,7 @@ func (o *options) Complete(context.Context) error { return o.config.Validate() }
 
 // Run serves until ctx ends.
 func (o *options) Run(ctx context.Context) error {
-	if o.config.CertificateDir != "" && !o.config.Packing && !o.config.Translate {
+	if o.config.CertificateDir != "" && !o.config.Packing && !o.config.Translate && o.tokenSecret.Name == "" {
 		return admission.New(o.config, nil, admission.NewMetrics()).Run(ctx)
 	}
 	config, err := apiserver.Config(o.kubeconfig, "apportion-webhook")
@@ -63,5 +66,6 @@ func (o *options) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("API server: %w", err)
 	}
+	defer o.tokenSecret.KeepFilled(ctx, client)()
 	return admission.New(o.config, client, admission.NewMetrics()).Run(ctx)
 }

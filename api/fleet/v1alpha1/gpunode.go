@@ -198,6 +198,10 @@ const ConditionFreeMemory = "FreeMemory"
 // the kernel's log cannot be read or has lost lines. It does not decide the stage.
 const ConditionKernelLog = "KernelLog"
 
+// ConditionScrapes is the type of a condition that a GPUNode has only while its exporter is scraped without the
+// token. It does not decide the stage.
+const ConditionScrapes = "Scrapes"
+
 // ConditionPartitions is the type of a condition that a GPUNode has only while it offers no new partitions,
 // because its NVIDIA driver can hang with them.
 const ConditionPartitions = "Partitions"

@@ -61,6 +61,7 @@ func TestTheManualHasEveryKeyAndNoOther(t *testing.T) {
 	const key = `((?:fleet\.|resource\.)?apportion\.dev/[a-z-]+)`
 	inCode := found(t, `"`+key+`"`, "[acip]*/*/*.go", "[acip]*/*/*/*.go", "[acip]*/*/*/*/*.go", "[acip]*/*/*/*/*/*.go")
 	maps.Copy(inCode, found(t, `(?m)^ *`+key+`:`, "deployments/helm/apportion/templates/*.yaml"))
+	maps.Copy(inCode, found(t, `annotations\[\?"`+key+`"`, "deployments/helm/apportion/templates/webhook-configuration.yaml"))
 	delete(inCode, "apportion.dev/apportion")
 	if diff := cmp.Diff(inCode, found(t, "`"+key+"`", "docs/reference/labels.md")); diff != "" {
 		t.Errorf("(-code +manual):\n%s", diff)

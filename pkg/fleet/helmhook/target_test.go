@@ -45,6 +45,12 @@ func TestWhichChangesAreRefused(t *testing.T) {
 	upgrading := func(n *corev1.Node) { n.Annotations = map[string]string{fleet.AnnotationUpgrade: "{}"} }
 	operated := installation{sets: []*appsv1.DaemonSet{plugin()}, fleet: gpuFleet()}
 
+	ownPodsOnly := plain()
+	ownPodsOnly.ReadsOnlyOwnPods = true
+	asNode := func(set *appsv1.DaemonSet) {
+		set.Spec.Template.Annotations = map[string]string{"apportion.dev/reads-as-node": "true"}
+	}
+
 	for _, test := range []struct {
 		name   string
 		now    installation
@@ -53,6 +59,11 @@ func TestWhichChangesAreRefused(t *testing.T) {
 		want   string
 	}{
 		{name: "no change", now: runs(plugin()), target: plain()},
+		{name: "the plugin reads as its node", now: runs(plugin(asNode)), target: ownPodsOnly},
+		{
+			name: "an old plugin would lose its pods", now: runs(plugin()), target: ownPodsOnly,
+			want: "the kubelet plugins of DaemonSet apportion-kubelet-plugin would lose the right to read their pods, and start shares without a limit; use helm upgrade with pluginReadsAllPods=auto first",
+		},
 		{name: "nothing is installed", target: plain(selects("name", "a"))},
 		{name: "selector", now: runs(plugin()), target: plain(selects("name", "a")), want: losesB},
 		{name: "affinity", now: runs(plugin()), target: plain(avoids("b")), want: losesB},

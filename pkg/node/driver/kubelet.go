@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
@@ -32,7 +33,9 @@ func (d *Driver) listen(ctx context.Context) (stop func(), err error) {
 	}
 	d.publisher.helper = helper
 
-	stopServers, err := startServers(ctx, podServers(d.config, d.Metrics, &healthService{liveness: liveness{d.config}, ready: d.handover.PassesReadiness}))
+	// Without its pods, a plugin would start shares without a limit, so an update must halt.
+	ready := func(now time.Time) bool { return !d.AsNode.IsRefused() && d.handover.PassesReadiness(now) }
+	stopServers, err := startServers(ctx, podServers(d.config, d.Metrics, &healthService{liveness: liveness{d.config}, ready: ready}))
 	if err != nil {
 		helper.Stop()
 		return nil, err

@@ -42,7 +42,7 @@ func (r podReader) Pods(ctx context.Context, claim *resourceapi.ResourceClaim) (
 		return pods, nil
 	}
 
-	listed, err := r.list(ctx, claim.Namespace, "spec.nodeName", r.node)
+	listed, err := r.list(ctx, claim.Namespace, fields.Set{})
 	if apierrors.IsForbidden(err) {
 		return nil, prepare.ErrMayNotReadPods
 	}
@@ -78,7 +78,7 @@ func (r podReader) Claim(ctx context.Context, namespace, name string) (*resource
 
 // read returns a whole pod, of which the cache has only some fields.
 func (r podReader) read(ctx context.Context, namespace string, user resourceapi.ResourceClaimConsumerReference) (*corev1.Pod, error) {
-	pods, err := r.list(ctx, namespace, metav1.ObjectNameField, user.Name)
+	pods, err := r.list(ctx, namespace, fields.Set{metav1.ObjectNameField: user.Name})
 	if err != nil {
 		return nil, fmt.Errorf("read pod %s: %w", user.Name, err)
 	}
@@ -88,12 +88,13 @@ func (r podReader) read(ctx context.Context, namespace string, user resourceapi.
 	return pods[0], nil
 }
 
-// list also serves for one pod, because the plugin may list pods, but not get them.
-func (r podReader) list(ctx context.Context, namespace, field, value string) ([]*corev1.Pod, error) {
+// list also serves for one pod, because the plugin may list its node's pods, but not get them.
+func (r podReader) list(ctx context.Context, namespace string, selector fields.Set) ([]*corev1.Pod, error) {
 	ctx, cancel := context.WithTimeout(ctx, podTimeout)
 	defer cancel()
 
-	list, err := r.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(field, value).String()})
+	selector["spec.nodeName"] = r.node
+	list, err := r.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{FieldSelector: selector.String()})
 	if err != nil {
 		return nil, err
 	}

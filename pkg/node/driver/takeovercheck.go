@@ -8,6 +8,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/klog/v2"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
@@ -64,7 +66,7 @@ const (
 func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 	for deadline := time.Now().Add(apiServerPatience); ; {
 		attempt, cancel := context.WithTimeout(ctx, apiServerTimeout)
-		_, err := c.api.askGates(attempt)
+		err := c.askAPIServer(attempt)
 		cancel()
 		if err == nil {
 			return nil
@@ -80,6 +82,21 @@ func (c takeoverCheck) checkAPIServer(ctx context.Context) error {
 		case <-time.After(apiServerAgain):
 		}
 	}
+}
+
+func (c takeoverCheck) askAPIServer(ctx context.Context) error {
+	if _, err := c.api.askGates(ctx); err != nil {
+		return err
+	}
+
+	ofNode := func(field string) metav1.ListOptions {
+		return metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(field, c.config.NodeName).String(), ResourceVersion: "0"}
+	}
+	_, err := c.api.client.CoreV1().Nodes().List(ctx, ofNode(metav1.ObjectNameField))
+	if err == nil && c.config.Ownership {
+		_, err = c.api.client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, ofNode("spec.nodeName"))
+	}
+	return err
 }
 
 // isRefusal is true for an answer that waiting does not change. An API server that is starting may

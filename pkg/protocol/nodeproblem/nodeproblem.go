@@ -121,6 +121,10 @@ var table = map[fleet.Reason]Definition{
 	fleet.IMEXNotReady:       {Summary: "the IMEX daemon is not ready", Remedy: "read the log of the node's IMEX pod", StopsPods: true, Withholds: Channels},
 	fleet.DriverMayHang:      {Summary: "the NVIDIA driver can hang with new partitions", Remedy: "upgrade the NVIDIA driver, or set `partitions.allowOnHangingDrivers`"},
 	fleet.LogUnreadable:      {Summary: "the kernel's log cannot be read, so Xid errors can be missed", Remedy: "let the kubelet plugin read /dev/kmsg"},
+	fleet.ScrapedWithoutToken: {
+		Summary: "a client, whose address the exporter logs, scrapes without the token, so it gets no bill and no names of pods",
+		Remedy:  "have it send the token, as in docs/guides/monitoring.md#scraping, or set the chart's metrics.namesWithoutToken",
+	},
 	fleet.LogLinesLost: {
 		Summary: "the kernel has overwritten lines of its log before they were read, so an Xid error may have been missed",
 		Remedy:  "search for \"NVRM: Xid\" with `journalctl -k` on the node, and raise the kernel's parameter log_buf_len if this recurs",
