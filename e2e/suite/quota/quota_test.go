@@ -69,8 +69,10 @@ func TestAQuotaOnGPUMemory(t *testing.T) {
 
 	r.Step("a pod that waits is told the amounts", func(r shell.Rig) {
 		const amounts = `gpu-memory=10Gi,\s+used:\s+100Gi,\s+limited:\s+100Gi`
-		r.Await(amounts, "kubectl get events -n many")
-		r.Await(amounts, "apportion explain -n many "+r.Await(`(\S+) .* Pending`, "kubectl get pods -n many"))
+		if events := r.Await(`(?s).*`+amounts+`.*`, "kubectl get events -n many"); strings.Contains(events, "holders") {
+			r.Errorf("the webhook names holders to whoever calls it: %s", events)
+		}
+		r.Await(amounts+`;\s+largest\s+holders:\s+pod\s+p-`, "apportion explain -n many "+r.Await(`(\S+) .* Pending`, "kubectl get pods -n many"))
 		awaitUse(r, "many", "100Gi")
 	})
 	r.Step("each kind of claim is charged", kinds)

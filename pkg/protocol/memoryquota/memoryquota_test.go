@@ -268,3 +268,24 @@ func TestARequestAboveTheWholeQuotaIsNotToldToWait(t *testing.T) {
 		})
 	}
 }
+
+func TestANewLimitNeedsTheNamespacesLabel(t *testing.T) {
+	none, limit := &corev1.ResourceQuota{}, quotaOf(t, "1Gi", "")
+	for _, test := range []struct {
+		before, after *corev1.ResourceQuota
+		label, want   string
+	}{
+		{none, limit, "", "limits.apportion.dev/gpu-memory is not enforced until you run: kubectl label namespace team --overwrite apportion.dev/memory-quota=true"},
+		{none, limit, "true", ""},
+		{limit, quotaOf(t, "2Gi", ""), "", ""},
+		{limit, none, "", ""},
+		{none, none, "", ""},
+	} {
+		got := Unlabeled(test.before, test.after, func() (*corev1.Namespace, error) {
+			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{Label: test.label}}}, nil
+		})
+		if got != test.want {
+			t.Errorf("from %v to %v with the label %q: got %q", test.before.Spec.Hard, test.after.Spec.Hard, test.label, got)
+		}
+	}
+}
