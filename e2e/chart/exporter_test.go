@@ -107,12 +107,14 @@ func TestExporterHasNoMoreRightsThanItNeeds(t *testing.T) {
 		}
 		var paths []string
 		for _, mount := range container.VolumeMounts {
-			// The container runtime makes mount points in /dev.
-			if !mount.ReadOnly && mount.MountPath != "/dev" {
+			// The container runtime makes mount points in /dev, and the bookmark lies beside the ownership socket.
+			if !mount.ReadOnly && mount.MountPath != "/dev" && mount.Name != "ownership" {
 				t.Errorf("values %q: the exporter can write to %s", values, mount.MountPath)
 			}
 			at := slices.IndexFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == mount.Name })
-			paths = append(paths, spec.Volumes[at].HostPath.Path)
+			if host := spec.Volumes[at].HostPath; host != nil {
+				paths = append(paths, host.Path)
+			}
 		}
 		if diff := cmp.Diff(hostPaths, paths); diff != "" {
 			t.Errorf("values %q: folders of the host (-want +got):\n%s", values, diff)
@@ -208,6 +210,7 @@ func TestPrometheusShowsOwnersNotTheExporter(t *testing.T) {
 			Port: "metrics", Interval: "15s", HonorLabels: false, Relabelings: []relabeling{},
 		},
 	} {
+		want.Authorization = sendsToken
 		got := only[*serviceMonitor](t, exporterObjects(t, release, values)).Spec.Endpoints
 		if diff := cmp.Diff([]scrapeEndpoint{want}, got); diff != "" {
 			t.Errorf("values %q (-want +got):\n%s", values, diff)
@@ -251,12 +254,13 @@ func TestFieldsReplaceThePods(t *testing.T) {
 // prepare claims, and where it answers.
 func TestOwnershipIsAskedOnlyWhenOn(t *testing.T) {
 	const off = "{ownership: {enabled: false}, exporter: {enabled: false}}"
+	reads := []string{"impersonate-on:associated-node:list", "impersonate-on:associated-node:watch", "list", "watch"}
 	for values, want := range map[string]struct {
 		pods, args []string
 	}{
-		"": {[]string{"list", "watch"}, nil},
+		"": {reads, nil},
 		"{ownership: {httpAddress: ':8090', dcgmJobMappingDir: /run/jobs}}": {
-			[]string{"list", "watch"}, []string{"--ownership-http-address=:8090", "--dcgm-job-mapping-dir=/run/jobs"},
+			reads, []string{"--ownership-http-address=:8090", "--dcgm-job-mapping-dir=/run/jobs"},
 		},
 		off: {nil, []string{"--ownership=false"}},
 	} {

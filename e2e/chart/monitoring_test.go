@@ -44,6 +44,7 @@ type scrapeEndpoint struct {
 	Relabelings       []relabeling   `json:"relabelings,omitempty"`
 	MetricRelabelings []relabeling   `json:"metricRelabelings,omitempty"`
 	TLSConfig         map[string]any `json:"tlsConfig,omitempty"`
+	Authorization     map[string]any `json:"authorization,omitempty"`
 	BasicAuth         map[string]any `json:"basicAuth,omitempty"`
 }
 

@@ -183,6 +183,7 @@ func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 			"pod-quotas.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
 			"spread-warnings.gpu.apportion.dev":        {pods, admissionv1.Ignore, 5},
 			"bound-pods.gpu.apportion.dev":             {pods, admissionv1.Ignore, 5},
+			"uncounted-claims.gpu.apportion.dev":       {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Fail, 5},
 			"site-quotas.gpu.apportion.dev":            {rule("resourceclaims", admissionv1.NamespacedScope, admissionv1.Create), admissionv1.Ignore, 5},
 			"quota-warnings.gpu.apportion.dev":         {quotas, admissionv1.Ignore, 5},
 			"warnings.gpu.apportion.dev":               {append(rule("resourceclaims resourceclaimtemplates", admissionv1.NamespacedScope, admissionv1.Create), classes...), admissionv1.Ignore, 5},
@@ -228,6 +229,12 @@ func TestWebhookIsOffThePathOfOthers(t *testing.T) {
 		"site-quotas.gpu.apportion.dev": {
 			`{spec: {devices: {requests: [{exactly: {deviceClassName: gpu.apportion.dev}}]}}}`:          false,
 			`{spec: {devices: {requests: [{firstAvailable: [{deviceClassName: mig.apportion.dev}]}]}}}`: true,
+		},
+		"uncounted-claims.gpu.apportion.dev": {
+			`{metadata: {}}`: false,
+			`{metadata: {annotations: {apportion.dev/uncounted-classes: nic mig.apportion.dev}}}`:                  true,
+			`{metadata: {annotations: {apportion.dev/uncounted-classes: nic, apportion.dev/site-classes: h100}}}`:  false,
+			`{metadata: {annotations: {apportion.dev/uncounted-classes: h100, apportion.dev/site-classes: h100}}}`: true,
 		},
 		"deviceclasses.gpu.apportion.dev": {
 			`{spec: {}}`:                         false,

@@ -21,6 +21,9 @@ spec:
     # The namespace, pod and container of an overrun are the workload's, not the plugin's.
     - port: metrics
       honorLabels: true
+      {{- if include "apportion.pluginNeedsToken" $ }}
+      {{- include "apportion.tokenAuthorization" $ | nindent 6 }}
+      {{- end }}
       relabelings:
         - sourceLabels: [__meta_kubernetes_pod_node_name]
           targetLabel: node

@@ -53,6 +53,7 @@ spec:
             - --configuration-name={{ $name }}
             - --certificate-lifetime={{ .Values.webhook.certificateLifetime }}
             {{- end }}
+            {{- include "apportion.fillTokenArgs" . | nindent 12 }}
             - --translate=true
             {{- if .Values.memoryQuota.enabled }}
             - --memory-quota=true
