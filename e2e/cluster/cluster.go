@@ -84,12 +84,14 @@ const DefaultNodes = "node-a=h100-sxm5-80gb:8,node-b=a100-sxm4-40gb:2"
 
 // Cluster is a running cluster, or one that is being started or stopped.
 type Cluster struct {
-	dir          string
-	state        state
-	snapshotter  string
-	controlPlane machine
-	nodes        []*Node
-	log          io.Writer
+	// hasOtherSource is true once the driver of another checkout, such as an old release, was installed.
+	hasOtherSource bool
+	dir            string
+	state          state
+	snapshotter    string
+	controlPlane   machine
+	nodes          []*Node
+	log            io.Writer
 }
 
 // state is what a cluster's folder says about it. It is written before anything is

@@ -15,6 +15,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/version"
 
 	"apportion.dev/apportion/build/image"
 	"apportion.dev/apportion/e2e/chart"
@@ -51,6 +52,11 @@ func (c *Cluster) InstallDriverFrom(ctx context.Context, source, tar string, val
 		return err
 	}
 	merged := loader.MergeMaps(c.driverValues(digest), values)
+	// The chart is rendered without a cluster, so it gets the answer that Helm's look at a new one gives.
+	c.hasOtherSource = c.hasOtherSource || source != c.state.SourceDir
+	if !c.hasOtherSource && version.MustParse(c.state.Kubernetes).AtLeast(version.MajorMinor(1, 36)) {
+		merged = loader.MergeMaps(map[string]any{"pluginReadsAllPods": "never"}, merged)
+	}
 	manifests, err := driverManifests(source, c.state.Kubernetes, merged)
 	if err != nil {
 		return err

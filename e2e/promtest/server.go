@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -23,7 +24,7 @@ import (
 	"apportion.dev/apportion/pkg/util/child"
 )
 
-// Options say what to run. All fields must be set.
+// Options say what to run. All fields but Job must be set.
 type Options struct {
 	// Binary is the path of the program.
 	Binary string
@@ -33,6 +34,8 @@ type Options struct {
 	Interval time.Duration
 	// Targets are the hosts and ports to scrape, all of one job; the path is /metrics.
 	Targets []string
+	// Job has further fields of the scrape config.
+	Job map[string]any
 }
 
 // Server is a Prometheus that runs until Stop.
@@ -129,12 +132,16 @@ func (s *Server) Stop() error {
 // configuration says what Prometheus scrapes.
 func configuration(o Options) ([]byte, error) {
 	interval := fmt.Sprintf("%dms", o.Interval.Milliseconds())
-	return yaml.Marshal(map[string]any{
-		"global": map[string]any{"scrape_interval": interval, "scrape_timeout": interval},
-		"scrape_configs": []any{map[string]any{
-			"job_name":       "test",
-			"honor_labels":   true, // keeps the pod of a series, as a ServiceMonitor of the chart does
-			"static_configs": []any{map[string]any{"targets": o.Targets}},
-		}},
-	})
+	job := map[string]any{
+		"job_name":       "test",
+		"honor_labels":   true, // keeps the pod of a series, as a ServiceMonitor of the chart does
+		"static_configs": []any{map[string]any{"targets": o.Targets}},
+	}
+	maps.Copy(job, o.Job)
+	return yaml.Marshal(map[string]any{"global": map[string]any{"scrape_interval": interval, "scrape_timeout": interval}, "scrape_configs": []any{job}})
+}
+
+// Sending is an [Options.Job] that sends a bearer token.
+func Sending(token string) map[string]any {
+	return map[string]any{"authorization": map[string]any{"credentials": token}}
 }

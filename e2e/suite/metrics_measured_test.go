@@ -70,9 +70,17 @@ func measure(t *testing.T, s *space, nodeNames ...string) *measured {
 		address := net.JoinHostPort(exporterPod(t, name).Status.PodIP, strconv.Itoa(exporterPort))
 		m.addresses[name] = address
 		targets = append(targets, address)
+		waitFor(t, "the exporter of "+name+" has the token", func(ctx context.Context) (bool, error) {
+			text, err := theCluster.Scrape(ctx, exporterPod(t, name).Name, strconv.Itoa(exporterPort))
+			return strings.Contains(text, "apportion_namespace_energy_joules_total"), err
+		})
+	}
+	token, err := theCluster.MetricsToken(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
 	m.prometheus, err = promtest.Start(t.Context(), promtest.Options{
-		Binary: binary, Dir: t.TempDir(), Interval: scrapeInterval, Targets: targets,
+		Binary: binary, Dir: t.TempDir(), Interval: scrapeInterval, Targets: targets, Job: promtest.Sending(token),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -143,7 +143,9 @@ func query(r shell.Rig) {
 	binary, err := cluster.BuildPrometheus(r.Context(), cluster.Options{})
 	r.Must(err)
 	exporter := r.Await(`^[\d.]+$`, "kubectl get pods -A -l app.kubernetes.io/component=exporter --field-selector=spec.nodeName=a -o jsonpath={..status.podIP}")
-	prometheus, err := promtest.Start(r.Context(), promtest.Options{Binary: binary, Dir: r.TempDir(), Interval: 2 * time.Second, Targets: []string{exporter + ":9400"}})
+	token, err := r.Cluster.MetricsToken(r.Context())
+	r.Must(err)
+	prometheus, err := promtest.Start(r.Context(), promtest.Options{Binary: binary, Dir: r.TempDir(), Interval: 2 * time.Second, Targets: []string{exporter + ":9400"}, Job: promtest.Sending(token)})
 	r.Must(err)
 	defer func() { r.Must(prometheus.Stop()) }()
 	await := func(expression string, want float64) {

@@ -60,7 +60,7 @@ func (r rig) wantCharged(pod, uuid string, part float64, meanwhile func()) {
 	exporter := r.Await(`pod/(\S+)`, "kubectl get pods -n apportion-system -o name -l app.kubernetes.io/component=exporter --field-selector=spec.nodeName=vm")
 	read := func() float64 {
 		seconds, err := strconv.ParseFloat(r.Await(`apportion_allocated_gpu_seconds_total\{.*`+uuid+`.*[{,]pod="`+pod+`".*\} (\S+)`,
-			"kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+exporter+":9400/proxy/metrics"), 64)
+			"scrape "+exporter+" 9400"), 64)
 		r.Must(err)
 		return seconds
 	}

@@ -34,6 +34,7 @@ func (r *release) followGit(t *testing.T, git tool) {
 	r.hold(t)
 	daemonSet := []string{"get", "daemonset", "apportion-kubelet-plugin", "--namespace", namespace, "--output=jsonpath={.metadata.uid}"}
 	uid := r.kubectl(t, daemonSet...)
+	token := r.token(t)
 	// Each value is set by one manager, and removed under the other.
 	for _, commit := range []struct {
 		values           []string
@@ -46,6 +47,9 @@ func (r *release) followGit(t *testing.T, git tool) {
 		{[]string{withOperator}, "1 1", "default"},
 	} {
 		git.sync(t, commit.values...)
+		if r.token(t) != token {
+			t.Error("a sync has changed the scrapers' token")
+		}
 		r.awaitOutput(t, commit.fleets, "get", "gpufleets", "--output=jsonpath={.items[*].metadata.name}")
 		r.awaitOutput(t, commit.replicas, "get", "nodes", `--output=jsonpath={.items[*].metadata.labels.nvidia\.com/gpu\.replicas}`)
 		maxShares := map[bool]string{true: "8"}[slices.Contains(commit.values, "sharing.maxShares=8")]

@@ -31,7 +31,7 @@ func TestWhoUsesWhatTheyHold(t *testing.T) {
 	}
 
 	pod := r.Do("kubectl get pods -A -l app.kubernetes.io/component=exporter -o jsonpath={.items[0].metadata.name}")
-	metrics := r.Await(`(?s)^(?:.*\napportion_share_memory_used_bytes[^\n]*e\+09){3}.*`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod+":9400/proxy/metrics")
+	metrics := r.Await(`(?s)^(?:.*\napportion_share_memory_used_bytes[^\n]*e\+09){3}.*`, "scrape "+pod+" 9400")
 	r.Step("the guide's queries", func(r shell.Rig) { rightSizes(r, metrics) })
 
 	r.Step("the share and the partition are idle", func(r shell.Rig) {

@@ -15,7 +15,7 @@ import (
 // scrape prints the metrics of the only exporter.
 func scrape(r shell.Rig) string {
 	pod := r.Await(`^\S+$`, "kubectl get pods -n "+cluster.DriverNamespace+" -l app.kubernetes.io/component=exporter -o jsonpath={.items[*].metadata.name}")
-	return "kubectl get --raw /api/v1/namespaces/" + cluster.DriverNamespace + "/pods/" + pod + ":9400/proxy/metrics"
+	return "scrape " + pod + " 9400"
 }
 
 // sum adds up the series whose names and labels begin with a pattern.

@@ -53,7 +53,7 @@ func wantCharged(r shell.Rig) {
 
 	var held, free float64
 	r.Must(cluster.Eventually(r.Context(), "the pods are charged for a quarter of the node's time", func(context.Context) (bool, error) {
-		metrics, err := r.Try("kubectl get --raw /api/v1/namespaces/apportion-system/pods/" + exporter + ":9400/proxy/metrics")
+		metrics, err := r.Try("scrape " + exporter + " 9400")
 		if err != nil {
 			return false, err
 		}

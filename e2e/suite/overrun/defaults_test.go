@@ -28,7 +28,7 @@ func TestWithDefaultValues(t *testing.T) {
 
 	r.Step("the check sees a process killed", func(r shell.Rig) {
 		r.Await(`overrun +pass`, "apportion check --timeout 3m")
-		r.Await(`apportion_overrun_kills_total\{result="success"\} 1\n`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod("kubelet-plugin")+":8080/proxy/metrics")
+		r.Await(`apportion_overrun_kills_total\{result="success"\} 1\n`, "scrape "+pod("kubelet-plugin")+" 8080")
 	})
 
 	r.Step("the plugin's log says what was killed and why", func(r shell.Rig) {
@@ -52,7 +52,7 @@ func TestWithDefaultValues(t *testing.T) {
 	r.Step("a pod that waits for a volume is billed", func(r shell.Rig) {
 		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: waits, namespace: default}, spec: {volumes: [{name: missing, configMap: {name: missing}}],
 			containers: [{name: main, image: %q, volumeMounts: [{name: missing, mountPath: /missing}], resources: {limits: {nvidia.com/gpu: 1}}}]}}`, cluster.BusyboxImage)
-		r.Await(`apportion_allocated_gpu_seconds_total\{.*[{,]pod="waits".*\} [1-9]`, "kubectl get --raw /api/v1/namespaces/apportion-system/pods/"+pod("exporter")+":9400/proxy/metrics")
+		r.Await(`apportion_allocated_gpu_seconds_total\{.*[{,]pod="waits".*\} [1-9]`, "scrape "+pod("exporter")+" 9400")
 		r.Do("kubectl delete pod waits")
 	})
 

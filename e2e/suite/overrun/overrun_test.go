@@ -4,11 +4,7 @@ package overrun
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -265,12 +261,12 @@ func (r *rig) wantMetric(end string) {
 	r.t.Helper()
 	plugin, err := r.cluster.Node(nodeName).PluginPod(r.t.Context(), r.client)
 	r.must(err)
-	direct := http.Client{Transport: &http.Transport{}, Timeout: time.Minute} // No proxy knows the pod.
-	response, err := direct.Get("http://" + net.JoinHostPort(plugin.Status.PodIP, "8080") + "/metrics")
-	r.must(err)
-	text, err := io.ReadAll(response.Body)
-	r.must(errors.Join(err, response.Body.Close()))
-	series := slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool { return !strings.HasPrefix(line, "apportion_memory_overrun_bytes") })
+	var series []string
+	r.must(cluster.Eventually(r.t.Context(), "the plugin has the token", func(ctx context.Context) (bool, error) {
+		text, err := r.cluster.Scrape(ctx, plugin.Name, "8080")
+		series = slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.HasPrefix(line, "apportion_memory_overrun_bytes") })
+		return len(series) == 0 || strings.Contains(series[0], "pod="), err
+	}))
 	if len(series) != 1 || !strings.HasSuffix(series[0], end) {
 		r.t.Errorf("the series are %q, want one that ends in %s", series, end)
 	}

@@ -174,7 +174,7 @@ func (p platform) checkNode(t *testing.T, node, root string) {
 	}
 	exporter := p.kubectl(t, "get", "pods", "--namespace", cluster.DriverNamespace, "--selector=app.kubernetes.io/component=exporter",
 		"--field-selector=spec.nodeName="+node, "--output=jsonpath={.items[0].metadata.name}")
-	p.await(t, `DCGM_FI_DEV_GPU_TEMP{`, "get", "--raw", "/api/v1/namespaces/"+cluster.DriverNamespace+"/pods/"+exporter+":9400/proxy/metrics")
+	p.await(t, `DCGM_FI_DEV_GPU_TEMP{`, "get", "--raw", "/api/v1/namespaces/"+cluster.DriverNamespace+"/pods/"+exporter+":9400/proxy/metrics?anonymous=true")
 }
 
 func (p platform) checkWebhook(t *testing.T, port string) {

@@ -146,7 +146,7 @@ func (r rig) condition(pod, name, field string) string {
 // metrics is the command that scrapes the exporter.
 func (r rig) metrics() string {
 	pod := r.Do("kubectl get pods -A -l app.kubernetes.io/component=exporter -o jsonpath={.items[0].metadata.name}")
-	return "kubectl get --raw /api/v1/namespaces/apportion-system/pods/" + pod + ":9400/proxy/metrics"
+	return "scrape " + pod + " 9400"
 }
 
 // A cgroup answers EPERM for a device that it denies. One that it allows has no module here.

@@ -118,7 +118,13 @@ func BenchmarkBurstUnderQuotas(b *testing.B) {
 // created 500 pods whose reviews all hang. Run it with -benchtime=1x.
 func BenchmarkHangingQuotaWebhook(b *testing.B) {
 	p := startTeam(b)
-	hanging := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	// Three readiness probes of five seconds fail, after which the Service has no endpoint.
+	unready := sync.OnceValue(func() time.Time { return time.Now().Add(20 * time.Second) })
+	hanging := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if time.Now().After(unready()) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
 		if _, err := io.Copy(io.Discard, r.Body); err == nil {
 			<-r.Context().Done()
 		}

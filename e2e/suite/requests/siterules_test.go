@@ -135,3 +135,69 @@ func TestAScopedQuotaOfZeroForbidsTheSamePodsAsInKubernetes(t *testing.T) {
 		}
 	}
 }
+
+func TestAQuotaOnDevicesHoldsWhileTheWebhookIsDown(t *testing.T) {
+	p := startPlane(t, "{}")
+	p.schedule()
+	for class, driver := range map[string]string{"h100.example.com": "gpu.apportion.dev", "nic.example.com": "nic.example.com"} {
+		p.want("created", fmt.Sprintf(`{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: %s},
+			spec: {selectors: [{cel: {expression: "device.driver == '%s'"}}]}}`, class, driver), "create -f -")
+	}
+	const gpus, partitions = "--hard=requests.nvidia.com/gpu=9", "mig.apportion.dev.deviceclass.resource.k8s.io/devices=9"
+	for namespace, quota := range map[string]string{
+		"free": "--hard=pods=9", "limited": gpus, "counted": gpus + "," + partitions, "scoped": gpus + " --scopes=Terminating", "exempt": gpus,
+	} {
+		p.createNamespace(namespace)
+		p.want("created", "", "create quota q -n "+namespace+" "+quota)
+		p.await(`"used"`, "", "get quota q -o json -n "+namespace)
+	}
+	p.want("labeled", "", "label namespace exempt apportion.dev/site-rules=ignore")
+	p.await("add the key", claimText("a", "h100.example.com"), tryIn("limited"))
+
+	p.stopWebhook()
+	const refused = `failed calling webhook "uncounted-claims`
+	p.await(refused, claimText("a", "h100.example.com"), tryIn("limited"))
+	withNIC := strings.Replace(claimText("a", "gpu.apportion.dev"), "requests: [", "requests: [{name: nic, exactly: {deviceClassName: nic.example.com}}, ", 1)
+	forged := strings.Replace(claimText("a", "mig.apportion.dev"), "{name: a}", `{name: a, annotations: {apportion.dev/uncounted-classes: ""}}`, 1)
+	fallback := strings.Replace(claimText("a", "mig.apportion.dev"), "exactly: {deviceClassName: mig.apportion.dev}", "firstAvailable: [{name: b, deviceClassName: mig.apportion.dev}]", 1)
+	for _, test := range []struct{ namespace, claim, want string }{
+		{"limited", claimText("a", "mig.apportion.dev"), refused},
+		{"limited", forged, refused},
+		{"limited", fallback, refused},
+		{"limited", claimText("a", "gpu.apportion.dev"), wasCreated},
+		{"limited", claimText("a", "nic.example.com"), wasCreated},
+		{"limited", withNIC, wasCreated},
+		{"counted", claimText("a", "mig.apportion.dev"), wasCreated},
+		{"free", claimText("a", "mig.apportion.dev"), wasCreated},
+		{"free", claimText("a", "h100.example.com"), wasCreated},
+		{"scoped", claimText("a", "mig.apportion.dev"), wasCreated},
+		{"exempt", claimText("a", "mig.apportion.dev"), wasCreated},
+	} {
+		p.want(test.want, test.claim, tryIn(test.namespace))
+	}
+}
+
+func TestAQuotaOnMemoryNeedsTheLabel(t *testing.T) {
+	p := startPlane(t, "{memoryQuota: {enabled: true, largestGPU: 80Gi}}")
+	const create = "create quota m --hard=limits.apportion.dev/gpu-memory=1Gi"
+	p.want("denied the request: .*kubectl label namespace default --overwrite apportion.dev/memory-quota=true", "", create)
+	p.want("labeled", "", "label namespace default --overwrite apportion.dev/memory-quota=true")
+	p.want("created", "", create)
+
+	p.want("unlabeled", "", "label namespace default apportion.dev/memory-quota-")
+	p.want("patched", "", `patch quota m -p {"spec":{"hard":{"limits.apportion.dev/gpu-memory":"2Gi"}}}`)
+	p.want("deleted", "", "delete quota m")
+}
+
+func TestTheGPUOperatorCannotDeleteTheLabelsThatKeepItsDevicePluginOff(t *testing.T) {
+	p := startPlane(t, "{}")
+	const plugin, manager, account = "nvidia.com/gpu.deploy.device-plugin", "nvidia.com/gpu.deploy.mig-manager", "system:serviceaccount:nvidia:gpu-operator"
+	p.want("created", "", "create clusterrolebinding gpu-operator --clusterrole=cluster-admin --user="+account)
+	p.addNode("ours", map[string]string{plugin: "false", manager: "off-for-claims", "other": "a"})
+	p.addNode("theirs", map[string]string{plugin: "true", manager: "true"})
+	remove := " " + plugin + "- " + manager + "- other- -o jsonpath={.metadata.labels}"
+
+	p.await(`^{"`+plugin+`":"false","`+manager+`":"off-for-claims"}$`, "", "label --dry-run=server --as="+account+" node ours"+remove)
+	p.want(`^$`, "", "label --as="+account+" node theirs"+remove)
+	p.want(`^$`, "", "label node ours"+remove)
+}
