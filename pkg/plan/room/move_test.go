@@ -70,6 +70,11 @@ func TestMoves(t *testing.T) {
 			name: "one follows the other by affinity", nodes: nodesWith(1, 1), urgent: needsGPU, want: "a: server>b client>b",
 			pods: pods{{Name: "client", Wants: share("10Gi"), Edit: beside("server")}, {Name: "server", Wants: share("10Gi"), Labels: app("server")}, anchor("x", "b", "10Gi", 0)},
 		},
+		{
+			name: "a budget of one allows two moves in turn", nodes: nodesWith(1, 1), urgent: needsGPU, want: "a: web1>b web2>b",
+			pods:    pods{{Name: "web1", Wants: share("10Gi"), Labels: app("web")}, {Name: "web2", Wants: share("10Gi"), Labels: app("web")}, anchor("x", "b", "10Gi", 0)},
+			budgets: []plantest.Budget{{Name: "web", Labels: app("web"), Allowed: 1}},
+		},
 		{name: "a full cluster", nodes: nodesWith(1, 1), urgent: needsGPU, pods: pods{{Name: "x", Wants: oneGPU}, {Name: "y", Node: "b", Wants: oneGPU}}, want: "NoPlace a x"},
 		{name: "a terminating pod makes room", pods: pods{{Name: "x", Wants: oneGPU, Terminating: true}}, urgent: needsGPU, want: "Ending a"},
 	})
