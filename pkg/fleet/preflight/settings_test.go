@@ -81,7 +81,7 @@ func TestManyHarmlessPodsDoNotHideOneThatWillBeRejected(t *testing.T) {
 - {kind: Pod, metadata: {name: speech}, spec: {containers: [{name: c, resources: {limits: {nvidia.com/gpumem-percentage: 50}}}]}}`
 	for i := range 10 {
 		objects += fmt.Sprintf(`
-- {kind: Pod, metadata: {name: embed-%d, annotations: {hami.io/gpu-scheduler-policy: binpack}}, spec: {containers: [{name: c, resources: {limits: {nvidia.com/gpumem: 3000}}}]}}`, i)
+- {kind: Pod, metadata: {name: embed-%d, annotations: {hami.io/gpu-scheduler-policy: spread}}, spec: {containers: [{name: c, resources: {limits: {nvidia.com/gpumem: 3000}}}]}}`, i)
 	}
 	wantSaid(t, HAMi, objects, "[Pod speech]", "nvidia.com/gpumem-percentage", "hami.io/gpu-scheduler-policy")
 }

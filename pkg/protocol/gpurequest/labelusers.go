@@ -58,7 +58,7 @@ func (u *LabelUsers) AddPod(pod *corev1.Pod) {
 		for name, amount := range c.Resources.Limits {
 			switch {
 			case amount.IsZero():
-			case u.settings.HAMi && IsHAMi(name):
+			case u.settings.HAMi && IsHAMi(name), isCount.MatchString(string(name)) && len(u.settings.modelKeys(pod)) > 0:
 				u.withClaims.Insert(pod.Namespace)
 			case isCount.MatchString(string(name)) || string(name) == u.settings.Resource:
 				u.withCounts.Insert(pod.Namespace)
