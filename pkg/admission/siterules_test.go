@@ -174,31 +174,43 @@ func TestLoadDoesNotGetAPodPastTheCheckOfQuotas(t *testing.T) {
 	}
 }
 
-func TestAPodThatJoinsAClaimStaysWithinItsQuota(t *testing.T) {
-	const quota = `{metadata: {namespace: team, name: %s}, status: {used: {%s}}, spec: {hard: {limits.apportion.dev/gpu-memory: 40Gi},
+func TestAPodJoinsOnlyTheClaimsOfItsOwnScope(t *testing.T) {
+	const quota = `{metadata: {namespace: team, name: %s}, spec: {hard: {limits.apportion.dev/gpu-memory: 400Gi},
   scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: %s, values: [borrowed]}]}}}`
-	const used = "limits.apportion.dev/gpu-memory: "
+	const (
+		enforced = `apportion.dev/memory-quota: "true"`
+		owner    = "{spec: " + shareOf + ", metadata: {namespace: team, name: %s, ownerReferences: [{kind: Pod, name: %s, uid: %[3]s, controller: true}]}}"
+		reserved = "{spec: " + shareOf + ", metadata: {namespace: team, name: %s}, status: {reservedFor: [{resource: pods, name: %s, uid: %[3]s}]}}"
+	)
 
-	// Each claim has 10Gi, and the quota for borrowing is full.
-	for name, test := range map[string]struct{ guarantee, class, claims, want string }{
-		"an owned pod above its guarantee": {used + "31Gi", "", "borrower", "exceeded quota: guarantee, .*=10Gi, used: 31Gi.*with priorityClassName: borrowed"},
-		"an owned pod that fits":           {used + "30Gi", "", "borrower", ""},
-		"one claim that is named twice":    {used + "30Gi", "", "borrower borrower", ""},
-		"two claims":                       {used + "30Gi", "", "borrower other-borrower", "=20Gi, used: 30Gi"},
-		"a borrower joins a borrower":      {used + "40Gi", "borrowed", "borrower", ""},
-		"an owned pod joins an owned pod":  {used + "40Gi", "", "server", ""},
-		"a borrower joins an owned pod":    {used + "40Gi", "borrowed", "server", "exceeded quota: borrowing, .*without a priorityClassName"},
-		"a quota that is not enforced":     {"", "", "borrower other-borrower", ""},
+	// Both quotas have room for every claim.
+	for name, test := range map[string]struct{ label, class, claims, want string }{
+		"an owned pod joins a borrower":       {enforced, "", "of-borrower", "claim of-borrower .*pod borrower.*with priorityClassName: borrowed"},
+		"a borrower joins an owned pod":       {enforced, "borrowed", "of-server", "without a priorityClassName"},
+		"a claim that a borrower reserved":    {enforced, "", "for-borrower", "with priorityClassName: borrowed"},
+		"claims of two scopes":                {enforced, "", "of-server of-borrower", "a claim of its own"},
+		"a borrower joins a borrower":         {enforced, "borrowed", "of-borrower for-borrower", ""},
+		"another class in the same scope":     {enforced, "high", "of-server", ""},
+		"a claim without pods":                {enforced, "borrowed", "gpu", ""},
+		"a claim whose pod is gone":           {enforced, "borrowed", "for-gone", ""},
+		"a borrower's claim of other devices": {enforced, "", "network", ""},
+		"quotas that are not enforced":        {"", "", "of-borrower", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, `{"largestGPU": "80Gi"}`, "")
+			s := newSite(t, `{"largestGPU": "80Gi"}`, test.label)
 			s.rules.memory = newQuotas(s.api, s.translator)
-			s.must(s.api.Tracker().Add(fromYAML[corev1.ResourceQuota](t, quota, "guarantee", test.guarantee, "NotIn")))
-			s.must(s.api.Tracker().Add(fromYAML[corev1.ResourceQuota](t, quota, "borrowing", used+"40Gi", "In")))
-			for pod, class := range map[string]string{"borrower": "borrowed", "other-borrower": "borrowed", "server": ""} {
-				s.must(s.api.Tracker().Add(fromYAML[corev1.Pod](t, "{metadata: {namespace: team, name: %s, uid: %[1]s}, spec: {priorityClassName: %q}}", pod, class)))
-				s.must(s.api.Tracker().Add(fromYAML[resourceapi.ResourceClaim](t,
-					"{spec: "+shareOf+", metadata: {namespace: team, name: %s, ownerReferences: [{kind: Pod, name: %[2]s, uid: %[2]s, controller: true}]}}", 10, pod)))
+			claim := func(text string, values ...any) runtime.Object {
+				return fromYAML[resourceapi.ResourceClaim](t, text, values...)
+			}
+			for _, object := range []runtime.Object{
+				fromYAML[corev1.ResourceQuota](t, quota, "guarantee", "NotIn"), fromYAML[corev1.ResourceQuota](t, quota, "borrowing", "In"),
+				fromYAML[corev1.Pod](t, "{metadata: {namespace: team, name: borrower, uid: borrower}, spec: {priorityClassName: borrowed}}"),
+				fromYAML[corev1.Pod](t, "{metadata: {namespace: team, name: server, uid: server}}"),
+				claim(owner, 10, "of-borrower", "borrower"), claim(owner, 10, "of-server", "server"),
+				claim(reserved, 10, "for-borrower", "borrower"), claim(reserved, 10, "for-gone", "gone"),
+				claim("{%s, metadata: {namespace: team, name: network}, status: {reservedFor: [{resource: pods, name: borrower, uid: borrower}]}}", claimOfClass("nic.example.com")),
+			} {
+				s.must(s.api.Tracker().Add(object))
 			}
 
 			var entries []string

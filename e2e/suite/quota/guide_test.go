@@ -49,7 +49,7 @@ func TestTheGuide(t *testing.T) {
 	r.Step("scopes lift the need for keys only if they cover every pod", classRule)
 	r.Step("a member is told the right quota", memberAndScopes)
 	r.Step("a guarantee under a ceiling", guaranteeUnderCeiling)
-	r.Step("a pod joins a borrower's claim only within its guarantee", joinedClaim)
+	r.Step("only a borrower joins a borrower's claim", joinedClaim)
 }
 
 func newReader(r shell.Rig) *reader {

@@ -128,7 +128,7 @@ func guaranteeUnderCeiling(r shell.Rig) {
 func joinedClaim(r shell.Rig) {
 	deletePods := createTeam(r, "join")
 	defer deletePods()
-	setScopedQuota(r, "join", "guarantee", "NotIn", "borrowed", "10Gi")
+	setScopedQuota(r, "join", "guarantee", "NotIn", "borrowed", "20Gi")
 	setScopedQuota(r, "join", "borrowing", "In", "borrowed", "40Gi")
 	pods{namespace: "join", name: "borrow", count: 1, class: "borrowed", limit: share + "20Gi"}.create(r)
 	awaitPods(r, "join", "borrow", 1)
@@ -138,15 +138,11 @@ func joinedClaim(r shell.Rig) {
 		resourceClaims: [{name: gpu, resourceClaimName: %s}],
 		containers: [{name: main, image: %q, command: [sleep, 1d], resources: {claims: [{name: gpu}]}}]}}`, claim, cluster.BusyboxImage)
 	if err := r.Cluster.Apply(r.Context(), []byte(joiner)); err == nil || !strings.Contains(err.Error(), "admitted with priorityClassName: borrowed") {
-		r.Fatalf("the claim is larger than the guarantee, but: %v", err)
+		r.Fatalf("the claim belongs to a borrower, but: %v", err)
 	}
 
-	setScopedQuota(r, "join", "guarantee", "NotIn", "borrowed", "20Gi")
-	r.Apply("%s", joiner)
+	r.Apply("%s", strings.Replace(joiner, "spec: {", "spec: {priorityClassName: borrowed, ", 1))
 	awaitPods(r, "join", "own", 1)
-	awaitUseOf(r, "join", "guarantee", "20Gi")
-	awaitUseOf(r, "join", "borrowing", "20Gi")
-
-	r.Do("kubectl delete pod own -n join")
 	awaitUseOf(r, "join", "guarantee", "0")
+	awaitUseOf(r, "join", "borrowing", "20Gi")
 }

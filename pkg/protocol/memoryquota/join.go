@@ -2,9 +2,7 @@ package memoryquota
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -14,56 +12,46 @@ import (
 
 // Joining is a new pod's use of stored claims. It needs no allocation, so no other check would see it.
 type Joining struct {
-	Installation *gpurequest.Installation
-	// Quotas are those of the namespace. Only their status says what is in use.
+	// Quotas are those of the namespace for which [RefusesJoins] is true.
 	Quotas []corev1.ResourceQuota
-	// Claims has each claim once, and Classes are those of their pods.
+	// Claims are those of our GPUs, and Classes are those of their pods.
 	Claims  []*resourceapi.ResourceClaim
 	Classes PriorityClasses
 }
 
-// RefusesJoins reports whether a quota can refuse a pod for its stored claims. One without a scope counts
-// those already, and one that shows no use is not enforced.
+// RefusesJoins reports whether a quota can refuse a pod for its stored claims. One without a scope counts those already.
 func RefusesJoins(quota corev1.ResourceQuota) bool {
-	_, enforced := quota.Status.Used[Key]
-	return enforced && Limits(&quota) && gpurequest.IsScoped(quota.Spec)
+	return Limits(&quota) && gpurequest.IsScoped(quota.Spec)
 }
 
-// Refusal is empty unless the claims would take a quota of a priority class above its limit.
+// Refusal is empty unless a pod of another scope owns or has reserved one of the claims. Such a claim
+// would count against a second quota, and nothing could check in time whether that has room.
 func (j Joining) Refusal(priorityClass string) string {
-	err := j.check(priorityClass)
-	if err == nil {
+	claim, pod := j.firstOutside(priorityClass)
+	if claim == nil {
 		return ""
 	}
 
-	refusal := fmt.Sprintf("the pod names a claim that would then count against the pod's quota too: %v", err)
-	for _, other := range slices.Sorted(maps.Values(j.Classes)) {
-		if other != "" && j.check(other) == nil {
-			return refusal + ". It would be admitted with priorityClassName: " + other
-		}
+	refusal := fmt.Sprintf("the claim %s belongs to the pod %s, which counts against another quota on GPU memory. ", claim.Name, pod.Name)
+	class := j.Classes[pod.UID]
+	if other, _ := j.firstOutside(class); other != nil {
+		return refusal + "Give the new pod a claim of its own"
 	}
-	if j.check("") == nil {
-		return refusal + ". It would be admitted without a priorityClassName"
+	if class == "" {
+		return refusal + "The new pod would be admitted without a priorityClassName"
 	}
-	return refusal
+	return refusal + "The new pod would be admitted with priorityClassName: " + class
 }
 
-func (j Joining) check(priorityClass string) error {
-	for _, quota := range j.Quotas {
-		if !RefusesJoins(quota) || !covers(&quota, priorityClass) {
-			continue
-		}
-
-		a := Open(j.Installation, Uncounted(&quota), nil, nil, time.Time{})
-		var added cost
-		for _, claim := range j.Claims {
-			if !a.CoversClaim(claim, j.Classes) {
-				added = added.plus(1, a.prices.of(claim))
+// firstOutside finds a pod of the claims that other quotas count than those which count the priority class.
+func (j Joining) firstOutside(priorityClass string) (*resourceapi.ResourceClaim, PodReference) {
+	for _, claim := range j.Claims {
+		for _, pod := range PodsOf(claim) {
+			class, exists := j.Classes[pod.UID]
+			if exists && slices.ContainsFunc(j.Quotas, func(quota corev1.ResourceQuota) bool { return covers(&quota, class) != covers(&quota, priorityClass) }) {
+				return claim, pod
 			}
 		}
-		if err := a.refusal(added, bytesOf(quota.Status.Used[Key], mostHard), true); err != nil {
-			return err
-		}
 	}
-	return nil
+	return nil, PodReference{}
 }
