@@ -2,6 +2,7 @@ package requests
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -90,6 +91,13 @@ func budgets(p plane) {
 	} {
 		p.dryRun("^keys="+test.want+"$", fmt.Sprintf(budget, test.namespace, test.spec), keys)
 	}
+
+	// A budget that has the expression is stored as it is written, so a second manager finds no conflict.
+	complete := fmt.Sprintf(budget, "team", "selector: {matchLabels: {app: a}, matchExpressions: [{key: "+borrowed+", operator: DoesNotExist}]}")
+	for _, manager := range []string{"one", "two"} {
+		p.want("serverside-applied", complete, "apply --server-side -f - --field-manager="+manager)
+	}
+	p.want("^$", complete, "diff --server-side -f -")
 }
 
 func nodePools(p plane) {
@@ -115,4 +123,16 @@ func nodePools(p plane) {
 		p.dryRun(test.want, podIn("team", "", test.spec), selector)
 	}
 	p.dryRun(anywhere, podIn("default", "", oneGPU), selector)
+
+	p.want("created", `{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: h100.example.com},
+		spec: {extendedResourceName: example.com/h100, selectors: [{cel: {expression: "device.driver == 'gpu.apportion.dev'"}}]}}`, "create -f -")
+	p.want("created", "", "create priorityclass pool-h100 --value=0")
+	for _, test := range []struct{ spec, want string }{
+		{asking("containers", "limits: {example.com/h100: 1}"), inPool},
+		{asking("containers", "limits: {deviceclass.resource.kubernetes.io/h100.example.com: 1}"), inPool},
+		{asking("containers", "limits: {example.com/fuse: 1}"), anywhere},
+		{"priorityClassName: pool-h100, " + oneGPU, strings.Replace(inPool, "small", "h100", 1)},
+	} {
+		p.dryRun(test.want, podIn("team", "", test.spec), selector)
+	}
 }
