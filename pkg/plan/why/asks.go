@@ -42,6 +42,12 @@ type Choice struct {
 	Constraints []diagnosis.Constraint                          `json:"constraints,omitempty"`
 	AdminAccess bool                                            `json:"adminAccess,omitempty"`
 
+	// Models are those that the pod names in its annotations, such as "L4 or T4".
+	Models string `json:"models,omitempty"`
+
+	// named decide which products are among Models. If none is, existing are the products that there are.
+	named    []gpurequest.Models
+	existing []string
 	// shareable says that all the devices that it selects in the cluster allow several allocations.
 	shareable bool
 	// partitionSize is the size in bytes with which it requests a partition in limits, or else 0.
@@ -85,6 +91,7 @@ func asksOf(requests []diagnosis.Request) (asks []Ask) {
 
 func choiceOf(a diagnosis.Alternative) Choice {
 	c := Choice{Count: a.Count, Class: a.Class, Capacity: a.Capacity, Constraints: a.Constraints, AdminAccess: a.AdminAccess, offers: offersOf(a)}
+	a.Selectors = slices.DeleteFunc(slices.Clone(a.Selectors), c.takeModels)
 	for _, selector := range a.Selectors {
 		_, amount, _ := strings.Cut(gpurequest.PartitionAmount(selector), ": ")
 		if size, err := resource.ParseQuantity(amount); err == nil {
@@ -97,6 +104,11 @@ func choiceOf(a diagnosis.Alternative) Choice {
 	if len(selected) == 0 {
 		c.Selectors = a.Selectors
 		c.classify(refused)
+		if all := modelsWith(a, allocator.NotSelected, allocator.SelectorError, allocator.OtherClass); c.named != nil && !slices.ContainsFunc(all, func(m diagnosis.Model) bool { return m.Product != "" && c.allows(m.Product) }) {
+			for _, m := range all {
+				c.existing = appendNew(c.existing, productName(m.Product))
+			}
+		}
 		return c
 	}
 	c.classify(selected)
@@ -114,6 +126,20 @@ func choiceOf(a diagnosis.Alternative) Choice {
 	})
 	c.restrict(selected, others)
 	return c
+}
+
+// takeModels notes a selector that was generated from the pod's annotations, and reports whether it is one.
+func (c *Choice) takeModels(selector string) bool {
+	models, isGenerated := gpurequest.ModelsOf(selector)
+	if isGenerated {
+		c.named = append(c.named, models)
+		c.Models = strings.TrimPrefix(c.Models+", and "+models.String(), ", and ")
+	}
+	return isGenerated
+}
+
+func (c *Choice) allows(product string) bool {
+	return !slices.ContainsFunc(c.named, func(models gpurequest.Models) bool { return !models.Allow(product) })
 }
 
 // modelsWith lists the cluster's models first, and small ones before large ones.

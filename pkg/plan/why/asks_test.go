@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 func TestWhatAPodAsksFor(t *testing.T) {
@@ -115,5 +117,26 @@ func TestOnlyTheSharesOfOneRequestAreOfDifferentGPUs(t *testing.T) {
 		if got := c.diagnose().Text().Asks; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAPodThatNamesAModelIsToldOfTheOthers(t *testing.T) {
+	for models, want := range map[string][]string{
+		"H100":  {"one 10Gi share of a GPU (model H100).", "node-b has L4 GPUs, which are of another model", "!does not exist"},
+		"H1000": {"(model H1000, which does not exist here; the models are H100 80GB HBM3 and L4)", "!productName", "!not shared"},
+	} {
+		c := newCluster(t)
+		c.node("node-a", h100, "whole")
+		c.node("node-b", l4, "free")
+		pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "main"}}}}
+		pod.Annotations = map[string]string{"apportion.dev/gpu-model": models}
+		pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"apportion.dev/gpu-memory": resource.MustParse("10Gi")}
+		translated, err := gpurequest.Assumed(driver).Translate(pod, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.claim.Spec = translated.Template.Spec.Spec
+		c.claim.Spec.Devices.Requests[0].Exactly.DeviceClassName = driver // This cluster has no class for shares.
+		wantParts(t, c.diagnose().Line(), want...)
 	}
 }

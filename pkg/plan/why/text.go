@@ -52,6 +52,9 @@ func (a *Answer) text() Text {
 		t.Help = []Sentence{{Kind: HelpChange, Text: rolloutAdvice(a.deployment, a.Predecessor, "quota")}}
 	}
 	t.Help = append(t.Help, a.Borrow.borrowAdvice()...)
+	if a.kueue != "" && len(a.Nodes.Fit) == 0 {
+		t.Help = append(t.Help, Sentence{Kind: HelpNone, Text: a.kueue})
+	}
 	if a.Problem != "" || a.Unexamined {
 		return t
 	}
