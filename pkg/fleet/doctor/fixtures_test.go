@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ type apiServer struct {
 	t *testing.T
 	// objects are by resource, such as "pods".
 	objects map[string][]runtime.Object
-	// forbidden and missing are the last part of a path.
+	// forbidden and missing are the last part of a path. Spaces separate several that are missing.
 	forbidden, missing string
 	requests           int
 }
@@ -100,7 +101,7 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	if resource == s.missing {
+	if slices.Contains(strings.Fields(s.missing), resource) {
 		http.NotFound(w, r)
 		return
 	}

@@ -280,7 +280,7 @@ func TestHealthyPodsCostNoMoreRequests(t *testing.T) {
 		s.addHolder("team", fmt.Sprint("p", i), []string{"a", "b", "b", "b"}[min(i/100, 3)])
 	}
 
-	for node, most := range map[string]int{"": 52, "a": 30} {
+	for node, most := range map[string]int{"": 53, "a": 30} {
 		if s.check(node); s.requests > most {
 			t.Errorf("the check of %q makes %d requests, want at most %d", node, s.requests, most)
 		}

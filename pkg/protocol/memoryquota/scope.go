@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/protocol/nodepool"
 )
 
 // PriorityClasses has the priority class of each pod that exists. It is empty for a pod without a class.
@@ -100,4 +101,21 @@ func CoverEveryPod(quotas []corev1.ResourceQuota) bool {
 		}
 	}
 	return true
+}
+
+// Guarantees returns the bytes that a namespace's quotas guarantee in each node pool. Only quotas like those
+// of demo/teams count, because others may be ceilings. home is the namespace's own pool, and may be empty.
+func Guarantees(quotas []corev1.ResourceQuota, home string) map[string]int64 {
+	byPool := map[string]int64{}
+	for _, quota := range quotas {
+		scope, hard := gpurequest.PriorityScope(quota.Spec), bytesOf(quota.Spec.Hard[Key], mostGuaranteed)
+		switch {
+		case scope == nil || hard == 0 || covers(&quota, nodepool.Borrowed):
+		case scope.Operator == corev1.ScopeSelectorOpNotIn:
+			byPool[home] += hard
+		case len(scope.Values) == 1 && nodepool.OfClass(scope.Values[0], home) != home:
+			byPool[nodepool.OfClass(scope.Values[0], home)] += hard
+		}
+	}
+	return byPool
 }
