@@ -176,22 +176,26 @@ func (c ownDRA) request(instanceType, group string, name corev1.ResourceName, am
 	for _, amount := range amounts {
 		family, _, _ := strings.Cut(instanceType, ".")
 		pod := c.Pod(strings.ToLower(family+"-"+group+"-"+amount), "")
-		pod.Namespace = c.Name
 		pod.Spec.NodeSelector = map[string]string{corev1.LabelInstanceTypeStable: instanceType, "case": group}
 		pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{name: resource.MustParse(amount)}
-		converted, err := c.installation.Translate(pod, c.installation.CountsIn(nil))
-		c.Must(err)
-		if converted.Template == nil {
-			c.Fatalf("the request of pod %s was not converted", pod.Name)
-		}
-
-		template := converted.Template
-		template.TypeMeta = metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaimTemplate"}
-		manifest, err := json.Marshal(template)
-		c.Must(err)
-		c.Kubectl(string(manifest), "apply", "--server-side", "-f", "-")
-		c.Create(converted.Pod)
+		c.Create(converted(c.Space, c.installation, pod))
 	}
+}
+
+// converted returns a pod as the webhook converts it, and stores its template.
+func converted(s kwok.Space, in *gpurequest.Installation, pod *corev1.Pod) *corev1.Pod {
+	pod.Namespace = s.Name
+	result, err := in.Translate(pod, in.CountsIn(nil))
+	s.Must(err)
+	if result.Template == nil {
+		s.Fatalf("the request of pod %s was not converted", pod.Name)
+	}
+
+	result.Template.TypeMeta = metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaimTemplate"}
+	manifest, err := json.Marshal(result.Template)
+	s.Must(err)
+	s.Kubectl(string(manifest), "apply", "--server-side", "-f", "-")
+	return result.Pod
 }
 
 // untilBound starts the nodes that Karpenter launches, until so many pods are bound.

@@ -22,6 +22,7 @@ import (
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 const (
@@ -62,7 +63,7 @@ func TestProvisioner(t *testing.T) {
 		{"limits", limits}, {"killed", killed}, {"as kube-scheduler", asKubeScheduler}, {"consolidation", consolidation}, {"workloads", workloads},
 		{"an ordinary NodePool", ordinaryPool}, {"no machine is left", noMachineLeft}, {"a limit on GPUs", limitOnGPUs},
 		{"the layout of a node", layoutOfANode}, {"a ComputeDomain", computeDomain}, {"beside preemption", besidePreemption},
-		{"the NodePool is deleted", poolDeleted},
+		{"a pod names its model", namedModel}, {"the NodePool is deleted", poolDeleted},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			own := r
@@ -154,6 +155,18 @@ func insufficientCapacity(r kwok.Rig) {
 	plain.UntilPods(1)
 	s.WantNodes("g6.4xlarge zone-b on-demand")
 	r.Log(s.Event("LaunchFailed", "spot in zone-a").Message)
+}
+
+// namedModel has a pod for which an L4 would be cheaper.
+func namedModel(r kwok.Rig) {
+	s := r.NewSpace("model")
+	r.StartProvisioner(kwok.Direct)
+	pod := s.Pod("pod", "")
+	pod.Annotations = map[string]string{gpurequest.ModelAnnotation: "A100, H100"}
+	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}
+	s.Create(converted(s, gpurequest.Assumed("gpu.apportion.dev"), pod))
+	s.UntilPods(1)
+	s.WantNodes("p5.4xlarge zone-a on-demand")
 }
 
 func limits(r kwok.Rig) {

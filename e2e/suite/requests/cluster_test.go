@@ -12,7 +12,8 @@ import (
 )
 
 func TestPods(t *testing.T) {
-	r := shell.Start(t, "req", cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"}, cluster.NodeSpec{Name: "nvl", FakeGPUs: "h100-nvl-94gb:4"})
+	r := shell.Start(t, "req", cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"}, cluster.NodeSpec{Name: "nvl", FakeGPUs: "h100-nvl-94gb:4"},
+		cluster.NodeSpec{Name: "mixed", FakeGPUs: "t4:1,l40s:1,l4:1,a100-sxm4-40gb:1,a100-sxm4-80gb:1"})
 	step := func(name string, run func(shell.Rig)) {
 		r.Step(name, run)
 		r.Do("kubectl delete deployments,pods --all --cascade=foreground")
@@ -20,6 +21,7 @@ func TestPods(t *testing.T) {
 
 	r.Install("{}")
 	step("Deployments with one line", deployments)
+	step("pods name their models", namedModels)
 	step("the webhook is down", webhookIsDown)
 	step("a class of all types gets a warning", ownClass)
 	step("an overrun spares the next share", overrun)
@@ -63,7 +65,7 @@ func deployments(r shell.Rig) {
 	}
 	for _, want := range []struct{ amount, env, profile string }{
 		{"20Gi", `BYTES=21329084416\s+\w+FRACTION=1.0000\s+\w+UTILIZATION=0.9000`, "1g.20gb"},
-		{"40Gi", `BYTES=42949672960\s+\w+FRACTION=1.0000`, "3g.40gb"},
+		{"40Gi", `BYTES=42659217408\s+\w+FRACTION=1.0000`, "3g.40gb"},
 	} {
 		deploy("share", "apportion.dev/gpu-memory: "+want.amount)
 		deploy("partition", "apportion.dev/partition-memory: "+want.amount)
@@ -77,6 +79,21 @@ func deployments(r shell.Rig) {
 	r.Do("kubectl rollout status deployments --timeout=3m")
 	r.Do("kubectl rollout restart deployment all")
 	r.Await("would help:\n- Set `maxSurge: 0`", "apportion explain "+r.Await(`pod/(\S+)`, "kubectl get pods -o name --field-selector=status.phase=Pending"))
+}
+
+// namedModels has each pod pass over the GPUs that kube-scheduler would try first.
+func namedModels(r shell.Rig) {
+	for name, test := range map[string]struct{ models, limits, want string }{
+		"whole":     {"l4", "nvidia.com/gpu: 1", `^GPU 0: NVIDIA L4 \(`},
+		"share":     {"H100, NVIDIA-L40S", share, `^GPU 0: NVIDIA L40S \(`},
+		"partition": {"A100 80GB", "apportion.dev/partition-memory: 5Gi", `^GPU 0: NVIDIA A100-SXM4-80GB .*\s+MIG 1g.10gb`},
+	} {
+		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default, annotations: {apportion.dev/gpu-model: %q}}, spec: %s}`, name, test.models, spec("mixed", test.limits))
+		r.Await(test.want, "kubectl exec "+name+" -- nvidia-smi -L")
+	}
+
+	r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: absent, namespace: default, annotations: {apportion.dev/gpu-model: H1000}}, spec: %s}`, spec("mixed", share))
+	r.Await(`(?s)H1000,\s+which\s+does\s+not\s+exist.*T4`, "apportion explain absent")
 }
 
 func overrun(r shell.Rig) {
@@ -149,9 +166,10 @@ func limitedByMPS(r shell.Rig) {
 	run(r, "claim", withClaim.Replace(spec("node-a", "")))
 	run(r, "three", spec("node-a", "apportion.dev/gpu-memory: 20Gi", "nvidia.com/gpumem: 70000, nvidia.com/gpucores: 30", "nvidia.com/gpu: 1"))
 
-	r.Await("MEM_LIMIT=0=20480M", "kubectl exec claim -- env")
-	r.Await("MEM_LIMIT=0=20480M", "kubectl exec three -c c0 -- env")
-	r.Await("(?s)PERCENTAGE=30.*MEM_LIMIT=0=70000M", "kubectl exec three -c c1 -- env")
+	// The driver of an H100 leaves 81008 of its 81559 MiB, and each share bears its part.
+	r.Await("MEM_LIMIT=0=20341M", "kubectl exec claim -- env")
+	r.Await("MEM_LIMIT=0=20341M", "kubectl exec three -c c0 -- env")
+	r.Await("(?s)PERCENTAGE=30.*MEM_LIMIT=0=69527M", "kubectl exec three -c c1 -- env")
 	if env := r.Do("kubectl exec three -c c2 -- env"); strings.Contains(env, "MPS") || strings.Contains(env, "APPORTION_GPU") {
 		r.Errorf("a whole GPU has %s", env)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	wasCreated = `^pod/\S+ created`
+	wasCreated = `^\S+ created`
 	byClass    = "deviceclass.resource.kubernetes.io/"
 	partition  = "apportion.dev/partition-memory: 10Gi"
 )
@@ -192,12 +192,14 @@ func TestAQuotaOnMemoryNeedsTheLabel(t *testing.T) {
 func TestTheGPUOperatorCannotDeleteTheLabelsThatKeepItsDevicePluginOff(t *testing.T) {
 	p := startPlane(t, "{}")
 	const plugin, manager, account = "nvidia.com/gpu.deploy.device-plugin", "nvidia.com/gpu.deploy.mig-manager", "system:serviceaccount:nvidia:gpu-operator"
+	const host = "kubernetes.io/hostname"
 	p.want("created", "", "create clusterrolebinding gpu-operator --clusterrole=cluster-admin --user="+account)
-	p.addNode("ours", map[string]string{plugin: "false", manager: "off-for-claims", "other": "a"})
-	p.addNode("theirs", map[string]string{plugin: "true", manager: "true"})
+	p.addNode("ours", map[string]string{plugin: "false", manager: "off-for-claims", "other": "a", host: "a"})
+	p.addNode("theirs", map[string]string{plugin: "true", manager: "true", host: "a"})
+	const onlyHost = `^{"` + host + `":"a"}$`
 	remove := " " + plugin + "- " + manager + "- other- -o jsonpath={.metadata.labels}"
 
-	p.await(`^{"`+plugin+`":"false","`+manager+`":"off-for-claims"}$`, "", "label --dry-run=server --as="+account+" node ours"+remove)
-	p.want(`^$`, "", "label --as="+account+" node theirs"+remove)
-	p.want(`^$`, "", "label node ours"+remove)
+	p.await(`^{"`+host+`":"a","`+plugin+`":"false","`+manager+`":"off-for-claims"}$`, "", "label --dry-run=server --as="+account+" node ours"+remove)
+	p.want(onlyHost, "", "label --as="+account+" node theirs"+remove)
+	p.want(onlyHost, "", "label node ours"+remove)
 }
