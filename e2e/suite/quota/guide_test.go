@@ -35,13 +35,17 @@ func TestTheGuide(t *testing.T) {
 	options.Nodes = []cluster.NodeSpec{
 		{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
 		{Name: "node-b", FakeGPUs: "h100-sxm5-80gb:8", DefaultTimers: true},
+		{Name: "node-c", FakeGPUs: "t4:3", DefaultTimers: true},
 	}
 	options.DefaultRequestRate = true
 	r := shell.StartWith(t, options)
 
 	guide := newReader(r)
+	r.Do("kubectl cordon node-c") // The guide adds it later.
 	guide.followUntil(r, "kubectl apply -f demo/teams/sweep.yaml")
 	r.Step("each team gets what it owns", guide.takeBack)
+	r.Step("a pool's node is drained, and comes back", guide.drain)
+	r.Step("a team owns GPUs of two models", guide.secondPool)
 	r.Step("a team cannot use a higher priority", higherPriority)
 	r.Step("idle notebooks", guide.reclaim)
 
@@ -142,6 +146,38 @@ func (g *reader) takeBack(r shell.Rig) {
 	r.Do("kubectl delete pod above-0 -n production")
 }
 
+func (g *reader) drain(r shell.Rig) {
+	const nodes, doctor = "kubectl get pods -n production -o jsonpath={..spec.nodeName}", "apportion doctor"
+	g.followUntil(r, "kubectl label namespace")
+	r.Await("^10$", "kubectl get job sweep -n teaching -o jsonpath={.status.ready}")
+	if report := r.Do(doctor); strings.Contains(report, "pool") {
+		r.Errorf("doctor warns of the guide's own setup: %s", report)
+	}
+
+	g.followUntil(r, "kubectl uncordon")
+	r.Await("^node-b node-b node-b$", nodes)
+	r.Await(`no\s+node\s+pool[^:]*:\s+production,\s+teaching`, doctor)
+	g.followUntil(r, "kubectl rollout restart")
+	r.Await(`outside\s+their\s+node\s+pool[^:]*:\s+production/serve`, doctor)
+	g.followUntil(r, "kubectl delete")
+	r.Await("^node-a node-a node-a$", nodes)
+}
+
+func (g *reader) secondPool(r shell.Rig) {
+	g.followUntil(r, "apportion owners")
+	r.Await("^$", "kubectl get pods -n teaching -o name")
+	r.Do("kubectl uncordon node-c")
+
+	pods{namespace: "teaching", name: "small", count: 3, class: "pool-t4", limit: wholeGPU}.create(r)
+	pods{namespace: "teaching", name: "large", count: 3, limit: wholeGPU}.create(r)
+	r.Await("^node-a node-a node-c node-c$", "kubectl get pods -n teaching -o jsonpath={..spec.nodeName}")
+	r.Await(`exceeded quota: guarantee-t4`, "kubectl get events -n teaching")
+	awaitUseOf(r, "teaching", "guarantee-t4", "30Gi")
+
+	r.Do("kubectl cordon node-c")
+	r.Do("kubectl delete pods --all -n teaching")
+}
+
 // higherPriority also creates the class that the later steps use.
 func higherPriority(r shell.Rig) {
 	r.Do("kubectl create priorityclass owned --value=1000")
@@ -152,7 +188,6 @@ func higherPriority(r shell.Rig) {
 
 // reclaim has idle pods of five kinds, of which only the first two are notebooks that can be stopped.
 func (g *reader) reclaim(r shell.Rig) {
-	g.followUntil(r, "apportion owners")
 	const workload = `{apiVersion: apps/v1, kind: %s, metadata: {name: %s, namespace: research}, spec: {replicas: %d, selector: {matchLabels: {name: %[2]s}},
 		template: {metadata: {labels: {name: %[2]s, app: %[4]s}}, spec: {` + container + `}}}}`
 	r.Apply(workload, "Deployment", "idle-a", 1, "notebook", share+"1Gi")
