@@ -80,6 +80,19 @@ func TestALoggedErrorCountsOnce(t *testing.T) {
 	g.want(Reset)
 }
 
+func TestARestartEndsNoErrorThatCameAfterIt(t *testing.T) {
+	for _, restart := range []func(*Facts){func(f *Facts) { f.BootID = "boot-2" }, func(f *Facts) { f.DriverVersion = "590.48.01" }} {
+		g := newLoggedGPU(t)
+		restart(&g.facts)
+		g.write(140)
+		g.facts.GPU.NotAnswering, g.facts.GPU.Problem = true, "it does not answer"
+		g.record = Step(g.record, g.facts, start)
+
+		g.facts.GPU.NotAnswering, g.facts.GPU.Problem = false, ""
+		g.want(Reset)
+	}
+}
+
 func TestLinesBeforeAClearDoNotCount(t *testing.T) {
 	g := newLoggedGPU(t)
 	g.write(140)
