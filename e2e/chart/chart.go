@@ -20,7 +20,7 @@ import (
 )
 
 // kubeVersion is the Kubernetes version that the manifests are rendered for by default.
-const kubeVersion = "v1.37.2"
+const kubeVersion = "v1.37.4"
 
 // Release is what "helm install NAME --namespace NAMESPACE" says of a release.
 type Release struct {
