@@ -220,7 +220,7 @@ func (k kueueInstallation) writeConfiguration(text []byte) (string, error) {
 	var given struct {
 		FeatureGates map[string]bool `json:"featureGates"`
 	}
-	configuration := map[string]any{}
+	configuration := map[string]any{"integrations": map[string]any{"frameworks": []string{"batch/job", "pod", "deployment"}}}
 	webhook, err := netip.ParseAddrPort(k.webhook)
 	if err := errors.Join(err, yaml.Unmarshal(text, &given), yaml.Unmarshal(text, &configuration)); err != nil {
 		return "", err
@@ -234,7 +234,6 @@ func (k kueueInstallation) writeConfiguration(text []byte) (string, error) {
 		"metrics":        map[string]any{"bindAddress": "0"},
 		"webhook":        map[string]any{"host": webhook.Addr().String(), "port": webhook.Port(), "certDir": k.dir},
 		"leaderElection": map[string]any{"leaderElect": false},
-		"integrations":   map[string]any{"frameworks": []string{"batch/job", "pod", "deployment"}},
 	})
 	if text, err = yaml.Marshal(configuration); err != nil {
 		return "", err

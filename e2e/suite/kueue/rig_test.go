@@ -36,18 +36,28 @@ const (
 	queue     = "team"
 )
 
-// rig is a control plane with Kueue, set up as the manual says, and one node of two H100. It
-// stands in for the node's kubelet and plugin.
+// rig is a control plane with Kueue, set up as the manual says, and nodes with H100s. It
+// stands in for their kubelets and plugins.
 type rig struct {
 	*testing.T
 	central *cluster.Central
 	client  kubernetes.Interface
 	model   *devicemodel.Model
+	nodes   []string
 	// installed is the chart with the manual's values.
 	installed release
 }
 
 func start(t *testing.T) rig {
+	t.Helper()
+	values := append(documented(t, "change.yaml"), "\nrequests: {counts: labeled}"...)
+	r := startWith(t, values, documented(t, "kueue-configuration.yaml"), 2, nodeName)
+	r.apply(documented(t, "kueue-queues.yaml"))
+	return r
+}
+
+// startWith takes the chart's values, Kueue's configuration, and the number of H100s in each of the nodes.
+func startWith(t *testing.T, values, configuration []byte, gpus int, nodes ...string) rig {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "kueue") // The path of t.TempDir is too long for a cluster.
 	must(t, err)
@@ -58,21 +68,22 @@ func start(t *testing.T) rig {
 			t.Log(child.Tail(filepath.Join(dir, "kueue.log"), 30))
 		}
 	})
-	r := rig{T: t, central: central, installed: render(t, documented(t, "change.yaml"))}
-	r.model = devicemodel.Build(h100s(t, 2), r.installed.policy)
+	r := rig{T: t, central: central, installed: render(t, values), nodes: nodes}
+	r.model = devicemodel.Build(h100s(t, gpus), r.installed.policy)
 	r.client, err = kubernetes.NewForConfig(central.Config)
 	must(t, err)
 	must(t, central.StartScheduler(t.Context()))
 	must(t, central.StartControllers("job-controller", "deployment-controller", "replicaset-controller", "resourceclaim-controller"))
-	webhook.Start(t, central, string(documented(t, "change.yaml"))+"\nrequests: {counts: labeled}")
-	must(t, central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, documented(t, "kueue-configuration.yaml")))
+	webhook.Start(t, central, string(values))
+	must(t, central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, configuration))
 
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: nodeName}}
-	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}
-	_, err = r.client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{})
-	must(t, err)
+	for _, name := range nodes {
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}
+		_, err = r.client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{})
+		must(t, err)
+	}
 	r.install(r.installed)
-	r.apply(documented(t, "kueue-queues.yaml"))
 	return r
 }
 
@@ -99,9 +110,11 @@ func (r rig) install(release release) {
 	for _, class := range release.classes {
 		items = append(items, class)
 	}
-	for _, slice := range (busynodes.Way{}).Objects(nodeName, contents) {
-		slice.TypeMeta = metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice"}
-		items = append(items, slice)
+	for _, node := range r.nodes {
+		for _, slice := range (busynodes.Way{}).Objects(node, contents) {
+			slice.TypeMeta = metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice"}
+			items = append(items, slice)
+		}
 	}
 	list, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
 	must(r.T, err)
@@ -133,7 +146,7 @@ func (r rig) until(what string, check func(context.Context) error) {
 		return err == nil, err
 	})
 	if err != nil {
-		state, stateErr := r.central.RunKubectl(r.Context(), nil, "get", "jobs,workloads,pods,resourceclaims,events")
+		state, stateErr := r.central.RunKubectl(r.Context(), nil, "get", "--all-namespaces", "jobs,workloads,pods,resourceclaims,events")
 		r.Fatalf("%v\n%s", errors.Join(err, stateErr), state)
 	}
 }
