@@ -10,11 +10,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/why"
 )
 
 func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
 	const driver = "gpu.apportion.dev"
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train", UID: "1"}}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train", UID: "1"}, Spec: corev1.PodSpec{NodeName: "a"}}
 	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Status: resourceapi.ResourceClaimStatus{
 		ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Name: "train", UID: "1"}},
 		Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{
@@ -37,8 +38,8 @@ func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
 			Name: "gpu-1", Taints: []resourceapi.DeviceTaint{{Key: driver + "/" + test.key, Value: test.value, Effect: resourceapi.DeviceTaintEffectNoSchedule}},
 		}}}}
 
-		got, err := boundPodProblem(pod, &simulate.Input{Claims: []*resourceapi.ResourceClaim{claim}, Slices: []*resourceapi.ResourceSlice{slice}}, "")
-		if err != nil || !regexp.MustCompile(test.want).MatchString(got) {
+		bound, err := why.NewBoundPods(&simulate.Input{Claims: []*resourceapi.ResourceClaim{claim}, Slices: []*resourceapi.ResourceSlice{slice}}, func(*corev1.Pod) string { return "" })
+		if got := bound.Problem(pod); err != nil || !regexp.MustCompile(test.want).MatchString(got) {
 			t.Errorf("%+v: the answer is %q, %v", test, got, err)
 		}
 	}

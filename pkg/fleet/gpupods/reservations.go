@@ -48,3 +48,13 @@ func (r Reservations) HoldsUnusedGPU(pod *corev1.Pod, driver string) bool {
 		return slices.Contains(used, false) && !divided
 	})
 }
+
+// AdviceOnUnusedGPU returns a function that has [UnusedGPUAdvice] for a pod that holds such a GPU, and nothing for others.
+func (r Reservations) AdviceOnUnusedGPU(driver string) func(*corev1.Pod) string {
+	return func(pod *corev1.Pod) string {
+		if r.HoldsUnusedGPU(pod, driver) {
+			return UnusedGPUAdvice
+		}
+		return ""
+	}
+}

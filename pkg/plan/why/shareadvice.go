@@ -12,6 +12,7 @@ import (
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
+	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
 const (
@@ -19,14 +20,30 @@ const (
 	contextTooBig = "A CUDA context alone takes several hundred MiB, so the program may fail at its start. "
 )
 
-// shareAdvice is empty for a pod without a share. It reads templates, because the claims of a failed pod are deleted.
-func (h History) shareAdvice(pod *corev1.Pod) string {
+// shareAdvice is empty unless the container has one of our shares, and its own program has exited with an
+// error. It reads templates, because the claims of a failed pod are deleted.
+func (h History) shareAdvice(pod *corev1.Pod, name string, failure *corev1.ContainerStateTerminated) string {
+	containers := slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers)
+	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == name })
+	if i < 0 || failure.Reason != "Error" {
+		return ""
+	}
+	if len(containers[i].Resources.Claims) == 0 && len(podstatus.ClaimsOf(pod, containers[i])) == 0 {
+		return ""
+	}
+
+	installation, _ := gpurequest.Find(h.Driver, h.Classes) // NewBoundPods has returned the error.
+	installation = cmp.Or(installation, gpurequest.Assumed(h.Driver))
 	var sizes []string
 	var isSmall bool
 	for _, entry := range pod.Spec.ResourceClaims {
 		for _, request := range cmp.Or(h.ClaimSpec(h.Namespace, entry), &resourceapi.ResourceClaimSpec{}).Devices.Requests {
+			isUsed := slices.ContainsFunc(containers[i].Resources.Claims, func(used corev1.ResourceClaim) bool {
+				return used.Name == entry.Name && cmp.Or(used.Request, request.Name) == request.Name
+			})
+			isOurs := len(installation.ClassesOf(resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{request}})) > 0
 			// The alternatives of a pod that spreads are all of one size, and those of others need not be.
-			if exactly := gpurequest.WithoutSpread(request).Exactly; exactly != nil && exactly.Capacity != nil {
+			if exactly := gpurequest.WithoutSpread(request).Exactly; isUsed && isOurs && exactly != nil && exactly.Capacity != nil {
 				if size := exactly.Capacity.Requests[devicemodel.CapacityMemory]; !size.IsZero() {
 					sizes = append(sizes, size.String())
 					isSmall = isSmall || gpurequest.IsSmallShare(size.Value())
@@ -54,7 +71,7 @@ func (h History) replicaAdvice(pod *corev1.Pod) string {
 	own := h.devicesOf(pod)
 	var advice string
 	for _, slice := range h.Slices {
-		if ptr.Deref(slice.Spec.NodeName, "") != pod.Spec.NodeName {
+		if ptr.Deref(slice.Spec.NodeName, "") != pod.Spec.NodeName || slice.Spec.Driver != h.Driver {
 			continue
 		}
 		for _, device := range slice.Spec.Devices {

@@ -1,4 +1,4 @@
-package main
+package why
 
 import (
 	"cmp"
@@ -10,25 +10,47 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"apportion.dev/apportion/pkg/fleet/gpupods"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
 	"apportion.dev/apportion/pkg/plan/simulate"
-	"apportion.dev/apportion/pkg/plan/why"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 	"apportion.dev/apportion/pkg/protocol/nodeproblem"
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
-// boundPodProblem says why a pod on a node lacks its GPUs, or has too many. It is empty if nothing is known.
-func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string, error) {
+// BoundPods judges the devices of the pods that have a node.
+type BoundPods struct {
+	in        *simulate.Input
+	unusedGPU func(*corev1.Pod) string
+	// installation is nil without the webhook.
+	installation *gpurequest.Installation
+}
+
+// NewBoundPods fails if the settings in the DeviceClasses cannot be read. unusedGPU is doctor's advice for a
+// pod that holds a GPU which none of its containers gets, and is empty for other pods.
+func NewBoundPods(in *simulate.Input, unusedGPU func(*corev1.Pod) string) (BoundPods, error) {
+	installation, err := gpurequest.Find("", in.Classes)
+	return BoundPods{in: in, unusedGPU: unusedGPU, installation: installation}, err
+}
+
+// Problem says why a pod on a node lacks its GPUs, or has too many. It is empty if nothing is known.
+func (b BoundPods) Problem(pod *corev1.Pod) string {
+	in := b.in
+	if pod.Spec.NodeName == "" {
+		return ""
+	}
+
 	for _, claim := range pod.Spec.ResourceClaims {
+		cause := OwnScheduler(pod, in)
+		if cause == "" || pod.Status.Phase != corev1.PodPending {
+			break
+		}
 		name, _, notCreated := resourceclaim.Name(pod, &claim)
 		allocated := notCreated == nil && (name == nil || slices.ContainsFunc(in.Claims, func(c *resourceapi.ResourceClaim) bool {
 			return c.Namespace == pod.Namespace && c.Name == *name && c.Status.Allocation != nil
 		}))
-		if cause := why.OwnScheduler(pod, in); cause != "" && !allocated && pod.Status.Phase == corev1.PodPending {
-			return "it cannot start, because its claim was not allocated: " + cause, nil
+		if !allocated {
+			return "it cannot start, because its claim was not allocated: " + cause
 		}
 	}
 
@@ -36,16 +58,15 @@ func boundPodProblem(pod *corev1.Pod, in *simulate.Input, driver string) (string
 	if refusal := podstatus.RefusalOf(pod); refusal != nil {
 		problem = refusal.String()
 	}
-	if gpupods.ReservationsOf(in.Claims).HoldsUnusedGPU(pod, driver) {
+	if advice := b.unusedGPU(pod); advice != "" {
 		// A command that needs the NVIDIA driver's files is then refused too, so both are worth saying.
-		problem = strings.TrimSuffix("it holds a GPU that none of its containers gets. "+gpupods.UnusedGPUAdvice+". Also, "+problem, ". Also, ")
+		problem = strings.TrimSuffix("it holds a GPU that none of its containers gets. "+advice+". Also, "+problem, ". Also, ")
 	}
 
-	installation, err := gpurequest.Find("", in.Classes)
-	if installation == nil {
-		return problem, err
+	if b.installation == nil {
+		return problem
 	}
-	return cmp.Or(installation.Leftover(pod), problem), nil
+	return cmp.Or(b.installation.Leftover(pod), problem)
 }
 
 // awaitedDevice says what is wrong with a device for which a bound pod waits. It is empty if nothing is.
