@@ -4,17 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"apportion.dev/apportion/api/resource"
-	"apportion.dev/apportion/api/resource/nvidiav1beta1"
-	"apportion.dev/apportion/api/resource/v1alpha1"
+	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
 // Resources of the group resource.k8s.io that hold parameters.
@@ -81,65 +77,7 @@ func readSubject(resource string, data []byte) (subject, error) {
 // then the newer one is no worse than what is stored already.
 func (s subject) sameParameters(old subject) bool { return reflect.DeepEqual(s.config, old.config) }
 
-// validate checks all parameters of a subject that are for a driver. There is an error for each
-// thing that is wrong, with its path in the object. Parameters that are valid individually are
-// valid together, since those for another kind of device are skipped.
+// validate has an error for each thing that is wrong with the parameters for a driver.
 func (s subject) validate(driver string) field.ErrorList {
-	var errs field.ErrorList
-	for i, entry := range s.config {
-		if entry.Opaque == nil || entry.Opaque.Driver != driver {
-			continue
-		}
-		if err := s.check(driver, entry.Opaque.Parameters.Raw); err != nil {
-			errs = append(errs, below(s.path.Index(i).Child("opaque", "parameters"), err)...)
-		}
-	}
-	return errs
-}
-
-// check reads and checks one driver's parameters.
-func (s subject) check(driver string, parameters []byte) error {
-	if len(parameters) > resourceapi.OpaqueParametersMaxLength {
-		return field.TooLong(nil, "", resourceapi.OpaqueParametersMaxLength)
-	}
-	if nvidiav1beta1.IsVFIO(parameters) {
-		_, err := nvidiav1beta1.DecodeVFIO(parameters)
-		return err
-	}
-	config, err := resource.DecodeFor(driver, parameters)
-	if err != nil {
-		return err
-	}
-	if err := config.Validate().ToAggregate(); err != nil || s.class {
-		return err
-	}
-	return v1alpha1.ValidateForClaim(config).ToAggregate()
-}
-
-// below turns an error about parameters into errors with paths in the object that
-// holds them.
-func below(path *field.Path, err error) field.ErrorList {
-	var errs field.ErrorList
-	var aggregate utilerrors.Aggregate
-	if errors.As(err, &aggregate) {
-		for _, one := range aggregate.Errors() {
-			errs = append(errs, below(path, one)...)
-		}
-		return errs
-	}
-	var at *field.Error
-	if errors.As(err, &at) {
-		moved := *at
-		moved.Field = join(path.String(), at.Field)
-		return field.ErrorList{&moved}
-	}
-	return field.ErrorList{field.Invalid(path, field.OmitValueType{}, strings.ReplaceAll(err.Error(), "\n", "; "))}
-}
-
-// join appends a relative path, which may be empty.
-func join(path, rest string) string {
-	if rest == "" || rest == "<nil>" { // how a nil path is written
-		return path
-	}
-	return path + "." + rest
+	return gpurequest.CheckConfigs(driver, s.path, s.config, s.class)
 }

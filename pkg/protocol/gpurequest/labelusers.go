@@ -1,8 +1,8 @@
 package gpurequest
 
 import (
-	"regexp"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -12,8 +12,10 @@ import (
 	"apportion.dev/apportion/pkg/util/podstatus"
 )
 
-// isCount matches the resources of NVIDIA's device plugin.
-var isCount = regexp.MustCompile(`^nvidia\.com/(gpu$|gpu\.shared$|mig-)`)
+// IsCount reports whether a resource is one of NVIDIA's device plugin.
+func IsCount(name corev1.ResourceName) bool {
+	return name == gpuCount || name == gpuCount+".shared" || strings.HasPrefix(string(name), "nvidia.com/mig-")
+}
 
 // LabelUsers finds the namespaces that need the label for claims. It takes one object at a time, so that
 // its caller need not keep them all.
@@ -58,9 +60,9 @@ func (u *LabelUsers) AddPod(pod *corev1.Pod) {
 		for name, amount := range c.Resources.Limits {
 			switch {
 			case amount.IsZero():
-			case u.settings.HAMi && IsHAMi(name), isCount.MatchString(string(name)) && len(u.settings.modelKeys(pod)) > 0:
+			case u.settings.HAMi && IsHAMi(name), IsCount(name) && len(u.settings.modelKeys(pod)) > 0:
 				u.withClaims.Insert(pod.Namespace)
-			case isCount.MatchString(string(name)) || string(name) == u.settings.Resource:
+			case IsCount(name) || string(name) == u.settings.Resource:
 				u.withCounts.Insert(pod.Namespace)
 			}
 		}

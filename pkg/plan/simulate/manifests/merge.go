@@ -32,6 +32,7 @@ func (o *Objects) MergeInto(in *simulate.Input) {
 	in.TaintRules = merge(in.TaintRules, o.TaintRules)
 	in.Classes = mergeClasses(in.Classes, o.Classes)
 	o.findUnplanned(in.Classes)
+	o.noteEditedClaims(in.Claims)
 	in.Claims = mergeKeeping(in.Claims, o.Claims, keepAllocation)
 	in.ClaimTemplates = merge(o.domainTemplates, merge(in.ClaimTemplates, o.ClaimTemplates)) // A domain overwrites none.
 	in.Namespaces = mergeKeeping(in.Namespaces, o.Namespaces, keepLabels)

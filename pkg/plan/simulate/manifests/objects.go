@@ -37,7 +37,7 @@ type Objects struct {
 	workloads []*workloads.Object
 	// made are the Pods that were made for workloads.
 	made sets.Set[*corev1.Pod]
-	// exported are the Pods that were read from a cluster, and count as new ones.
+	// exported are the Pods that may have been read from the cluster, and count as new ones.
 	exported sets.Set[*corev1.Pod]
 	// workloadOf is nil until the pods are made.
 	workloadOf func(*corev1.Pod) *workloads.Object

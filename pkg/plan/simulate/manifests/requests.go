@@ -1,6 +1,7 @@
 package manifests
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 )
+
+// errOtherLimit is the mistake that no LimitRange can mend.
+var errOtherLimit = errors.New("specify only the limit")
 
 // checkRequests returns the first extended resource whose request is not also its limit, which the API
 // server rejects (validateResourceRequirements in Kubernetes).
@@ -20,7 +24,7 @@ func checkRequests(spec *corev1.PodSpec) error {
 			case !limited:
 				return fmt.Errorf("container %s has %s only under requests: put the amount under limits", c.Name, name)
 			case !request.Equal(limit):
-				return fmt.Errorf("container %s requests %s of %s, but its limit is %s: specify only the limit", c.Name, &request, name, &limit)
+				return fmt.Errorf("container %s requests %s of %s, but its limit is %s: %w", c.Name, &request, name, &limit, errOtherLimit)
 			}
 		}
 	}

@@ -64,6 +64,9 @@ func (o *Objects) applyUpdates(cluster, merged *simulate.Input) sets.Set[*corev1
 
 		about := fmt.Sprintf("%s %s/%s exists, and is planned as it will be once it is applied: of its pods, %d stay, %d go and %d come",
 			u.kind, u.namespace, u.name, len(u.live)-len(left), len(left), added)
+		if u.workload == nil && added == 0 && simulate.Pending(u.live[0]) {
+			about = fmt.Sprintf("Pod %s/%s exists as it is given, and is still pending", u.namespace, u.name)
+		}
 		o.aboutWorkloads = append(o.aboutWorkloads, about)
 	}
 

@@ -82,6 +82,9 @@ func cronJob(r *reading, o *batchv1.CronJob) []podSet {
 
 // jobPods are those with which a Job of that name starts.
 func (r *reading) jobPods(name, uid string, spec *batchv1.JobSpec) podSet {
+	if spec.Scheduling != nil {
+		r.unknown = "its field scheduling makes its pods a group, which a plan cannot follow: remove the field to plan them one by one"
+	}
 	count := r.count("parallelism", spec.Parallelism, 1)
 	if spec.Completions != nil {
 		count = min(count, r.count("completions", spec.Completions, 0))
