@@ -9,8 +9,10 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"apportion.dev/apportion/pkg/gpumap"
+	"apportion.dev/apportion/pkg/plan/plantest"
 )
 
 func podText(name string, gpus int) string {
@@ -126,6 +128,55 @@ func focusAfterDrain(s *scene) {
 	s.serve(fragmented(s.T).Objects(), gpumap.Everything, "panel=details&node=node-b")
 	s.enter("#drain", "")
 	s.until("document.activeElement.id === 'verdict' && $('#verdict').textContent.includes('not placed')")
+}
+
+func drainWithoutManifests(s *scene) {
+	s.refusal = "400 (Bad Request)"
+	s.serve(fragmented(s.T).Objects(), gpumap.Everything, "panel=what-if&node=node-b")
+	s.enter("#simulate ~ button:last-of-type", "")
+	s.until("document.activeElement === $('textarea') && $('textarea').value.includes('example')")
+	s.enter("#simulate", "")
+	s.says("aside", "default/example")
+
+	s.must(s.page.Drop("kind: [refused"))
+	s.until("$('#verdict.error')")
+	s.must(chromedp.Do(s.page, chromedp.Reload()))
+	s.until("$('textarea')?.value === 'kind: [refused'")
+
+	s.press("2")
+	s.enter("#drain", "")
+	s.until("$('#verdict').textContent.includes('not placed') && $('textarea').value === ''")
+	s.enter("#simulate + button", "")
+}
+
+func faults(s *scene) {
+	c := fragmented(s.T)
+	c.AddPod(plantest.Pod{Namespace: "speech", Name: "hit", Node: "node-a", Wants: plantest.Partition("1g.10gb"), OnGPUs: []int{3}})
+	claims := c.Input().Claims
+	partition := claims[len(claims)-1].Status.Allocation.Devices.Results[0].Device
+	objects := c.Objects()
+	for _, object := range objects {
+		slice, isSlice := object.(*resourceapi.ResourceSlice)
+		for i := 0; isSlice && i < len(slice.Spec.Devices); i++ {
+			device := &slice.Spec.Devices[i]
+			if *slice.Spec.NodeName == "node-a" && device.Name == partition {
+				device.Taints = []resourceapi.DeviceTaint{{Key: plantest.Driver + "/health", Value: "reset", Effect: resourceapi.DeviceTaintEffectNoSchedule}}
+			} else if *slice.Spec.NodeName == "node-b" && strings.HasPrefix(device.Name, "gpu-00000000") {
+				device.Taints = []resourceapi.DeviceTaint{{Key: plantest.Driver + "/health", Value: "degraded", Effect: resourceapi.DeviceTaintEffectNone}}
+			}
+		}
+	}
+	s.serve(objects, gpumap.Everything, "state=degraded")
+	s.until("$$('button.gpu').length === 2 && !$('.gpu.broken') && $$('.block.faulty').length === 1 && $('.block.faulty').title.includes('speech/hit')")
+
+	s.enter("[aria-label=node-a] button.gpu", "")
+	s.says("aside dl", partition)
+	s.says("aside dl code", "apportion health")
+	s.until("$$('aside .card').length === 2 && $$('aside .card .error').length === 1")
+	s.look("faults")
+
+	s.enter("[aria-label=node-b] button.gpu", "")
+	s.says("aside dl", "reset it after its pods have finished")
 }
 
 func doubleClick(s *scene) {

@@ -66,7 +66,7 @@ func TestPendingPods(t *testing.T) {
 		{"an old answer", oldAnswer}, {"a holder becomes overdue", becomesOverdue}, {"exact names", exactNames}, {"narrow and wide windows", windows},
 		{"mistakes in manifests", mistakes}, {"reload and clear", reloadAndClear}, {"a search for a pending pod", searchForPending}, {"signing in", signingIn},
 		{"a hung server", hungServer}, {"the reason comes first", reasonFirst}, {"focus after a drain", focusAfterDrain},
-		{"a double click", doubleClick}, {"a panel opens at its top", panelTop},
+		{"a double click", doubleClick}, {"a panel opens at its top", panelTop}, {"a drain without manifests", drainWithoutManifests}, {"faults", faults},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			before, _ := page.Seen()

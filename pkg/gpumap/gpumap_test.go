@@ -20,6 +20,7 @@ import (
 	"apportion.dev/apportion/pkg/gpu/products"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/busynodes"
+	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/reservation"
 )
@@ -102,6 +103,29 @@ func TestWhatIsBrokenOrBlocked(t *testing.T) {
 	}
 }
 
+func TestAPartitionsFaultMarksOnlyThatPartition(t *testing.T) {
+	c := plantest.New(t)
+	c.AddNode(plantest.Node{Name: "n", GPUs: 1})
+	c.AddPod(plantest.Pod{Name: "hit", Node: "n", Wants: plantest.Partition("1g.10gb"), AtSlice: new(0)})
+	c.AddPod(plantest.Pod{Name: "spared", Node: "n", Wants: plantest.Partition("3g.40gb"), AtSlice: new(4)})
+	in := c.Input()
+	hit := in.Claims[0].Status.Allocation.Devices.Results[0].Device
+	taint := func(action string, device *string) gpumap.GPU {
+		in.TaintRules = []*resourceapi.DeviceTaintRule{{Spec: resourceapi.DeviceTaintRuleSpec{
+			DeviceSelector: &resourceapi.DeviceTaintSelector{Device: device}, Taint: resourceapi.DeviceTaint{Key: driver + "/health", Value: action, Effect: "None"},
+		}}}
+		return gpumap.NodeOf(driver, "n", in, fleet.GPUNodeStatus{}).GPUs[0]
+	}
+
+	g := taint("reset", &hit)
+	same(t, []any{gpumap.Partial, 0.625, []string{hit}, true, false}, []any{g.State, g.Used, g.Health.Partitions, g.Holds[0].Faulty, g.Holds[1].Faulty})
+	g = taint("reset", nil)
+	same(t, []any{gpumap.Broken, 0, false}, []any{g.State, len(g.Health.Partitions), g.Holds[0].Faulty})
+	if g = taint("degraded", nil); g.State != gpumap.Partial || !strings.Contains(g.Health.Cause, "`apportion health`") || !strings.Contains(g.Health.Cause, "reset it after") {
+		t.Errorf("a degraded GPU is %s, with %+v", g.State, g.Health)
+	}
+}
+
 // The kubelet removes the slices of a plugin that has stopped, and the next plugin writes them one by one.
 func TestGPUsAreNotBrokenWhileTheirPluginIsReplaced(t *testing.T) {
 	for _, written := range []int{0, 1} {
@@ -148,7 +172,7 @@ func TestABusyPartitionCountsByItsPartOfTheComputeSlices(t *testing.T) {
 	// From "Supported GPUs" in NVIDIA's MIG User Guide.
 	slicesOf := map[string]int{
 		"NVIDIA RTX PRO 4500 Blackwell Server Edition": 2, "NVIDIA RTX PRO 5000 Blackwell": 2,
-		"NVIDIA RTX PRO 6000 Blackwell Max-Q Workstation Edition": 4, "NVIDIA H20": 7,
+		"NVIDIA RTX PRO 6000 Blackwell Max-Q Workstation Edition": 4, "NVIDIA H20": 7, "NVIDIA RTX 6000D": 2,
 	}
 	for _, product := range products.All() {
 		if product.MIG != nil {
@@ -247,6 +271,11 @@ func TestAnIdleShareBesideABusyOneCountsAsIdle(t *testing.T) {
 		seen := gpumap.Map{Usage: gpumap.UsageOf(samples)}.For(func(namespace string) bool { return namespace == viewer })
 		same(t, want, len(seen.Usage["a"].IdleHolds))
 	}
+
+	// All viewers share one map.
+	shared := gpumap.Map{Usage: gpumap.UsageOf(samples)}
+	shared.For(func(namespace string) bool { return namespace == "busy" })
+	same(t, gpumap.UsageOf(samples), shared.Usage)
 }
 
 func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {

@@ -18,7 +18,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/cordon"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/deviceset"
-	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/ownership"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/nodeproblem"
@@ -45,7 +44,7 @@ func NodeOf(driver, name string, in *simulate.Input, status fleet.GPUNodeStatus)
 		} else {
 			b.judge(&g, driver, n.Closed != "")
 		}
-		if c := meta.FindStatusCondition(status.Conditions, fleet.StageHardware); c != nil && g.Health != nil {
+		if c := meta.FindStatusCondition(status.Conditions, fleet.StageHardware); c != nil && g.Health != nil && g.Health.Partitions == nil {
 			if cause, found := strings.CutPrefix(c.Message, "GPU "+g.UUID+": "); found {
 				g.Health.Cause = cause
 			}
@@ -198,10 +197,7 @@ func (b *board) hold(o ownership.Owner) Hold {
 		}
 	}
 	for _, c := range o.Consumers {
-		pod := Pod{Name: c.Name, State: string(c.State)}
-		if c.Workload != nil {
-			pod.Workload = c.Workload.Kind + "/" + c.Workload.Name
-		}
+		pod := Pod{Name: c.Name, State: string(c.State), Workload: WorkloadName(c.Workload)}
 		for _, container := range c.Containers {
 			pod.Containers = append(pod.Containers, container.Name)
 		}
@@ -249,7 +245,6 @@ func noteOn(reason fleet.Reason) string {
 
 // judge sets a GPU's taints, health and state.
 func (b *board) judge(g *GPU, driver string, closed bool) {
-	worst := health.None
 	for _, d := range b.devices {
 		for _, t := range d.Taints {
 			g.Taints = append(g.Taints, (&corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)}).ToString())
@@ -258,16 +253,11 @@ func (b *board) judge(g *GPU, driver string, closed bool) {
 				g.Note = "An administrator has taken this GPU out of service, so it gets no new claims."
 			}
 			g.Note = cmp.Or(g.Note, noteOn(deviceset.NotReadyReason(driver, t)))
-			if action := health.Action(t.Value); t.Key == driver+"/"+devicemodel.TaintHealth && health.Worse(worst, action) != worst {
-				worst, g.Health = action, &Health{State: action.State(), Action: t.Value}
-				if t.TimeAdded != nil {
-					g.Health.Since = t.TimeAdded.UTC()
-				}
-			}
 		}
 	}
 	slices.Sort(g.Taints)
 	g.Taints = slices.Compact(g.Taints)
+	b.markFault(g, driver)
 
 	// The size of another driver's share may be unknown, so g.Used does not tell.
 	held := slices.ContainsFunc(b.owners, func(o ownership.Owner) bool { return !o.AdminAccess })
@@ -289,3 +279,11 @@ func (b *board) judge(g *GPU, driver string, closed bool) {
 }
 
 func rounded(part float64) float64 { return math.Round(part*1e4) / 1e4 }
+
+// WorkloadName is "Kind/name", and empty for nil.
+func WorkloadName(w *ownership.Workload) string {
+	if w == nil {
+		return ""
+	}
+	return w.Kind + "/" + w.Name
+}

@@ -112,7 +112,10 @@ type Health struct {
 	State  string    `json:"state"`
 	Action string    `json:"action,omitempty"`
 	Since  time.Time `json:"since,omitzero"`
-	Cause  string    `json:"cause,omitempty"`
+	// Cause is the cause and the remedy, or the command that shows the cause.
+	Cause string `json:"cause,omitempty"`
+	// Partitions are the devices that it concerns. It is empty if it concerns the whole GPU.
+	Partitions []string `json:"partitions,omitempty"`
 }
 
 // Span is a stretch of a GPU's memory.
@@ -136,6 +139,8 @@ type Hold struct {
 	Compute string `json:"compute,omitempty"`
 	// Replicas is "1 of 4" for a share of a device that has replicas.
 	Replicas string `json:"replicas,omitempty"`
+	// Faulty says that its partition has a fault, which the rest of the GPU does not have.
+	Faulty bool `json:"faulty,omitempty"`
 	// Holder is empty if the viewer may not know it.
 	Holder
 }
@@ -166,6 +171,8 @@ type Pending struct {
 	Name      string    `json:"name"`
 	UID       types.UID `json:"uid"`
 	Since     time.Time `json:"since"`
+	// Workload is "Kind/name".
+	Workload string `json:"workload,omitempty"`
 	// Why is nil until it has been worked out.
 	Why *Why `json:"why,omitempty"`
 }

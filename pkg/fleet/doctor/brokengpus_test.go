@@ -42,3 +42,22 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 		t.Errorf("the warnings are %q, after %d requests in place of %d", got, s.requests, forOne)
 	}
 }
+
+func TestDoctorNamesOnlyThePodsOfABrokenPartition(t *testing.T) {
+	s := newAPIServer(t)
+	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: "gpu.apportion.dev", NodeName: new("a")}}
+	for _, name := range []string{"gpu-11111111-mig-1g-10gb-0", "gpu-11111111-mig-3g-40gb-4"} {
+		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: name})
+		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
+		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: name[len(name)-1:]}}
+		claim.Status.Allocation = &resourceapi.AllocationResult{}
+		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: "gpu.apportion.dev", Pool: "a", Device: name}}
+		s.add("resourceclaims", claim)
+	}
+	slice.Spec.Devices[0].Taints = []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health", Value: "reset"}}
+	s.add("resourceslices", slice)
+
+	if got := s.check("").NodeWarnings["a"]; !slices.Equal(got, []string{"These pods hold a broken partition of the GPU gpu-11111111: team/0"}) {
+		t.Errorf("the warnings are %q", got)
+	}
+}

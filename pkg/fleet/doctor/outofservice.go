@@ -63,7 +63,7 @@ func (c *cluster) checkOutOfService(ctx context.Context) (found Findings, _ erro
 
 		claims, _ := c.allClaims(ctx) // checkPods returns that error.
 		inUse := ""
-		if pods := podsOn(claims, node.Name, isInEffect); len(pods) > 0 {
+		if pods := podsOn(claims, node.Name, func(device string) bool { return isInEffect(deviceset.GPUOf(device)) }); len(pods) > 0 {
 			inUse = ", still used by " + display.Some(pods, 10)
 		}
 		found.warnOfNode(node.Name, fmt.Sprintf("Out of service: %s%s. To end that, run: %s annotate node %s %s-",
@@ -72,15 +72,15 @@ func (c *cluster) checkOutOfService(ctx context.Context) (found Findings, _ erro
 	return found, err
 }
 
-// podsOn returns the sorted names of the pods that hold the chosen GPUs of a node, or parts of them.
-func podsOn(claims []resourceapi.ResourceClaim, node string, chosen func(gpu string) bool) (pods []string) {
+// podsOn returns the sorted names of the pods that hold the chosen devices of a node.
+func podsOn(claims []resourceapi.ResourceClaim, node string, chosen func(device string) bool) (pods []string) {
 	for _, claim := range claims {
 		if claim.Status.Allocation == nil {
 			continue
 		}
 
 		holds := slices.ContainsFunc(claim.Status.Allocation.Devices.Results, func(r resourceapi.DeviceRequestAllocationResult) bool {
-			return r.Pool == node && !ptr.Deref(r.AdminAccess, false) && chosen(deviceset.GPUOf(r.Device))
+			return r.Pool == node && !ptr.Deref(r.AdminAccess, false) && chosen(r.Device)
 		})
 		for _, pod := range claim.Status.ReservedFor {
 			if holds {

@@ -23,14 +23,12 @@ const (
 // StateOf judges a GPU by its published devices, whether claims hold any part of it, and whether its
 // node is [Closed].
 func StateOf(driver string, devices []*resourceapi.Device, held, closed bool) State {
-	unhealthy := func(d *resourceapi.Device) bool {
-		return slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool {
-			return t.Key == driver+"/"+devicemodel.TaintHealth && health.Action(t.Value).IsUnhealthy()
-		})
-	}
+	// A fault of one partition leaves the rest of its GPU in use.
+	healthy := func(d *resourceapi.Device) bool { return !HealthOf(driver, d).IsUnhealthy() }
+	brokenWhole := func(d *resourceapi.Device) bool { return d.Name == GPUOf(d.Name) && !healthy(d) }
 
 	switch {
-	case len(devices) == 0 || slices.ContainsFunc(devices, unhealthy):
+	case !slices.ContainsFunc(devices, healthy) || slices.ContainsFunc(devices, brokenWhole):
 		return Broken
 	case closed || !slices.ContainsFunc(devices, func(d *resourceapi.Device) bool { return !Tainted(d) }):
 		return Blocked
@@ -38,4 +36,15 @@ func StateOf(driver string, devices []*resourceapi.Device, held, closed bool) St
 		return InUse
 	}
 	return Free
+}
+
+// HealthOf is the worst action that a device's taints call for.
+func HealthOf(driver string, device *resourceapi.Device) health.Action {
+	worst := health.None
+	for _, taint := range device.Taints {
+		if taint.Key == driver+"/"+devicemodel.TaintHealth {
+			worst = health.Worse(worst, health.Action(taint.Value))
+		}
+	}
+	return worst
 }

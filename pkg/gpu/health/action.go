@@ -78,6 +78,9 @@ func (a Action) State() string { return actions[a.severity()].state }
 // rather than merely informed about it.
 func (a Action) IsUnhealthy() bool { return a.atLeast(Fabric) }
 
+// Advice says what to do. It is empty where only the cause can say it.
+func (a Action) Advice() string { return actions[a.severity()].advice }
+
 // NeedsRepair says whether somebody must reset, reboot or replace something.
 func (a Action) NeedsRepair() bool { return a.isReset() || a == Replace }
 

@@ -24,6 +24,7 @@ import (
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/node/gpunode"
+	"apportion.dev/apportion/pkg/ownership"
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -310,7 +311,10 @@ func (f *Feed) publish(nodes map[string]*mapped) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
 	for _, pod := range f.unplaced.Pods {
-		m.Pending = append(m.Pending, gpumap.Pending{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Since: pod.CreationTimestamp.UTC(), Why: f.why[f.like[pod.UID]]})
+		m.Pending = append(m.Pending, gpumap.Pending{
+			Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, Since: pod.CreationTimestamp.UTC(),
+			Workload: gpumap.WorkloadName(ownership.WorkloadOf(pod)), Why: f.why[f.like[pod.UID]],
+		})
 	}
 	if !f.changed.Equal(f.current.Changed) {
 		f.unexplained, f.unread = cmp.Or(f.unexplained, f.changed), cmp.Or(f.unread, f.changed)

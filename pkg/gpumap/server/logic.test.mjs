@@ -165,3 +165,11 @@ test('only the idle holder of a GPU is idle', () => {
   const hold = {namespace: 'a', claim: 'c', request: 'r'}, usage = {g: {idleHolds: [{uuid: 'g', ...hold}]}};
   assert.deepEqual([hold, {...hold, claim: 'd'}, {}].map(one => logic.isIdle(one, {uuid: 'g'}, usage)), [true, false, false]);
 });
+
+test('a quoted search finds the pending pods of a workload, and the caption of a tile', () => {
+  const pod = {namespace: 'team', name: 'serve-1', workload: 'Deployment/serve'};
+  for (const [q, want] of Object.entries({'"serve"': true, '"team/Deployment/serve"': true, '"serv"': false})) {
+    assert.equal(room.passesFilters({q}, pod), want, q);
+  }
+  assert.ok(logic.matches({q: '"b58867e9"'}, nodes[0], {name: 'gpu-b58867e9'}, {}));
+});

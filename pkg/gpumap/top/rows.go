@@ -71,7 +71,9 @@ func (v View) rows(m *gpumap.Map) []row {
 
 func state(n *gpumap.Node, g gpumap.GPU) string {
 	var notes []string
-	if g.Health != nil {
+	if g.Health != nil && g.Health.Partitions != nil {
+		notes = append(notes, "a partition is "+g.Health.State)
+	} else if g.Health != nil {
 		notes = append(notes, g.Health.State)
 	}
 	if g.Emptying {

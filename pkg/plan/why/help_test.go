@@ -152,6 +152,14 @@ func TestWhatWouldHelp(t *testing.T) {
 			"Repair a: run `apportion health` in the pod of the node's kubelet plugin.",
 			"Neither moving nor evicting pods would help: it would not fit even on an empty node.",
 		}},
+		{name: "a repair would not be enough", cluster: func(c *cluster) {
+			c.node("a", l4, "free free")
+			c.taint("a", 0, driver+"/health", "reset")
+			c.asks(whole(3))
+		}, want: []string{
+			"Ask for less. There is room for one whole GPU on a.",
+			"Neither moving nor evicting pods would help: it would not fit even on an empty node.",
+		}},
 		{name: "a cordon", cluster: func(c *cluster) {
 			c.node("a", l4, "free").Spec.Unschedulable = true
 			c.asks(whole(1))

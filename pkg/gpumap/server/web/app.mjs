@@ -19,7 +19,7 @@ function filters() {
     ${choice('Namespace', 'namespace', names([...totals.namespaces, ...pending.map(pod => ({name: pod.namespace}))]))}
     ${choice('Product', 'product', names(totals.products))}
     ${choice('State', 'state', ['full', 'idle', 'blocked', 'broken'],
-      new Map([['', 'all'], ['unused', 'completely free'], ['partial', 'partly free'], ['free', 'completely or partly free'], ['fragmented', 'with gaps']]))}
+      new Map([['', 'all'], ['unused', 'completely free'], ['partial', 'partly free'], ['free', 'completely or partly free'], ['fragmented', 'with gaps'], ['degraded', 'degraded, or with a faulty partition']]))}
     ${choice('Group by', 'group', [], new Map([['pool', 'pool'], ['zone', 'zone'], ['instanceType', 'instance type']]))}
     ${choice('Theme', 'theme', ['light', 'dark'], new Map([['', 'system']]))}`;
 }

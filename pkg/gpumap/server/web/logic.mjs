@@ -56,10 +56,11 @@ export function matches(view, node, gpu, usage) {
     view.state === 'unused' && gpu.state === 'free' ||
     ['free', 'fragmented'].includes(view.state) && gpu[view.state] > 0 ||
     view.state === 'idle' && gpu.used > 0 && usage[gpu.uuid]?.idle ||
+    view.state === 'degraded' && gpu.health && gpu.state !== 'broken' ||
     view.state === 'broken' && !gpu.state;
   if (view.state && !inState || view.product && gpu.product !== view.product) return false;
   if (view.namespace && !holds.some(hold => hold.namespace === view.namespace)) return false;
-  return !view.q || contains(view.q, [node.name, node.zone, node.pool, node.instanceType, gpu.name, gpu.uuid, gpu.product,
+  return !view.q || contains(view.q, [node.name, node.zone, node.pool, node.instanceType, gpu.name, gpu.name?.replace('gpu-', ''), gpu.uuid, gpu.product,
     ...holds.flatMap(hold => [hold.profile, hold.uuid, hold.namespace, hold.claim, ...keysOf(hold),
       ...(hold.pods ?? []).flatMap(pod => [pod.name, `${hold.namespace}/${pod.name}`, pod.workload?.split('/')[1]])])]);
 }

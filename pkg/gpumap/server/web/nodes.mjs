@@ -1,7 +1,7 @@
 // Nodes and their GPUs. All text goes through lit-html's bindings, which never read it as markup.
 import {html, nothing} from './third_party/lit-html.js';
 import {age, arrange, counted, freeWords, gibibytes, holderName, holdWords, isSmall, keysOf, lookOf, matches, percent, place, stageWords} from './logic.mjs';
-import {link} from './parts.mjs';
+import {link, sentence} from './parts.mjs';
 import {fateOf, frees, isCurrent, nodesOf, passesFilters, reservedWords, wayWords} from './room.mjs';
 import {changed, go, markedWay, selectedPod, state} from './state.mjs';
 
@@ -76,7 +76,7 @@ function list(groups, way) {
 
 // way is set for the nodes that are drawn for it.
 function row(node, way) {
-  const products = [...new Set(node.gpus.map(gpu => gpu.product?.replace('NVIDIA ', '')))].join(', ');
+  const products = [...new Set(node.gpus.map(gpu => gpu.product?.replace('NVIDIA ', '')))].filter(Boolean).join(', ');
   const notes = [node.closed, stageWords[node.stage], node.migration !== 'Migrated' && node.migration,
     state.whatIf.answer?.drained.includes(node.name) && 'drained in what-if'];
   return html`
@@ -88,7 +88,7 @@ function row(node, way) {
         <span>${notes.filter(Boolean).map(note => html`<span class="badge">${note}</span> `)}</span>
         ${node.reserved ? html`<span class="badge info">${reservedWords(node.reserved)}</span>` : nothing}
       </div>
-      ${node.gpus.length ? html`<div class="gpus ${isSmall(state.map) ? 'roomy' : ''}">${node.gpus.map(gpu => tile(node, gpu, way))}</div>` : html`<p>${node.problem}</p>`}
+      ${node.gpus.length ? html`<div class="gpus ${isSmall(state.map) ? 'roomy' : ''}">${node.gpus.map(gpu => tile(node, gpu, way))}</div>` : html`<p>${sentence(node.problem ?? '')}</p>`}
     </div>`;
 }
 
@@ -103,11 +103,11 @@ function tile(node, gpu, way) {
     go({panel: 'details', node: node.name, gpu: gpu.name, lit: keysOf(hold ?? {})[0] ?? ''});
   };
   const held = (hold, i) => {
-    const look = lookOf(hold.namespace, map) + (keysOf(hold).includes(view.lit) ? ' lit' : '');
+    const look = lookOf(hold.namespace, map) + (keysOf(hold).includes(view.lit) ? ' lit' : '') + (hold.faulty ? ' faulty' : '');
     return frees(way, node, gpu, hold) ? block(hold, `${look} leaves ${way.kind}${hold.size < 0.1 ? ' narrow' : ''}`, i, fateOf(way, hold)) : block(hold, look, i);
   };
   const leaving = holds.filter(hold => frees(way, node, gpu, hold)).length; // A narrow block has no room for its sign.
-  const status = gpu.health?.state ?? (gpu.emptying ? 'being emptied' : gpu.state === 'blocked' ? 'blocked' : utilization === undefined ? '' : percent(utilization));
+  const status = gpu.health?.partitions ? 'faulty partition' : gpu.health?.state ?? (gpu.emptying ? 'being emptied' : gpu.state === 'blocked' ? 'blocked' : utilization === undefined ? '' : percent(utilization));
   return html`
     <button class="gpu ${gpu.state} ${gpu.emptying ? 'emptying' : ''} ${gets ? 'gets' : ''}" data-uuid=${gpu.uuid} aria-pressed=${view.node === node.name && view.gpu === gpu.name} @click=${select}>
       <span class="caption"><span>${gets ? html`<i class="sign gets"></i><span class="unseen">the pending pod would run on </span>` : nothing}${gpu.name.replace('gpu-', '')}</span> <b>${leaving ? html`<span aria-hidden="true"><i class="sign ${way.kind}"></i>${leaving}</span>` : status}</b></span>
@@ -126,7 +126,7 @@ function tile(node, gpu, way) {
 function holder(gpu, hold, index) {
   const size = hold.kind === 'gpu' && gpu.memoryBytes ? ', ' + gibibytes(gpu.memoryBytes) : '';
   const names = hold.pods?.map(pod => pod.name).join(', ') || holderName(hold);
-  return html`<span class="holder" data-hold=${index}><span><i class="swatch ${lookOf(hold.namespace, state.map)}"></i>${names}</span> <small>${holdWords(hold)}${size}</small></span>`;
+  return html`<span class="holder" data-hold=${index}><span><i class="swatch ${lookOf(hold.namespace, state.map)}"></i>${names}</span> <small>${holdWords(hold)}${size}${hold.faulty ? ', faulty' : ''}</small></span>`;
 }
 
 function block(hold, classes, index, fate) {

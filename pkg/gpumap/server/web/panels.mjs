@@ -3,7 +3,7 @@ import {html, nothing} from './third_party/lit-html.js';
 import {age, amount, counted, exactly, freeWords, gibibytes, holdWords, isIdle, percent, plannedWords} from './logic.mjs';
 import {askWhatIf, clearWhatIf, go, setWhatIf, state} from './state.mjs';
 import {history} from './history.mjs';
-import {answer, folded, lines, link, some, swatch} from './parts.mjs';
+import {answer, folded, lines, link, sentence, some, swatch} from './parts.mjs';
 import {pending} from './pending.mjs';
 import {nameOf, reservedWords} from './room.mjs';
 
@@ -40,9 +40,9 @@ function details() {
   return html`
     ${gpu ? gpuDetails(gpu) : nothing}
     <h2>Node ${link(node.name, {q: exactly(node.name)})}</h2>
-    ${facts({Pool: node.pool, Zone: node.zone, Type: node.instanceType, Driver: node.driverVersion, Stage: node.stage, Problem: node.problem, Migration: node.migration, Closed: node.closed})}
+    ${facts({Pool: node.pool, Zone: node.zone, Type: node.instanceType, Driver: node.driverVersion, Stage: node.stage, Problem: node.problem && sentence(node.problem), Migration: node.migration, Closed: node.closed})}
     ${node.reserved ? reservation(node.reserved) : nothing}
-    <button id="drain" @click=${() => ask({drain: node.name})}>What if it is drained?</button>`;
+    <button id="drain" @click=${() => ask({manifests: '', namespace: '', drain: node.name})}>What if it is drained?</button>`;
 }
 
 function reservation(reserved) {
@@ -55,11 +55,12 @@ function gpuDetails(gpu) {
   return html`
     <h2>${gpu.name} <small>${gpu.state}</small></h2>
     ${gpu.emptying ? html`<p class="note">It is being emptied: it takes no new claims while <code>apportion defrag</code> moves its pods. That ends by itself.</p>` : nothing}
-    ${gpu.note ? html`<p class="note">${gpu.note.split('`').map((part, i) => i % 2 ? html`<code>${part}</code>` : part)}</p>` : nothing}
+    ${gpu.note ? html`<p class="note">${sentence(gpu.note)}</p>` : nothing}
     ${facts({
       Product: gpu.product, UUID: gpu.uuid, Memory: gpu.memoryBytes && gibibytes(gpu.memoryBytes) + (gpu.free ? `, ${freeWords(gpu)} for claims` : ''),
       'In use': memoryBytes !== undefined && gibibytes(memoryBytes), Utilization: utilization !== undefined && percent(utilization),
-      Health: gpu.health?.state, Action: gpu.health?.action, Since: ago(gpu.health?.since), Cause: gpu.health?.cause, Taints: gpu.taints?.join(', '),
+      Health: gpu.health?.state, 'Only in': gpu.health?.partitions?.join(', '), Action: gpu.health?.action, Since: ago(gpu.health?.since),
+      Cause: gpu.health?.cause && sentence(gpu.health.cause), Taints: gpu.taints?.join(', '),
     })}
     ${some(gpu.holds ?? [], hold => holder(hold, gpu))}`;
 }
@@ -69,7 +70,7 @@ function holder(hold, gpu) {
   const jump = (text, key) => link(text, {lit: `${namespace}/${key}`, q: exactly(`${namespace}/${key}`)});
   return html`
     <div class="card">
-      <h3>${swatch(namespace)}${holdWords(hold)}${isIdle(hold, gpu, state.map.usage) ? html` <small>idle</small>` : nothing}</h3>
+      <h3>${swatch(namespace)}${holdWords(hold)}${isIdle(hold, gpu, state.map.usage) ? html` <small>idle</small>` : nothing}${hold.faulty ? html` <small class="error">faulty</small>` : nothing}</h3>
       ${!namespace ? html`<p>in use</p>` : facts({
         Namespace: link(namespace, {namespace}), Claim: jump(hold.claim, 'ResourceClaim/' + hold.claim), Request: hold.request, Since: ago(hold.since), UUID: hold.uuid,
       })}
@@ -104,6 +105,12 @@ spec:
     resources: {limits: {nvidia.com/gpu: 1}}
 `;
 
+// The button is gone afterwards, so the text takes the focus.
+function showExample() {
+  setWhatIf({manifests: example});
+  document.querySelector('textarea').focus();
+}
+
 function whatIf() {
   const {manifests, namespace, drain, busy, answer: result, error} = state.whatIf;
   return html`
@@ -117,7 +124,7 @@ function whatIf() {
       <div class="row">
         <button id="simulate" class="primary" ?disabled=${busy}>Simulate</button>
         <button type="button" @click=${clearWhatIf}>Clear</button>
-        ${manifests ? nothing : html`<button type="button" @click=${() => setWhatIf({manifests: example})}>Example</button>`}
+        ${manifests ? nothing : html`<button type="button" @click=${showExample}>Example</button>`}
         <small>Nothing is written to the cluster.</small>
       </div>
     </form>

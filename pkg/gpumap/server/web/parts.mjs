@@ -14,7 +14,7 @@ export const some = (all, draw) => html`${all.slice(0, mostItems).map(draw)}${al
 
 // A line does not break within a flag.
 const code = text => html`<code>${text.split(/((?<= )-\S+)/).map((part, i) => i % 2 ? html`<span>${part}</span>` : part)}</code>`;
-const sentence = text => pieces(text).map((piece, i) => i % 2 ? code(piece) : piece);
+export const sentence = text => pieces(text).map((piece, i) => i % 2 ? code(piece) : piece);
 
 // answer shows what "apportion explain pod" prints. after gives what follows a sentence of help.
 export function answer({summary, asks = '', obstacles = [], help = []}, after = () => nothing) {

@@ -1,10 +1,11 @@
 // What the page works out about pending pods without a browser: their cards, when to search for room,
 // and what to mark. The sentences are the server's.
-import {contains, counted} from './logic.mjs';
+import {contains, counted, keysOf} from './logic.mjs';
 
 export const nameOf = ({namespace, name}) => name ? `${namespace}/${name}` : 'a pod of another namespace';
 
-export const passesFilters = (view, pod) => (!view.namespace || pod.namespace === view.namespace) && contains(view.q, [nameOf(pod), pod.namespace, pod.name]);
+export const passesFilters = (view, pod) => (!view.namespace || pod.namespace === view.namespace) &&
+  contains(view.q, [nameOf(pod), pod.namespace, pod.name, ...keysOf({namespace: pod.namespace, pods: [pod]}), pod.workload?.split('/')[1]]);
 
 // cardsOf has one card for the replicas that share an explanation. The selected pod passes any filter,
 // leads its card, and is among the first `most`.

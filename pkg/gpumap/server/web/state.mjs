@@ -155,18 +155,27 @@ export function clearWhatIf() {
   setWhatIf({...noQuestion, busy: false, answer: null, error: ''});
 }
 
+// remember keeps a question for a reload. One that is too large for the browser's storage still replaces the last.
+function remember(question) {
+  try {
+    sessionStorage.setItem('question', JSON.stringify(question));
+  } catch {
+    sessionStorage.removeItem('question');
+  }
+}
+
 export async function askWhatIf(fields) {
   const question = ++lastQuestion;
   setWhatIf({...fields, busy: true, answer: null, error: ''});
   go({panel: 'what-if'});
   const {manifests, namespace, drain} = state.whatIf;
   const basis = {question: {manifests, namespace, drain}, changed: state.map?.changed, asked: Date.now()};
+  remember(basis.question);
   const drained = drain.split(/[\s,]+/).filter(Boolean);
   const query = new URLSearchParams([['namespace', namespace], ...drained.map(node => ['drain', node])]);
   try {
     const answer = await requestJSON('what-if?' + query, {method: 'POST', body: manifests});
     if (question !== lastQuestion) return;
-    sessionStorage.setItem('question', JSON.stringify(basis.question));
     setWhatIf({busy: false, answer: {...answer, ...basis, drained}});
   } catch (error) {
     if (question === lastQuestion) setWhatIf({busy: false, error: error.message});
