@@ -20,7 +20,7 @@ func (c *cluster) checkPodAccess(ctx context.Context) (found Findings, _ error) 
 		return found, nil //nolint:nilerr // checkAdmission reports it.
 	}
 
-	isKept := slices.ContainsFunc(c.classes.Items, func(class resourceapi.DeviceClass) bool {
+	isKept := slices.ContainsFunc(c.classes.items, func(class resourceapi.DeviceClass) bool {
 		return class.Name == c.Driver && metav1.HasAnnotation(class.ObjectMeta, readsAllPods)
 	})
 	isNeeded := slices.ContainsFunc(c.plugins, func(pod corev1.Pod) bool { return !chartpod.ReadsAsNode(pod.ObjectMeta) })

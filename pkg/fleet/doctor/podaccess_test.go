@@ -21,8 +21,8 @@ func TestDoctorSaysWhenNodesNeedNotReadAllPods(t *testing.T) {
 		{"has-no-such-right", "apportion.dev/reads-as-node", 0},
 	} {
 		c := &cluster{
-			Options: Options{Driver: "gpu.apportion.dev"},
-			classes: &resourceapi.DeviceClassList{Items: []resourceapi.DeviceClass{{ObjectMeta: annotated("gpu.apportion.dev", test.ofClass)}}},
+			Options: newAPIServer(t).options(),
+			classes: sharedList[resourceapi.DeviceClass]{items: []resourceapi.DeviceClass{{ObjectMeta: annotated("gpu.apportion.dev", test.ofClass)}}},
 			plugins: []corev1.Pod{{ObjectMeta: annotated("a", "apportion.dev/reads-as-node")}, {ObjectMeta: annotated("b", test.ofPlugin)}},
 		}
 		if found, err := c.checkPodAccess(t.Context()); err != nil || len(found.Warnings) != test.want {
