@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
 )
 
 // AnnotationHAMiCordon lists the UUIDs of a Node's GPUs on which HAMi places no new pods.
@@ -32,6 +33,24 @@ func HAMiNodeConfigMapOf(pod *corev1.PodSpec) string {
 }
 
 func isHAMiConfig(d settings) bool { return d.hasAny("nodeconfig", "nvidia.resourceCountName") }
+
+func isHAMiValues(d settings) bool {
+	return d.hasAny("devicePlugin.deviceSplitCount", "devicePlugin.deviceMemoryScaling", "devicePlugin.deviceCoreScaling", "devicePlugin.nodeConfiguration",
+		"scheduler.kubeScheduler", "scheduler.defaultSchedulerPolicy", "scheduler.admissionWebhook", "resourceMem")
+}
+
+// hamiValues names the settings in the values of HAMi's chart, which can hold its config for nodes as text.
+func (c *Converter) hamiValues(_ string, values settings) error {
+	const where, key = "HAMi's values", "devicePlugin.nodeConfiguration.config"
+	text, _ := take[string](values, key)
+	var config settings
+	if err := yaml.Unmarshal([]byte(text), &config); err != nil {
+		return fmt.Errorf("%s: %s: %w", where, key, err)
+	}
+
+	c.notes.addRest(where, values, 2)
+	return c.readHAMiConfig("", "in "+key, config)
+}
 
 // readHAMiConfig names the settings of HAMi's config for nodes, or of its config for devices.
 func (c *Converter) readHAMiConfig(configMap, name string, s settings) error {

@@ -48,6 +48,10 @@ func TestNoSettingIsDroppedInSilence(t *testing.T) {
 			`{"nodeconfig": [{"name": "a", "devicememoryscaling": 1.5, "operatingmode": "hami-core", "filterdevices": {"uuid": ["GPU-1"], "index": [0, 3]}}]}`,
 			[]string{"node a: filterdevices.uuid hides the GPUs [GPU-1]", "index hides the GPUs [0 3]", "not converted: devicememoryscaling\n", "!excludeDevices:"},
 		},
+		"HAMi's values": {
+			`devicePlugin: {deviceSplitCount: 4, nodeConfiguration: {config: '{"nodeconfig": [{"name": "a", "filterdevices": {"index": [3]}}]}'}}`,
+			[]string{"HAMi's values: not converted: devicePlugin.deviceSplitCount", "node a", "hides the GPUs [3]", "!the device plugin's values"},
+		},
 		"HAMi's empty filter": {`{"nodeconfig": [{"name": "a", "filterdevices": {"uuid": [], "index": []}}]}`, []string{"!#"}},
 		"HAMi's devices":      {"nvidia: {resourceCountName: nvidia.com/gpu, defaultCores: 0, memoryFactor: 1024, future: 1}", []string{"not converted: future, memoryFactor\n"}},
 	} {

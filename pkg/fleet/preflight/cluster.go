@@ -90,11 +90,6 @@ func fromChart(class *resourceapi.DeviceClass) bool {
 	return strings.HasPrefix(class.Labels["helm.sh/chart"], "apportion-")
 }
 
-// isGPUResource is true for the resources of NVIDIA's device plugin.
-func isGPUResource(name corev1.ResourceName) bool {
-	return name == gpuResource || name == devicemodel.ResourceSharedGPU || strings.HasPrefix(string(name), migPrefix)
-}
-
 // partitionResource is the device plugin's resource for a MIG profile.
 func partitionResource(profile string) corev1.ResourceName {
 	return corev1.ResourceName(migPrefix + strings.ReplaceAll(profile, "+", "."))
@@ -104,7 +99,7 @@ func partitionResource(profile string) corev1.ResourceName {
 func gpuResources(list corev1.ResourceList) []corev1.ResourceName {
 	var names []corev1.ResourceName
 	for name, amount := range list {
-		if isGPUResource(name) && amount.Sign() > 0 {
+		if gpurequest.IsCount(name) && amount.Sign() > 0 {
 			names = append(names, name)
 		}
 	}
@@ -132,7 +127,7 @@ func (c *cluster) unservedResources(node *corev1.Node) []string {
 	var names []string
 	for name, amount := range node.Status.Allocatable {
 		ofGPUs := isGPULike(name) || (renamedByHAMi && strings.Contains(string(name), "gpu")) || (renamedByModel && strings.HasPrefix(string(name), "nvidia.com/"))
-		if ofGPUs && amount.Sign() > 0 && !isGPUResource(name) && !gpurequest.IsSize(name) {
+		if ofGPUs && amount.Sign() > 0 && !gpurequest.IsCount(name) && !gpurequest.IsSize(name) {
 			names = append(names, string(name))
 		}
 	}

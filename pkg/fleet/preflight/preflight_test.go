@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	nodev1 "k8s.io/api/node/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -63,6 +64,7 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 		o.Namespace = st.Namespace
 	}
 	s.Namespaces = []corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "default"}}}
+	s.Handlers = map[string]string{}
 	var pools poolSums
 	for _, data := range st.Objects {
 		switch meta := decode[metav1.PartialObjectMetadata](t, data); meta.Kind {
@@ -109,6 +111,8 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 			s.ClusterQueues = append(s.ClusterQueues, decode[ClusterQueue](t, data))
 		case "ResourceFlavor":
 			s.Flavors = append(s.Flavors, decode[ResourceFlavor](t, data))
+		case "RuntimeClass":
+			s.Handlers[meta.Name] = decode[nodev1.RuntimeClass](t, data).Handler
 		case "PriorityClass":
 		default:
 			t.Fatalf("unknown kind %q", meta.Kind)

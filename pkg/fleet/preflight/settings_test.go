@@ -95,3 +95,21 @@ func TestChecksDoNotContradictEachOther(t *testing.T) {
 - {kind: Pod, metadata: {name: embed}, spec: {nodeName: a, schedulerName: hami-scheduler, containers: [{resources: {limits: {nvidia.com/gpu: 1}}}]}}`,
 		"remove schedulerName: hami-scheduler", "!does not know")
 }
+
+func TestSandboxedPodsAndDaemonsAreNamed(t *testing.T) {
+	const pod = nodeWithTenSlots + `
+- {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: safe}, handler: runsc}
+- {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: was-kata}, handler: runc}
+- {kind: Pod, metadata: {name: agent}, spec: {nodeName: a, %s, containers: [{name: c, resources: {limits: {%s: 1}}}]}}`
+	for spec, want := range map[string]string{
+		"hostUsers: false": "gVisor", "runtimeClassName: safe": "gVisor", "runtimeClassName: gvisor": "gVisor", "runtimeClassName: was-kata": "!gVisor", "hostUsers: true": "!gVisor",
+	} {
+		wantInReport(t, fmt.Sprintf(pod, spec, "nvidia.com/gpu"), want)
+		wantInReport(t, fmt.Sprintf(pod, spec, "cpu"), "!gVisor")
+	}
+
+	const unrequested = nodeWithTenSlots + `
+- {kind: Pod, metadata: {name: cache, ownerReferences: [{kind: %s, controller: true}]}, spec: {nodeName: a, runtimeClassName: nvidia, containers: [{name: c}]}}`
+	wantInReport(t, fmt.Sprintf(unrequested, "DaemonSet"), "admin access", "!request a share")
+	wantInReport(t, fmt.Sprintf(unrequested, "ReplicaSet"), "request a share", "!admin access")
+}
