@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -68,11 +69,25 @@ func (p Policy) memoryOf(gpu inventory.GPU) *uint64 {
 	return gpu.MemoryBytes
 }
 
-// isProduct says whether a GPU's product has a name or matches a pattern.
+// isProduct says whether a GPU's product has a name, or matches a pattern. A name without the product's
+// first word, such as L4 or A100 80GB, matches by whole words in their order.
 func isProduct(gpu inventory.GPU, pattern string) bool {
 	pattern, product := strings.ToLower(strings.TrimSpace(pattern)), strings.ToLower(gpu.ProductName)
-	matched, err := path.Match(pattern, product)
-	return product == pattern || err == nil && matched
+	if matched, err := path.Match(pattern, product); product == pattern || err == nil && matched {
+		return true
+	}
+
+	isGap := func(r rune) bool { return r == ' ' || r == '-' }
+	wanted, words := strings.FieldsFunc(pattern, isGap), strings.FieldsFunc(product, isGap)
+	if len(wanted) == 0 || len(words) == 0 || wanted[0] == words[0] {
+		return len(wanted) > 0 && slices.Equal(wanted, words)
+	}
+	for _, word := range words {
+		if len(wanted) > 0 && word == wanted[0] {
+			wanted = wanted[1:]
+		}
+	}
+	return len(wanted) == 0
 }
 
 func (p Policy) validateSharing() error {
