@@ -21,16 +21,16 @@ func limited() *measure.Report {
 
 func TestTheLibraryPassesOnlyIfItLimitsTheShare(t *testing.T) {
 	for want, edit := range map[string]func(*measure.Report){
-		"sees a GPU of 2048 MiB": func(*measure.Report) {},
-		"sees a GPU of 1988 MiB": func(r *measure.Report) { r.Context.TotalBytes = 1988 << 20 },
-		"a total of 1024 MiB":    func(r *measure.Report) { r.Context.TotalBytes = 1024 << 20 },
-		"a total of 24000 MiB":   func(r *measure.Report) { r.Context.TotalBytes = 24000 << 20 },
-		"only 1331 MiB after":    func(r *measure.Report) { r.Free.After -= 417 << 20 },
-		"was refused 768 MiB":    func(r *measure.Report) { r.Allocations[0] = r.Allocations[1] },
-		"got 2Gi beside":         func(r *measure.Report) { r.Allocations[1].Error = nil },
-		"not for lack of memory": func(r *measure.Report) { r.Allocations[1].Error.Code = measure.Unknown },
-		"lacks the free memory":  func(r *measure.Report) { r.Free = nil },
-		"did not try both":       func(r *measure.Report) { r.Allocations = nil },
+		"sees a GPU of 2048 MiB":  func(*measure.Report) {},
+		"sees a GPU of 1988 MiB":  func(r *measure.Report) { r.Context.TotalBytes = 1988 << 20 },
+		"a total of 1024 MiB":     func(r *measure.Report) { r.Context.TotalBytes = 1024 << 20 },
+		"a total of 24000 MiB":    func(r *measure.Report) { r.Context.TotalBytes = 24000 << 20 },
+		"only 1331 MiB after":     func(r *measure.Report) { r.Free.After -= 417 << 20 },
+		"of 2048 MiB was refused": func(r *measure.Report) { r.Allocations[0] = r.Allocations[1] },
+		"is not enforced":         func(r *measure.Report) { r.Allocations[1].Error = nil },
+		"not for lack of memory":  func(r *measure.Report) { r.Allocations[1].Error.Code = measure.Unknown },
+		"lacks the free memory":   func(r *measure.Report) { r.Free = nil },
+		"tried 0 allocations":     func(r *measure.Report) { r.Allocations = nil },
 	} {
 		report := limited()
 		edit(report)

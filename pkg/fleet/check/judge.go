@@ -86,29 +86,26 @@ func judgeShare(n *node, d device, r *measure.Report) Row {
 	if row, ok := judgeCUDA(n, r); !ok {
 		return row
 	}
-	if len(r.Allocations) != 2 {
-		return failed("use the CLI of the release that is installed", "the pod tried %d allocations and was asked for 2", len(r.Allocations))
-	}
 	share, _, _ := shareSizes(d)
-	within, above := r.Allocations[0], r.Allocations[1]
-	got := fmt.Sprintf("a share of %s got %s", display.MiB(share), display.MiB(within.Bytes))
-	if !d.limited() {
+	fault, text := r.CheckLimit(share)
+	if !d.limited() && fault != measure.NotTried {
 		if err := r.CheckLibrary(share); err != nil {
 			return failed(n.doctor()+"; if the node is ready, "+reportIt, "under the memory library, %v", err)
 		}
-		got = "under the memory library, " + got
+		text = "under the memory library, " + text
 	}
-	switch {
-	case within.Error != nil:
-		return failed(`look for a process outside Kubernetes with "nvidia-smi" on the node; if there is none, `+reportIt,
-			"a share of %s was refused %s: %v", display.MiB(share), display.MiB(within.Bytes), within.Error)
-	case above.Error == nil:
-		return failed("shares on this node can take each other's memory, so do not rely on their limits; "+reportIt,
-			"%s and then %s more: its limit is not enforced", got, display.MiB(above.Bytes))
-	case above.Error.Code != measure.OutOfMemory:
-		return failed(cudaAdvice(n, above.Error), "%s; %s more failed, but not for lack of memory: %v", got, display.MiB(above.Bytes), above.Error)
+
+	switch fault {
+	case measure.NotTried:
+		return failed("use the CLI of the release that is installed", "%s", text)
+	case measure.RefusedWithin:
+		return failed(`look for a process outside Kubernetes with "nvidia-smi" on the node; if there is none, `+reportIt, "%s", text)
+	case measure.NotEnforced:
+		return failed("shares on this node can take each other's memory, so do not rely on their limits; "+reportIt, "%s", text)
+	case measure.OtherFailure:
+		return failed(cudaAdvice(n, r.Allocations[1].Error), "%s", text)
 	}
-	return passed("%s and was refused %s more", got, display.MiB(above.Bytes))
+	return passed("%s", text)
 }
 
 // mpsRounding is by how many multiprocessors a client may have less than its percentage: MPS rounds
