@@ -229,3 +229,21 @@ func TestANewLeaderFindsAReservationThatItsCacheLacks(t *testing.T) {
 	}
 	w.expect("a1 a2", "urgent@a")
 }
+
+// The old deadline would end the reservation while the victims still run.
+func TestLateEvictionsAreRecordedFirst(t *testing.T) {
+	w := twoSets(t)
+	w.untilReserved("a")
+	first, _ := reservation.Held(w.nodes["a"])
+	w.kill(45 * time.Second)
+
+	w.intercept = func(request string, do func() error) error {
+		record, _ := reservation.Held(w.nodes["a"])
+		if request == "evict a1" && !record.Pods[0].Deadline.After(first.Pods[0].Deadline) {
+			t.Errorf("a1 is evicted under the deadline %s", record.Pods[0].Deadline)
+		}
+		return do()
+	}
+	w.run(2 * time.Minute)
+	w.expect("a1 a2", "urgent@a")
+}
