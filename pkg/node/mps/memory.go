@@ -15,7 +15,7 @@ import (
 
 const (
 	// memorySuffix makes the name of a GPU's shared memory from that of its folder. The two lie side by
-	// side, because 0.14.0, after a rollback, fails to remove a folder with a mount that it does not know.
+	// side, and containers that run have both paths.
 	memorySuffix = ".memory"
 	// serverFiles are the only ones of its server's shared memory that a client opens.
 	serverFiles = "cuda.shm."
@@ -55,7 +55,7 @@ func (f folder) mountMemory() error {
 	if isSameFile(f.server(), shm) {
 		return nil
 	}
-	// Containers that run with the tmpfs of 0.14.0 keep it until they restart.
+	// Containers that run with an earlier mount keep it until they restart.
 	if err := unmount(shm); err != nil {
 		return err
 	}

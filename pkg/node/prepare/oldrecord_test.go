@@ -44,7 +44,7 @@ func TestAClaimOutlivesAnUpgradeOfTheDriver(t *testing.T) {
 			ShareID: ptr.To(types.UID("s1")), Consumed: map[string]string{"memory": "10Gi"},
 			CDIDevice: "gpu.example.com/claim=1-gpu-a-mig-3g-20gb-4-s1",
 			Placement: &Placement{Profile: "3g.20gb", Start: 4, Size: 4}, MIG: &instance,
-			NotLimited: "NVML limits the memory of no share of a MIG partition",
+			NoNVMLLimit: "NVML limits the memory of no share of a MIG partition",
 		}, {
 			Request: "seen", Pool: "node-a", Device: "gpu-b", GPU: "GPU-b", AdminAccess: true,
 			CDIDevice: "gpu.example.com/claim=1-gpu-b", TimeSlice: "Long",

@@ -109,7 +109,7 @@ func TestSharesOfAPartitionKeepItUntilTheLast(t *testing.T) {
 	n.mustPrepare(t, claim("0", share("gpu-b", "b0", "1Gi")))
 	n.mustPrepare(t, claim("3", share("gpu-b", "b3", "1Gi")))
 	second := n.mustPrepare(t, claim("2", share("gpu-b", "b1", "1Gi"), share("gpu-a-mig-3g-20gb-0", "s2", "10Gi"), share("gpu-b", "b2", "1Gi")))[1]
-	if second.MIG.UUID != "MIG-1" || second.NotLimited == "" || second.MemoryLimit != nil {
+	if second.MIG.UUID != "MIG-1" || second.NoNVMLLimit == "" || second.MemoryLimit != nil {
 		t.Errorf("second share is %+v", second)
 	}
 

@@ -82,8 +82,8 @@ func TestMemoryLimitOfAShare(t *testing.T) {
 			if got := n.specs.of("1"); len(got) != 1 || got[0] != test.want {
 				t.Errorf("spec is %q, want %q", got, test.want)
 			}
-			if said := record.Devices[0].NotLimited != ""; said != test.unlimited {
-				t.Errorf("said not to be limited: %q", record.Devices[0].NotLimited)
+			if said := record.Devices[0].NoNVMLLimit != ""; said != test.unlimited {
+				t.Errorf("said not to be limited: %q", record.Devices[0].NoNVMLLimit)
 			}
 		})
 	}

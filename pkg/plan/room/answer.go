@@ -98,7 +98,7 @@ const (
 	Priority ReasonKind = "Priority"
 	// Budget is for a Pod that disruption budgets protect, alone or after the others that must go.
 	Budget ReasonKind = "Budget"
-	// Unmovable is for a Pod that may not be moved or, for a [simulate.EvictionObstacle], evicted.
+	// Unmovable is for a Pod that may not be moved or, for a [simulate.Evictions.Obstacle], evicted.
 	Unmovable ReasonKind = "Unmovable"
 	// Kept is for a Pod that [Options.Keep] names, or whose replacement would tolerate the hold of its room.
 	Kept ReasonKind = "Kept"
