@@ -22,8 +22,8 @@ func TestADeploymentGetsItsFirstNodeFromTheProvisioner(t *testing.T) {
 	k.NewSpace("zero")
 	k.StartProvisioner(kwok.Direct)
 
-	r.apply(documented(t, "kueue-queues.yaml"))
-	r.apply(documented(t, "kueue-sample.yaml"))
+	r.apply(ofDemo(t, "queues.yaml"))
+	r.apply(ofDemo(t, "sample.yaml"))
 	r.apply(fmt.Appendf(nil, deployment, 2))
 
 	r.says(`^\S+ \S+$`, "get pods -l app=serve -o jsonpath={..nodeName}")

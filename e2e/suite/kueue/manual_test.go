@@ -43,6 +43,14 @@ func documented(t *testing.T, file string) []byte {
 	return nil
 }
 
+// ofDemo returns a file to which the manual links.
+func ofDemo(t *testing.T, file string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, "demo/kueue", file))
+	must(t, err)
+	return text
+}
+
 // release is what the chart makes of values.
 type release struct {
 	classes []resourceapi.DeviceClass

@@ -52,7 +52,7 @@ func start(t *testing.T) rig {
 	t.Helper()
 	values := append(documented(t, "change.yaml"), "\nrequests: {counts: labeled}"...)
 	r := startWith(t, values, documented(t, "kueue-configuration.yaml"), 2, nodeName)
-	r.apply(documented(t, "kueue-queues.yaml"))
+	r.apply(ofDemo(t, "queues.yaml"))
 	return r
 }
 

@@ -25,9 +25,7 @@ func TestTeamsBorrowAutomatically(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs minutes to build Kueue; make e2e-long runs it")
 	}
-	configuration, err := os.ReadFile(filepath.Join(repository, "demo/kueue/configuration.yaml"))
-	must(t, err)
-	r := startWith(t, documented(t, "teams-change.yaml"), configuration, 8, "node-a", "node-b")
+	r := startWith(t, documented(t, "teams-change.yaml"), ofDemo(t, "configuration.yaml"), 8, "node-a", "node-b")
 	r.standInForKubelets()
 	r.followTheGuide()
 
