@@ -46,7 +46,7 @@ func TestPlansAdmitEditedExportsAsTheAPIServerDoes(t *testing.T) {
 		}
 
 		planned := p.planned(pod)
-		if admitted := p.admitted(pod); planned != admitted {
+		if admitted := p.stored(pod); planned != admitted {
 			t.Errorf("after the edit %q, pod %s/%s gets %q in a plan, and %q from the API server", edit, pod.Namespace, pod.Name, planned, admitted)
 		}
 		outcomes[planned] = true
@@ -89,8 +89,8 @@ func (p plane) planned(pod *corev1.Pod) (devices string) {
 	return devices
 }
 
-// admitted returns the same for the pod that the API server stores. No scheduler takes that pod.
-func (p plane) admitted(pod *corev1.Pod) (devices string) {
+// stored returns the same for the pod that the API server stores. No scheduler takes that pod.
+func (p plane) stored(pod *corev1.Pod) (devices string) {
 	pod.ResourceVersion, pod.Spec.SchedulingGates = "", []corev1.PodSchedulingGate{{Name: "example.com/test"}}
 	text, err := json.Marshal(pod)
 	p.must(err)
@@ -99,13 +99,13 @@ func (p plane) admitted(pod *corev1.Pod) (devices string) {
 		return isRefused
 	}
 
-	stored, err := p.client.CoreV1().Pods(pod.Namespace).Get(p.Context(), pod.Name, metav1.GetOptions{})
+	got, err := p.client.CoreV1().Pods(pod.Namespace).Get(p.Context(), pod.Name, metav1.GetOptions{})
 	p.must(err)
-	for _, entry := range stored.Spec.ResourceClaims {
+	for _, entry := range got.Spec.ResourceClaims {
 		template, err := p.client.ResourceV1().ResourceClaimTemplates(pod.Namespace).Get(p.Context(), *entry.ResourceClaimTemplateName, metav1.GetOptions{})
 		p.must(err)
 		request := template.Spec.Spec.Devices.Requests[0].Exactly
 		devices += strings.Repeat(new(request.Capacity.Requests["memory"]).String()+" ", int(request.Count))
 	}
-	return devices + strings.Repeat("0 ", int(stored.Spec.Containers[0].Resources.Limits.Name("nvidia.com/gpu", "").Value()))
+	return devices + strings.Repeat("0 ", int(got.Spec.Containers[0].Resources.Limits.Name("nvidia.com/gpu", "").Value()))
 }
