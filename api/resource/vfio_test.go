@@ -10,8 +10,8 @@ import (
 
 func TestAClaimOverridesTheBackendOfItsClassOrIsRefused(t *testing.T) {
 	config := func(source resourceapi.AllocationConfigSource, iommu string) resourceapi.DeviceAllocationConfiguration {
-		c := resourceapi.DeviceAllocationConfiguration{Source: source}
-		c.Opaque = &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.example.com"}
+		c := resourceapi.DeviceAllocationConfiguration{Source: source,
+			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.example.com"}}
 		c.Opaque.Parameters.Raw = fmt.Appendf(nil, `{"apiVersion": "resource.nvidia.com/v1beta1", "kind": "VfioDeviceConfig", "iommu": {%s}}`, iommu)
 		return c
 	}

@@ -61,7 +61,7 @@ func (w writer) krewManifest(platforms []krewPlatform) error {
 	if len(platforms) == 0 {
 		return nil
 	}
-	plugin := krewPlugin{TypeMeta: metav1.TypeMeta{APIVersion: "krew.googlecontainertools.github.com/v1alpha2", Kind: "Plugin"}, Spec: krewSpec{
+	plugin := krewPlugin{APIVersion: "krew.googlecontainertools.github.com/v1alpha2", Kind: "Plugin", Spec: krewSpec{
 		Version: "v" + w.Version, ShortDescription: "Inspect, plan and simulate GPU allocation", Platforms: platforms,
 		Caveats: "For shell completion:\n  ln -s kubectl-apportion ~/.krew/bin/kubectl_complete-apportion\n",
 	}}

@@ -86,7 +86,7 @@ func (s Source) buildIndex(ctx context.Context, dir string) (v1.ImageIndex, erro
 			return nil, err
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
-			Add: built, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}},
+			Add: built, Platform: &v1.Platform{OS: "linux", Architecture: arch},
 		})
 	}
 	return index, nil

@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
@@ -15,8 +14,8 @@ import (
 
 func TestExplainAnswersForABoundPodWithoutItsDevice(t *testing.T) {
 	const driver = "gpu.apportion.dev"
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train", UID: "1"}, Spec: corev1.PodSpec{NodeName: "a"}}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Status: resourceapi.ResourceClaimStatus{
+	pod := &corev1.Pod{Namespace: "team", Name: "train", UID: "1", Spec: corev1.PodSpec{NodeName: "a"}}
+	claim := &resourceapi.ResourceClaim{Namespace: "team", Status: resourceapi.ResourceClaimStatus{
 		ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Name: "train", UID: "1"}},
 		Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{
 			Results: []resourceapi.DeviceRequestAllocationResult{{Driver: driver, Pool: "a", Device: "gpu-1"}},

@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -44,7 +43,7 @@ func teamAtItsQuota(t *testing.T) *clients {
 
 	in := c.Input()
 	in.Pods[1].Status.ResourceClaimStatuses = nil
-	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "gpus"}}
+	quota := &corev1.ResourceQuota{Namespace: "team-a", Name: "gpus"}
 	quota.Spec.Hard = corev1.ResourceList{memoryquota.Key: resource.MustParse("50Gi")}
 	quota.Status.Used = corev1.ResourceList{memoryquota.Key: resource.MustParse("43Gi")}
 	event := &corev1.Event{ObjectMeta: quota.ObjectMeta, Reason: "FailedResourceClaimCreation", Message: "an earlier refusal"}

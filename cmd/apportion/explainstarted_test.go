@@ -16,7 +16,7 @@ import (
 
 func warningAbout(kind string, object metav1.Object, reason, message string, age time.Duration) *corev1.Event {
 	return &corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: object.GetName() + reason}, Type: corev1.EventTypeWarning, Reason: reason, Message: message,
+		Namespace: "team-a", Name: object.GetName() + reason, Type: corev1.EventTypeWarning, Reason: reason, Message: message,
 		InvolvedObject: corev1.ObjectReference{Kind: kind, Name: object.GetName(), UID: object.GetUID()}, LastTimestamp: metav1.NewTime(time.Now().Add(-age)),
 	}
 }
@@ -72,7 +72,7 @@ func TestExplainNamesTheDeadNodeThatHoldsTheQuota(t *testing.T) {
 		pod.DeletionTimestamp = new(metav1.NewTime(time.Now().Add(-6 * time.Minute)))
 		pod.DeletionGracePeriodSeconds = new(int64(1))
 	}})
-	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "gpus"}}
+	quota := &corev1.ResourceQuota{Namespace: "team-a", Name: "gpus"}
 	quota.Spec.Hard = corev1.ResourceList{"requests.nvidia.com/gpu": {}}
 	objects := append(c.Objects(), quota)
 	for _, object := range objects {
@@ -91,7 +91,7 @@ func TestExplainNamesTheDeadNodeThatHoldsTheQuota(t *testing.T) {
 }
 
 func TestExplainAdvisesNoStrategyThatTheDeploymentHas(t *testing.T) {
-	deployment := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "serve"}}
+	deployment := &appsv1.Deployment{Namespace: "team-a", Name: "serve"}
 	deployment.Spec.Strategy.RollingUpdate = &appsv1.RollingUpdateDeployment{MaxSurge: new(intstr.FromInt32(0))}
 	for _, c := range []*clients{teamAtItsQuota(t), asMember(teamAtItsQuota(t), "resourceslices", "deviceclasses")} {
 		if _, err := c.typed.AppsV1().Deployments("team-a").Create(t.Context(), deployment, metav1.CreateOptions{}); err != nil {
@@ -105,7 +105,7 @@ func TestExplainNamesTheRuleOfATaint(t *testing.T) {
 	c := plantest.New(t)
 	c.AddNode(plantest.Node{Name: "a", GPUs: 1})
 	c.AddPod(plantest.Pod{Name: "waits", ExtendedGPUs: 1, CPU: "6"})
-	rule := &resourceapi.DeviceTaintRule{ObjectMeta: metav1.ObjectMeta{Name: "forgotten"}, Spec: resourceapi.DeviceTaintRuleSpec{
+	rule := &resourceapi.DeviceTaintRule{Name: "forgotten", Spec: resourceapi.DeviceTaintRuleSpec{
 		DeviceSelector: &resourceapi.DeviceTaintSelector{Pool: new("a")}, Taint: resourceapi.DeviceTaint{Key: "example.com/repair", Effect: resourceapi.DeviceTaintEffectNoSchedule},
 	}}
 	wantExplanation(t, fakeCluster(t, append(c.Objects(), rule)...), "waits --instance-types g6.xlarge", "the DeviceTaintRule forgotten", "^$")

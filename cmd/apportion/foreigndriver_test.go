@@ -34,9 +34,9 @@ const (
 func classOfType(name, driver, deviceType string) *resourceapi.DeviceClass {
 	expression := fmt.Sprintf("device.driver == '%s' && device.attributes['%[1]s'].type == '%s'", driver, deviceType)
 	return &resourceapi.DeviceClass{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "DeviceClass"},
-		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}}},
+		APIVersion: "resource.k8s.io/v1", Kind: "DeviceClass",
+		Name: name,
+		Spec: resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}}},
 	}
 }
 
@@ -69,7 +69,7 @@ type foreignCluster struct {
 }
 
 func (c *foreignCluster) addNode(name string, devices ...resourceapi.Device) {
-	node := &corev1.Node{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Node"}, ObjectMeta: metav1.ObjectMeta{Name: name}}
+	node := &corev1.Node{APIVersion: "v1", Kind: "Node", Name: name}
 	node.Status.Allocatable = corev1.ResourceList{"pods": resource.MustParse("110")}
 	node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 
@@ -105,9 +105,9 @@ func (c *foreignCluster) addPod(name, class string, count int64, node, device st
 
 	// Only a pod whose claim comes from a template can be moved.
 	template := &resourceapi.ResourceClaimTemplate{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaimTemplate"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name},
-		Spec:       resourceapi.ResourceClaimTemplateSpec{Spec: claim.Spec},
+		APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaimTemplate",
+		Namespace: "default", Name: name,
+		Spec: resourceapi.ResourceClaimTemplateSpec{Spec: claim.Spec},
 	}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: &name}}
 	pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "gpu", ResourceClaimName: &name}}

@@ -35,12 +35,13 @@ const ungrouped = 10
 
 // helpText is the help of a command in lines of at most width characters.
 func helpText(cmd *cobra.Command, width int) string {
-	text := paragraphs(cmp.Or(cmd.Long, cmd.Short), width) + "\nUsage:\n  " + cmd.UseLine() + "\n"
+	var text strings.Builder
+	text.WriteString(paragraphs(cmp.Or(cmd.Long, cmd.Short), width) + "\nUsage:\n  " + cmd.UseLine() + "\n")
 	if cmd.HasAvailableSubCommands() {
-		text += "  " + cmd.CommandPath() + " COMMAND\n"
+		text.WriteString("  " + cmd.CommandPath() + " COMMAND\n")
 	}
 	if strings.TrimSpace(cmd.Example) != "" {
-		text += "\nExamples:\n" + examples(cmd.Example, width)
+		text.WriteString("\nExamples:\n" + examples(cmd.Example, width))
 	}
 	for _, group := range append(slices.Clone(cmd.Groups()), &cobra.Group{Title: "Commands"}) {
 		var rows [][2]string
@@ -49,9 +50,9 @@ func helpText(cmd *cobra.Command, width int) string {
 				rows = append(rows, [2]string{c.Name(), c.Short})
 			}
 		}
-		text += section(group.Title, rows, width)
+		text.WriteString(section(group.Title, rows, width))
 	}
-	return text + flagSections(cmd, width)
+	return text.String() + flagSections(cmd, width)
 }
 
 // paragraphs fills the lines anew, but for those that are indented.
@@ -99,17 +100,17 @@ func flagSections(cmd *cobra.Command, width int) string {
 			flags = append(flags, f)
 		}
 	})
-	grouped := ""
+	var grouped strings.Builder
 	if len(flags) > ungrouped {
 		for _, group := range flagGroups {
 			others := func(f *pflag.Flag) bool {
 				return !command.IsUnder(f, group.heading) && !slices.Contains(group.names, f.Name)
 			}
-			grouped += section(group.heading, flagRows(slices.DeleteFunc(slices.Clone(flags), others)), width)
+			grouped.WriteString(section(group.heading, flagRows(slices.DeleteFunc(slices.Clone(flags), others)), width))
 			flags = slices.DeleteFunc(flags, func(f *pflag.Flag) bool { return !others(f) })
 		}
 	}
-	return section("Flags", flagRows(flags), width) + grouped
+	return section("Flags", flagRows(flags), width) + grouped.String()
 }
 
 func flagRows(flags []*pflag.Flag) (rows [][2]string) {

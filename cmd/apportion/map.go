@@ -82,7 +82,7 @@ type mapOptions struct {
 }
 
 func newMapCommand(s surroundings) *cobra.Command {
-	o := &mapOptions{feedFlags: feedFlags{planFlags: newPlanFlags(s.connect), feed: feed.Options{Explain: true}}}
+	o := &mapOptions{planFlags: newPlanFlags(s.connect), feed: feed.Options{Explain: true}}
 	cmd := &cobra.Command{
 		Use:   "map",
 		Short: "Show the cluster's GPUs in a browser",

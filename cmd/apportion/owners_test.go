@@ -62,7 +62,7 @@ func memorySlices(n int) map[string]resourceapi.Counter {
 
 func sliceOf(node string, devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	slice := &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: node},
+		Name: node,
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: testDriver, NodeName: &node, Devices: devices,
 			Pool: resourceapi.ResourcePool{Name: node, Generation: 1, ResourceSliceCount: 1},
@@ -83,7 +83,7 @@ func claimOn(namespace, name, node, device, memory string, since time.Duration, 
 		Request: "gpu", Driver: testDriver, Pool: node, Device: device, ShareID: new(types.UID("share-" + name)),
 		ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse(memory)},
 	}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID("claim-" + name)}}
+	claim := &resourceapi.ResourceClaim{Namespace: namespace, Name: name, UID: types.UID("claim-" + name)}
 	claim.Status.Allocation = &resourceapi.AllocationResult{
 		Devices:             resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
 		AllocationTimestamp: &metav1.Time{Time: noon.Add(-since)},
@@ -97,7 +97,7 @@ func claimOn(namespace, name, node, device, memory string, since time.Duration, 
 // podWith is a running pod in which containers use a claim: "main", "init:prepare" or
 // "sidecar:proxy".
 func podWith(namespace, name, claim string, containers ...string) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID("pod-" + name)}}
+	pod := &corev1.Pod{Namespace: namespace, Name: name, UID: types.UID("pod-" + name)}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim}}
 	pod.Status.Phase = corev1.PodRunning
 	for _, text := range containers {
@@ -160,7 +160,7 @@ func testObjects() []runtime.Object {
 		claimOn("team-a", "embed", "node-a", "gpu-4f3a1b2c", "10Gi", 5*time.Minute, embed1, embed2),
 		claimOn("team-b", "notebook", "node-a", "gpu-4f3a1b2c", "20Gi", 12*24*time.Hour),
 		claimOn("team-b", "small", "node-a", "gpu-0badcafe-mig-1g-5gb-0", "4864Mi", 90*time.Second, small),
-		&resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team-b", Name: "waiting", UID: "claim-waiting"}},
+		&resourceapi.ResourceClaim{Namespace: "team-b", Name: "waiting", UID: "claim-waiting"},
 	}
 }
 

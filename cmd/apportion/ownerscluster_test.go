@@ -147,8 +147,8 @@ func TestOwnersFromAServer(t *testing.T) {
 func makersInAPI() []runtime.Object {
 	object := func(apiVersion, kind, name string) *metav1.PartialObjectMetadata {
 		return &metav1.PartialObjectMetadata{
-			TypeMeta:   metav1.TypeMeta{APIVersion: apiVersion, Kind: kind},
-			ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: name, UID: types.UID(kind + "-" + name)},
+			APIVersion: apiVersion, Kind: kind,
+			Namespace: "team-a", Name: name, UID: types.UID(kind + "-" + name),
 		}
 	}
 	return []runtime.Object{

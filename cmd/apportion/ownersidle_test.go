@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/rest"
 	clienttesting "k8s.io/client-go/testing"
@@ -38,9 +37,7 @@ func withExporters(t *testing.T, pages map[string]metricsPage) *clients {
 	objects := testObjects()
 	for node := range pages {
 		objects = append(objects, &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{
-				Namespace: "gpus", Name: node, Labels: map[string]string{"app.kubernetes.io/name": "apportion", "app.kubernetes.io/component": "exporter"},
-			},
+			Namespace: "gpus", Name: node, Labels: map[string]string{"app.kubernetes.io/name": "apportion", "app.kubernetes.io/component": "exporter"},
 			Spec:   corev1.PodSpec{NodeName: node, HostPID: true, Containers: []corev1.Container{{Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: 9400}}}}},
 			Status: corev1.PodStatus{Phase: corev1.PodRunning},
 		})

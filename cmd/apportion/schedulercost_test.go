@@ -31,8 +31,8 @@ func busyCluster(t *testing.T, version string, nodes int, policy devicemodel.Pol
 	var slices resourceapi.ResourceSliceList
 	var gpuNodes fleet.GPUNodeList
 	for i := range nodes {
-		node := fleet.GPUNode{Status: fleet.GPUNodeStatus{GPUs: 8, Stage: fleet.StageReady}}
-		node.Name = fmt.Sprint("node-", i)
+		node := fleet.GPUNode{Status: fleet.GPUNodeStatus{GPUs: 8, Stage: fleet.StageReady},
+			Name: fmt.Sprint("node-", i)}
 		gpuNodes.Items = append(gpuNodes.Items, node)
 		for _, slice := range way.Objects(node.Name, contents) {
 			slices.Items = append(slices.Items, *slice)

@@ -16,7 +16,6 @@ import (
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
@@ -250,22 +249,22 @@ func planObjects() []runtime.Object {
 		claimOn("team-a", "held", "node-a", "gpu-aaaaaaaa", "80Gi", 0, running), running, waiting, second,
 	}
 	for _, name := range []string{"node-a", "node-b"} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"kubernetes.io/hostname": name}}}
+		node := &corev1.Node{Name: name, Labels: map[string]string{"kubernetes.io/hostname": name}}
 		node.Status.Allocatable = corev1.ResourceList{"cpu": resource.MustParse("8"), "pods": resource.MustParse("10")}
 		objects = append(objects, node)
 	}
 	for _, name := range []string{"wanted", "wanted-too"} {
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: name}}
+		claim := &resourceapi.ResourceClaim{Namespace: "team-a", Name: name}
 		claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 			DeviceClassName: testDriver, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1,
 		}}}
 		objects = append(objects, claim)
 	}
-	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: testDriver}}
+	class := &resourceapi.DeviceClass{Name: testDriver}
 	class.Spec.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
 		Expression: `device.attributes["` + testDriver + `"].type == "gpu"`,
 	}}}
-	high := &schedulingv1.PriorityClass{ObjectMeta: metav1.ObjectMeta{Name: "high"}, Value: 10}
+	high := &schedulingv1.PriorityClass{Name: "high", Value: 10}
 	return append(objects, class, high)
 }
 
@@ -465,7 +464,7 @@ func TestPlanningWithoutRights(t *testing.T) {
 }
 
 func TestATaintRuleOfTheClusterCounts(t *testing.T) {
-	rule := &resourceapi.DeviceTaintRule{ObjectMeta: metav1.ObjectMeta{Name: "broken"}}
+	rule := &resourceapi.DeviceTaintRule{Name: "broken"}
 	rule.Spec.DeviceSelector = &resourceapi.DeviceTaintSelector{Pool: new("node-b")}
 	rule.Spec.Taint = resourceapi.DeviceTaint{Key: "example.com/broken", Effect: resourceapi.DeviceTaintEffectNoSchedule}
 	stdout, _, err := planCommand(t, fakeCluster(t, append(planObjects(), rule)...), "simulate", "--cluster", "--instance-types", "g6.xlarge")

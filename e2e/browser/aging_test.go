@@ -20,7 +20,7 @@ func oldAnswer(s *scene) {
 	s.says("#verdict", "Your pods: 0 on nodes that exist")
 	s.until("!$('.outdated')")
 
-	s.must(s.client.Tracker().Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "new"}}))
+	s.must(s.client.Tracker().Add(&corev1.Namespace{Name: "new"}))
 	s.says(".outdated", "the cluster has changed since")
 	s.until("$('textarea').focus(), true")
 	s.press("#")

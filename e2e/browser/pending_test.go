@@ -25,7 +25,6 @@ import (
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
-	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/protocol/reservation"
@@ -97,7 +96,7 @@ func (s *scene) serve(objects []runtime.Object, sees gpumap.Viewer, view string)
 		}
 	}
 	s.client = fake.NewSimpleClientset(objects...)
-	options := feed.Options{Client: s.client, Driver: plantest.Driver, InstanceTypes: []*simulate.InstanceType{{InstanceType: allocator.InstanceType{Name: "m7i.large"}}}}
+	options := feed.Options{Client: s.client, Driver: plantest.Driver, InstanceTypes: []*simulate.InstanceType{{Name: "m7i.large"}}}
 	ctx, stop := context.WithCancel(context.WithoutCancel(s.Context()))
 	url, ended := make(chan string), make(chan error, 1)
 	go func() {
@@ -224,7 +223,7 @@ func clusterChanges(s *scene) {
 	c := fragmented(s.T)
 	s.serve(c.Objects(), gpumap.Everything, "panel=pending&pod=vision/train&way=evict")
 	s.until(evicted)
-	s.must(s.client.Tracker().Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "new"}}))
+	s.must(s.client.Tracker().Add(&corev1.Namespace{Name: "new"}))
 	s.until(evicted + " && $('.outdated') && $('#room').textContent.includes('as of')")
 	s.until(evicted + " && !$('.outdated')")
 

@@ -61,9 +61,9 @@ func compilePolicy(t *testing.T, policy *admissionv1.ValidatingAdmissionPolicy) 
 
 func slice(driver string, node *string) *resourcev1.ResourceSlice {
 	return &resourcev1.ResourceSlice{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceSlice"},
-		ObjectMeta: metav1.ObjectMeta{Name: "slice"},
-		Spec:       resourcev1.ResourceSliceSpec{Driver: driver, NodeName: node, Pool: resourcev1.ResourcePool{Name: ptr.Deref(node, "")}},
+		APIVersion: "resource.k8s.io/v1", Kind: "ResourceSlice",
+		Name: "slice",
+		Spec: resourcev1.ResourceSliceSpec{Driver: driver, NodeName: node, Pool: resourcev1.ResourcePool{Name: ptr.Deref(node, "")}},
 	}
 }
 

@@ -159,9 +159,8 @@ type webhookRule struct {
 
 func TestWhatTheWebhookIsCalledFor(t *testing.T) {
 	rule := func(resource string, scope admissionv1.ScopeType, operations ...admissionv1.OperationType) []admissionv1.RuleWithOperations {
-		return []admissionv1.RuleWithOperations{{Operations: operations, Rule: admissionv1.Rule{
-			APIGroups: []string{"resource.k8s.io"}, APIVersions: []string{"v1"}, Resources: strings.Fields(resource), Scope: &scope,
-		}}}
+		return []admissionv1.RuleWithOperations{{Operations: operations,
+			APIGroups: []string{"resource.k8s.io"}, APIVersions: []string{"v1"}, Resources: strings.Fields(resource), Scope: &scope}}
 	}
 	for values, policy := range map[string]admissionv1.FailurePolicyType{
 		"":                               admissionv1.Ignore,

@@ -27,7 +27,7 @@ type authority struct {
 
 func newAuthority() (*authority, error) {
 	certificate, key, err := pkiutil.NewCertificateAuthority(&pkiutil.CertConfig{
-		Config: certutil.Config{CommonName: "apportion local cluster"}, EncryptionAlgorithm: keyKind,
+		CommonName: "apportion local cluster", EncryptionAlgorithm: keyKind,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make the certificate authority: %w", err)

@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/utils/ptr"
 )
 
 func TestParseNodes(t *testing.T) {
@@ -100,7 +99,7 @@ func TestVersionIsThatOfTheModule(t *testing.T) {
 func TestPublished(t *testing.T) {
 	slice := func(node string, generation, count int64) resourceapi.ResourceSlice {
 		return resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
-			NodeName: ptr.To(node),
+			NodeName: new(node),
 			Pool:     resourceapi.ResourcePool{Name: node, Generation: generation, ResourceSliceCount: count},
 		}}
 	}

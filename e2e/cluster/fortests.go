@@ -194,8 +194,8 @@ func Restarts(pod *corev1.Pod) int32 {
 // AwaitPriorityClass waits until admission, which reads a cache, knows a new PriorityClass.
 func AwaitPriorityClass(ctx context.Context, client kubernetes.Interface, name string) error {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "probe-"},
-		Spec:       corev1.PodSpec{PriorityClassName: name, Containers: []corev1.Container{{Name: "main", Image: BusyboxImage}}},
+		GenerateName: "probe-",
+		Spec:         corev1.PodSpec{PriorityClassName: name, Containers: []corev1.Container{{Name: "main", Image: BusyboxImage}}},
 	}
 	return Eventually(ctx, "a pod may have the PriorityClass "+name, func(ctx context.Context) (bool, error) {
 		_, err := client.CoreV1().Pods(metav1.NamespaceDefault).Create(ctx, pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})

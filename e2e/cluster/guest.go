@@ -87,16 +87,17 @@ func (g *Guest) Boot(ctx context.Context, driver, security string) error {
 	}
 
 	// The second line only saves time under emulation.
-	kernel := "console=ttyS0 quiet root=/dev/nvme0n1 rw rootwait panic=-1 net.ifnames=0 security=" + security +
-		" no_timer_check mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.notests nowatchdog tsc=reliable ipv6.disable=1 SYSTEMD_SECCOMP=0"
+	var kernel strings.Builder
+	kernel.WriteString("console=ttyS0 quiet root=/dev/nvme0n1 rw rootwait panic=-1 net.ifnames=0 security=" + security +
+		" no_timer_check mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.notests nowatchdog tsc=reliable ipv6.disable=1 SYSTEMD_SECCOMP=0")
 	for _, variable := range []string{"GOGC=400", "ADDRESS=" + g.node.Address(), "ROUTER=" + c.network().controlPlane(), "GPUS=" + g.node.FakeGPUs, "DRIVER=" + driver} {
-		kernel += " systemd.setenv=" + variable
+		kernel.WriteString(" systemd.setenv=" + variable)
 	}
 
 	machine := strings.Fields(`qemu-system-x86_64 -accel tcg,tb-size=1024 -icount shift=1,sleep=on -M q35 -m 3G -nodefaults -no-reboot
 		-display none -serial stdio -device nvme,drive=disk,serial=1 -device virtio-rng-pci
 		-netdev tap,id=net,ifname=guest,script=no,downscript=no -device virtio-net-pci,netdev=net,romfile=`)
-	return c.controlPlane.launch(qemu, append(machine, "-drive", "id=disk,if=none,format=raw,cache=unsafe,file="+g.disk(), "-kernel", g.kernel, "-append", kernel)...)
+	return c.controlPlane.launch(qemu, append(machine, "-drive", "id=disk,if=none,format=raw,cache=unsafe,file="+g.disk(), "-kernel", g.kernel, "-append", kernel.String())...)
 }
 
 // Run runs a script of bash in the guest, up to the first command that fails, and returns its output.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"apportion.dev/apportion/build/image"
 )
@@ -60,7 +61,8 @@ func busyboxSpec(ctx context.Context, program string) (image.Spec, error) {
 
 // imageOf makes the image name.tar if it is missing or something in it changed.
 func (b *builder) imageOf(ctx context.Context, name string, spec image.Spec) error {
-	key := fmt.Sprintf("%+v", spec)
+	var key strings.Builder
+	key.WriteString(fmt.Sprintf("%+v", spec))
 	for _, file := range append(spec.Files, image.File{Source: spec.Base}) {
 		if file.Source == "" {
 			continue
@@ -69,9 +71,9 @@ func (b *builder) imageOf(ctx context.Context, name string, spec image.Spec) err
 		if err != nil {
 			return err
 		}
-		key += fmt.Sprintf(" %d %d", info.Size(), info.ModTime().UnixNano())
+		key.WriteString(fmt.Sprintf(" %d %d", info.Size(), info.ModTime().UnixNano()))
 	}
-	return b.once(ctx, name+".tar", key, func(path string) error {
+	return b.once(ctx, name+".tar", key.String(), func(path string) error {
 		_, _ = fmt.Fprintf(b.log, "making the image %s\n", spec.Name)
 		return image.Write(spec, path)
 	})

@@ -19,7 +19,6 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/client-go/util/keyutil"
 	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm"
@@ -126,8 +125,8 @@ func (k kueueInstallation) objects() ([]byte, error) {
 		return nil, err
 	}
 	own := []any{
-		corev1.Namespace{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: kueueNamespace}},
-		corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Namespace: kueueNamespace, Name: kueueSecret}, Data: files},
+		corev1.Namespace{APIVersion: "v1", Kind: "Namespace", Name: kueueNamespace},
+		corev1.Secret{APIVersion: "v1", Kind: "Secret", Namespace: kueueNamespace, Name: kueueSecret, Data: files},
 	}
 	return json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": slices.Concat(own, crds, webhooks)})
 }
@@ -136,14 +135,13 @@ func (k kueueInstallation) objects() ([]byte, error) {
 // mounted. Kueue keeps certificates that are valid for its Service; its own would lack the address.
 func (k kueueInstallation) writeCertificates() (map[string][]byte, error) {
 	const kind = kubeadm.EncryptionAlgorithmRSA2048 // Kueue reads no other key of an authority.
-	ca, caKey, err := pkiutil.NewCertificateAuthority(&pkiutil.CertConfig{Config: certutil.Config{CommonName: "kueue-ca"}, EncryptionAlgorithm: kind})
+	ca, caKey, err := pkiutil.NewCertificateAuthority(&pkiutil.CertConfig{CommonName: "kueue-ca", EncryptionAlgorithm: kind})
 	if err != nil {
 		return nil, err
 	}
-	server, serverKey, err := pkiutil.NewCertAndKey(ca, caKey, &pkiutil.CertConfig{EncryptionAlgorithm: kind, Config: certutil.Config{
+	server, serverKey, err := pkiutil.NewCertAndKey(ca, caKey, &pkiutil.CertConfig{EncryptionAlgorithm: kind,
 		CommonName: kueueService, Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		AltNames: certutil.AltNames{DNSNames: []string{kueueService}, IPs: []net.IP{net.IPv4(127, 0, 0, 1)}},
-	}})
+		AltNames: certutil.AltNames{DNSNames: []string{kueueService}, IPs: []net.IP{net.IPv4(127, 0, 0, 1)}}})
 	if err != nil {
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 	gates := map[string]bool{"KubeletCrashLoopBackOffMax": true}
 	maps.Copy(gates, n.cluster.state.FeatureGates)
 	config := kubeletconfig.KubeletConfiguration{
-		TypeMeta:                 metav1.TypeMeta{APIVersion: kubeletconfig.SchemeGroupVersion.String(), Kind: "KubeletConfiguration"},
+		APIVersion: kubeletconfig.SchemeGroupVersion.String(), Kind: "KubeletConfiguration",
 		TLSCertFile:              n.config("kubelet.crt"),
 		TLSPrivateKeyFile:        n.config("kubelet.key"),
 		Authentication:           kubeletconfig.KubeletAuthentication{X509: kubeletconfig.KubeletX509Authentication{ClientCAFile: n.config("ca.crt")}},
@@ -88,9 +88,9 @@ func (n *Node) kubeletConfig() ([]byte, error) {
 		CgroupDriver:           "cgroupfs",
 		CgroupRoot:             "/" + groupName(n.cluster.dir) + "/" + n.Name,
 		EnforceNodeAllocatable: []string{},
-		FailCgroupV1:           ptr.To(false),
-		FailSwapOn:             ptr.To(false),
-		MakeIPTablesUtilChains: ptr.To(false), // for kube-proxy, which does not run
+		FailCgroupV1:           new(false),
+		FailSwapOn:             new(false),
+		MakeIPTablesUtilChains: new(false), // for kube-proxy, which does not run
 		FeatureGates:           gates,
 		// A shortage on the host must not evict pods, or remove images, which cannot be
 		// pulled again.

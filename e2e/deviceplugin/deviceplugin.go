@@ -104,7 +104,7 @@ func AsDaemonSet(name string, pod *corev1.Pod) *appsv1.DaemonSet {
 	}}}
 	labels := map[string]string{"name": name}
 	return &appsv1.DaemonSet{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: appsv1.DaemonSetSpec{
 			Selector: &metav1.LabelSelector{MatchLabels: labels},
 			Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: pod.Spec},
@@ -117,7 +117,7 @@ func WithHostPaths(pod *corev1.Pod, paths ...string) *corev1.Pod {
 	container := &pod.Spec.Containers[0]
 	for _, hostPath := range paths {
 		name := path.Base(hostPath)
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: hostPath}}})
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: name, HostPath: &corev1.HostPathVolumeSource{Path: hostPath}})
 		container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: hostPath})
 	}
 	return pod

@@ -298,7 +298,7 @@ spec:
 // NewNamespace has templates of claims, but no NodePool.
 func (r Rig) NewNamespace(name string) Space {
 	s := Space{r, name}
-	_, err := r.Client.CoreV1().Namespaces().Create(r.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+	_, err := r.Client.CoreV1().Namespaces().Create(r.Context(), &corev1.Namespace{Name: name}, metav1.CreateOptions{})
 	r.Must(err)
 	for name, request := range requests() {
 		_, err := r.Client.ResourceV1().ResourceClaimTemplates(s.Name).Create(r.Context(), workload.Template(name, workload.Asks(workload.Request("gpu", request))), metav1.CreateOptions{})
@@ -315,7 +315,7 @@ func (s Space) DeletePods() {
 
 // Pod has a claim of a template, if one is named, and stays on the nodes of its space.
 func (s Space) Pod(name, template string) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"wants": template}}, Spec: corev1.PodSpec{
+	pod := &corev1.Pod{Name: name, Labels: map[string]string{"wants": template}, Spec: corev1.PodSpec{
 		Containers: []corev1.Container{{Name: "main", Image: "none"}}, NodeSelector: map[string]string{"case": s.Name}, TerminationGracePeriodSeconds: new(int64(0)),
 	}}
 	if template != "" {

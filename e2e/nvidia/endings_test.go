@@ -116,9 +116,8 @@ func TestATimeSliceEndsWithItsClaim(t *testing.T) {
 		claim = claim.DeepCopy()
 		parameters := `{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","sharing":{"timeSlicing":{"interval":"Long"}}}`
 		claim.Status.Allocation.Devices.Config = []resourceapi.DeviceAllocationConfiguration{{
-			Source: resourceapi.AllocationConfigSourceClass, DeviceConfiguration: resourceapi.DeviceConfiguration{
-				Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: standalone.DriverName, Parameters: runtime.RawExtension{Raw: []byte(parameters)}},
-			},
+			Source: resourceapi.AllocationConfigSourceClass,
+			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: standalone.DriverName, Parameters: runtime.RawExtension{Raw: []byte(parameters)}},
 		}}
 		noError(t, n.plugin.Create("resourceclaims", claim))
 		wantInterval := func(want string) {

@@ -16,7 +16,7 @@ import (
 func (s *space) refusedAtAdmission(name string, spec resourceapi.ResourceClaimSpec, texts ...string) {
 	s.t.Helper()
 	claims := client.ResourceV1().ResourceClaims(s.name)
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+	claim := &resourceapi.ResourceClaim{Name: name, Spec: spec}
 	_, err := claims.Create(s.t.Context(), claim, metav1.CreateOptions{})
 	if err == nil {
 		s.t.Fatalf("claim %s was admitted", name)
@@ -49,8 +49,8 @@ func withoutAdmission(t *testing.T) {
 			t.Fatal(err)
 		}
 		again := &admissionapi.ValidatingWebhookConfiguration{
-			ObjectMeta: metav1.ObjectMeta{Name: found.Name, Labels: found.Labels, Annotations: found.Annotations},
-			Webhooks:   found.Webhooks,
+			Name: found.Name, Labels: found.Labels, Annotations: found.Annotations,
+			Webhooks: found.Webhooks,
 		}
 		t.Cleanup(func() {
 			if _, err := api.Create(context.WithoutCancel(t.Context()), again, metav1.CreateOptions{}); err != nil {

@@ -14,7 +14,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/pkg/node/follow"
@@ -87,9 +86,9 @@ func takesCounters(t *testing.T) bool {
 	t.Helper()
 	one := map[string]resourceapi.Counter{"one": {Value: quantity("1")}}
 	_, err := client.ResourceV1().ResourceSlices().Create(t.Context(), &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: "e2e-counters"},
+		Name: "e2e-counters",
 		Spec: resourceapi.ResourceSliceSpec{
-			Driver: "counters.example.com", NodeName: ptr.To("node-a"), Pool: resourceapi.ResourcePool{Name: "e2e", ResourceSliceCount: 2},
+			Driver: "counters.example.com", NodeName: new("node-a"), Pool: resourceapi.ResourcePool{Name: "e2e", ResourceSliceCount: 2},
 			Devices: []resourceapi.Device{{Name: "one", ConsumesCounters: []resourceapi.DeviceCounterConsumption{{CounterSet: "elsewhere", Counters: one}}}},
 		},
 	}, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})

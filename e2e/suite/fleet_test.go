@@ -101,7 +101,7 @@ func (s *space) runDevicePlugins() {
 			}}},
 		}}}
 		_, err := client.AppsV1().DaemonSets(s.name).Create(s.t.Context(), &appsv1.DaemonSet{
-			ObjectMeta: metav1.ObjectMeta{Name: "nvidia-device-plugin-" + n.Name},
+			Name: "nvidia-device-plugin-" + n.Name,
 			Spec: appsv1.DaemonSetSpec{
 				Selector: &metav1.LabelSelector{MatchLabels: labels},
 				Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: pod.Spec},

@@ -112,7 +112,7 @@ var spaces atomic.Int32
 func newSpace(t *testing.T) *space {
 	t.Helper()
 	s := &space{t: t, name: fmt.Sprintf("e2e-%d-%d", os.Getpid(), spaces.Add(1))}
-	_, err := client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.name}}, metav1.CreateOptions{})
+	_, err := client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{Name: s.name}, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

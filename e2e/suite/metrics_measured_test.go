@@ -172,7 +172,7 @@ func (m *measured) noteUses(pod *corev1.Pod, users []user) {
 				labels["container"] = u.container
 				use := &truth.Use{Labels: labels}
 				if u.memory != "" {
-					use.Bytes = ptr.To(resource.MustParse(u.memory)).Value()
+					use.Bytes = new(resource.MustParse(u.memory)).Value()
 				}
 				possible := truth.Times{Possible: []truth.Span{{From: life.made}}}
 				use.Held, use.Used = possible, truth.Times{Possible: slices.Clone(possible.Possible)}

@@ -172,7 +172,7 @@ func (f *follower) createClaims(ctx context.Context, pod *corev1.Pod) error {
 		if err != nil {
 			return err
 		}
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: pod.Name + "-" + c.Name}, Spec: template.Spec.Spec}
+		claim := &resourceapi.ResourceClaim{Name: pod.Name + "-" + c.Name, Spec: template.Spec.Spec}
 		if _, err := client.ResourceV1().ResourceClaims(f.namespace).Create(ctx, claim, metav1.CreateOptions{}); err != nil {
 			return err
 		}
@@ -234,7 +234,7 @@ func (f *follower) makeNode(ctx context.Context, claim *simulate.NodeClaim, name
 		corev1.ResourceCPU: quantity("64"), corev1.ResourceMemory: quantity("256Gi"), corev1.ResourcePods: quantity("110"),
 	}
 	node, err := client.CoreV1().Nodes().Create(ctx, &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels},
+		Name: name, Labels: labels,
 		// The driver's pods must not come here.
 		Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: plannedNodeLabel, Effect: corev1.TaintEffectNoSchedule}}},
 		Status: corev1.NodeStatus{

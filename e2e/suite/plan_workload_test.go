@@ -7,8 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/catalog"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -46,8 +44,8 @@ func newWorkload(namespace string, seed int) *workload {
 		pod.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
 		for entry := range 1 + r.IntN(2) {
 			template := &resourceapi.ResourceClaimTemplate{
-				ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s-%d", pod.Name, entry)},
-				Spec:       resourceapi.ResourceClaimTemplateSpec{Spec: defaulted(randomSpec(r))},
+				Namespace: namespace, Name: fmt.Sprintf("%s-%d", pod.Name, entry),
+				Spec: resourceapi.ResourceClaimTemplateSpec{Spec: defaulted(randomSpec(r))},
 			}
 			w.templates = append(w.templates, template)
 			withClaim(pod, corev1.PodResourceClaim{Name: fmt.Sprintf("claim-%d", entry), ResourceClaimTemplateName: &template.Name})
@@ -111,7 +109,7 @@ func counted(exactly resourceapi.ExactDeviceRequest, count int) resourceapi.Exac
 }
 
 func matching(attribute string) []resourceapi.DeviceConstraint {
-	return []resourceapi.DeviceConstraint{{MatchAttribute: ptr.To(resourceapi.FullyQualifiedName(attribute))}}
+	return []resourceapi.DeviceConstraint{{MatchAttribute: new(resourceapi.FullyQualifiedName(attribute))}}
 }
 
 // typesFor are the instance types for the nodes of a workload.

@@ -31,15 +31,15 @@ func TestThePluginCannotWriteAnotherNodesSlices(t *testing.T) {
 	err = plugin.ResourceV1().ResourceSlices().Delete(t.Context(), others.Name, metav1.DeleteOptions{})
 	wantForbidden(t, "deletion of another node's slice", err)
 	_, err = plugin.ResourceV1().ResourceSlices().Create(t.Context(), &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: "e2e-forged"},
+		Name: "e2e-forged",
 		Spec: resourceapi.ResourceSliceSpec{
-			Driver: driverName, NodeName: ptr.To("node-b"),
+			Driver: driverName, NodeName: new("node-b"),
 			Pool: resourceapi.ResourcePool{Name: "node-b", Generation: 99, ResourceSliceCount: 1},
 		},
 	}, metav1.CreateOptions{})
 	wantForbidden(t, "creation of a slice for another node", err)
 	own.Spec.NodeName = nil
-	own.Spec.AllNodes = ptr.To(true)
+	own.Spec.AllNodes = new(true)
 	own.Name, own.ResourceVersion, own.UID = "e2e-all-nodes", "", ""
 	_, err = plugin.ResourceV1().ResourceSlices().Create(t.Context(), &own, metav1.CreateOptions{})
 	wantForbidden(t, "creation of a slice for all nodes", err)

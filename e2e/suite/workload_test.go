@@ -49,9 +49,9 @@ func has(attribute string) string {
 func withConfig(spec resourceapi.ResourceClaimSpec, parameters string, requests ...string) resourceapi.ResourceClaimSpec {
 	spec.Devices.Config = append(slices.Clone(spec.Devices.Config), resourceapi.DeviceClaimConfiguration{
 		Requests: requests,
-		DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{
+		Opaque: &resourceapi.OpaqueDeviceConfiguration{
 			Driver: driverName, Parameters: runtime.RawExtension{Raw: []byte(parameters)},
-		}},
+		},
 	})
 	return spec
 }
@@ -67,7 +67,7 @@ func config(kind, body string) string {
 func (s *space) claim(name string, spec resourceapi.ResourceClaimSpec) {
 	s.t.Helper()
 	_, err := client.ResourceV1().ResourceClaims(s.name).Create(s.t.Context(), &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec,
+		Name: name, Spec: spec,
 	}, metav1.CreateOptions{})
 	if err != nil {
 		s.t.Fatal(err)
@@ -101,8 +101,8 @@ func probes(name, claim string, containers ...corev1.Container) *corev1.Pod {
 	pod := usesClaim(name, claim)
 	pod.Spec.Containers = containers
 	pod.Spec.Volumes = []corev1.Volume{{
-		Name:         "machine",
-		VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: machineDir}},
+		Name:     "machine",
+		HostPath: &corev1.HostPathVolumeSource{Path: machineDir},
 	}}
 	return pod
 }

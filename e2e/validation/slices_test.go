@@ -39,7 +39,7 @@ func objects(pool []devicemodel.Slice) []*resourceapi.ResourceSlice {
 	for i, s := range pool {
 		node := nodeName
 		result = append(result, &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s-abcde", i, driverName, nodeName), Annotations: s.Annotations},
+			Name: fmt.Sprintf("%05x-%s-%s-abcde", i, driverName, nodeName), Annotations: s.Annotations,
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:         driverName,
 				Pool:           resourceapi.ResourcePool{Name: nodeName, Generation: 1, ResourceSliceCount: int64(len(pool))},

@@ -48,7 +48,7 @@ func slicesOf(template allocator.Template, node string, names map[string]string)
 	var published []*resourceapi.ResourceSlice
 	for i, s := range template.Slices {
 		slice := &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%03d", node, i)},
+			Name: fmt.Sprintf("%s-%03d", node, i),
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: template.Driver, NodeName: &node,
 				Pool: resourceapi.ResourcePool{Name: node, Generation: 1, ResourceSliceCount: int64(len(template.Slices))},
@@ -94,7 +94,7 @@ func attributeOf(name resourceapi.FullyQualifiedName) resourceapi.QualifiedName 
 // PublishChannel publishes the device for ComputeDomains of a node that is only an object.
 func PublishChannel(ctx context.Context, client kubernetes.Interface, node string) error {
 	_, err := client.ResourceV1().ResourceSlices().Create(ctx, &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: node + "-channel"},
+		Name: node + "-channel",
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: computedomain.Driver, NodeName: &node, Pool: resourceapi.ResourcePool{Name: node, ResourceSliceCount: 1}, Devices: []resourceapi.Device{computedomain.Device()},
 		},

@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/e2e/cluster"
@@ -79,7 +78,7 @@ func Asks(requests ...resourceapi.DeviceRequest) resourceapi.ResourceClaimSpec {
 // Template makes a template from which each pod gets a claim of its own.
 func Template(name string, spec resourceapi.ResourceClaimSpec) *resourceapi.ResourceClaimTemplate {
 	return &resourceapi.ResourceClaimTemplate{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: spec},
+		Name: name, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: spec},
 	}
 }
 
@@ -129,7 +128,7 @@ const (
 // when it is. It has no claim.
 func PodWith(name string) *corev1.Pod {
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: corev1.PodSpec{
 			TerminationGracePeriodSeconds: ptr.To[int64](1),
 			RestartPolicy:                 corev1.RestartPolicyNever,

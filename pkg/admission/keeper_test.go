@@ -272,8 +272,8 @@ func TestTheMutatingConfigurationGetsTheOldAndTheNewCertificate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAPI()
 			must(t, a.Tracker().Add(&admissionregistrationv1.MutatingWebhookConfiguration{
-				ObjectMeta: metav1.ObjectMeta{Name: "hooks"},
-				Webhooks:   []admissionregistrationv1.MutatingWebhook{{Name: "pods.hook", ClientConfig: a.configuration(t).Webhooks[0].ClientConfig}},
+				Name:     "hooks",
+				Webhooks: []admissionregistrationv1.MutatingWebhook{{Name: "pods.hook", ClientConfig: a.configuration(t).Webhooks[0].ClientConfig}},
 			}))
 
 			// A renewal is due, after which the old certificate is served for a while.

@@ -68,7 +68,7 @@ func TestWhichPodsGetAPreference(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}}
+			claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "c"}
 			check(yaml.UnmarshalStrict([]byte("devices: {requests: [{name: gpu, exactly: "+test.request+"}]}"), &claim.Spec))
 			allocated := claim.DeepCopy()
 			allocated.Name = "allocated"

@@ -28,7 +28,7 @@ func review(resource, object string, change ...func(*admissionv1.AdmissionReques
 	for _, c := range change {
 		c(request)
 	}
-	return &admissionv1.AdmissionReview{TypeMeta: metav1.TypeMeta{APIVersion: "admission.k8s.io/v1", Kind: "AdmissionReview"}, Request: request}
+	return &admissionv1.AdmissionReview{APIVersion: "admission.k8s.io/v1", Kind: "AdmissionReview", Request: request}
 }
 
 func updateOf(old string) func(*admissionv1.AdmissionRequest) {

@@ -53,9 +53,9 @@ func newAPI() *api {
 	}
 	a := &api{
 		Clientset: fake.NewSimpleClientset(
-			&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "gpus", Name: "certificates", ResourceVersion: "0", Labels: map[string]string{"keep": "me"}}},
+			&corev1.Secret{Namespace: "gpus", Name: "certificates", ResourceVersion: "0", Labels: map[string]string{"keep": "me"}},
 			&admissionregistrationv1.ValidatingWebhookConfiguration{
-				ObjectMeta: metav1.ObjectMeta{Name: "hooks", ResourceVersion: "0"},
+				Name: "hooks", ResourceVersion: "0",
 				Webhooks: []admissionregistrationv1.ValidatingWebhook{
 					{Name: "claims.hook", ClientConfig: service("hook")},
 					{Name: "theirs", ClientConfig: service("other")},

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -18,7 +17,7 @@ func TestPastedPodsAreExplainedFirstHoweverManyOthersWait(t *testing.T) {
 		answers = append(answers, &why.Answer{Namespace: "own", Name: fmt.Sprint("waits-", i), Problem: "p"})
 	}
 	answers = append(answers, &why.Answer{Namespace: "own", Name: "large", Problem: "p"}, &why.Answer{Namespace: "own", Name: "old", Alike: []string{"new"}, Problem: "p"})
-	pasted := []*corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: "large"}}, {ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: "new"}}}
+	pasted := []*corev1.Pod{{Namespace: "own", Name: "large"}, {Namespace: "own", Name: "new"}}
 
 	var w gpumap.WhatIf
 	w.AddAnswers(&simulate.Input{}, answers, pasted, gpumap.Everything)

@@ -47,7 +47,7 @@ func busy(t *testing.T, way busynodes.Way) *simulate.Input {
 	in := &simulate.Input{Nodes: []*corev1.Node{{}}, Slices: way.Objects("n", way.Slices(inventory, uses))}
 	for i, result := range way.Results("n", inventory, uses) {
 		namespace := []string{"own", "secret"}[min(i, 1)]
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprint(namespace, i), UID: types.UID(fmt.Sprint(i))}}
+		claim := &resourceapi.ResourceClaim{Namespace: namespace, Name: fmt.Sprint(namespace, i), UID: types.UID(fmt.Sprint(i))}
 		result.ShareID = &claim.UID
 		claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}}}
 		in.Claims = append(in.Claims, claim)
@@ -92,7 +92,7 @@ func TestWhatIsBrokenOrBlocked(t *testing.T) {
 	same(t, "blocked {0.5 0 0 0.5 0} [] partition{0.5 0.5}", outline(n.GPUs[2]))
 
 	totals := gpumap.TotalsOf(&gpumap.Map{Nodes: []*gpumap.Node{n}})
-	same(t, []gpumap.Sum{{Name: "secret", Parts: gpumap.Parts{Used: 1.0017}}, {Name: "own"}}, totals.Namespaces)
+	same(t, []gpumap.Sum{{Name: "secret", Used: 1.0017}, {Name: "own"}}, totals.Namespaces)
 
 	// The kubelet plugin runs, and finds no GPU.
 	in.Slices = []*resourceapi.ResourceSlice{{Spec: resourceapi.ResourceSliceSpec{Driver: driver, Pool: resourceapi.ResourcePool{Name: "n", ResourceSliceCount: 1}}}}
@@ -144,9 +144,9 @@ func TestTotalsAndWhatAViewerSeesOfThem(t *testing.T) {
 	n.Problem = "it waits for secret/pod"
 	m := gpumap.Map{Nodes: []*gpumap.Node{n}, Pending: []gpumap.Pending{{Namespace: "secret"}}, Usage: map[string]gpumap.Usage{n.GPUs[2].UUID: {Idle: true}}}
 	m.Totals = gpumap.TotalsOf(&m)
-	same(t, gpumap.Sum{GPUs: 8, Parts: gpumap.Parts{Used: 2.0017, Free: 5.8733, Fragmented: 0.125}, Idle: 0.5}, m.Totals.Sum)
+	same(t, gpumap.Sum{GPUs: 8, Used: 2.0017, Free: 5.8733, Fragmented: 0.125, Idle: 0.5}, m.Totals.Sum)
 	seen := m.For(func(namespace string) bool { return namespace == "own" })
-	same(t, []gpumap.Sum{{Parts: gpumap.Parts{Used: 1.0017}, Idle: 0.5}, {Name: "own", Parts: gpumap.Parts{Used: 1}}}, seen.Totals.Namespaces)
+	same(t, []gpumap.Sum{{Used: 1.0017, Idle: 0.5}, {Name: "own", Used: 1}}, seen.Totals.Namespaces)
 	if text, err := json.Marshal(seen); err != nil || strings.Contains(string(text), "secret") || !strings.Contains(string(text), "own0") {
 		t.Errorf("%v: %s", err, text)
 	}
@@ -157,14 +157,14 @@ func TestAChangeHasWhatDiffers(t *testing.T) {
 	kept, changed := &gpumap.Node{Name: "a"}, &gpumap.Node{Name: "b", Zone: "z"}
 	before := gpumap.Map{Nodes: []*gpumap.Node{kept, {Name: "b"}, {Name: "c"}}, Pending: []gpumap.Pending{{}}, History: []gpumap.Sample{{}}}
 	now := gpumap.Map{Nodes: []*gpumap.Node{kept, changed}, Pending: []gpumap.Pending{}, History: before.History}
-	same(t, gpumap.Change{Map: gpumap.Map{Nodes: []*gpumap.Node{changed}, Pending: []gpumap.Pending{}}, Removed: []string{"c"}}, now.Since(&before))
+	same(t, gpumap.Change{Nodes: []*gpumap.Node{changed}, Pending: []gpumap.Pending{}, Removed: []string{"c"}}, now.Since(&before))
 }
 
 func TestAPlannedShareLiesBehindThoseThatAreThere(t *testing.T) {
 	share := simulate.Device{Driver: driver, Pool: "n", Device: "gpu-b5886701", Consumed: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse("10Gi")}}
 	plan := &simulate.Plan{Nodes: []simulate.NodePods{{Name: "n", Pods: []simulate.Pod{{Namespace: "own", Name: "p", Claims: []simulate.Claim{{Name: "c", Devices: []simulate.Device{share}}}}}}}}
 	same(t, map[string][]gpumap.Hold{"n/gpu-b5886701": {{
-		Span: gpumap.Span{Start: 0.3767, Size: 0.1256}, Kind: "share", Memory: "10Gi", Holder: gpumap.Holder{Namespace: "own", Pods: []gpumap.Pod{{Name: "p"}}},
+		Start: 0.3767, Size: 0.1256, Kind: "share", Memory: "10Gi", Namespace: "own", Pods: []gpumap.Pod{{Name: "p"}},
 	}}}, gpumap.WhatIfOf(driver, busy(t, busynodes.Way{}), plan, gpumap.Everything).Taken)
 }
 
@@ -259,13 +259,13 @@ func TestAnIdleShareBesideABusyOneCountsAsIdle(t *testing.T) {
 	g := gpumap.GPU{UUID: "a"}
 	var samples model.Vector
 	for name, seconds := range map[string]model.SampleValue{"idle": 60, "pausing": 59, "busy": 0} {
-		g.Holds = append(g.Holds, gpumap.Hold{Span: gpumap.Span{Size: 0.25}, Holder: gpumap.Holder{Namespace: name}})
+		g.Holds = append(g.Holds, gpumap.Hold{Size: 0.25, Namespace: name})
 		samples = append(samples, &model.Sample{Value: seconds, Metric: model.Metric{"__name__": "apportion_idle_seconds", "UUID": "a", "uuid": "a", "namespace": model.LabelValue(name)}})
 	}
 
 	totals := gpumap.TotalsOf(&gpumap.Map{Nodes: []*gpumap.Node{{GPUs: []gpumap.GPU{g}}}, Usage: gpumap.UsageOf(samples)})
 	same(t, 0.25, totals.Idle)
-	same(t, gpumap.Sum{Name: "idle", Parts: gpumap.Parts{Used: 0.25}, Idle: 0.25}, totals.Namespaces[1])
+	same(t, gpumap.Sum{Name: "idle", Used: 0.25, Idle: 0.25}, totals.Namespaces[1])
 
 	for viewer, want := range map[string]int{"idle": 1, "busy": 0} {
 		seen := gpumap.Map{Usage: gpumap.UsageOf(samples)}.For(func(namespace string) bool { return namespace == viewer })
@@ -284,7 +284,7 @@ func TestAWhatIfAnswersFirstAboutThePastedPods(t *testing.T) {
 		NodeClaims: []simulate.NodeClaim{{Pods: []simulate.Pod{{Namespace: "other", Name: "model"}}}},
 		Totals:     simulate.Totals{Pods: 2},
 	}}
-	w.LeadWith([]*corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: "model"}}})
+	w.LeadWith([]*corev1.Pod{{Namespace: "own", Name: "model"}})
 
 	same(t, []string{"own/model on n", "Your pods: 1 on nodes that exist, 0 on new nodes, 0 not placed", "all"}, append(w.Pasted, w.Summary, w.Overall))
 }
@@ -296,7 +296,7 @@ func TestAWhatIfCountsDrainedPodsWhereThePlanPutsThem(t *testing.T) {
 		Totals:     simulate.Totals{Pods: 2},
 	}}
 	on := func(name string, phase corev1.PodPhase) *corev1.Pod {
-		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{NodeName: "n"}, Status: corev1.PodStatus{Phase: phase}}
+		return &corev1.Pod{Name: name, Spec: corev1.PodSpec{NodeName: "n"}, Status: corev1.PodStatus{Phase: phase}}
 	}
 	w.LeadWith([]*corev1.Pod{on("moves", corev1.PodRunning), on("stranded", corev1.PodRunning), on("stays", corev1.PodRunning), on("done", corev1.PodSucceeded)})
 
@@ -316,7 +316,7 @@ func TestIdleHoldersAreFoundWithoutTheirNames(t *testing.T) {
 	for name, seconds := range map[string]model.SampleValue{"idle": 60, "busy": 0, "gone": 60} {
 		if name != "gone" {
 			holder := gpumap.Holder{Namespace: "team", Claim: "c", Request: name, ID: gpumap.HoldID{ClaimUID: "uid", Device: "gpu-a", ShareID: name}}
-			g.Holds = append(g.Holds, gpumap.Hold{Span: gpumap.Span{Size: 0.25}, Holder: holder})
+			g.Holds = append(g.Holds, gpumap.Hold{Size: 0.25, Holder: holder})
 		}
 		samples = append(samples, &model.Sample{Value: seconds, Metric: model.Metric{
 			"__name__": "apportion_idle_seconds", "UUID": "a", "uuid": "a", "claim_uid": "uid", "device": "gpu-a", "share_id": model.LabelValue(name),

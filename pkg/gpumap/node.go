@@ -176,8 +176,8 @@ func (b *board) start(device string) float64 {
 
 func (b *board) hold(o ownership.Owner) Hold {
 	h := Hold{
-		Span: Span{Size: rounded(o.Device.Fraction)}, Kind: "gpu", Profile: o.Device.Profile,
-		Holder: Holder{Namespace: o.Claim.Namespace, Claim: o.Claim.Name, Request: o.Request, Since: o.Since, ID: HoldID{string(o.Claim.UID), o.Device.Name, string(o.Device.ShareID)}},
+		Size: rounded(o.Device.Fraction), Kind: "gpu", Profile: o.Device.Profile,
+		Namespace: o.Claim.Namespace, Claim: o.Claim.Name, Request: o.Request, Since: o.Since, ID: HoldID{string(o.Claim.UID), o.Device.Name, string(o.Device.ShareID)},
 	}
 	if o.Device.IsPartition() {
 		h.Kind, h.UUID = "partition", o.Device.UUID

@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -37,7 +36,7 @@ func withReplicas(t *testing.T, sharing devicemodel.SharingPolicy, memoryKnown b
 	}
 	gpu, _ := model.GPU(node.GPUs[0].UUID)
 	for i, shares := range claims {
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: fmt.Sprint("c", i), UID: types.UID(fmt.Sprint(i))}}
+		claim := &resourceapi.ResourceClaim{Namespace: "own", Name: fmt.Sprint("c", i), UID: types.UID(fmt.Sprint(i))}
 		result := resourceapi.DeviceRequestAllocationResult{
 			Driver: driver, Pool: "n", Device: gpu.API.Name, ShareID: &claim.UID, ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{},
 		}

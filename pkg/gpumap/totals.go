@@ -17,7 +17,7 @@ func TotalsOf(m *Map) Totals {
 				h := &g.Holds[j]
 				if sum := namespaces.of(h.Namespace); g.State != Broken {
 					idle := m.Usage[g.UUID].idlePart(g, h)
-					sum.add(Sum{Parts: Parts{Used: h.Size}, Idle: idle})
+					sum.add(Sum{Used: h.Size, Idle: idle})
 					one.Idle += idle
 				}
 			}

@@ -103,7 +103,7 @@ func WhatIfOf(driver string, in *simulate.Input, plan *simulate.Plan, sees Viewe
 func plannedClaims(pods []simulate.Pod) (claims []*resourceapi.ResourceClaim) {
 	for _, pod := range pods {
 		for _, planned := range pod.Claims {
-			c := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, UID: types.UID(planned.Name)}}
+			c := &resourceapi.ResourceClaim{Namespace: pod.Namespace, Name: pod.Name, UID: types.UID(planned.Name)}
 			c.Status.Allocation = &resourceapi.AllocationResult{AllocationTimestamp: &metav1.Time{Time: future}}
 			for _, d := range planned.Devices {
 				r := resourceapi.DeviceRequestAllocationResult{Request: d.Request, Driver: d.Driver, Pool: d.Pool, Device: d.Device, AdminAccess: &d.AdminAccess, ConsumedCapacity: d.Consumed}

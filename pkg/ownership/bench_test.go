@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 )
 
 const (
@@ -29,7 +28,7 @@ func largeCluster() (claims []*resourceapi.ResourceClaim, pods []*corev1.Pod, sl
 	for node := range benchClaims / perGPU / perNode {
 		pool := fmt.Sprintf("node-%04d", node)
 		slice := &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: pool + "-x"},
+			Name: pool + "-x",
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: testDriver, Pool: resourceapi.ResourcePool{Name: pool, Generation: 1, ResourceSliceCount: 1},
 			},
@@ -39,10 +38,10 @@ func largeCluster() (claims []*resourceapi.ResourceClaim, pods []*corev1.Pod, sl
 			slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{
 				Name: name,
 				Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
-					"type": {StringValue: ptr.To("gpu")}, "uuid": {StringValue: ptr.To("GPU-" + name)},
+					"type": {StringValue: new("gpu")}, "uuid": {StringValue: new("GPU-" + name)},
 				},
 				Capacity:                 map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{"memory": {Value: resource.MustParse("80Gi")}},
-				AllowMultipleAllocations: ptr.To(true),
+				AllowMultipleAllocations: new(true),
 			})
 			for range perGPU {
 				claim, pod := podWithShare(len(claims), pool, name)
@@ -61,14 +60,12 @@ func podWithShare(i int, pool, device string) (*resourceapi.ResourceClaim, *core
 	namespace, claimName := fmt.Sprintf("team-%d", i%100), fmt.Sprintf("model-%06d-gpu-x", i)
 	since := metav1.NewTime(time.Unix(1_800_000_000+int64(i), 0))
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: namespace, Name: fmt.Sprintf("model-%06d", i), UID: types.UID(fmt.Sprintf("pod-0000-0000-0000-%06d", i)),
-			Labels:          map[string]string{"pod-template-hash": "6f7d8c"},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "model-6f7d8c", Controller: ptr.To(true)}},
-		},
+		Namespace: namespace, Name: fmt.Sprintf("model-%06d", i), UID: types.UID(fmt.Sprintf("pod-0000-0000-0000-%06d", i)),
+		Labels:          map[string]string{"pod-template-hash": "6f7d8c"},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "model-6f7d8c", Controller: new(true)}},
 		Spec: corev1.PodSpec{
 			NodeName:       pool,
-			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: ptr.To("gpu")}},
+			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: new("gpu")}},
 			InitContainers: []corev1.Container{{Name: "fetch"}},
 			Containers: []corev1.Container{
 				{Name: "serve", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}},
@@ -86,7 +83,7 @@ func podWithShare(i int, pool, device string) (*resourceapi.ResourceClaim, *core
 	}
 	share := types.UID(fmt.Sprintf("share-0000-0000-0000-%06d", i))
 	return &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: claimName, UID: types.UID(fmt.Sprintf("claim-0000-0000-0000-%06d", i))},
+		Namespace: namespace, Name: claimName, UID: types.UID(fmt.Sprintf("claim-0000-0000-0000-%06d", i)),
 		Status: resourceapi.ResourceClaimStatus{
 			Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{
 				Request: "gpu", Driver: testDriver, Pool: pool, Device: device, ShareID: &share,
@@ -94,7 +91,7 @@ func podWithShare(i int, pool, device string) (*resourceapi.ResourceClaim, *core
 			}}}},
 			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: pod.Name, UID: pod.UID}},
 			Devices: []resourceapi.AllocatedDeviceStatus{{
-				Driver: testDriver, Pool: pool, Device: device, ShareID: ptr.To(string(share)),
+				Driver: testDriver, Pool: pool, Device: device, ShareID: new(string(share)),
 				Conditions: []metav1.Condition{{Type: "Ready", Status: metav1.ConditionTrue, LastTransitionTime: since}},
 				Data:       &runtime.RawExtension{Raw: []byte(`{"uuid":"GPU-` + device + `","pciBusID":"0000:07:00.0","driverVersion":"615.1.0","consumedCapacity":{"memory":"20Gi"}}`)},
 			}},

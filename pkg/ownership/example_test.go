@@ -5,7 +5,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -17,10 +16,10 @@ func ExampleJoin() {
 		Claim:   ownership.ClaimRef{Namespace: "team-a", Name: "training", UID: "claim-1"},
 		Request: "gpu",
 	}}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "training", UID: "claim-1"}}
+	claim := &resourceapi.ResourceClaim{Namespace: "team-a", Name: "training", UID: "claim-1"}
 	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "train-0", UID: "pod-1"}}
 	name := "training"
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team-a", Name: "train-0", UID: "pod-1"}}
+	pod := &corev1.Pod{Namespace: "team-a", Name: "train-0", UID: "pod-1"}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimName: &name}}
 	pod.Spec.Containers = []corev1.Container{
 		{Name: "train", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpus"}}}},

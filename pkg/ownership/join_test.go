@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 )
 
 // joinTest is a table entry: objects are YAML documents.
@@ -285,8 +284,8 @@ status: {phase: Succeeded}
 
 func TestConsumersHaveThePodsLabelsAndContainersThatStarted(t *testing.T) {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "p", UID: "p1", Labels: map[string]string{"app": "train"}},
-		Spec:       corev1.PodSpec{ResourceClaims: []corev1.PodResourceClaim{{Name: "mine", ResourceClaimName: ptr.To("c")}}},
+		Namespace: "ns", Name: "p", UID: "p1", Labels: map[string]string{"app": "train"},
+		Spec: corev1.PodSpec{ResourceClaims: []corev1.PodResourceClaim{{Name: "mine", ResourceClaimName: new("c")}}},
 		Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
 			{Name: "runs", ContainerID: "containerd://r1", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}},
 			{Name: "restarts", ContainerID: "containerd://r2", RestartCount: 1, State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}},

@@ -17,7 +17,7 @@ func full() Owner {
 	return Owner{
 		Device: Device{
 			Driver: "d", Pool: "p", Name: "n", Type: "mig", UUID: "MIG-1", ParentUUID: "GPU-1", Profile: "1g.10gb",
-			GPUInstanceID: ptr.To(7), ShareID: "s", Fraction: 0.125,
+			GPUInstanceID: new(7), ShareID: "s", Fraction: 0.125,
 		},
 		Claim:   ClaimRef{Namespace: "ns", Name: "c", UID: "c1"},
 		Request: "r", AdminAccess: true, Consumed: map[string]string{"memory": "1Gi"}, MemoryLimitBytes: ptr.To[int64](1 << 30),

@@ -13,18 +13,16 @@ import (
 func TestPruneKeepsAllThatOwnersAreMadeOf(t *testing.T) {
 	ofClaim := corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "team", Name: "p", UID: "u", DeletionTimestamp: &metav1.Time{},
-			Labels:          map[string]string{"pod-template-hash": "6f7d9c", "other": "x"},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "embed-6f7d9c", Controller: new(true)}},
-		},
+		Namespace: "team", Name: "p", UID: "u", DeletionTimestamp: &metav1.Time{},
+		Labels:          map[string]string{"pod-template-hash": "6f7d9c", "other": "x"},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "embed-6f7d9c", Controller: new(true)}},
 		Spec: corev1.PodSpec{
 			NodeName: "node-a", SchedulingGroup: &corev1.PodSchedulingGroup{PodGroupName: new("group")},
 			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimTemplateName: new("template")}},
 			InitContainers: []corev1.Container{{Name: "proxy", RestartPolicy: new(corev1.ContainerRestartPolicyAlways), Resources: ofClaim}},
 			Containers:     []corev1.Container{{Name: "main", Resources: ofClaim}},
 			EphemeralContainers: []corev1.EphemeralContainer{
-				{EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "debug", Resources: ofClaim}},
+				{Name: "debug", Resources: ofClaim},
 			},
 		},
 		Status: corev1.PodStatus{
@@ -57,14 +55,14 @@ func TestPruneKeepsAllThatOwnersAreMadeOf(t *testing.T) {
 
 func TestOfAPodWithoutClaimsLittleIsKept(t *testing.T) {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "p", UID: "u", Labels: map[string]string{"a": "b"}},
-		Spec:       corev1.PodSpec{NodeName: "node-a", Containers: []corev1.Container{{Name: "main"}}},
-		Status:     corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{{Name: "main"}}},
+		Namespace: "team", Name: "p", UID: "u", Labels: map[string]string{"a": "b"},
+		Spec:   corev1.PodSpec{NodeName: "node-a", Containers: []corev1.Container{{Name: "main"}}},
+		Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{{Name: "main"}}},
 	}
 	want := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "p", UID: "u"},
-		Spec:       corev1.PodSpec{NodeName: "node-a"},
-		Status:     corev1.PodStatus{Phase: corev1.PodRunning},
+		Namespace: "team", Name: "p", UID: "u",
+		Spec:   corev1.PodSpec{NodeName: "node-a"},
+		Status: corev1.PodStatus{Phase: corev1.PodRunning},
 	}
 	if diff := cmp.Diff(want, PrunePod(pod)); diff != "" {
 		t.Error(diff)

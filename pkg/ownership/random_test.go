@@ -44,13 +44,13 @@ func randomWorld(seed uint64) world {
 		w.claims = append(w.claims, randomClaim(d, i, w.pods))
 	}
 	for i := range d.IntN(3) {
-		slice := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("slice", i)}}
+		slice := &resourceapi.ResourceSlice{Name: fmt.Sprint("slice", i)}
 		slice.Spec.Driver = testDriver
 		slice.Spec.Pool = resourceapi.ResourcePool{Name: "node", Generation: int64(d.IntN(2))}
 		for g := range 3 {
 			slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{
 				Name:       fmt.Sprint("gpu-", g),
-				Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"type": {StringValue: ptr.To("gpu")}, "uuid": {StringValue: ptr.To(d.name("GPU-", 9))}},
+				Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"type": {StringValue: new("gpu")}, "uuid": {StringValue: new(d.name("GPU-", 9))}},
 			})
 		}
 		w.slices = append(w.slices, slice)
@@ -74,12 +74,11 @@ func randomWorld(seed uint64) world {
 }
 
 func randomPod(d dice, i int) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Namespace: d.name("ns", 2), Name: d.name("p", 6), UID: types.UID(fmt.Sprint("pod-uid", i)),
-	}}
+	pod := &corev1.Pod{
+		Namespace: d.name("ns", 2), Name: d.name("p", 6), UID: types.UID(fmt.Sprint("pod-uid", i))}
 	pod.Status.Phase = pick(d, "", corev1.PodPending, corev1.PodRunning, corev1.PodRunning, corev1.PodFailed)
 	if d.one(3) {
-		pod.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: ptr.To(d.name("g", 2))}
+		pod.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: new(d.name("g", 2))}
 	}
 	if d.one(4) {
 		pod.DeletionTimestamp = &metav1.Time{}
@@ -87,12 +86,12 @@ func randomPod(d dice, i int) *corev1.Pod {
 	for e := range d.IntN(4) {
 		entry := corev1.PodResourceClaim{Name: fmt.Sprint("e", e)}
 		if d.one(2) {
-			entry.ResourceClaimName = ptr.To(d.name("c", 4))
+			entry.ResourceClaimName = new(d.name("c", 4))
 		} else {
-			entry.ResourceClaimTemplateName = ptr.To("t")
+			entry.ResourceClaimTemplateName = new("t")
 			if !d.one(4) {
 				pod.Status.ResourceClaimStatuses = append(pod.Status.ResourceClaimStatuses,
-					corev1.PodResourceClaimStatus{Name: entry.Name, ResourceClaimName: pick(d, nil, ptr.To(d.name("c", 4)), ptr.To(d.name("c", 4)))})
+					corev1.PodResourceClaimStatus{Name: entry.Name, ResourceClaimName: pick(d, nil, new(d.name("c", 4)), new(d.name("c", 4)))})
 			}
 		}
 		pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims, entry)
@@ -133,9 +132,8 @@ func randomPod(d dice, i int) *corev1.Pod {
 }
 
 func randomClaim(d dice, i int, pods []*corev1.Pod) *resourceapi.ResourceClaim {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
-		Namespace: d.name("ns", 2), Name: d.name("c", 4), UID: types.UID(fmt.Sprint("claim-uid", i)),
-	}}
+	claim := &resourceapi.ResourceClaim{
+		Namespace: d.name("ns", 2), Name: d.name("c", 4), UID: types.UID(fmt.Sprint("claim-uid", i))}
 	if !d.one(5) {
 		claim.Status.Allocation = &resourceapi.AllocationResult{}
 		for range d.IntN(4) {
@@ -143,7 +141,7 @@ func randomClaim(d dice, i int, pods []*corev1.Pod) *resourceapi.ResourceClaim {
 				Request: pick(d, "r0", "r1/a"), Driver: pick(d, testDriver, testDriver, testDriver, "other"), Pool: "node", Device: d.name("gpu-", 3),
 			}
 			if d.one(2) {
-				result.ShareID = ptr.To(types.UID(d.name("share", 9)))
+				result.ShareID = new(types.UID(d.name("share", 9)))
 			}
 			claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, result)
 		}

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 	cdi "tags.cncf.io/container-device-interface/specs-go"
@@ -112,9 +111,9 @@ func (r *rig) startNode(ctx context.Context, o standalone.Options, exporterFlags
 // exporterPod is what the map and "apportion top" look for to read a node's metrics.
 func exporterPod(node string, port int) *corev1.Pod {
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "apportion-system", Name: "exporter-" + node, Labels: map[string]string{
+		Namespace: "apportion-system", Name: "exporter-" + node, Labels: map[string]string{
 			"app.kubernetes.io/name": "apportion", "app.kubernetes.io/component": "exporter",
-		}},
+		},
 		Spec: corev1.PodSpec{NodeName: node, HostPID: true, Containers: []corev1.Container{
 			{Name: "exporter", Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: int32(port)}}},
 		}},

@@ -80,9 +80,9 @@ func Decode(data []byte) (v1alpha1.Config, error) {
 	sharing, errs := convert(from.Sharing)
 	var to v1alpha1.Config
 	if meta.Kind == KindGpuConfig {
-		to = &v1alpha1.GPUConfig{TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.APIVersion, Kind: v1alpha1.KindGPUConfig}, Sharing: sharing}
+		to = &v1alpha1.GPUConfig{APIVersion: v1alpha1.APIVersion, Kind: v1alpha1.KindGPUConfig, Sharing: sharing}
 	} else {
-		to = &v1alpha1.MIGConfig{TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.APIVersion, Kind: v1alpha1.KindMIGConfig}, Sharing: sharing}
+		to = &v1alpha1.MIGConfig{APIVersion: v1alpha1.APIVersion, Kind: v1alpha1.KindMIGConfig, Sharing: sharing}
 		if from.Sharing != nil && from.Sharing.TimeSlicingConfig != nil {
 			errs = append(errs, field.Forbidden(field.NewPath("sharing", "timeSlicingConfig"), "a partition has no time slice of its own; leave it out"))
 		}

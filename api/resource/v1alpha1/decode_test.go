@@ -26,7 +26,7 @@ func typeMeta(kind string) metav1.TypeMeta {
 	return metav1.TypeMeta{APIVersion: "resource.apportion.dev/v1alpha1", Kind: kind}
 }
 
-func quantity(text string) *resource.Quantity { return ptr.To(resource.MustParse(text)) }
+func quantity(text string) *resource.Quantity { return new(resource.MustParse(text)) }
 
 func TestDecode(t *testing.T) {
 	for name, test := range map[string]struct {

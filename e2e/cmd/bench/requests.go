@@ -16,7 +16,6 @@ import (
 	admissionapi "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/pkg/try/standalone"
@@ -109,9 +108,9 @@ func startWebhook(ctx context.Context, p *standalone.Plugin, programs string) (*
 	const name = "apportion-webhook"
 	service := admissionapi.WebhookClientConfig{Service: &admissionapi.ServiceReference{Namespace: standalone.Namespace, Name: name}}
 	err := errors.Join(
-		p.Create("secrets", &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: standalone.Namespace, Name: name}}),
+		p.Create("secrets", &corev1.Secret{Namespace: standalone.Namespace, Name: name}),
 		p.Create("validatingwebhookconfigurations", &admissionapi.ValidatingWebhookConfiguration{
-			ObjectMeta: metav1.ObjectMeta{Name: name}, Webhooks: []admissionapi.ValidatingWebhook{{Name: "claims.apportion.dev", ClientConfig: service}},
+			Name: name, Webhooks: []admissionapi.ValidatingWebhook{{Name: "claims.apportion.dev", ClientConfig: service}},
 		}))
 	if err != nil {
 		return nil, err

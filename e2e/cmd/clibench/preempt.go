@@ -44,7 +44,7 @@ func (b *bench) preempt(ctx context.Context, program string) (err error) {
 }
 
 func (b *bench) addUrgentPod(ctx context.Context) (*corev1.Pod, error) {
-	class := &schedulingv1.PriorityClass{ObjectMeta: metav1.ObjectMeta{Name: "urgent"}, Value: 1000}
+	class := &schedulingv1.PriorityClass{Name: "urgent", Value: 1000}
 	if _, err := b.client.SchedulingV1().PriorityClasses().Create(ctx, class, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
 		return nil, err
 	}

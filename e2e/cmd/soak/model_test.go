@@ -7,7 +7,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -28,7 +27,7 @@ func deviceWith(name, memory string, attributes ...string) resourceapi.Device {
 
 // claimOf is a claim that a pod has, with memory of a device of node n.
 func claimOf(uid, pod types.UID, device, memory string) resourceapi.ResourceClaim {
-	claim := resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: string(uid), UID: uid}}
+	claim := resourceapi.ResourceClaim{Name: string(uid), UID: uid}
 	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", UID: pod}}
 	claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{
 		Pool: "n", Device: device, ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse(memory)},

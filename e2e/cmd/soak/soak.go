@@ -75,7 +75,7 @@ func newSoak(ctx context.Context, c *cluster.Cluster, seed uint64) (*soak, error
 			uuids = append(uuids, g.UUID)
 		}
 	}
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}}
+	namespace := &corev1.Namespace{Name: s.namespace}
 	if _, err := s.client.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil {
 		return nil, err
 	}
@@ -292,9 +292,10 @@ func (s *soak) expectNone(ctx context.Context, find func(context.Context) ([]str
 
 // summary says what was done and seen.
 func (s *soak) summary() string {
-	text := fmt.Sprintf("%d rounds\noperations: %d pods with claims made, %d deleted\nfaults:", s.rounds, s.created, s.deleted)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%d rounds\noperations: %d pods with claims made, %d deleted\nfaults:", s.rounds, s.created, s.deleted))
 	for _, kind := range faultKinds {
-		text += fmt.Sprintf(" %d x %s;", s.faults[kind], kind)
+		text.WriteString(fmt.Sprintf(" %d x %s;", s.faults[kind], kind))
 	}
-	return text + fmt.Sprintf("\ndifferences: %d", len(s.differences))
+	return text.String() + fmt.Sprintf("\ndifferences: %d", len(s.differences))
 }

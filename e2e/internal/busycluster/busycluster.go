@@ -105,12 +105,12 @@ func Populate(ctx context.Context, client kubernetes.Interface, o Options) error
 }
 
 func addTeam(ctx context.Context, client kubernetes.Interface, name string, hasQuota bool) error {
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{memoryquota.Label: fmt.Sprint(hasQuota)}}}
+	namespace := &corev1.Namespace{Name: name, Labels: map[string]string{memoryquota.Label: fmt.Sprint(hasQuota)}}
 	if _, err := client.CoreV1().Namespaces().Create(ctx, namespace, create); err != nil || !hasQuota {
 		return err
 	}
 
-	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: "gpus"}}
+	quota := &corev1.ResourceQuota{Name: "gpus"}
 	quota.Spec.Hard = corev1.ResourceList{memoryquota.Key: resource.MustParse("1Pi")}
 	_, err := client.CoreV1().ResourceQuotas(name).Create(ctx, quota, create)
 	for kind, request := range requests {
@@ -153,7 +153,7 @@ func addNode(ctx context.Context, client kubernetes.Interface, n int, mixed bool
 		inventory.GPUs[i].UUID = "GPU-" + uuid.NewString()
 	}
 	if _, err := client.CoreV1().Nodes().Create(ctx, &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"karpenter.sh/nodepool": fmt.Sprint("pool-", n/250), corev1.LabelInstanceTypeStable: instanceType}},
+		Name: name, Labels: map[string]string{"karpenter.sh/nodepool": fmt.Sprint("pool-", n/250), corev1.LabelInstanceTypeStable: instanceType},
 		Status: corev1.NodeStatus{
 			Capacity:   corev1.ResourceList{"pods": resource.MustParse("110")},
 			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
@@ -200,7 +200,7 @@ func addHolder(ctx context.Context, client kubernetes.Interface, namespace, name
 		return err
 	}
 
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name + "-gpu"}, Spec: workload.Asks(workload.Request("gpu", request))}
+	claim := &resourceapi.ResourceClaim{Name: name + "-gpu", Spec: workload.Asks(workload.Request("gpu", request))}
 	if movable {
 		claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 		pod.Status.Phase = corev1.PodRunning

@@ -162,7 +162,7 @@ func (d *demo) runAlone(t *testing.T, kind, name, template string, edit func(*co
 		eventually(t, func() bool { return cordon.InEffect(d.slices(t), node.Name, request.GPUs) })
 	}
 	meta := metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": name}}
-	pod := corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: meta.Labels}, Spec: workload.UsesTemplate(name, template).Spec}
+	pod := corev1.PodTemplateSpec{Labels: meta.Labels, Spec: workload.UsesTemplate(name, template).Spec}
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	if edit != nil {
 		edit(&pod.Spec)
@@ -282,7 +282,7 @@ func TestDefragOnTheDemoCluster(t *testing.T) {
 	t.Run("stops if a replacement cannot start, and leaves no taint", func(t *testing.T) {
 		d.kubectl(t, "create configmap needed")
 		d.runAlone(t, "deployment", "fragile", "limited-shares", func(spec *corev1.PodSpec) {
-			spec.Containers[0].EnvFrom = []corev1.EnvFromSource{{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "needed"}}}}
+			spec.Containers[0].EnvFrom = []corev1.EnvFromSource{{ConfigMapRef: &corev1.ConfigMapEnvSource{Name: "needed"}}}
 		})
 		d.kubectl(t, "delete configmap needed")
 		if _, stderr, status := d.defrag(t, "--apply --timeout 20s"); status != 1 || !strings.Contains(stderr, "is not ready") {

@@ -72,7 +72,7 @@ func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
 		}
 	})
 	t.Run("helm test fails with the check", func(t *testing.T) {
-		for _, pod := range strings.Fields(kubectl(t, "get pods --selector=app.kubernetes.io/component=kubelet-plugin --output=name")) {
+		for pod := range strings.FieldsSeq(kubectl(t, "get pods --selector=app.kubernetes.io/component=kubelet-plugin --output=name")) {
 			kubectl(t, "exec "+pod+" --container=plugin -- /usr/bin/apportion fake --machine="+cluster.MachineDir+" limits not-enforced")
 		}
 		if output, err := helmTest(t); err == nil || !regexp.MustCompile(`(?m)^share +fail `).MatchString(output) {
@@ -93,8 +93,8 @@ func TestTheCheckPassesBesideTheDemosPods(t *testing.T) {
 	must(t, err)
 	const tls = "tls_server_config: {cert_file: tls.crt, key_file: tls.key}\n"
 	secrets, secret := client.CoreV1().Secrets(cluster.DriverNamespace), &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: "web"},
-		Data:       map[string][]byte{"web-config.yml": []byte(tls), "tls.crt": certificate, "tls.key": key},
+		Name: "web",
+		Data: map[string][]byte{"web-config.yml": []byte(tls), "tls.crt": certificate, "tls.key": key},
 	}
 	wantCheck := func(t *testing.T, want string) {
 		t.Helper()

@@ -170,8 +170,8 @@ func (r *rig) kubectl(words ...string) string {
 func (r *rig) class(name, resource string) {
 	r.t.Helper()
 	_, err := r.client.ResourceV1().DeviceClasses().Create(r.t.Context(), &resourceapi.DeviceClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       resourceapi.DeviceClassSpec{ExtendedResourceName: &resource, Selectors: workload.WholeOf(workload.Is("type", "gpu")).Selectors},
+		Name: name,
+		Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: &resource, Selectors: workload.WholeOf(workload.Is("type", "gpu")).Selectors},
 	}, metav1.CreateOptions{})
 	r.must(err)
 }

@@ -160,7 +160,7 @@ func (r *rig) published() (whole, partitions, shareable int) {
 func (r *rig) pod(name string, request resourceapi.ExactDeviceRequest) {
 	r.t.Helper()
 	_, err := r.client.ResourceV1().ResourceClaims(metav1.NamespaceDefault).Create(r.t.Context(), &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{
 			Requests: []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &request}},
 		}},
@@ -169,7 +169,7 @@ func (r *rig) pod(name string, request resourceapi.ExactDeviceRequest) {
 		r.t.Fatal(err)
 	}
 	_, err = r.client.CoreV1().Pods(metav1.NamespaceDefault).Create(r.t.Context(), &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: corev1.PodSpec{
 			TerminationGracePeriodSeconds: ptr.To[int64](1),
 			ResourceClaims:                []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}},

@@ -143,7 +143,7 @@ func (n nvidia) upgrade(node, version string, evicts func(*corev1.Pod) bool) {
 	}
 
 	for _, pod := range pods {
-		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}
+		eviction := &policyv1.Eviction{Name: pod.Name}
 		if err := n.Client.CoreV1().Pods("default").EvictV1(n.Context(), eviction); !apierrors.IsNotFound(err) {
 			n.Must(err)
 		}

@@ -69,8 +69,8 @@ func start(t *testing.T) rig {
 	} {
 		selector := workload.All(fmt.Sprintf("device.driver == %q", workload.Driver), workload.Is("type", "gpu"))
 		_, err := s.Client.ResourceV1().DeviceClasses().Create(t.Context(), &resourceapi.DeviceClass{
-			ObjectMeta: metav1.ObjectMeta{Name: name},
-			Spec:       resourceapi.DeviceClassSpec{Config: configs, Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: selector}}}},
+			Name: name,
+			Spec: resourceapi.DeviceClassSpec{Config: configs, Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: selector}}}},
 		}, metav1.CreateOptions{})
 		must(t, err)
 	}
@@ -87,7 +87,7 @@ func share(class, selector, fields string) resourceapi.ResourceClaimSpec {
 }
 
 func (r rig) claim(ctx context.Context, name string, spec resourceapi.ResourceClaimSpec, options metav1.CreateOptions) error {
-	_, err := r.client.ResourceV1().ResourceClaims(namespace).Create(ctx, &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}, options)
+	_, err := r.client.ResourceV1().ResourceClaims(namespace).Create(ctx, &resourceapi.ResourceClaim{Name: name, Spec: spec}, options)
 	return err
 }
 

@@ -78,7 +78,7 @@ func startWith(t *testing.T, values, configuration []byte, gpus int, nodes ...st
 	must(t, central.StartKueue(t.Context(), cluster.Options{Log: os.Stderr}, configuration))
 
 	for _, name := range nodes {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		node := &corev1.Node{Name: name}
 		node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}
 		_, err = r.client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{})
 		must(t, err)
@@ -177,8 +177,8 @@ func (r rig) claimingAny(request resourceapi.DeviceRequest) *corev1.Pod {
 func (r rig) submit(name string, pods int32, pod *corev1.Pod) {
 	r.Helper()
 	_, err := r.client.BatchV1().Jobs(namespace).Create(r.Context(), &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"kueue.x-k8s.io/queue-name": queue}},
-		Spec:       batchv1.JobSpec{Parallelism: &pods, Completions: &pods, Template: corev1.PodTemplateSpec{Spec: pod.Spec}},
+		Name: name, Labels: map[string]string{"kueue.x-k8s.io/queue-name": queue},
+		Spec: batchv1.JobSpec{Parallelism: &pods, Completions: &pods, Template: corev1.PodTemplateSpec{Spec: pod.Spec}},
 	}, metav1.CreateOptions{})
 	must(r.T, err)
 }

@@ -129,13 +129,12 @@ func (r *rig) settledClaims(withNodes ...string) (claims []karpenterv1.NodeClaim
 func (r *rig) job(s kwok.Space) (nextPod func()) {
 	template := corev1.PodTemplateSpec{Spec: tooLarge(s, "").Spec}
 	template.Spec.RestartPolicy = corev1.RestartPolicyNever
-	job, err := r.Client.BatchV1().Jobs(s.Name).Create(r.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "job"}, Spec: batchv1.JobSpec{Template: template}}, metav1.CreateOptions{})
+	job, err := r.Client.BatchV1().Jobs(s.Name).Create(r.Context(), &batchv1.Job{Name: "job", Spec: batchv1.JobSpec{Template: template}}, metav1.CreateOptions{})
 	r.Must(err)
 	return func() {
 		s.DeletePods()
-		s.Create(&corev1.Pod{Spec: template.Spec, ObjectMeta: metav1.ObjectMeta{
-			GenerateName: "job-", OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(job, batchv1.SchemeGroupVersion.WithKind("Job"))},
-		}})
+		s.Create(&corev1.Pod{Spec: template.Spec,
+			GenerateName: "job-", OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(job, batchv1.SchemeGroupVersion.WithKind("Job"))}})
 		s.UntilPods(0)
 	}
 }

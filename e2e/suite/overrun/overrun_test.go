@@ -178,7 +178,7 @@ func (r *rig) eventually(what string, f func(context.Context) (bool, error)) {
 func (r *rig) claim(name string, request resourceapi.ExactDeviceRequest) {
 	r.t.Helper()
 	_, err := r.client.ResourceV1().ResourceClaims(namespace).Create(r.t.Context(), &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: workload.Asks(workload.Request("gpu", request)),
+		Name: name, Spec: workload.Asks(workload.Request("gpu", request)),
 	}, metav1.CreateOptions{})
 	r.must(err)
 }
@@ -190,7 +190,7 @@ func (r *rig) pod(name, claim, memory string) {
 	pod := workload.UsesClaim(name, claim)
 	pod.Labels = map[string]string{"name": name}
 	pod.Annotations = map[string]string{"apportion.dev/memory-library": "false"}
-	pod.Spec.Volumes = []corev1.Volume{{Name: "machine", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: cluster.MachineDir}}}}
+	pod.Spec.Volumes = []corev1.Volume{{Name: "machine", HostPath: &corev1.HostPathVolumeSource{Path: cluster.MachineDir}}}
 	c := &pod.Spec.Containers[0]
 	c.Image, c.ImagePullPolicy = image.DriverName, corev1.PullNever
 	c.Command = []string{"/usr/bin/apportion", "fake", "allocate", "--machine", cluster.MachineDir, "--gpu", "visible", "--hold", memory}

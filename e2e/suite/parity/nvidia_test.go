@@ -47,9 +47,8 @@ func (r *rig) installPrograms(t *testing.T, p pool) {
 func nvidiaPod(p pool, program string) *corev1.Pod {
 	pod := deviceplugin.WithHostPaths(workload.PodWith(program+"-"+p.node), nvidiaBin, cluster.MachineDir, mpsRoot)
 	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: p.node}
-	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "configs", VolumeSource: corev1.VolumeSource{
-		ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: p.node}},
-	}})
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "configs",
+		ConfigMap: &corev1.ConfigMapVolumeSource{Name: p.node}})
 	container := &pod.Spec.Containers[0]
 	container.Name, container.Image, container.Command = program+"-ctr", image.DriverName, []string{path.Join(nvidiaBin, program)}
 	container.VolumeMounts[2].MountPath = "/mps"
@@ -77,7 +76,7 @@ func (r *rig) runDevicePlugin(t *testing.T, p pool) {
 	if p.node == mps.node {
 		daemon := nvidiaPod(p, "mps-control-daemon")
 		daemon.Spec.Containers[0].StartupProbe = &corev1.Probe{
-			ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"cat", "/mps/.ready"}}}, PeriodSeconds: 1, FailureThreshold: 120,
+			Exec: &corev1.ExecAction{Command: []string{"cat", "/mps/.ready"}}, PeriodSeconds: 1, FailureThreshold: 120,
 		}
 		r.runDaemonSet(t, daemon)
 	}
@@ -100,7 +99,7 @@ func (r *rig) discover(t *testing.T, p pool) map[string]string {
 	file, err := os.ReadFile(r.cluster.Node(p.node).BackingPath(mpsRoot + "/labels"))
 	must(t, err)
 	labels := map[string]string{}
-	for _, line := range strings.Fields(string(file)) {
+	for line := range strings.FieldsSeq(string(file)) {
 		key, value, _ := strings.Cut(line, "=")
 		labels[key] = value
 	}

@@ -131,7 +131,7 @@ func allocate(t *testing.T, admin kubernetes.Interface, node string) {
 	t.Helper()
 	claims := admin.ResourceV1().ResourceClaims(metav1.NamespaceDefault)
 	claim, err := claims.Create(t.Context(), &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: node},
+		Name: node,
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{
 			{Name: "all", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "any", Count: 2}},
 		}}},
@@ -184,8 +184,8 @@ func testSlices(t *testing.T, plugin kubernetes.Interface) {
 	} {
 		expect(t, "a slice in pool "+test.pool, test.refusal, func(ctx context.Context) error {
 			_, err := plugin.ResourceV1().ResourceSlices().Create(ctx, &resourceapi.ResourceSlice{
-				ObjectMeta: metav1.ObjectMeta{Name: "slice"},
-				Spec:       resourceapi.ResourceSliceSpec{Driver: driver, NodeName: new("node-a"), Pool: resourceapi.ResourcePool{Name: test.pool, ResourceSliceCount: 1}},
+				Name: "slice",
+				Spec: resourceapi.ResourceSliceSpec{Driver: driver, NodeName: new("node-a"), Pool: resourceapi.ResourcePool{Name: test.pool, ResourceSliceCount: 1}},
 			}, metav1.CreateOptions{DryRun: dryRun})
 			return err
 		})

@@ -100,7 +100,7 @@ func testPreemption(t *testing.T, operator kubernetes.Interface, withFleet bool)
 	}
 	for name, refusal := range map[string]string{"apportion-operator": "", "apportion-provisioner": "only its own Lease"} {
 		expect(t, "the Lease "+name, refusal, func(ctx context.Context) error {
-			lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: name}}
+			lease := &coordinationv1.Lease{Name: name}
 			_, err := operator.CoordinationV1().Leases(cluster.DriverNamespace).Create(ctx, lease, metav1.CreateOptions{DryRun: dryRun})
 			return err
 		})

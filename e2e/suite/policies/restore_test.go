@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/rest"
 
@@ -124,7 +123,7 @@ func TestARestoredGPUNodeIsWrittenWithoutPermissionToSetItsOwner(t *testing.T) {
 	must(t, err)
 	write := func(want string) {
 		t.Helper()
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", UID: "a"}}
+		node := &corev1.Node{Name: "node-a", UID: "a"}
 		must(t, plugin.Write(t.Context(), node, fleet.GPUNodeStatus{Product: "T4"}))
 		if got := shell.Kubectl(t, central, "", "get", "gpunode", "node-a", "-o=jsonpath={.status.product}/{.metadata.ownerReferences[*].uid}"); got != want {
 			t.Errorf("the product and the owner are %q, want %q", got, want)

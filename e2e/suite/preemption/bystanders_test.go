@@ -50,7 +50,7 @@ func doubts(s *scene) {
 		return err == nil && len(quota.Status.Used) > 0, err
 	})
 	s.create(app{name: "over-quota", priority: urgent, limits: limit("nvidia.com/gpu", 4)}, app{name: "no-volume", priority: urgent, claim: gpus(1), edit: func(pod *corev1.Pod) {
-		pod.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}
+		pod.Spec.Volumes = []corev1.Volume{{Name: "data", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}
 	}})
 	for name, want := range map[string]string{"over-quota": "ResourceQuota q allows 6", "no-volume": "PersistentVolumeClaim data is not bound"} {
 		s.awaitEvent(name, "NotPreempting", want)

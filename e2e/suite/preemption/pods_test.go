@@ -80,7 +80,7 @@ func (a app) pod() *corev1.Pod {
 	if a.grace == untilLetGo {
 		container.Command = []string{"sh", "-c", "trap 'while [ -e " + holdFile + " ]; do sleep 0.2; done; exit 0' TERM; sleep 1000000 & wait"}
 		container.VolumeMounts = []corev1.VolumeMount{{Name: "hold", MountPath: holdDir}}
-		pod.Spec.Volumes = []corev1.Volume{{Name: "hold", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: holdDir}}}}
+		pod.Spec.Volumes = []corev1.Volume{{Name: "hold", HostPath: &corev1.HostPathVolumeSource{Path: holdDir}}}
 	}
 	return pod
 }
@@ -88,7 +88,7 @@ func (a app) pod() *corev1.Pod {
 func (a app) deployment() *appsv1.Deployment {
 	pod := a.pod()
 	return &appsv1.Deployment{
-		ObjectMeta: metav1.ObjectMeta{Name: a.name},
+		Name: a.name,
 		Spec: appsv1.DeploymentSpec{
 			Selector: &metav1.LabelSelector{MatchLabels: pod.Labels},
 			Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: pod.Labels}, Spec: pod.Spec},
@@ -99,5 +99,5 @@ func (a app) deployment() *appsv1.Deployment {
 func (a app) job() *batchv1.Job {
 	template := a.deployment().Spec.Template
 	template.Spec.RestartPolicy = corev1.RestartPolicyNever
-	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: a.name}, Spec: batchv1.JobSpec{Template: template}}
+	return &batchv1.Job{Name: a.name, Spec: batchv1.JobSpec{Template: template}}
 }

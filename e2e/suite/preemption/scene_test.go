@@ -32,7 +32,7 @@ func (r *rig) newScene(t *testing.T) *scene {
 	t.Helper()
 	r.scenes++
 	s := &scene{rig: r, t: t, namespace: fmt.Sprint("scene-", r.scenes)}
-	_, err := r.client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}}, metav1.CreateOptions{})
+	_, err := r.client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{Name: s.namespace}, metav1.CreateOptions{})
 	must(t, err)
 	s.await("the namespace has its account", func(ctx context.Context) (bool, error) {
 		_, err := r.client.CoreV1().ServiceAccounts(s.namespace).Get(ctx, "default", metav1.GetOptions{})

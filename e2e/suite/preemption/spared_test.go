@@ -15,7 +15,7 @@ func (s *scene) protect(name string, minAvailable, pods int32) {
 	s.t.Helper()
 	budgets := s.client.PolicyV1().PodDisruptionBudgets(s.namespace)
 	_, err := budgets.Create(s.t.Context(), &policyv1.PodDisruptionBudget{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: policyv1.PodDisruptionBudgetSpec{
 			MinAvailable: new(intstr.FromInt32(minAvailable)), Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"budget": name}},
 		},

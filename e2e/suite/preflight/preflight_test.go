@@ -177,7 +177,7 @@ func (r *rig) create(t *testing.T, object *unstructured.Unstructured) {
 		must(t, cluster.AwaitPriorityClass(t.Context(), r.client, object.GetName()))
 	}
 	if bind {
-		binding := &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: object.GetName()}, Target: corev1.ObjectReference{Name: node}}
+		binding := &corev1.Binding{Name: object.GetName(), Target: corev1.ObjectReference{Name: node}}
 		must(t, r.client.CoreV1().Pods(object.GetNamespace()).Bind(t.Context(), binding, metav1.CreateOptions{}))
 	}
 }
@@ -281,7 +281,7 @@ func testDefaults(t *testing.T, r *rig) {
 		r.enter(t, volcano)
 		for i := range 500 {
 			_, err := r.client.CoreV1().Pods("default").Create(t.Context(), &corev1.Pod{
-				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("a-", i)}, Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/web"}}},
+				Name: fmt.Sprint("a-", i), Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/web"}}},
 			}, metav1.CreateOptions{})
 			must(t, err)
 		}

@@ -184,7 +184,7 @@ func chartsPod(r kwok.Rig) {
 	deployment, err := r.Client.AppsV1().Deployments("default").Get(r.Context(), "apportion-provisioner", metav1.GetOptions{})
 	r.Must(err)
 	place := func(name string) {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: *deployment.Spec.Template.Spec.DeepCopy()}
+		pod := &corev1.Pod{Name: name, Spec: *deployment.Spec.Template.Spec.DeepCopy()}
 		pod.Spec.TerminationGracePeriodSeconds = new(int64(0))
 		pod.Spec.NodeSelector["case"] = s.Name
 		s.Create(pod)

@@ -36,7 +36,7 @@ func startPods(s kwok.Space) (nodes []string) {
 
 // replicate runs copies of a pod until the test ends.
 func replicate(s kwok.Space, pod *corev1.Pod, replicas int32) {
-	_, err := s.Client.AppsV1().ReplicaSets(s.Name).Create(s.Context(), &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "serve"}, Spec: appsv1.ReplicaSetSpec{
+	_, err := s.Client.AppsV1().ReplicaSets(s.Name).Create(s.Context(), &appsv1.ReplicaSet{Name: "serve", Spec: appsv1.ReplicaSetSpec{
 		Replicas: &replicas, Selector: &metav1.LabelSelector{MatchLabels: pod.Labels}, Template: corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec},
 	}}, metav1.CreateOptions{})
 	s.Must(err)

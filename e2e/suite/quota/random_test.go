@@ -128,7 +128,7 @@ func replaceClaim(r shell.Rig, name string, owner []metav1.OwnerReference, numbe
 		return err
 	}
 
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name, OwnerReferences: owner, Labels: map[string]string{"handwritten": "true"}}}
+	claim := &resourceapi.ResourceClaim{Name: name, OwnerReferences: owner, Labels: map[string]string{"handwritten": "true"}}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "gpu.apportion.dev", Capacity: &resourceapi.CapacityRequirements{Requests: memory(1 + numbers.Int64N(4))},
 	}}}

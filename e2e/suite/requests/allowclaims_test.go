@@ -95,11 +95,10 @@ func usingClaim(pod, claim string) string {
 
 // claimForCounts is a claim as kube-scheduler and KAI's binder create it for a pod.
 func claimForCounts(owner types.UID) *resourceapi.ResourceClaim {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
+	claim := &resourceapi.ResourceClaim{
 		GenerateName:    "counts-",
 		Annotations:     map[string]string{resourceapi.ExtendedResourceClaimAnnotation: "true"},
-		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: "owner", UID: owner, Controller: new(true)}},
-	}}
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: "owner", UID: owner, Controller: new(true)}}}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "gpu.apportion.dev"}}}
 	return claim
 }

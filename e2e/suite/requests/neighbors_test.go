@@ -162,7 +162,7 @@ func forged(p plane) {
 	honest, err := pods.Create(p.Context(), p.parse(podText("p", share)), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	p.must(err)
 	forgery := strings.Replace(honest.Annotations["apportion.dev/requested"], "1Gi", "70Gi", 1)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Annotations: map[string]string{"apportion.dev/requested": forgery}}, Spec: honest.Spec}
+	pod := &corev1.Pod{Name: "p", Annotations: map[string]string{"apportion.dev/requested": forgery}, Spec: honest.Spec}
 
 	if _, err := pods.Create(p.Context(), pod, metav1.CreateOptions{}); !strings.Contains(fmt.Sprint(err), "cannot be restored") {
 		p.Errorf("the answer is %v", err)

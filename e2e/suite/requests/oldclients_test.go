@@ -172,7 +172,7 @@ func TestAPodGetsItsGPUBesideAnOlderClient(t *testing.T) {
 		containers: [{name: main, image: %[1]q, command: [sh, -c, "nvidia-smi -L; sleep 1d"], resources: {limits: {nvidia.com/gpu: 1}}}]}}`, cluster.BusyboxImage)
 	r.Await("^$", "kubectl exec tune -c fetch -- true")
 
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "tune"}}
+	pod := &corev1.Pod{Namespace: "default", Name: "tune"}
 	_, err := client133.update(t, r.Client, pod, annotate, "status")
 	r.Must(err)
 	r.Do("kubectl exec tune -c fetch -- touch /dev/shm/go")

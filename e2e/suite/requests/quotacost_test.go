@@ -22,7 +22,7 @@ func BenchmarkMemoryQuota(b *testing.B) {
 	p.must(yaml.Unmarshal([]byte(templateText("hand", "gpu.apportion.dev, capacity: {requests: {memory: 1Gi}}")), &template))
 	create := func(namespace, name string) (milliseconds float64) {
 		began := time.Now()
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: template.Spec.Spec}
+		claim := &resourceapi.ResourceClaim{Name: name, Spec: template.Spec.Spec}
 		_, err := p.client.ResourceV1().ResourceClaims(namespace).Create(b.Context(), claim, metav1.CreateOptions{})
 		p.must(err)
 		return time.Since(began).Seconds() * 1000
@@ -61,7 +61,7 @@ func BenchmarkScopedMemoryQuota(b *testing.B) {
 	p.must(yaml.Unmarshal([]byte(templateText("hand", "gpu.apportion.dev, capacity: {requests: {memory: 1Gi}}")), &template))
 
 	create := func(pod *corev1.Pod) (milliseconds float64) {
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}, Spec: template.Spec.Spec}
+		claim := &resourceapi.ResourceClaim{Name: pod.Name, Spec: template.Spec.Spec}
 		claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 		began := time.Now()
 		_, err := p.client.ResourceV1().ResourceClaims(pod.Namespace).Create(b.Context(), claim, metav1.CreateOptions{})
@@ -75,7 +75,7 @@ func BenchmarkScopedMemoryQuota(b *testing.B) {
 		p.want("labeled", "", "label namespace "+namespace+" apportion.dev/memory-quota=true")
 		p.want("created", "", "create serviceaccount pods -n "+namespace)
 		for number := range 1000 {
-			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("p", number)}, Spec: corev1.PodSpec{
+			pod := &corev1.Pod{Name: fmt.Sprint("p", number), Spec: corev1.PodSpec{
 				ServiceAccountName: "pods", SchedulingGates: []corev1.PodSchedulingGate{{Name: "never"}}, Containers: []corev1.Container{{Name: "main", Image: "none"}},
 			}}
 			created, err := p.client.CoreV1().Pods(namespace).Create(b.Context(), pod, metav1.CreateOptions{})

@@ -71,7 +71,7 @@ func (p plane) enableDoctor() {
 
 // addNode adds a node with eight H100s, which is only an object.
 func (p plane) addNode(name string, labels map[string]string, edits ...func(*resourceapi.ResourceSlice)) {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+	node := &corev1.Node{Name: name, Labels: labels}
 	node.Status.Allocatable = corev1.ResourceList{
 		corev1.ResourcePods: resource.MustParse("1000"), corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("24Gi"),
 	}

@@ -59,8 +59,8 @@ func TestOnlyThePropertyThatFailsFails(t *testing.T) {
 func TestPropertiesNameMethods(t *testing.T) {
 	known := map[string]bool{"DestroyGpuInstance": true, "DestroyComputeInstance": true}
 	for _, handle := range []reflect.Type{reflect.TypeFor[device](), reflect.TypeFor[gpuInstanceHandle]()} {
-		for i := range handle.NumMethod() {
-			known[handle.Method(i).Name] = true
+		for method := range handle.Methods() {
+			known[method.Name] = true
 		}
 	}
 	for property, calls := range properties {

@@ -30,7 +30,7 @@ func (v gpuView) processLoads(allocations []allocation) []processLoad {
 		if !known {
 			i = len(loads)
 			index[a.Holder] = i
-			loads = append(loads, processLoad{Process: Process{PID: a.PID, Name: a.Name, MIGDevice: a.MIGDevice, MPSServer: a.MPSServer}})
+			loads = append(loads, processLoad{PID: a.PID, Name: a.Name, MIGDevice: a.MIGDevice, MPSServer: a.MPSServer})
 		}
 		loads[i].MemoryBytes += a.Bytes
 		loads[i].percent += a.BusyPercent

@@ -34,16 +34,17 @@ func Daemon(ctx context.Context, args []string) error {
 		return err
 	}
 	status := func() string {
-		text := "READY\n"
+		var text strings.Builder
+		text.WriteString("READY\n")
 		for address, name := range *hosts.Load() {
 			if !strings.Contains(string(nodes), name) {
 				continue
 			}
 			if theirs, err := read(ctx, "tcp", net.JoinHostPort(address, config["SERVER_PORT"])); err == nil && theirs == string(nodes) {
-				text += address + "\n"
+				text.WriteString(address + "\n")
 			}
 		}
-		return text
+		return text.String()
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	var serving sync.WaitGroup

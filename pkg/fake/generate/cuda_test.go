@@ -87,7 +87,7 @@ func runCUDA(t *testing.T, m *fakegpu.Machine, run cudaRun) measure.Report {
 	return report
 }
 
-func allocating(sizes ...uint64) cudaRun { return cudaRun{Program: cuda.Program{Allocations: sizes}} }
+func allocating(sizes ...uint64) cudaRun { return cudaRun{Allocations: sizes} }
 
 func devOf(m *fakegpu.Machine) string { return filepath.Join(m.DriverRoot(), "dev") }
 
@@ -295,7 +295,7 @@ func TestDriver535CannotTellWhetherMPSIsUsed(t *testing.T) {
 
 func TestNVMLSeesAProgramThatHolds(t *testing.T) {
 	m := newMachine(t, "t4")
-	r, end := startCUDA(t, m, cudaRun{Program: cuda.Program{Allocations: []uint64{gib}, Hold: true}})
+	r, end := startCUDA(t, m, cudaRun{Allocations: []uint64{gib}, Hold: true})
 	wantOutcomes(t, r, 0)
 	if g := gpusOf(t, m)[0]; len(g.Load.Processes) != 1 || g.Load.Processes[0].MemoryBytes < gib || g.UtilizationPercent == 0 {
 		t.Errorf("while it holds: %+v", g)

@@ -60,14 +60,14 @@ func readBody(m reflect.Method, call string) (body string, abandonable bool) {
 		}
 	}
 
-	results := ""
+	var results strings.Builder
 	for i := range m.Type.NumOut() - 1 {
 		body += fmt.Sprintf("var v%d %s; ", i, m.Type.Out(i))
-		results += fmt.Sprintf("v%d, ", i)
+		results.WriteString(fmt.Sprintf("v%d, ", i))
 	}
-	body += fmt.Sprintf("code := h.read(%q, func() (ret nvml.Return) { %sret = %s; return ret }); ", m.Name, results, call)
-	body += fmt.Sprintf("if code == inventory.NoAnswer { return %scode }; ", strings.ReplaceAll(results, "v", "r"))
-	return body + returnWrapped(results+"code", m.Type.Out(0)), readName.MatchString(m.Name)
+	body += fmt.Sprintf("code := h.read(%q, func() (ret nvml.Return) { %sret = %s; return ret }); ", m.Name, results.String(), call)
+	body += fmt.Sprintf("if code == inventory.NoAnswer { return %scode }; ", strings.ReplaceAll(results.String(), "v", "r"))
+	return body + returnWrapped(results.String()+"code", m.Type.Out(0)), readName.MatchString(m.Name)
 }
 
 // returnWrapped returns the results of a call, with the handles in its first result wrapped.

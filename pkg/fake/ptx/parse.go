@@ -34,7 +34,7 @@ func Parse(text string) (*Kernel, error) {
 	if parts == nil {
 		return nil, errors.New("the module is not one kernel that ends with ret, in PTX 6.0 for sm_50 with addresses of 64 bits")
 	}
-	p := parser{Kernel: Kernel{Name: parts[1]}, names: map[string]named{}}
+	p := parser{Name: parts[1], names: map[string]named{}}
 	for _, name := range []string{threadInBlock: "%tid.x", blockSize: "%ntid.x", blockInGrid: "%ctaid.x"} {
 		p.declare(name, kind{special, 32})
 	}

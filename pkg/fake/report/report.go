@@ -62,21 +62,22 @@ func Machine(s fakegpu.Summary) string {
 
 // stateOf is a GPU's state with what its driver says and the properties that fail.
 func stateOf(g fakegpu.GPUSummary) string {
-	state := g.State
+	var state strings.Builder
+	state.WriteString(g.State)
 	for _, said := range []struct{ what, word string }{
 		{"recovery action", g.Condition.RecoveryAction}, {"memory repair", g.Condition.MemoryRepair}, {"fabric", g.Condition.Fabric},
 	} {
 		if said.word != "" {
-			state += fmt.Sprintf(", %s %s", said.what, said.word)
+			state.WriteString(fmt.Sprintf(", %s %s", said.what, said.word))
 		}
 	}
 	if g.Condition.UnitRepairPending {
-		state += ", unit repair pending"
+		state.WriteString(", unit repair pending")
 	}
 	for _, property := range slices.Sorted(maps.Keys(g.Failures)) {
-		state += fmt.Sprintf(", %s fails (%s)", property, g.Failures[property])
+		state.WriteString(fmt.Sprintf(", %s fails (%s)", property, g.Failures[property]))
 	}
-	return state
+	return state.String()
 }
 
 // Products is a table of products.

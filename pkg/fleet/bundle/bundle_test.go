@@ -73,11 +73,11 @@ func testCluster(t *testing.T) (Cluster, *fake.Clientset) {
 		pod,
 		&appsv1.DaemonSet{ObjectMeta: meta("system", "plugin"), Spec: appsv1.DaemonSetSpec{Template: corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}}},
 		&corev1.Node{ObjectMeta: meta("", "node-a")},
-		&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: secret}},
+		&corev1.Pod{Namespace: "system", Name: secret},
 		&corev1.Event{ObjectMeta: meta("system", "event"), Reason: "GPUUnhealthy"},
 		&resourceapi.ResourceSlice{ObjectMeta: meta("", "slice")},
 		&resourceapi.DeviceClass{ObjectMeta: meta("", "class"), Spec: resourceapi.DeviceClassSpec{Config: []resourceapi.DeviceClassConfiguration{{
-			DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: secret}},
+			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: secret},
 		}}}},
 	)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

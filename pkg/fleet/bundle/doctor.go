@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"apportion.dev/apportion/pkg/fleet/doctor"
@@ -19,11 +20,12 @@ func (a *Archive) AddDoctor(ctx context.Context, timeout time.Duration, options 
 		if result, err = doctor.Run(ctx, options); err != nil {
 			return nil, err
 		}
-		text := result.Text()
+		var text strings.Builder
+		text.WriteString(result.Text())
 		for _, warning := range result.Warnings {
-			text += "\n" + display.Line(warning) + "\n"
+			text.WriteString("\n" + display.Line(warning) + "\n")
 		}
-		return []byte(text), nil
+		return []byte(text.String()), nil
 	}})
 
 	for _, unchecked := range result.Unchecked {

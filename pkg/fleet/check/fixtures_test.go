@@ -71,9 +71,9 @@ func small(n int, changes ...change) resourceapi.Device {
 
 func daemonPod(node, component string, containers ...string) corev1.Pod {
 	pod := corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: component + "-" + node, Labels: map[string]string{labelComponent: component, labelInstance: "release"}},
-		Spec:       corev1.PodSpec{NodeName: node},
-		Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
+		Namespace: "system", Name: component + "-" + node, Labels: map[string]string{labelComponent: component, labelInstance: "release"},
+		Spec:   corev1.PodSpec{NodeName: node},
+		Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
 	}
 	for _, name := range containers {
 		pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{
@@ -90,13 +90,13 @@ func daemonPods(node string) []corev1.Pod {
 
 func sliceOf(node string, devices ...resourceapi.Device) resourceapi.ResourceSlice {
 	return resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: node},
-		Spec:       resourceapi.ResourceSliceSpec{Driver: testDriver, NodeName: &node, Pool: resourceapi.ResourcePool{Name: node, Generation: 2}, Devices: devices},
+		Name: node,
+		Spec: resourceapi.ResourceSliceSpec{Driver: testDriver, NodeName: &node, Pool: resourceapi.ResourcePool{Name: node, Generation: 2}, Devices: devices},
 	}
 }
 
 func gpuNode(name string, problems ...metav1.Condition) fleet.GPUNode {
-	n := fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: fleet.GPUNodeStatus{GPUs: 2, HealthyGPUs: 2, Product: "H100", Conditions: problems}}
+	n := fleet.GPUNode{Name: name, Status: fleet.GPUNodeStatus{GPUs: 2, HealthyGPUs: 2, Product: "H100", Conditions: problems}}
 	n.Status.Summarize()
 	return n
 }

@@ -62,11 +62,9 @@ func newClaim(feature Feature, t target, pod *corev1.Pod) (*resourceapi.Resource
 		request.Capacity = &resourceapi.CapacityRequirements{Requests: amounts}
 	}
 	claim := &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pod.Namespace, Name: pod.Name, Labels: map[string]string{labelComponent: component},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
-		},
-		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{{Name: component, Exactly: request}}}},
+		Namespace: pod.Namespace, Name: pod.Name, Labels: map[string]string{labelComponent: component},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
+		Spec:            resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{{Name: component, Exactly: request}}}},
 	}
 	if feature == Overrun {
 		divideGPU(claim, driver, like)
@@ -76,9 +74,8 @@ func newClaim(feature Feature, t target, pod *corev1.Pod) (*resourceapi.Resource
 	}
 	config.APIVersion, config.Kind = v1alpha1.APIVersion, v1alpha1.KindGPUConfig
 	raw, err := json.Marshal(config)
-	claim.Spec.Devices.Config = []resourceapi.DeviceClaimConfiguration{{DeviceConfiguration: resourceapi.DeviceConfiguration{
-		Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: driver, Parameters: runtime.RawExtension{Raw: raw}},
-	}}}
+	claim.Spec.Devices.Config = []resourceapi.DeviceClaimConfiguration{{
+		Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: driver, Parameters: runtime.RawExtension{Raw: raw}}}}
 	return claim, err
 }
 
@@ -123,11 +120,9 @@ func newPod(feature Feature, t target, name string, lifetime time.Duration) *cor
 		args = append(args, "--device-nodes="+o.directory)
 	}
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: plugin.Namespace, Name: name,
-			Labels:      map[string]string{labelComponent: component, "sidecar.istio.io/inject": "false"},
-			Annotations: map[string]string{"linkerd.io/inject": "disabled"},
-		},
+		Namespace: plugin.Namespace, Name: name,
+		Labels:      map[string]string{labelComponent: component, "sidecar.istio.io/inject": "false"},
+		Annotations: map[string]string{"linkerd.io/inject": "disabled"},
 		Spec: corev1.PodSpec{
 			RestartPolicy:                 corev1.RestartPolicyNever,
 			ActiveDeadlineSeconds:         new(int64(lifetime/time.Second) + 1),
@@ -191,7 +186,7 @@ func mountFakeMachine(pod *corev1.Pod, directory string) {
 	pod.Annotations = nil
 	security := pod.Spec.SecurityContext
 	security.RunAsNonRoot, security.RunAsUser, security.RunAsGroup = nil, new(int64(0)), nil
-	pod.Spec.Volumes = []corev1.Volume{{Name: "machine", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: directory}}}}
+	pod.Spec.Volumes = []corev1.Volume{{Name: "machine", HostPath: &corev1.HostPathVolumeSource{Path: directory}}}
 	pod.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "machine", MountPath: directory}}
 	pod.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "APPORTION_FAKE_MACHINE", Value: directory}}
 }

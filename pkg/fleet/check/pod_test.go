@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestThePodFollowsThePluginButNotItsPrivileges(t *testing.T) {
@@ -54,7 +53,7 @@ func TestClaims(t *testing.T) {
 		MPS:   {"gpu.example.com", both, config + `"sharing":{"mps":{"enforcement":"Required","activeThreadPercentage":50}}}`, nil},
 	} {
 		where, _ := choose(feature, []*node{n}, nil)
-		claim, err := newClaim(feature, *where, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", UID: "uid"}})
+		claim, err := newClaim(feature, *where, &corev1.Pod{Name: "p", UID: "uid"})
 		if err != nil {
 			t.Fatal(err)
 		}

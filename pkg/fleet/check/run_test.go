@@ -305,7 +305,7 @@ func TestAnUnreachableWebhookFailsTheCheck(t *testing.T) {
 	r := newRig()
 	r.webhookErr = errors.New("failed calling webhook")
 
-	if row, err := (&checker{Options: Options{Client: r.Clientset}, nodes: []*node{{plugin: &daemonPods("a")[0]}}}).limits(t.Context()); err != nil || row.Status != Fail {
+	if row, err := (&checker{Client: r.Clientset, nodes: []*node{{plugin: &daemonPods("a")[0]}}}).limits(t.Context()); err != nil || row.Status != Fail {
 		t.Errorf("the row is %+v, %v", row, err)
 	}
 	if newResult([]Row{{Feature: Limits, Status: Pass}, {Feature: WholeGPU, Status: Skipped}}, nil).Passed {

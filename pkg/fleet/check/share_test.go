@@ -50,15 +50,15 @@ func (s *libraryScene) run(t *testing.T) Row {
 		if s.classConfig != "" {
 			parameters := runtime.RawExtension{Raw: []byte(`{"kind":"GPUConfig","apiVersion":"resource.apportion.dev/v1alpha1","memory":` + s.classConfig + "}")}
 			claim.Status.Allocation.Devices.Config = []resourceapi.DeviceAllocationConfiguration{{
-				Source:              resourceapi.AllocationConfigSourceClass,
-				DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: testDriver, Parameters: parameters}},
+				Source: resourceapi.AllocationConfigSourceClass,
+				Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: testDriver, Parameters: parameters},
 			}}
 		}
 		return true, &claim, nil
 	})
 
 	n := nodeWith("a", h100(1, with("memoryEnforcement", word("none"))))
-	c := &checker{Options: Options{Client: r.Clientset, Timeout: time.Minute, Progress: t.Output()}}
+	c := &checker{Client: r.Clientset, Timeout: time.Minute, Progress: t.Output()}
 	row, err := c.share(t.Context(), target{n, n.devices})
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"apportion.dev/apportion/api/resource/v1alpha1"
@@ -85,8 +84,8 @@ func (c *Converter) partitionClass(resource string, config *v1alpha1.MIGConfig) 
 	expression := fmt.Sprintf(`device.driver == %[1]q && %[2]s.type == %[3]q && %[2]s.profile == %[4]q && (has(%[2]s.%[5]s) ? %[2]s.%[5]s : "") == %[6]q`,
 		c.DriverName, attributes, devicemodel.TypeMIG, profile, devicemodel.AttributeExtendedResource, resource)
 	class := resourceapi.DeviceClass{
-		TypeMeta:   metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass"},
-		ObjectMeta: metav1.ObjectMeta{Name: c.classOf(resource, false)},
+		APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass",
+		Name: c.classOf(resource, false),
 		Spec: resourceapi.DeviceClassSpec{
 			ExtendedResourceName: &resource,
 			Selectors:            []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}},
@@ -94,7 +93,7 @@ func (c *Converter) partitionClass(resource string, config *v1alpha1.MIGConfig) 
 	}
 	if config != nil {
 		opaque := &resourceapi.OpaqueDeviceConfiguration{Driver: c.DriverName, Parameters: runtime.RawExtension{Object: config}}
-		class.Spec.Config = []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: opaque}}}
+		class.Spec.Config = []resourceapi.DeviceClassConfiguration{{Opaque: opaque}}
 	}
 	return class
 }

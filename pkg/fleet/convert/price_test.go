@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
@@ -12,7 +11,7 @@ import (
 func TestAQuotaKnowsTheSizeOfAProfilesClass(t *testing.T) {
 	var c Converter
 	c.DriverName = "gpu.apportion.dev"
-	gpus := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: c.DriverName, Annotations: map[string]string{gpurequest.SettingsAnnotation: "{}"}}}
+	gpus := &resourceapi.DeviceClass{Name: c.DriverName, Annotations: map[string]string{gpurequest.SettingsAnnotation: "{}"}}
 	for _, resource := range []string{"nvidia.com/mig-2g.20gb", "nvidia.com/mig-2g.20gb.shared", "nvidia.com/mig-1g.20gb.me"} {
 		class := c.partitionClass(resource, nil)
 		in, err := gpurequest.Find("", []*resourceapi.DeviceClass{gpus, &class})

@@ -145,15 +145,16 @@ func (c *Converter) YAML() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := r.comments()
+	var text strings.Builder
+	text.WriteString(r.comments())
 	if r.Values.DeviceClasses != (ClassValues{}) {
 		values, err := display.Object("yaml", map[string]ClassValues{"deviceClasses": r.Values.DeviceClasses})
 		if err != nil {
 			return "", err
 		}
-		text += "# First install or upgrade the chart with these values (-o values prints a whole file):\n"
+		text.WriteString("# First install or upgrade the chart with these values (-o values prints a whole file):\n")
 		for line := range strings.Lines(values) {
-			text += "#   " + line
+			text.WriteString("#   " + line)
 		}
 	}
 	fleet, err := documents([]fleet.GPUFleet{r.Fleet})
@@ -161,7 +162,7 @@ func (c *Converter) YAML() (string, error) {
 		return "", err
 	}
 	objects, err := r.ObjectsYAML()
-	return text + fleet + objects, err
+	return text.String() + fleet + objects, err
 }
 
 // ValuesYAML is the notes as comments, then a values file for the chart.

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -19,7 +18,7 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: "gpu.apportion.dev", NodeName: new("a")}}
 	for state, device := range map[string]string{"lost": "gpu-11111111", "degraded": "gpu-22222222"} {
 		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: device, Taints: []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/health", Value: state}}})
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: state}}
+		claim := &resourceapi.ResourceClaim{Namespace: "team", Name: state}
 		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: state}}
 		claim.Status.Allocation = &resourceapi.AllocationResult{}
 		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: "gpu.apportion.dev", Pool: "a", Device: device}}
@@ -35,8 +34,8 @@ func TestDoctorNamesThePodsOnABrokenGPU(t *testing.T) {
 	forOne := s.requests
 	for i := range 200 {
 		name := fmt.Sprint("failed-", i)
-		s.add("gpunodes", &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: name}})
-		s.add("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}})
+		s.add("gpunodes", &fleet.GPUNode{Name: name})
+		s.add("nodes", &corev1.Node{Name: name})
 	}
 	if got := s.check("").NodeWarnings["a"]; len(got) != 1 || !strings.HasSuffix(got[0], "team/lost") || s.requests > forOne {
 		t.Errorf("the warnings are %q, after %d requests in place of %d", got, s.requests, forOne)
@@ -48,7 +47,7 @@ func TestDoctorNamesOnlyThePodsOfABrokenPartition(t *testing.T) {
 	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: "gpu.apportion.dev", NodeName: new("a")}}
 	for _, name := range []string{"gpu-11111111-mig-1g-10gb-0", "gpu-11111111-mig-3g-40gb-4"} {
 		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: name})
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
+		claim := &resourceapi.ResourceClaim{Namespace: "team", Name: name}
 		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: name[len(name)-1:]}}
 		claim.Status.Allocation = &resourceapi.AllocationResult{}
 		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: "gpu.apportion.dev", Pool: "a", Device: name}}

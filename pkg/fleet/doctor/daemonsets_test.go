@@ -14,9 +14,9 @@ import (
 
 // daemonSet is for three nodes, of which some have a pod, and some of those an updated one.
 func daemonSet(name, chart, component string, current, updated int32) appsv1.DaemonSet {
-	set := appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Namespace: "gpu", Name: name, UID: "set"}}
-	set.Labels = map[string]string{"app.kubernetes.io/name": chart, "app.kubernetes.io/instance": "stack", "app.kubernetes.io/component": component}
-	set.Status = appsv1.DaemonSetStatus{DesiredNumberScheduled: 3, CurrentNumberScheduled: current, UpdatedNumberScheduled: updated}
+	set := appsv1.DaemonSet{Namespace: "gpu", Name: name, UID: "set",
+		Labels: map[string]string{"app.kubernetes.io/name": chart, "app.kubernetes.io/instance": "stack", "app.kubernetes.io/component": component},
+		Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3, CurrentNumberScheduled: current, UpdatedNumberScheduled: updated}}
 	set.Spec.Template.Spec.Containers = []corev1.Container{{Name: "plugin"}}
 	if chart == "apportion" && component == "kubelet-plugin" {
 		set.Spec.Template.Spec.Containers[0].Args = []string{"--driver-name=gpu.apportion.dev"}

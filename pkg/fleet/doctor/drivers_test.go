@@ -16,8 +16,8 @@ import (
 func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 	const ours = "gpu-4f3a1b2c"
 	const theirs = "gpu-0"
-	plugin := corev1.Pod{Spec: corev1.PodSpec{NodeName: "with-plugin", Containers: []corev1.Container{{Name: "plugin", Args: []string{"--driver-name=" + drivername.NVIDIA}}}}}
-	plugin.OwnerReferences = []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}}
+	plugin := corev1.Pod{Spec: corev1.PodSpec{NodeName: "with-plugin", Containers: []corev1.Container{{Name: "plugin", Args: []string{"--driver-name=" + drivername.NVIDIA}}}},
+		OwnerReferences: []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}}}
 
 	for name, test := range map[string]struct{ node, published, driver, held, warning, problem string }{
 		"NVIDIA's pod on our node": {"with-plugin", ours, drivername.NVIDIA, theirs, "team/train has a GPU of NVIDIA's DRA driver, so it cannot start again after a reboot; delete", ""},
@@ -28,12 +28,12 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 		"a network card":           {"other", theirs, "dra.net", "eth1", "", ""},
 		"another vendor's GPU":     {"with-plugin", ours, "gpu.amd.com", theirs, "", ""},
 	} {
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "gpu"}}
+		claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "gpu"}
 		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "train"}}
 		claim.Status.Allocation = &resourceapi.AllocationResult{}
 		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: test.driver, Pool: test.node, Device: test.held}}
 		slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{Driver: drivername.NVIDIA, NodeName: &test.node, Devices: []resourceapi.Device{{Name: test.published}}}}
-		c := cluster{Options: Options{Client: fake.NewClientset(claim, slice), Driver: drivername.NVIDIA}, plugins: []corev1.Pod{plugin, {Spec: corev1.PodSpec{NodeName: "other"}}}}
+		c := cluster{Client: fake.NewClientset(claim, slice), Driver: drivername.NVIDIA, plugins: []corev1.Pod{plugin, {Spec: corev1.PodSpec{NodeName: "other"}}}}
 
 		found, err := c.checkLeftPods(t.Context())
 		says := func(lines []string, want string) bool {
@@ -47,7 +47,7 @@ func TestDoctorNamesPodsOfTheDriverThatLeftTheirNode(t *testing.T) {
 
 func TestDoctorReadsClaimsOnceAndInPages(t *testing.T) {
 	api := fake.NewClientset()
-	c := cluster{Options: Options{Client: api}}
+	c := cluster{Client: api}
 	for range 2 {
 		if _, err := c.allClaims(t.Context()); err != nil {
 			t.Fatal(err)

@@ -44,10 +44,10 @@ type apiServer struct {
 func newAPIServer(t *testing.T) *apiServer {
 	s := &apiServer{t: t, objects: map[string][]runtime.Object{}}
 	for _, name := range []string{"a", "b"} {
-		s.add("gpunodes", &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: fleet.GPUNodeStatus{
+		s.add("gpunodes", &fleet.GPUNode{Name: name, Status: fleet.GPUNodeStatus{
 			GPUs: 8, HealthyGPUs: 8, Stage: fleet.StageReady, Conditions: []metav1.Condition{{Type: fleet.StageHardware, Status: metav1.ConditionTrue}},
 		}})
-		s.add("nodes", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NodeStatus{
+		s.add("nodes", &corev1.Node{Name: name, Status: corev1.NodeStatus{
 			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 		}})
 		s.add("pods", pluginPod("system", name))
@@ -57,10 +57,8 @@ func newAPIServer(t *testing.T) *apiServer {
 
 func pluginPod(namespace, node string) *corev1.Pod {
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: namespace, Name: "plugin-" + node, Labels: map[string]string{"app.kubernetes.io/component": "kubelet-plugin"},
-			OwnerReferences: []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}},
-		},
+		Namespace: namespace, Name: "plugin-" + node, Labels: map[string]string{"app.kubernetes.io/component": "kubelet-plugin"},
+		OwnerReferences: []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}},
 		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{
 			Name: "plugin", Args: []string{"--driver-name=" + drivername.Default}, SecurityContext: &corev1.SecurityContext{Privileged: new(true)},
 		}}},
@@ -162,6 +160,6 @@ func (s *apiServer) check(node string) *Result {
 
 // written returns the text for people, and what the exit status says.
 func written(nodes []fleet.GPUNode, warnings Warnings) (text string, ready bool) {
-	result := Result{Nodes: nodes, Findings: Findings{NodeWarnings: warnings}}
+	result := Result{Nodes: nodes, NodeWarnings: warnings}
 	return result.Text(), result.Report().Ready
 }

@@ -10,7 +10,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
-	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/gpunode"
 )
 
@@ -20,7 +19,7 @@ func WithoutPlugin(node inventory.Node, onBus int, why error, now time.Time) fle
 	// There is only one reading, so no later one confirms that NVML leaves a GPU out.
 	node.LeftOut = slices.Concat(node.LeftOut, node.Unlisted)
 	return gpunode.Status(gpunode.Facts{
-		View:   follow.View{Node: node, Health: health.StepAll(nil, node, health.Setting{}, now), Model: devicemodel.Build(node, devicemodel.Policy{})},
+		Node: node, Health: health.StepAll(nil, node, health.Setting{}, now), Model: devicemodel.Build(node, devicemodel.Policy{}),
 		OnBus:  onBus,
 		Plugin: gpunode.Problem{Reason: fleet.PluginNotRunning, Message: why.Error()},
 		Slices: gpunode.Problem{Reason: fleet.NotPublished, Message: "that needs the plugin"},

@@ -9,7 +9,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -24,9 +23,9 @@ const (
 )
 
 func labeledClass(counts string) *resourceapi.DeviceClass {
-	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: drivername.Default, Annotations: map[string]string{
+	return &resourceapi.DeviceClass{Name: drivername.Default, Annotations: map[string]string{
 		"apportion.dev/claim-namespaces": "labeled", "apportion.dev/release-namespace": "system", "apportion.dev/requests": `{"counts":"` + counts + `"}`,
-	}}}
+	}}
 }
 
 func TestNamespacesWithoutTheLabel(t *testing.T) {
@@ -52,11 +51,11 @@ func TestNamespacesWithoutTheLabel(t *testing.T) {
 		for _, allowed := range []string{"", "true", "false"} {
 			s := newAPIServer(t)
 			s.add("deviceclasses", labeledClass(test.counts))
-			s.add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{"apportion.dev/allow-claims": allowed}}})
-			s.add("pods", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "web", UID: "web"}, Spec: test.spec, Status: corev1.PodStatus{
+			s.add("namespaces", &corev1.Namespace{Name: "team", Labels: map[string]string{"apportion.dev/allow-claims": allowed}})
+			s.add("pods", &corev1.Pod{Namespace: "team", Name: "web", UID: "web", Spec: test.spec, Status: corev1.PodStatus{
 				Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: test.scheduler}},
 			}})
-			own := &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "own"}}
+			own := &resourceapi.ResourceClaimTemplate{Namespace: "team", Name: "own"}
 			own.Spec.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: test.templateClass}}}
 			s.add("resourceclaimtemplates", own)
 
@@ -81,7 +80,7 @@ func TestThePolicysRefusalShowsThatTheWebhookAnswers(t *testing.T) {
 			return true, nil, apierrors.NewForbidden(corev1.Resource("pods"), test.pod, errors.New(test.message))
 		})
 
-		c := &cluster{Options: Options{Client: client, Driver: drivername.Default}}
+		c := &cluster{Client: client, Driver: drivername.Default}
 		found, err := c.checkWebhookAnswers(t.Context())
 		if (err == nil) != test.checked || len(found.Problems) > 0 {
 			t.Errorf("%s: got %v and %v", test.message, found.Problems, err)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -37,7 +36,7 @@ func TestWhatOthersGetWrongAboutAMovedNode(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			gpuNodes := reported()
 			gpuNodes[0].Status.Migration = test.phase
-			warnings := migratedNodeWarnings(gpuNodes, []corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "n", Labels: test.labels}}}, test.validators, "kubectl")
+			warnings := migratedNodeWarnings(gpuNodes, []corev1.Node{{Name: "n", Labels: test.labels}}, test.validators, "kubectl")
 			if text, ready := written(gpuNodes, warnings); !ready || !strings.Contains(text, test.says) || (len(warnings) == 0) != (test.says == "") {
 				t.Errorf("ready is %t, want true and %q in\n%s", ready, test.says, text)
 			}

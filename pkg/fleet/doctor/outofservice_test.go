@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
@@ -21,7 +20,7 @@ func TestDoctorRemindsOfAGPUOutOfService(t *testing.T) {
 		{Name: "gpu-4f3a1b2c", Taints: []resourceapi.DeviceTaint{{Key: "gpu.apportion.dev/out-of-service"}}}, {Name: "gpu-11111111"},
 	}}})
 	for pod, device := range map[string]string{"stays": "gpu-4f3a1b2c-mig-1g-10gb-0", "other": "gpu-11111111"} {
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: pod}}
+		claim := &resourceapi.ResourceClaim{Namespace: "team", Name: pod}
 		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: pod}}
 		claim.Status.Allocation = &resourceapi.AllocationResult{}
 		claim.Status.Allocation.Devices.Results = []resourceapi.DeviceRequestAllocationResult{{Driver: "gpu.apportion.dev", Pool: "a", Device: device}}

@@ -21,7 +21,7 @@ func TestDoctorNamesOnlyTheOverrunningPodsThatStillExist(t *testing.T) {
 		}
 	}
 
-	found, err := (&cluster{Options: Options{Client: fake.NewClientset(objects...)}}).checkOverruns(t.Context())
+	found, err := (&cluster{Client: fake.NewClientset(objects...)}).checkOverruns(t.Context())
 	if got := found.NodeWarnings["a"]; err != nil || len(got) != 1 || !strings.HasSuffix(got[0], "apportion explain notebook -n team") {
 		t.Errorf("the warnings are %q, and the error is %v", got, err)
 	}
@@ -29,10 +29,10 @@ func TestDoctorNamesOnlyTheOverrunningPodsThatStillExist(t *testing.T) {
 
 func TestTheCommandForAnOverrunNamesTheClusterAndKeepsThePodsName(t *testing.T) {
 	meta := metav1.ObjectMeta{Namespace: "team", Name: "kubectl", UID: "u"}
-	c := &cluster{Options: Options{Context: "gpus", Client: fake.NewClientset(
+	c := &cluster{Context: "gpus", Client: fake.NewClientset(
 		&corev1.Event{ObjectMeta: meta, InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "kubectl", UID: "u"}},
 		&corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: "a"}},
-	)}}
+	)}
 
 	var result Result
 	result.run(t.Context(), c, []check{{"", always, (*cluster).checkOverruns}})

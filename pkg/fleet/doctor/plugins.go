@@ -32,7 +32,7 @@ func correctedByPods(gpuNodes []fleet.GPUNode, nodes []corev1.Node, pods []corev
 	for i := range pods {
 		if pod := &pods[i]; nodeOf[pod.Spec.NodeName] != nil {
 			podsOn[pod.Spec.NodeName] = append(podsOn[pod.Spec.NodeName], pod)
-			byName[pod.Spec.NodeName] = &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: pod.Spec.NodeName}}
+			byName[pod.Spec.NodeName] = &fleet.GPUNode{Name: pod.Spec.NodeName}
 		}
 	}
 	for i := range gpuNodes {

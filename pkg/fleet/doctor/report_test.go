@@ -4,15 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 )
 
 func TestTheReportSaysWhichNodeIsNotReady(t *testing.T) {
 	result := Result{Nodes: []fleet.GPUNode{
-		{ObjectMeta: metav1.ObjectMeta{Name: "a"}, Status: fleet.GPUNodeStatus{Stage: fleet.StageReady}},
-		{ObjectMeta: metav1.ObjectMeta{Name: "b"}, Status: fleet.GPUNodeStatus{Stage: "Driver", BlockedBy: "DriverUnusable"}},
+		{Name: "a", Status: fleet.GPUNodeStatus{Stage: fleet.StageReady}},
+		{Name: "b", Status: fleet.GPUNodeStatus{Stage: "Driver", BlockedBy: "DriverUnusable"}},
 	}}
 	result.warnOfNode("a", "a warning")
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestAReservationPastItsDeadlineIsNamedWithTheWayOut(t *testing.T) {
@@ -30,10 +29,10 @@ func TestAReservationPastItsDeadlineIsNamedWithTheWayOut(t *testing.T) {
 		{"a record blocks nothing", record + `"2030-01-01T11:59:00Z"}`, nil, nil},
 	} {
 		c := cluster{nodes: []corev1.Node{{
-			ObjectMeta: metav1.ObjectMeta{Name: "a", Annotations: map[string]string{"apportion.dev/preemption": test.annotation}},
-			Spec:       corev1.NodeSpec{Taints: test.taints},
-		}}}
-		c.Now = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
+			Name: "a", Annotations: map[string]string{"apportion.dev/preemption": test.annotation},
+			Spec: corev1.NodeSpec{Taints: test.taints},
+		}},
+			Now: time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)}
 		found, err := c.checkReservations(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 func serverWithClasses(t *testing.T) *apiServer {
 	s := newAPIServer(t)
 	for name, driver := range map[string]string{"gpus": "gpu.apportion.dev", "nics": "nic.example.com"} {
-		s.add("deviceclasses", &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: resourceapi.DeviceClassSpec{
+		s.add("deviceclasses", &resourceapi.DeviceClass{Name: name, Spec: resourceapi.DeviceClassSpec{
 			Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "` + driver + `"`}}},
 		}})
 	}
@@ -25,7 +25,7 @@ func serverWithClasses(t *testing.T) *apiServer {
 
 func (s *apiServer) addRestoredClaim(namespace, name string) *resourceapi.ResourceClaim {
 	claim := &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, Annotations: map[string]string{"resource.kubernetes.io/pod-claim-name": "gpu"}},
+		Namespace: namespace, Name: name, Annotations: map[string]string{"resource.kubernetes.io/pod-claim-name": "gpu"},
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{
 			Requests: []resourceapi.DeviceRequest{{Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "gpus"}}},
 		}},
@@ -47,7 +47,7 @@ func TestOnlyUnusedGeneratedClaimsForOurDevicesAreToBeDeleted(t *testing.T) {
 		s.addRestoredClaim("used", name)
 	}
 	s.add("pods", &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "used"},
+		Namespace: "used",
 		Spec: corev1.PodSpec{ResourceClaims: []corev1.PodResourceClaim{
 			{Name: "a", ResourceClaimName: new("in-spec")}, {Name: "b", ResourceClaimName: new("generated")}, {Name: "c", ResourceClaimTemplateName: new("gpu")},
 		}},
@@ -83,7 +83,7 @@ func TestTheCommandsForALargeRestoreAreBounded(t *testing.T) {
 
 func TestAGPUNodeWithoutANodeIsOnlyAWarning(t *testing.T) {
 	s := newAPIServer(t)
-	s.add("gpunodes", &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: "gone"}})
+	s.add("gpunodes", &fleet.GPUNode{Name: "gone"})
 
 	result := s.check("")
 	const command = "for node in gone; do kubectl delete resourceslices --field-selector spec.nodeName=$node; kubectl delete gpunode $node; done"

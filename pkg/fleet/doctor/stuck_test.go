@@ -26,7 +26,7 @@ type holder struct {
 func (s *apiServer) addHolder(namespace, name, node string) holder {
 	uid := types.UID(namespace + "-" + name)
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: uid},
+		Namespace: namespace, Name: name, UID: uid,
 		Spec: corev1.PodSpec{
 			NodeName: node, RestartPolicy: corev1.RestartPolicyAlways, ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}},
 			Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},
@@ -34,8 +34,8 @@ func (s *apiServer) addHolder(namespace, name, node string) holder {
 		Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{{Name: "main"}}},
 	}
 	claim := &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: uid + "-claim"},
-		Status:     resourceapi.ResourceClaimStatus{ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Name: name, UID: uid}}, Allocation: &resourceapi.AllocationResult{}},
+		Namespace: namespace, Name: name, UID: uid + "-claim",
+		Status: resourceapi.ResourceClaimStatus{ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Name: name, UID: uid}}, Allocation: &resourceapi.AllocationResult{}},
 	}
 	s.add("pods", pod)
 	s.add("resourceclaims", claim)
@@ -99,7 +99,7 @@ func (h holder) prepared(since time.Duration) {
 
 func (h holder) eventIn(namespace string, uid types.UID, reason, message string, age time.Duration) holder {
 	h.s.add("events", &corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace}, InvolvedObject: corev1.ObjectReference{Namespace: h.pod.Namespace, UID: uid},
+		Namespace: namespace, InvolvedObject: corev1.ObjectReference{Namespace: h.pod.Namespace, UID: uid},
 		Type: corev1.EventTypeWarning, Reason: reason, Message: message, LastTimestamp: ago(age),
 	})
 	return h

@@ -52,8 +52,8 @@ func TestOnlyTheWebhookBesideThePluginCounts(t *testing.T) {
 	for namespace, down := range map[string]bool{"system": false, "tenant": true} {
 		s := newAPIServer(t)
 		s.add("deviceclasses", &resourceapi.DeviceClass{
-			ObjectMeta: metav1.ObjectMeta{Name: drivername.Default, Labels: release, Annotations: map[string]string{drivername.SettingsAnnotation: "{}"}},
-			Spec:       resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "gpu.apportion.dev"`}}}},
+			Name: drivername.Default, Labels: release, Annotations: map[string]string{drivername.SettingsAnnotation: "{}"},
+			Spec: resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "gpu.apportion.dev"`}}}},
 		})
 		webhook := pluginPod(namespace, "a")
 		webhook.Labels = labels.Merge(release, labels.Set{"app.kubernetes.io/component": "webhook"})
@@ -70,9 +70,9 @@ func TestOnlyRefusalsBesideThePluginCount(t *testing.T) {
 		s := newAPIServer(t)
 		pod := pluginPod(namespace, "")
 		s.add("daemonsets", &appsv1.DaemonSet{
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, UID: "set", Labels: pod.Labels},
-			Spec:       appsv1.DaemonSetSpec{Selector: &metav1.LabelSelector{MatchLabels: pod.Labels}, Template: corev1.PodTemplateSpec{Spec: pod.Spec}},
-			Status:     appsv1.DaemonSetStatus{DesiredNumberScheduled: 3},
+			Namespace: namespace, UID: "set", Labels: pod.Labels,
+			Spec:   appsv1.DaemonSetSpec{Selector: &metav1.LabelSelector{MatchLabels: pod.Labels}, Template: corev1.PodTemplateSpec{Spec: pod.Spec}},
+			Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3},
 		})
 		s.add("events", &corev1.Event{InvolvedObject: corev1.ObjectReference{UID: "set"}, Reason: "FailedCreate", LastTimestamp: ago(time.Minute)})
 

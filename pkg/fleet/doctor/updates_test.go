@@ -14,12 +14,10 @@ import (
 func TestAHaltedUpdateIsReported(t *testing.T) {
 	pod := func(node, revision string, created int64, restarts int32) corev1.Pod {
 		return corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{
-				Name: revision, CreationTimestamp: metav1.Unix(created, 0), Labels: map[string]string{"controller-revision-hash": revision},
-				OwnerReferences: []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}},
-			},
-			Spec:   corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "plugin"}}},
-			Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{RestartCount: restarts}}},
+			Name: revision, CreationTimestamp: metav1.Unix(created, 0), Labels: map[string]string{"controller-revision-hash": revision},
+			OwnerReferences: []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}},
+			Spec:            corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "plugin"}}},
+			Status:          corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{RestartCount: restarts}}},
 		}
 	}
 	besideOld := func(created int64, yamlFields string) []corev1.Pod {
@@ -50,7 +48,7 @@ func TestAHaltedUpdateIsReported(t *testing.T) {
 		"the old plugin crashes":  {[]corev1.Pod{pod("a", "old", 1, 3), pod("b", "new", 2, 0)}, false},
 		"a crash outside updates": {[]corev1.Pod{pod("b", "old", 1, 0), pod("a", "old", 2, 3)}, false},
 	} {
-		c := cluster{Options: Options{Now: time.Unix(600, 0)}, plugins: test.pods}
+		c := cluster{Now: time.Unix(600, 0), plugins: test.pods}
 		found, err := c.checkUpdates(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -39,7 +39,7 @@ func (r *reconciler) channels(ctx context.Context) (waits bool, err error) {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.UID, b.UID))
 	})
 	reserved := reservedBy(classes.Items, r.DriverName)
-	record := computedomain.Channels{Header: stored.Header{Version: stored.First}}
+	record := computedomain.Channels{Version: stored.First}
 	err = update(ctx, r, computedomain.ChannelsConfigMap, &record, func() error {
 		waits, err = r.free(ctx, &record, domains)
 		r.assign(&record, domains, reserved)

@@ -85,7 +85,7 @@ func (r *reconciler) daemons(ctx context.Context) (waits bool, err error) {
 	for _, pod := range pods.Items {
 		addressOf[pod.Spec.NodeName] = pod.Status.PodIP
 	}
-	record := slots{Header: stored.Header{Version: stored.First}}
+	record := slots{Version: stored.First}
 	if err := update(ctx, r, slotsConfigMap, &record, func() error { record.assign(cliqueOf, r.Slots); return nil }); err != nil {
 		return false, err
 	}

@@ -141,7 +141,7 @@ func (r *reconciler) warn(object runtime.Object, reason fleet.Reason, message st
 
 // update reads a record from its ConfigMap, calls change, and stores what that has changed.
 func update[T any](ctx context.Context, r *reconciler, name string, record *T, change func() error) error {
-	holder := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: name}}
+	holder := &corev1.ConfigMap{Namespace: r.Namespace, Name: name}
 	err := r.api.Get(ctx, client.ObjectKeyFromObject(holder), holder)
 	if err == nil {
 		err = computedomain.Decode(holder, record)

@@ -13,7 +13,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
@@ -48,17 +47,16 @@ func (r rig) must(errs ...error) {
 }
 
 func domain(name string) *computedomain.Domain {
-	d := &computedomain.Domain{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID(name)}}
+	d := &computedomain.Domain{Namespace: "team", Name: name, UID: types.UID(name)}
 	d.Spec.Channel.ResourceClaimTemplate.Name = name
 	return d
 }
 
 func classWith(channels ...int) *resourceapi.DeviceClass {
-	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "imex"}}
+	class := &resourceapi.DeviceClass{Name: "imex"}
 	for _, channel := range channels {
-		class.Spec.Config = append(class.Spec.Config, resourceapi.DeviceClassConfiguration{DeviceConfiguration: resourceapi.DeviceConfiguration{
-			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu", Parameters: runtime.RawExtension{Raw: fmt.Appendf(nil, `{"hostDevices":{"imexChannel":%d}}`, channel)}},
-		}})
+		class.Spec.Config = append(class.Spec.Config, resourceapi.DeviceClassConfiguration{
+			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu", Parameters: runtime.RawExtension{Raw: fmt.Appendf(nil, `{"hostDevices":{"imexChannel":%d}}`, channel)}}})
 	}
 	return class
 }
@@ -96,7 +94,7 @@ func (r rig) want(want string) {
 }
 
 func TestANumberIsKeptWhileAClaimNamesItAndThenRests(t *testing.T) {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}, Spec: domain("b").Template().Spec.Spec}
+	claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "c", Spec: domain("b").Template().Spec.Spec}
 	forged := claim.DeepCopy()
 	forged.Namespace = "other"
 	r := newRig(t, domain("a"), domain("b"), classWith(2), claim, forged)
@@ -121,9 +119,9 @@ func TestNumbersRunOutAndGoRound(t *testing.T) {
 }
 
 func TestWhatIsRefused(t *testing.T) {
-	taken := &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "a"}}
+	taken := &resourceapi.ResourceClaimTemplate{Namespace: "team", Name: "a"}
 	newRig(t, domain("a"), taken).want("map[a:1] a=NotReady TemplateNotCreated")
-	newRig(t, domain("a"), &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "compute-domain-default-channel.nvidia.com"}}).want("map[] a=")
+	newRig(t, domain("a"), &resourceapi.DeviceClass{Name: "compute-domain-default-channel.nvidia.com"}).want("map[] a=")
 
 	all := domain("a")
 	all.Spec.Channel.AllocationMode = "All"
@@ -133,7 +131,7 @@ func TestWhatIsRefused(t *testing.T) {
 	r.AllChannels = nil
 	r.want("map[] a=NotReady AllChannelsForbidden")
 
-	newer := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "ours", Name: "apportion-channels"}, Data: map[string]string{"record.json": `{"version":2}`}}
+	newer := &corev1.ConfigMap{Namespace: "ours", Name: "apportion-channels", Data: map[string]string{"record.json": `{"version":2}`}}
 	if _, err := newRig(t, domain("a"), newer).channels(t.Context()); err == nil || !strings.Contains(err.Error(), "newer release") {
 		t.Errorf("with a newer record: %v", err)
 	}
@@ -165,7 +163,7 @@ func TestNoNumberIsGivenTwiceWhenTheOperatorIsKilledAfterEachWrite(t *testing.T)
 	})
 	r.events = &events.FakeRecorder{}
 	// Each new domain sorts before the others, and would take their numbers if those were not kept.
-	for _, name := range strings.Split("d,c,,b,,,a,,,,,,,,", ",") {
+	for name := range strings.SplitSeq("d,c,,b,,,a,,,,,,,,", ",") {
 		if name != "" {
 			r.must(r.server.Create(t.Context(), domain(name)))
 		}
@@ -179,8 +177,8 @@ func TestNoNumberIsGivenTwiceWhenTheOperatorIsKilledAfterEachWrite(t *testing.T)
 
 func member(name, clique string) []client.Object {
 	return []client.Object{
-		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"nvidia.com/gpu.clique": clique}}},
-		&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ours", Name: name}, Spec: corev1.PodSpec{NodeName: name}, Status: corev1.PodStatus{
+		&corev1.Node{Name: name, Labels: map[string]string{"nvidia.com/gpu.clique": clique}},
+		&corev1.Pod{Namespace: "ours", Name: name, Spec: corev1.PodSpec{NodeName: name}, Status: corev1.PodStatus{
 			PodIP: "ip-" + name, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
 		}},
 	}
@@ -215,9 +213,9 @@ func TestAReplacedNodeTakesTheFreeSlotAndMovesNoOther(t *testing.T) {
 }
 
 func TestDaemonsAreReplacedOneByOneAndNeverUnderAJob(t *testing.T) {
-	set := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Namespace: "ours", Name: "imex"}, Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
+	set := &appsv1.DaemonSet{Namespace: "ours", Name: "imex", Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	set.Spec.Template.Annotations = map[string]string{"checksum/spec": "new"}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}}
+	claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "c"}
 	claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{Driver: computedomain.Driver, Pool: "a"}}}}
 	r := newRig(t, slices.Concat(member("a", "one"), member("b", "one"), member("c", "one"), []client.Object{set, claim})...)
 	left := func() string { return strings.Join(slices.Sorted(maps.Keys(r.peers())), "") }

@@ -18,10 +18,10 @@ func TestTheChangeToLabeledWaitsForEachNamespaceWithClaims(t *testing.T) {
 		return resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{request}}}
 	}
 	claimIn := func(namespace, class string) *resourceapi.ResourceClaim {
-		return &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "gpu"}, Spec: devices(class)}
+		return &resourceapi.ResourceClaim{Namespace: namespace, Name: "gpu", Spec: devices(class)}
 	}
 	templateIn := func(namespace, class string) *resourceapi.ResourceClaimTemplate {
-		return &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "gpu"}, Spec: resourceapi.ResourceClaimTemplateSpec{Spec: devices(class)}}
+		return &resourceapi.ResourceClaimTemplate{Namespace: namespace, Name: "gpu", Spec: resourceapi.ResourceClaimTemplateSpec{Spec: devices(class)}}
 	}
 
 	count := claimIn("team", driver)
@@ -31,7 +31,7 @@ func TestTheChangeToLabeledWaitsForEachNamespaceWithClaims(t *testing.T) {
 
 	// The scheduler's claim is the same for a count and for a class that a pod names.
 	podWith := func(limit corev1.ResourceName, phase corev1.PodPhase) *corev1.Pod {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "train"}, Status: corev1.PodStatus{Phase: phase}}
+		pod := &corev1.Pod{Namespace: "team", Name: "train", Status: corev1.PodStatus{Phase: phase}}
 		pod.Spec.Containers = []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{limit: resource.MustParse("1")}}}}
 		return pod
 	}
@@ -66,19 +66,19 @@ func TestTheChangeToLabeledWaitsForEachNamespaceWithClaims(t *testing.T) {
 		{name: "a rollback", rollback: true, objects: []client.Object{claimIn("team", driver)}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: driver, Annotations: map[string]string{"apportion.dev/claim-namespaces": test.choice}}}
+			class := &resourceapi.DeviceClass{Name: driver, Annotations: map[string]string{"apportion.dev/claim-namespaces": test.choice}}
 			if test.choice != notInstalled {
 				class.Labels = ours(componentPlugin)
 			}
-			fast := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "fast"}}
+			fast := &resourceapi.DeviceClass{Name: "fast"}
 			fast.Spec.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "` + driver + `"`}}}
 
 			objects := append(test.objects, class, fast,
-				&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}},
-				&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "system"}},
-				&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "ending", DeletionTimestamp: new(metav1.Now()), Finalizers: []string{"example.com/wait"}}})
+				&corev1.Namespace{Name: "team"},
+				&corev1.Namespace{Name: "system"},
+				&corev1.Namespace{Name: "ending", DeletionTimestamp: new(metav1.Now()), Finalizers: []string{"example.com/wait"}})
 			for name, value := range map[string]string{"allowed": "true", "denied": "false", "typo": "yes"} {
-				objects = append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"apportion.dev/allow-claims": value}}})
+				objects = append(objects, &corev1.Namespace{Name: name, Labels: map[string]string{"apportion.dev/allow-claims": value}})
 			}
 			r := newRelease(t, interceptor.Funcs{}, objects...)
 			target := plain()

@@ -24,8 +24,8 @@ func renamed(set *appsv1.DaemonSet) {
 
 func serving(name, resource string, created int64) *resourceapi.DeviceClass {
 	return &resourceapi.DeviceClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: ours(componentPlugin), CreationTimestamp: metav1.Unix(created, 0)},
-		Spec:       resourceapi.DeviceClassSpec{ExtendedResourceName: &resource},
+		Name: name, Labels: ours(componentPlugin), CreationTimestamp: metav1.Unix(created, 0),
+		Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: &resource},
 	}
 }
 

@@ -44,13 +44,13 @@ func ours(component string) labels.Set {
 // plugin is the chart's DaemonSet, as far as the hooks read it.
 func plugin(changes ...func(*appsv1.DaemonSet)) *appsv1.DaemonSet {
 	set := &appsv1.DaemonSet{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: pluginName, Labels: ours(componentPlugin)},
+		APIVersion: "apps/v1", Kind: "DaemonSet",
+		Namespace: "system", Name: pluginName, Labels: ours(componentPlugin),
 		Spec: appsv1.DaemonSetSpec{
 			Selector: &metav1.LabelSelector{MatchLabels: ours(componentPlugin)},
 			Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 				Containers: []corev1.Container{{Name: "plugin", Args: []string{"--driver-name=" + driver}}},
-				Volumes:    []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/var/lib/kubelet"}}}},
+				Volumes:    []corev1.Volume{{Name: "data", HostPath: &corev1.HostPathVolumeSource{Path: "/var/lib/kubelet"}}},
 			}},
 		},
 	}
@@ -83,17 +83,17 @@ func withFleet(spec fleet.GPUFleetSpec) Target {
 }
 
 func gpuFleet() *fleet.GPUFleet {
-	return &fleet.GPUFleet{ObjectMeta: metav1.ObjectMeta{Name: fleet.FleetName, Labels: ours("operator"), Finalizers: []string{fleetFinalizer}}}
+	return &fleet.GPUFleet{Name: fleet.FleetName, Labels: ours("operator"), Finalizers: []string{fleetFinalizer}}
 }
 
 func node(name string) *corev1.Node {
-	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"name": name}}}
+	return &corev1.Node{Name: name, Labels: map[string]string{"name": name}}
 }
 
 // claim gives a pod of the namespace team a device on a node.
 func claim(pod, node, driver string) *resourceapi.ResourceClaim {
 	return &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: pod + "-gpu"},
+		Namespace: "team", Name: pod + "-gpu",
 		Status: resourceapi.ResourceClaimStatus{
 			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: pod}},
 			Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 )
 
@@ -25,9 +24,9 @@ func testRelease(t *testing.T, hook func(Release, context.Context) error) {
 	reserved.Annotations = map[string]string{"theirs": "stays", "karpenter.sh/do-not-disrupt": "true",
 		"apportion.dev/preemption": `{"version":1,"pods":[{"namespace":"a","name":"b","uid":"1"}],"value":"1","deadline":"2100-01-01T00:00:00Z","pinned":true}`}
 	damaged.Annotations = map[string]string{"theirs": "stays", "apportion.dev/preemption": "{"}
-	old := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "old", Labels: ours("operator")}}
+	old := &corev1.Pod{Namespace: "system", Name: "old", Labels: ours("operator")}
 	old.Labels["apportion.dev/preemption"] = "enabled"
-	successor := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "new", Labels: ours("operator")}}
+	successor := &corev1.Pod{Namespace: "system", Name: "new", Labels: ours("operator")}
 	r := newRelease(t, interceptor.Funcs{}, reserved, damaged, old, successor)
 
 	started, done := time.Now(), make(chan error)

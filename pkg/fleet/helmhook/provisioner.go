@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
@@ -19,7 +18,7 @@ func (r Release) deleteLaunches(ctx context.Context) error {
 	if client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) {
 		return fmt.Errorf("delete the provisioner's reserved NodeClaims: %w", err)
 	}
-	pauses := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: "apportion-provisioner-pauses"}}
+	pauses := &corev1.ConfigMap{Namespace: r.Namespace, Name: "apportion-provisioner-pauses"}
 	if err := r.API.Delete(ctx, pauses); client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("delete ConfigMap %s: %w", pauses.Name, err)
 	}

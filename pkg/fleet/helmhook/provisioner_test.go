@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -25,7 +24,7 @@ func TestAnUninstallLeavesNoMachineThatKarpenterWouldKeep(t *testing.T) {
 	}
 	reserved := claim("reserved", map[string]string{"apportion.dev/nodeclaim": "true", "apportion.dev/reserved": "true"})
 	released, foreign := claim("released", map[string]string{"apportion.dev/nodeclaim": "true"}), claim("foreign", nil)
-	pauses := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "apportion-provisioner-pauses"}}
+	pauses := &corev1.ConfigMap{Namespace: "system", Name: "apportion-provisioner-pauses"}
 	r := newRelease(t, interceptor.Funcs{}, reserved, released, foreign, pauses)
 	must(t, r.PostDelete(t.Context()))
 	for object, want := range map[client.Object]bool{reserved: false, released: true, foreign: true, pauses: false} {

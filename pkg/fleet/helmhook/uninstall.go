@@ -164,7 +164,7 @@ func (r Release) PostDelete(ctx context.Context) error {
 		return fmt.Errorf("delete the GPUNodes: %w", err)
 	}
 	for _, name := range []string{"apportion-operator", "apportion-provisioner"} {
-		if err := r.API.Delete(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: name}}); client.IgnoreNotFound(err) != nil {
+		if err := r.API.Delete(ctx, &coordinationv1.Lease{Namespace: r.Namespace, Name: name}); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("delete Lease %s: %w", name, err)
 		}
 	}

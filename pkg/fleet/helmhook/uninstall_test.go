@@ -11,7 +11,6 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
@@ -21,9 +20,8 @@ import (
 const refusedForTrain = "these pods hold GPUs and would be stuck in Terminating without the kubelet plugin; delete them first: team/train"
 
 func class(name, namespace string) *resourceapi.DeviceClass {
-	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{
-		Name: name, Labels: ours(componentPlugin), Annotations: map[string]string{"meta.helm.sh/release-namespace": namespace},
-	}}
+	return &resourceapi.DeviceClass{
+		Name: name, Labels: ours(componentPlugin), Annotations: map[string]string{"meta.helm.sh/release-namespace": namespace}}
 }
 
 func TestARefusedUninstallLeavesTheReleaseWhole(t *testing.T) {
@@ -79,14 +77,14 @@ func TestAnUninstallDoesNotWaitForEverForTheOperator(t *testing.T) {
 
 func TestPostDeleteRemovesWhatHelmDoesNotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ofTest := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "test", Labels: ours("hook")}}
+		ofTest := &corev1.Pod{Namespace: "system", Name: "test", Labels: ours("hook")}
 		ofTest.Labels["apportion.dev/hook"] = "test"
 		leftovers := []client.Object{
-			ofTest, plugin(), plugin(ofProfile("big")), &fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: "a"}},
-			&coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "apportion-operator"}},
+			ofTest, plugin(), plugin(ofProfile("big")), &fleet.GPUNode{Name: "a"},
+			&coordinationv1.Lease{Namespace: "system", Name: "apportion-operator"},
 		}
 		ofParentChart := plugin(func(set *appsv1.DaemonSet) { set.Name, set.Labels = "logs", ours("logs") })
-		onDeadNode := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "plugin", Labels: ours(componentPlugin)}}
+		onDeadNode := &corev1.Pod{Namespace: "system", Name: "plugin", Labels: ours(componentPlugin)}
 		r := newRelease(t, interceptor.Funcs{}, append([]client.Object{ofParentChart, onDeadNode}, leftovers...)...)
 
 		// The default of hooks.timeoutSeconds.

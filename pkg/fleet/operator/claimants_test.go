@@ -68,7 +68,7 @@ func TestEveryPodWithAGPUOfANodeIsItsClaimant(t *testing.T) {
 		claim("{driver: gpu, pool: b}", "elsewhere"),
 		claim(gpu+","+gpu, "first", "two-gpus"),
 	}
-	node := &rollout.Node{Object: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}}
+	node := &rollout.Node{Object: &corev1.Node{Name: "a"}}
 
 	onNode, err := listClaimants(t.Context(), api, "gpu", []*rollout.Node{node})
 	if err != nil {
@@ -87,7 +87,7 @@ func TestEveryPodWithAGPUOfANodeIsItsClaimant(t *testing.T) {
 
 func TestClaimsAreListedOnlyWhenNoKnownClaimantRemains(t *testing.T) {
 	api := pagedClaims{"{allocation: {devices: {results: [{driver: gpu, pool: a}]}}, reservedFor: [{resource: pods, name: listed, uid: listed}]}"}
-	nodes := []*rollout.Node{{Object: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}}}
+	nodes := []*rollout.Node{{Object: &corev1.Node{Name: "a"}}}
 	for _, test := range []struct {
 		known metav1.ObjectMeta
 		want  string

@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
@@ -24,7 +23,7 @@ type onePod struct {
 }
 
 func (p *onePod) Get(_ context.Context, name client.ObjectKey, into client.Object, _ ...client.GetOption) error {
-	*into.(*corev1.Pod) = corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name, UID: p.uid}, Spec: corev1.PodSpec{NodeName: "a"}}
+	*into.(*corev1.Pod) = corev1.Pod{Namespace: name.Namespace, Name: name.Name, UID: p.uid, Spec: corev1.PodSpec{NodeName: "a"}}
 	return nil
 }
 
@@ -62,7 +61,7 @@ func TestEvictionsArePacedAndSpareASuccessor(t *testing.T) {
 		{100, "b", "third", "third", ""},
 	} {
 		pod.uid = step.has
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: step.node}}
+		node := &corev1.Node{Name: step.node}
 		err := r.evict(t.Context(), node, types.NamespacedName{Namespace: "team", Name: "db-0"}, step.named, time.Unix(1e9+step.second, 0))
 		var got types.UID
 		if len(asked) > 0 {

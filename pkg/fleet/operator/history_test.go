@@ -107,7 +107,7 @@ func TestThePromisesHoldInRandomHistories(t *testing.T) {
 			continue
 		}
 
-		for i := len(history) - 1; i >= 0; i-- {
+		for i := range slices.Backward(history) {
 			if fewer := slices.Delete(slices.Clone(history), i, i+1); play(t, fewer).broken == broken {
 				history = fewer
 			}

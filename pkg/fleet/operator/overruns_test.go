@@ -88,7 +88,7 @@ func TestWhichOverrunsTheOperatorEvicts(t *testing.T) {
 				driver: "gpu.apportion.dev", cache: cluster, api: cluster, events: recorder,
 				evict: func(context.Context, *corev1.Pod) error { tried = true; return test.answer },
 			}
-			result, err := e.Reconcile(t.Context(), reconcile.Request{NamespacedName: client.ObjectKey{Name: "node-a"}})
+			result, err := e.Reconcile(t.Context(), reconcile.Request{Name: "node-a"})
 			if tried != (test.event != "") || (err != nil) != test.fails || (result.RequeueAfter > 0) != test.again {
 				t.Errorf("tried: %t, with %+v and %v", tried, result, err)
 			}
@@ -111,7 +111,7 @@ func TestTheEvictionsOfOneWorkloadSlowDown(t *testing.T) {
 	}
 	for ; clock.Now().Unix() < 1000; clock.Step(10 * time.Second) {
 		before := len(at)
-		result, err := e.Reconcile(t.Context(), reconcile.Request{NamespacedName: client.ObjectKey{Name: "node-a"}})
+		result, err := e.Reconcile(t.Context(), reconcile.Request{Name: "node-a"})
 		if err != nil || len(at) == before && result.RequeueAfter == 0 {
 			t.Fatalf("%+v, %v: the eviction would be forgotten", result, err)
 		}

@@ -53,7 +53,7 @@ func TestReplaceWaitsForTheChecksUntilANodeHasMoved(t *testing.T) {
 		want(0, "3 Replace InOrder")
 
 		report = blocked
-		nodes = []corev1.Node{{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{fleet.AnnotationMigration: `{"step":"Switching"}`}}}}
+		nodes = []corev1.Node{{Annotations: map[string]string{fleet.AnnotationMigration: `{"step":"Switching"}`}}}
 		want(time.Hour, "3 Replace MigrationBegun")
 		nodes = nil
 		want(time.Hour, "3 Replace MigrationBegun")

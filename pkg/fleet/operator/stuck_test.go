@@ -13,7 +13,6 @@ import (
 	"k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/flowcontrol"
 	clocktesting "k8s.io/utils/clock/testing"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -35,7 +34,7 @@ func evictsStuckPod(t *testing.T, rounds map[types.UID]round, second int64, edit
 		pauses: flowcontrol.NewFakeBackOff(firstPause, longestPause, clocktesting.NewFakeClock(time.Unix(second, 5e8))),
 		evict:  func(context.Context, *corev1.Pod) error { evicted = true; return nil },
 	}
-	if _, err := e.Reconcile(t.Context(), reconcile.Request{NamespacedName: client.ObjectKey{Name: "node-a"}}); err != nil {
+	if _, err := e.Reconcile(t.Context(), reconcile.Request{Name: "node-a"}); err != nil {
 		t.Fatal(err)
 	}
 	return evicted

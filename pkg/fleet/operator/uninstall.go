@@ -96,7 +96,7 @@ func Uninstall(ctx context.Context, config *rest.Config, driver string) error {
 		return err
 	}
 	err = wait.PollUntilContextTimeout(ctx, time.Second, 4*time.Minute, true, func(ctx context.Context) (bool, error) {
-		err := api.Delete(ctx, &fleet.GPUFleet{ObjectMeta: metav1.ObjectMeta{Name: fleet.FleetName}})
+		err := api.Delete(ctx, &fleet.GPUFleet{Name: fleet.FleetName})
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	})
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestNotesOnPlacement(t *testing.T) {
@@ -28,8 +27,8 @@ func TestNotesOnPlacement(t *testing.T) {
 		s, o := state{}.snapshot(t)
 		for _, node := range test.nodes {
 			s.Nodes = append(s.Nodes, corev1.Node{
-				ObjectMeta: metav1.ObjectMeta{Name: node, Labels: map[string]string{"nvidia.com/gpu.replicas": test.replicas}},
-				Status:     corev1.NodeStatus{Allocatable: corev1.ResourceList{test.resource: resource.MustParse("8")}},
+				Name: node, Labels: map[string]string{"nvidia.com/gpu.replicas": test.replicas},
+				Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{test.resource: resource.MustParse("8")}},
 			})
 		}
 		found := slices.DeleteFunc(Check(s, o).Findings, func(f Finding) bool { return f.Check != Placement })
@@ -53,7 +52,7 @@ func TestTheFillOrderIsAdvisedForLargePodsOnNodesThatStay(t *testing.T) {
 		s, o := state{}.snapshot(t)
 		s.Nodes = nil
 		for _, node := range []string{"a", "b", "c"} {
-			s.Nodes = append(s.Nodes, corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}, Status: corev1.NodeStatus{Allocatable: gpus("8")}})
+			s.Nodes = append(s.Nodes, corev1.Node{Name: node, Status: corev1.NodeStatus{Allocatable: gpus("8")}})
 		}
 		s.Pods = []corev1.Pod{{Spec: corev1.PodSpec{NodeName: "a", Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{Limits: gpus("8")}}}}}}
 		change(&s)

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // withPods returns a cluster of the test data with more pods, as they are read.
@@ -36,7 +35,7 @@ func TestPreemptionIsRecommendedUntilItIsOn(t *testing.T) {
 		{"apportion-system", "enabled", nil},
 	} {
 		s, o := withPods(t, "priorities", corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Namespace: test.namespace, Name: "operator", Labels: map[string]string{"apportion.dev/preemption": test.label}},
+			Namespace: test.namespace, Name: "operator", Labels: map[string]string{"apportion.dev/preemption": test.label},
 		})
 		s.Deschedulers = []string{"kube-system"}
 		r := Check(s, o)
@@ -51,8 +50,8 @@ func TestPreemptionIsRecommendedUntilItIsOn(t *testing.T) {
 func TestPreemptionIsRecommendedAfterTheMigrationToo(t *testing.T) {
 	pod := func(name, node string, priority int32) corev1.Pod {
 		return corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name},
-			Spec:       corev1.PodSpec{NodeName: node, Priority: &priority, ResourceClaims: []corev1.PodResourceClaim{{Name: "device"}}},
+			Namespace: "default", Name: name,
+			Spec: corev1.PodSpec{NodeName: node, Priority: &priority, ResourceClaims: []corev1.PodResourceClaim{{Name: "device"}}},
 		}
 	}
 	s, o := withPods(t, "clean and installed", pod("batch", "a", 0), pod("waits", "", 100), pod("runs", "a", 100), pod("without-gpus", "b", 100))

@@ -63,7 +63,7 @@ func (st state) snapshot(t *testing.T) (Snapshot, Options) {
 	if st.Namespace != "" {
 		o.Namespace = st.Namespace
 	}
-	s.Namespaces = []corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "default"}}}
+	s.Namespaces = []corev1.Namespace{{Name: "default"}}
 	s.Handlers = map[string]string{}
 	var pools poolSums
 	for _, data := range st.Objects {
@@ -414,7 +414,7 @@ func TestKnownBugsGoByThePatchRelease(t *testing.T) {
 		"v1.37.0": "Warning 1.37.1, Warning 1.37.2", "v1.37.1": "Warning 1.37.2", "v1.37.2": "", "v1.38.0": "", "v1.35.0": "Warning 1.35.9, Warning 1.35.1, Warning 1.37.2",
 		"v1.34.1": "Warning 1.34.12, Warning 1.34.4, Warning 1.34.2, Warning 1.37.2",
 	} {
-		c := &cluster{Snapshot: Snapshot{Version: version.Info{GitVersion: release}}}
+		c := &cluster{Version: version.Info{GitVersion: release}}
 		var got []string
 		for _, finding := range c.knownBugs() {
 			got = append(got, string(finding.Severity)+" "+strings.Fields(finding.Remedy)[3])
@@ -488,7 +488,7 @@ func TestALabeledNodeOutsideTheAutoscalersGroupsIsReported(t *testing.T) {
 		"kubernetes.azure.com/accelerator": {aks, "equal minimum and maximum"},
 		"cluster-api/accelerator":          {openShift, "Remove the label"},
 	} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a", Labels: map[string]string{key: "nvidia"}}}
+		node := &corev1.Node{Name: "a", Labels: map[string]string{key: "nvidia"}}
 		c := &cluster{gpuNodes: []*corev1.Node{node}, platform: platform{name: test.platform}}
 		c.Autoscaler = "kube-system"
 

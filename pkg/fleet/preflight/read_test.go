@@ -24,7 +24,7 @@ func TestACustomResourceIsReadInTheVersionThatServesIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := reader{typed: client, Snapshot: Snapshot{APIs: []string{"karpenter.sh/v1alpha1", "karpenter.sh/v1"}}}
+	r := reader{typed: client, APIs: []string{"karpenter.sh/v1alpha1", "karpenter.sh/v1"}}
 
 	if resource, ok := r.served(t.Context(), NodePools); !ok || resource.Version != "v1" {
 		t.Errorf("NodePools are read as %q, want the version v1", resource)

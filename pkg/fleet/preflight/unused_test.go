@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
@@ -26,7 +25,7 @@ func TestTheValuesOfALargeMigration(t *testing.T) {
 			if !strings.Contains(spec, "configs") {
 				return
 			}
-			s.ConfigMaps = append(s.ConfigMaps, corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "nv", Name: "configs"}, Data: map[string]string{
+			s.ConfigMaps = append(s.ConfigMaps, corev1.ConfigMap{Namespace: "nv", Name: "configs", Data: map[string]string{
 				"whole": "version: v1",
 				"four":  "{version: v1, sharing: {timeSlicing: {resources: [{name: nvidia.com/gpu, replicas: 4}]}}}",
 			}})
@@ -56,8 +55,8 @@ func TestTheValuesOfALargeMigration(t *testing.T) {
 			o.TurnOffUnused = true
 			for i := range 1000 {
 				s.Nodes = append(s.Nodes, corev1.Node{
-					ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("node-", i), Labels: map[string]string{"nvidia.com/mig.capable": "true", "nvidia.com/gpu.family": "hopper"}},
-					Status:     corev1.NodeStatus{Allocatable: corev1.ResourceList{gpuResource: resource.MustParse("8")}},
+					Name: fmt.Sprint("node-", i), Labels: map[string]string{"nvidia.com/mig.capable": "true", "nvidia.com/gpu.family": "hopper"},
+					Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{gpuResource: resource.MustParse("8")}},
 				})
 			}
 			test.change(&s, &o)

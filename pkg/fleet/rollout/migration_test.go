@@ -31,9 +31,8 @@ func (w *world) contains(text, want string) {
 
 // claimant is a Job's pod in the namespace team.
 func claimant(name string) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Namespace: "team", Name: name, UID: types.UID("uid-" + name), OwnerReferences: []metav1.OwnerReference{{Kind: "Job", Controller: new(true)}},
-	}}
+	return &corev1.Pod{
+		Namespace: "team", Name: name, UID: types.UID("uid-" + name), OwnerReferences: []metav1.OwnerReference{{Kind: "Job", Controller: new(true)}}}
 }
 
 func TestANewNodeDoesNotQueueBehindADrainingOne(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/busynodes"
@@ -121,7 +120,7 @@ func TestTheRemediesNameValuesOfTheChart(t *testing.T) {
 // slice has devices of the GPUs a and b: "a" is a GPU, "a1" a partition, "a1!" an administrator's,
 // and "a+" a GPU that can be shared.
 func slice(name string, generation int64, devices string) *resourceapi.ResourceSlice {
-	s := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	s := &resourceapi.ResourceSlice{Name: name}
 	s.Spec.Pool = resourceapi.ResourcePool{Name: "n", Generation: generation}
 	for text := range strings.FieldsSeq(devices) {
 		d := resourceapi.Device{Name: "gpu-0000000" + text[:1], AllowMultipleAllocations: new(strings.HasSuffix(text, "+"))}

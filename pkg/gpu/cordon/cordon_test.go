@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // firstFormat is a request as the first release with cordons writes it. Later ones must read it.
@@ -17,7 +16,7 @@ const firstFormat = `{"version":1,"gpus":["gpu-4f3a1b2c"],"holder":"defrag","unt
 var until = time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
 
 func annotated(value string) *corev1.Node {
-	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", Annotations: map[string]string{"apportion.dev/cordon-gpus": value}}}
+	return &corev1.Node{Name: "node-a", Annotations: map[string]string{"apportion.dev/cordon-gpus": value}}
 }
 
 func TestARequestIsWrittenAndRead(t *testing.T) {

@@ -31,7 +31,7 @@ func TestAttributesByDriverName(t *testing.T) {
 
 func TestPartitionsHaveTheAddressingModeOfTheirGPU(t *testing.T) {
 	gpu := a30(uuidA, "0000:07:00.0", "0000:08:00.0")
-	gpu.AddressingMode, gpu.MIG.Enabled = "None", ptr(true)
+	gpu.AddressingMode, gpu.MIG.Enabled = "None", new(true)
 	devices := Build(node(gpu), Policy{}.ForDriver("gpu.nvidia.com")).Devices
 	if devices[0].Partition == nil {
 		t.Fatal("no partition is offered")
@@ -45,7 +45,7 @@ func TestPartitionsHaveTheAddressingModeOfTheirGPU(t *testing.T) {
 
 func TestHoldingBackWhatTheNVIDIADriverKeeps(t *testing.T) {
 	gpu := l4(uuidA, "0000:07:00.0")
-	gpu.ReservedMemoryBytes = ptr(uint64(440 << 20))
+	gpu.ReservedMemoryBytes = new(uint64(440 << 20))
 	for heldBack, want := range map[int64]int64{0: 440, 40: 400, 440: 0, 512: 0} {
 		d := Build(node(gpu), Policy{Sharing: SharingPolicy{ReservedMemory: heldBack << 20}}).Devices[0]
 		if d.UnbackedBytes != want<<20 || d.MemoryBytes != (23034-heldBack)<<20 {

@@ -52,7 +52,7 @@ func changedSlices(before, after []Slice) (changed []int) {
 // An H100 has 25 partitions, and a slice at most 64 devices.
 func TestWholeGPUsFirstLaysOutSlices(t *testing.T) {
 	migMode := a30(uuidA, "0000:07:00.0", "")
-	migMode.MIG.ModeNeedsReset, migMode.MIG.Enabled = true, ptr(true)
+	migMode.MIG.ModeNeedsReset, migMode.MIG.Enabled = true, new(true)
 	var l4s []inventory.GPU
 	for i := range 65 {
 		l4s = append(l4s, l4(fmt.Sprintf("GPU-%08x-0000-4000-8000-000000000000", i), ""))

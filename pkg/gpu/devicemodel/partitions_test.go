@@ -209,7 +209,7 @@ func TestReplacedPartitionDoesNotKeepTheNodesOtherGPUsFromUse(t *testing.T) {
 	n := h100s(t, uuidA, uuidB)
 	s := newScheduler()
 	s.follow(t, Build(n, Policy{}), []step{{partitions(1, "1g.10gb+me"), on("gpu-4f3a1b2c", "1g-10gb-me-6")}})
-	n.GPUs[0].MIG.Enabled = ptr(true)
+	n.GPUs[0].MIG.Enabled = new(true)
 	n.GPUs[0].MIG.Instances = []inventory.MIGInstance{foreignInstance(n.GPUs[0], "1g.10gb+me", 0, 1)}
 	m := Build(n, Policy{Missing: []inventory.Partition{{GPU: n.GPUs[0].UUID, Profile: "1g.10gb+me", Start: 6}}})
 	s.follow(t, m, []step{
@@ -220,7 +220,7 @@ func TestReplacedPartitionDoesNotKeepTheNodesOtherGPUsFromUse(t *testing.T) {
 
 func TestWhatAnAdministratorMadeIsGivenOutOnce(t *testing.T) {
 	n := h100s(t, uuidA)
-	n.GPUs[0].MIG.Enabled = ptr(true)
+	n.GPUs[0].MIG.Enabled = new(true)
 	n.GPUs[0].MIG.Instances = []inventory.MIGInstance{foreignInstance(n.GPUs[0], "3g.40gb", 0, 1)}
 	for _, policy := range []Policy{{}, {NoPartitions: true}} {
 		steps := []step{{partitions(1, "3g.40gb"), on("gpu-4f3a1b2c", "3g-40gb-0")}}
@@ -237,7 +237,7 @@ func TestSharesFillOneGPUAfterTheOther(t *testing.T) {
 	n := node()
 	for i, uuid := range []string{uuidA, uuidB} {
 		gpu := halves()
-		gpu.UUID, gpu.PCIBusID, gpu.MemoryBytes = uuid, fmt.Sprintf("0000:%02x:00.0", i+1), ptr(uint64(40<<30))
+		gpu.UUID, gpu.PCIBusID, gpu.MemoryBytes = uuid, fmt.Sprintf("0000:%02x:00.0", i+1), new(uint64(40<<30))
 		n.GPUs = append(n.GPUs, gpu)
 	}
 	s, m := newScheduler(), Build(n, Policy{})

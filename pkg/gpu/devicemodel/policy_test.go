@@ -64,7 +64,7 @@ func TestValidatePolicy(t *testing.T) {
 		{"negative memory", Policy{Sharing: SharingPolicy{MinMemory: -1, ReservedMemory: -2}}, []string{"smallest share's memory of -1", "-2 bytes that is held back"}},
 		{"product without name", Policy{Products: []ProductPolicy{{}}}, []string{`product ""`, "specify a product name"}},
 		{"product of bad pattern", Policy{Products: []ProductPolicy{{Product: "[A"}}}, []string{`product "[A"`, "pattern"}},
-		{"product's negative shares", Policy{Products: []ProductPolicy{{Product: "*", SharingPolicy: SharingPolicy{MaxShares: -1}}}}, []string{`product "*"`, "-1"}},
+		{"product's negative shares", Policy{Products: []ProductPolicy{{Product: "*", MaxShares: -1}}}, []string{`product "*"`, "-1"}},
 		{"profiles", Policy{Profiles: []string{"1g.10gb", "1g.10gb+me", "3g.*"}}, nil},
 		{"profile of unknown form", Policy{Profiles: []string{"1g"}}, []string{`"1g"`, "1g.10gb", "3g.*"}},
 		{"profile of bad pattern", Policy{Profiles: []string{"[1"}}, []string{`"[1"`, "pattern"}},

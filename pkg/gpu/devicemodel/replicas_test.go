@@ -57,7 +57,7 @@ func (s *scheduler) fill(t *testing.T, m *Model, claim resourceapi.DeviceClaim) 
 // partitioned is an A30 of which an administrator made four partitions.
 func partitioned(uuid, address string) inventory.GPU {
 	gpu := a30(uuid, address, "")
-	gpu.MIG.Enabled, gpu.MIG.ModeNeedsReset = ptr(true), true
+	gpu.MIG.Enabled, gpu.MIG.ModeNeedsReset = new(true), true
 	for start := range 4 {
 		gpu.MIG.Instances = append(gpu.MIG.Instances, foreignInstance(gpu, "1g.6gb", start, start+1))
 	}
@@ -151,7 +151,7 @@ func TestWhatAReplicaTakes(t *testing.T) {
 		var got []string
 		taken := s.claims[0][0].ConsumedCapacity
 		for _, name := range slices.Sorted(maps.Keys(taken)) {
-			got = append(got, fmt.Sprintf("%s=%s", name, ptr(taken[name])))
+			got = append(got, fmt.Sprintf("%s=%s", name, new(taken[name])))
 		}
 		if strings.Join(got, " ") != tc.want {
 			t.Errorf("%+v: a replica takes %s, want %s", tc.sharing, got, tc.want)
@@ -253,7 +253,7 @@ func TestEachDeviceIsChargedItsMemory(t *testing.T) {
 
 func TestTheMemoryCounterForbidsNoLayout(t *testing.T) {
 	small := a30(uuidA, "0000:07:00.0", "")
-	small.MemoryBytes = ptr(uint64(20 << 30)) // Four partitions have 23808Mi.
+	small.MemoryBytes = new(uint64(20 << 30)) // Four partitions have 23808Mi.
 	for _, gpu := range []inventory.GPU{small, withoutMemory(small)} {
 		if got := newScheduler().fill(t, Build(node(gpu), Policy{}), partitions(1, "1g.6gb")); got != 4 {
 			t.Errorf("%d partitions fit, want 4", got)

@@ -58,7 +58,7 @@ func restorePolicies(smallest string) map[string]Policy {
 		"no shares":         {NoShares: true},
 		"limited shares":    {Sharing: SharingPolicy{MaxShares: 4, MinMemory: 3 << 30, ReservedMemory: 1 << 30}},
 		"large shares":      {Sharing: SharingPolicy{MinMemory: 7 << 30}, MemoryEnforcement: MemoryEnforcementNVML},
-		"by product":        {Products: []ProductPolicy{{Product: "*h100*", SharingPolicy: SharingPolicy{Disabled: true}}}},
+		"by product":        {Products: []ProductPolicy{{Product: "*h100*", Disabled: true}}},
 		"replicas":          {Sharing: SharingPolicy{Replicas: 4}},
 		"MPS and profiles":  {Sharing: SharingPolicy{Replicas: 4, Strategy: StrategyMPS}, Profiles: []string{"2g.*"}},
 		"single":            {MIGStrategy: MIGStrategySingle, Profiles: []string{smallest}},
@@ -76,7 +76,7 @@ func vary(random *rand.Rand, n inventory.Node, policy Policy) (inventory.Node, P
 	for i := range n.GPUs {
 		gpu := &n.GPUs[i]
 		if len(gpu.MIG.Profiles) > 0 && random.IntN(2) == 0 {
-			gpu.MIG.Enabled = ptr(true)
+			gpu.MIG.Enabled = new(true)
 			if p := gpu.MIG.Profiles[random.IntN(len(gpu.MIG.Profiles))]; random.IntN(2) == 0 {
 				gpu.MIG.Instances = []inventory.MIGInstance{foreignInstance(*gpu, p.Name, p.Placements[random.IntN(len(p.Placements))].Start, 1)}
 			}
@@ -320,7 +320,7 @@ func TestAPartitionThatIsNoLongerOfferedCannotBeHadAgain(t *testing.T) {
 
 func TestTheTaintsOfOnePartitionStayWithIt(t *testing.T) {
 	gpu := readGPU(t, "a30")
-	gpu.UUID, gpu.MIG.Enabled, gpu.MIG.ModeNeedsReset = uuidA, ptr(true), true
+	gpu.UUID, gpu.MIG.Enabled, gpu.MIG.ModeNeedsReset = uuidA, new(true), true
 	m := Build(node(gpu), Policy{
 		Health: needs(health.Reset, 1), Held: map[inventory.Partition]int{{GPU: uuidA, Profile: "2g.12gb", Start: 2}: 1},
 		Missing: []inventory.Partition{{GPU: uuidA, Profile: "2g.12gb", Start: 0}},

@@ -39,7 +39,7 @@ func TestThePartOfADeviceThatAShareIs(t *testing.T) {
 		{"nothing is known", "", "shares=1", 0, 0},
 	} {
 		device := resourceapi.Device{AllowMultipleAllocations: new(true), Capacity: map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{}}
-		for _, text := range strings.Fields(test.capacities) {
+		for text := range strings.FieldsSeq(test.capacities) {
 			name, amounts, _ := strings.Cut(text, "=")
 			all, byDefault, hasDefault := strings.Cut(amounts, "/")
 			capacity := resourceapi.DeviceCapacity{Value: resource.MustParse(all)}
@@ -49,7 +49,7 @@ func TestThePartOfADeviceThatAShareIs(t *testing.T) {
 			device.Capacity[resourceapi.QualifiedName(name)] = capacity
 		}
 		consumed := map[string]resource.Quantity{}
-		for _, text := range strings.Fields(test.consumed) {
+		for text := range strings.FieldsSeq(test.consumed) {
 			name, amount, _ := strings.Cut(text, "=")
 			consumed[name] = resource.MustParse(amount)
 		}

@@ -12,7 +12,7 @@ import (
 
 func TestSharingPolicy(t *testing.T) {
 	const gib = 1 << 30
-	l4Exclusive := []ProductPolicy{{Product: " nvidia l? ", SharingPolicy: SharingPolicy{Disabled: true}}, {Product: "*", SharingPolicy: SharingPolicy{MaxShares: 9}}}
+	l4Exclusive := []ProductPolicy{{Product: " nvidia l? ", Disabled: true}, {Product: "*", MaxShares: 9}}
 	type outcome struct {
 		shareable bool
 		memory    int64 // published, in MiB
@@ -94,11 +94,11 @@ func TestEnforcement(t *testing.T) {
 		limits *bool
 		want   bool
 	}{
-		{"node and GPU can", MemoryEnforcementNVML, ptr(true), true},
-		{"the GPU cannot", MemoryEnforcementNVML, ptr(false), false},
+		{"node and GPU can", MemoryEnforcementNVML, new(true), true},
+		{"the GPU cannot", MemoryEnforcementNVML, new(false), false},
 		{"of the GPU it is unknown", MemoryEnforcementNVML, nil, false},
-		{"the node cannot", MemoryEnforcementNone, ptr(true), false},
-		{"nobody said", "", ptr(true), false},
+		{"the node cannot", MemoryEnforcementNone, new(true), false},
+		{"nobody said", "", new(true), false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			gpu := halves()

@@ -98,7 +98,7 @@ func TestWithoutTaintsAFaultyGPUIsNotPublished(t *testing.T) {
 
 func TestErrorOfAnAdministratorsPartition(t *testing.T) {
 	gpu := halves()
-	gpu.MIG.Enabled = ptr(true)
+	gpu.MIG.Enabled = new(true)
 	gpu.MIG.Instances = []inventory.MIGInstance{foreignInstance(gpu, "2g.12gb", 2, 7)}
 	want := []string{"2g-12gb-2 health=reset:NoSchedule"}
 	if diff := cmp.Diff(want, tainted(Build(node(gpu), Policy{Health: needs(health.Reset, 7)}))); diff != "" {

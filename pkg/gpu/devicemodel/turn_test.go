@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/dynamic-resource-allocation/structured"
 
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
@@ -136,7 +135,7 @@ func timeToFilter(b *testing.B, allocators []structured.Allocator, spec resource
 	claims := []*resourceapi.ResourceClaim{{Spec: resourceapi.ResourceClaimSpec{Devices: spec}}}
 	start := cpuTime(b)
 	for _, allocator := range allocators {
-		if _, err := allocator.Allocate(b.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}, claims); err != nil {
+		if _, err := allocator.Allocate(b.Context(), &corev1.Node{Name: "node-a"}, claims); err != nil {
 			b.Fatal(err)
 		}
 	}

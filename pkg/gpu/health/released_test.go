@@ -76,7 +76,7 @@ func TestANewerRecordIsRefused(t *testing.T) {
 
 // A release that rolls back decodes a record as this one does, but does not know the field "silent".
 func TestASilentGPUHasTheSameStateWithoutItsField(t *testing.T) {
-	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1", Problem: "it is silent", Unconfirmed: true}, Setting: Setting{BootID: "boot-1"}}
+	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1", Problem: "it is silent", Unconfirmed: true}, BootID: "boot-1"}
 	record := Step(Step(Record{}, f, start), f, start.Add(time.Minute))
 	data, err := Encode(record)
 	if err != nil {

@@ -326,7 +326,7 @@ func TestAPartitionHasItsGPUsCausesAndItsOwn(t *testing.T) {
 func TestAnAdministratorPutsAGPUBackIntoUse(t *testing.T) {
 	r := replay(t, []row{{0, all(broken(true), xid(95, 1)), failed}})
 	gpu := inventory.GPU{UUID: "GPU-1", Condition: inventory.Condition{RepairFailed: new(true)}}
-	f := Facts{GPU: &gpu, DriverVersion: "580.95.05", Setting: Setting{BootID: "boot-1"}}
+	f := Facts{GPU: &gpu, DriverVersion: "580.95.05", BootID: "boot-1"}
 	r = Step(r.Clear(), f, start.Add(time.Hour))
 	if s := r.Status(); s != (Status{}) {
 		t.Errorf("after it was cleared it is %+v", s)
@@ -388,14 +388,14 @@ func TestAnotherGPUInTheSlotEndsTheRecordOfTheOldOne(t *testing.T) {
 func TestAnotherDriverVersionIsAReset(t *testing.T) {
 	record := Record{BootID: "boot-1", DriverVersion: "580.95.05"}
 	for version, want := range map[string]bool{"580.95.05": false, "": false, "590.44.01": true} {
-		if got := record.wasReset(Facts{GPU: &inventory.GPU{}, DriverVersion: version, Setting: Setting{BootID: "boot-1"}}); got != want {
+		if got := record.wasReset(Facts{GPU: &inventory.GPU{}, DriverVersion: version, BootID: "boot-1"}); got != want {
 			t.Errorf("driver %q is a reset: %t", version, got)
 		}
 	}
 }
 
 func TestQuickReadingsDoNotLoseAGPUThatNVMLLeavesOut(t *testing.T) {
-	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1"}, Setting: Setting{BootID: "boot-1"}}
+	f := Facts{GPU: &inventory.GPU{UUID: "GPU-1"}, BootID: "boot-1"}
 	record := Step(Record{}, f, start)
 	f.GPU = &inventory.GPU{UUID: "GPU-1", Problem: "NVML does not list the GPU", Unconfirmed: true, Retrying: true}
 	record = Step(record, f, start)

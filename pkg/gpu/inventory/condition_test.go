@@ -26,34 +26,34 @@ func TestConditionIsWhatTheDriverSays(t *testing.T) {
 		want    Condition
 	}{
 		{"H100 in order", h100, nil, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: ptr(false), DrainAndReset: ptr(false),
-			RepairPending: ptr(false), RepairFailed: ptr(false), FabricReady: ptr(true),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"L4 in order", l4, nil, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: ptr(false), DrainAndReset: ptr(false),
-			RepairPending: ptr(false), RepairFailed: ptr(false),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RepairPending: new(false), RepairFailed: new(false),
 		}},
 		{"T4 with pages to retire", t4, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) { c.MemoryRepair = "pending" })}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: ptr(false), DrainAndReset: ptr(false), RepairPending: ptr(true),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false), RepairPending: new(true),
 		}},
 		{"XID 48 with an old driver", old, []func(m *fakegpu.Machine) error{func(m *fakegpu.Machine) error { return m.RaiseXID("0", 48) }}, Condition{
-			ResetRequired: ptr(false), DrainAndReset: ptr(true), RepairPending: ptr(false), RepairFailed: ptr(false), FabricReady: ptr(true),
+			ResetRequired: new(false), DrainAndReset: new(true), RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"XID 95", h100, []func(m *fakegpu.Machine) error{func(m *fakegpu.Machine) error { return m.RaiseXID("0", 95) }}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_GPU_RESET), ResetRequired: ptr(true), DrainAndReset: ptr(false),
-			RepairPending: ptr(false), RepairFailed: ptr(false), FabricReady: ptr(true),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_GPU_RESET), ResetRequired: new(true), DrainAndReset: new(false),
+			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"memory that failed, and a fabric still in progress", h100, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) {
 			c.RecoveryAction, c.MemoryRepair, c.UnitRepairPending, c.Fabric = "system-reboot", "failed", true, "in-progress"
 		})}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_SYSTEM_REBOOT), ResetRequired: ptr(false), DrainAndReset: ptr(false),
-			RepairPending: ptr(true), RepairFailed: ptr(true), FabricReady: ptr(false),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_SYSTEM_REBOOT), ResetRequired: new(false), DrainAndReset: new(false),
+			RepairPending: new(true), RepairFailed: new(true), FabricReady: new(false),
 		}},
 		{"after a reset", h100, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) {
 			c.RecoveryAction, c.MemoryRepair, c.UnitRepairPending = "gpu-reset", "pending", true
 		}), reset}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: ptr(false), DrainAndReset: ptr(false),
-			RepairPending: ptr(false), RepairFailed: ptr(false), FabricReady: ptr(true),
+			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -95,9 +95,9 @@ func TestTheFabricOutlivesItsOldFunction(t *testing.T) {
 		status  nvml.Return
 		want    Condition
 	}{
-		"both functions":      {want: Condition{FabricReady: ptr(true), FabricClique: cluster + ".3"}},
-		"only the successor":  {missing: []string{old}, want: Condition{FabricReady: ptr(true), FabricClique: cluster + ".7"}},
-		"a fabric that fails": {missing: []string{old}, status: nvml.ERROR_TIMEOUT, want: Condition{FabricReady: ptr(false), FabricFailed: true}},
+		"both functions":      {want: Condition{FabricReady: new(true), FabricClique: cluster + ".3"}},
+		"only the successor":  {missing: []string{old}, want: Condition{FabricReady: new(true), FabricClique: cluster + ".7"}},
+		"a fabric that fails": {missing: []string{old}, status: nvml.ERROR_TIMEOUT, want: Condition{FabricReady: new(false), FabricFailed: true}},
 		"neither function":    {missing: []string{old, successor}},
 	} {
 		dev.GetGpuFabricInfo_v4Func = func() (nvml.GpuFabricInfo_v4, nvml.Return) {
@@ -131,7 +131,7 @@ func TestAValueThatCannotBeReadIsAbsentAndNotZero(t *testing.T) {
 		return nvml.SUCCESS
 	}
 	got := snapshot(t, NewNVML(Options{Library: newFakeLibrary(dev), SysFS: sysFS("0000:07:00.0")})).GPUs[0]
-	if diff := cmp.Diff(Condition{ResetRequired: ptr(true)}, got.Condition); diff != "" || got.Problem != "" {
+	if diff := cmp.Diff(Condition{ResetRequired: new(true)}, got.Condition); diff != "" || got.Problem != "" {
 		t.Errorf("problem %q, condition (-want +got):\n%s", got.Problem, diff)
 	}
 }

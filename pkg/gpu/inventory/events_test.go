@@ -131,7 +131,7 @@ func TestAnXIDWithAnInstanceIsTheGPUsIfItIsNotInMIGMode(t *testing.T) {
 		w.expect(t, "at start", report01)
 		sets.raise(t, uuid0, 94, 0)
 		sets.raise(t, uuid1, 94, 0)
-		expectXIDs(t, n, []XID{{Code: 94, GPUInstance: ptr(0), Count: 1}}, []XID{{Code: 94, Count: 1}})
+		expectXIDs(t, n, []XID{{Code: 94, GPUInstance: new(0), Count: 1}}, []XID{{Code: 94, Count: 1}})
 		w.stop(t)
 	})
 }

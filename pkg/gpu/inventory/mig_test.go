@@ -85,9 +85,9 @@ func TestMIG(t *testing.T) {
 		enabled int
 		want    MIG
 	}{
-		{"disabled", nvml.DEVICE_MIG_DISABLE, MIG{Capable: ptr(true), Enabled: ptr(false), Pending: ptr(true), Profiles: h100Profiles}},
+		{"disabled", nvml.DEVICE_MIG_DISABLE, MIG{Capable: new(true), Enabled: new(false), Pending: new(true), Profiles: h100Profiles}},
 		{"enabled", nvml.DEVICE_MIG_ENABLE, MIG{
-			Capable: ptr(true), Enabled: ptr(true), Pending: ptr(true), Profiles: h100Profiles,
+			Capable: new(true), Enabled: new(true), Pending: new(true), Profiles: h100Profiles,
 			Instances: []MIGInstance{
 				{ID: 2, ProfileID: 19, Placement: MIGPlacement{Start: 0, Size: 1}, UUID: "MIG-aaaa", Part: MIGPart{Slices: 1}},
 				{ID: 3, ProfileID: 19, Placement: MIGPlacement{Start: 1, Size: 1}},

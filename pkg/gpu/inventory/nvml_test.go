@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -11,7 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 func snapshot(t *testing.T, n *NVML) Node {
 	t.Helper()
@@ -27,16 +29,16 @@ func wantPlain(index int, uuid, address string) GPU {
 	return GPU{
 		UUID:                  uuid,
 		Index:                 index,
-		Minor:                 ptr(3),
+		Minor:                 new(3),
 		PCIBusID:              address,
 		PCIeRoot:              "pci0000:00",
-		NUMANode:              ptr(1),
+		NUMANode:              new(1),
 		ProductName:           "NVIDIA L4",
 		Brand:                 "Nvidia",
 		Architecture:          "Ada",
 		CUDAComputeCapability: Version{Raw: "8.9", Semver: "8.9.0"},
-		MemoryBytes:           ptr(uint64(24152899584)),
-		MIG:                   MIG{Capable: ptr(false)},
+		MemoryBytes:           new(uint64(24152899584)),
+		MIG:                   MIG{Capable: new(false)},
 	}
 }
 
@@ -379,9 +381,7 @@ func TestPluggedInGPUMakesNVMLLookAgain(t *testing.T) {
 	if lib.inits != 1 {
 		t.Fatalf("initialized %d times while nothing changed, want once", lib.inits)
 	}
-	for path, file := range sysFS("0000:3b:00.0") {
-		tree[path] = file
-	}
+	maps.Copy(tree, sysFS("0000:3b:00.0"))
 	snapshot(t, n)
 	snapshot(t, n)
 	if lib.inits != 2 || lib.users != 1 {

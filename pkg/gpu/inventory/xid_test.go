@@ -106,7 +106,7 @@ func TestNoXIDIsLostWhileANeighbourIsLostOrTheDriverIsReplaced(t *testing.T) {
 			}
 		}
 	}
-	await(t, nodes, []XID{{Code: 79, Count: 1}, {Code: 94, GPUInstance: ptr(7), Count: 1}}, []XID{{Code: 48, Count: 25}})
+	await(t, nodes, []XID{{Code: 79, Count: 1}, {Code: 94, GPUInstance: new(7), Count: 1}}, []XID{{Code: 48, Count: 25}})
 	// The one that came back is heard again.
 	for heard := false; !heard; {
 		if err := machine.RaiseXID("0", 31); err != nil {

@@ -53,10 +53,9 @@ func ProductPolicies(entries []Product) ([]devicemodel.ProductPolicy, error) {
 		if err := cmp.Or(minErr, reservedErr); err != nil {
 			return nil, fmt.Errorf("entry %d: %w", i, err)
 		}
-		policies = append(policies, devicemodel.ProductPolicy{Product: p.Product, SharingPolicy: devicemodel.SharingPolicy{
+		policies = append(policies, devicemodel.ProductPolicy{Product: p.Product,
 			MaxShares: p.MaxShares, MinMemory: minMemory, ReservedMemory: reserved, Disabled: p.Disabled,
-			Replicas: p.Replicas, Strategy: devicemodel.SharingStrategy(p.Strategy), Rename: p.Rename,
-		}})
+			Replicas: p.Replicas, Strategy: devicemodel.SharingStrategy(p.Strategy), Rename: p.Rename})
 	}
 	return policies, nil
 }

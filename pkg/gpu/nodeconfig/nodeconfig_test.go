@@ -38,8 +38,8 @@ func TestAProfileReplacesWhatItSets(t *testing.T) {
 			PartitionReplicas: []devicemodel.PartitionReplicas{{Profile: "3g.40gb", Replicas: 3, Rename: true}},
 			Sharing:           devicemodel.SharingPolicy{MinMemory: 2 << 30, Strategy: "time-slicing"},
 			Products: []devicemodel.ProductPolicy{
-				{Product: "L4", SharingPolicy: devicemodel.SharingPolicy{Replicas: 2, Strategy: "mps", Rename: true, MinMemory: 1 << 20}},
-				{Product: "A30", SharingPolicy: devicemodel.SharingPolicy{Disabled: true}},
+				{Product: "L4", Replicas: 2, Strategy: "mps", Rename: true, MinMemory: 1 << 20},
+				{Product: "A30", Disabled: true},
 			},
 		},
 	} {

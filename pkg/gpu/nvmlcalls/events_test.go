@@ -33,7 +33,7 @@ func (s stuckSet) Free() nvml.Return {
 func TestAnEventSetThatHangsLosesNoEventAndIsFreedAfterItsLastCall(t *testing.T) {
 	withRig(t, func(r rig) {
 		stuck := stuckSet{events: make(chan uint64), freed: make(chan struct{}, 2)}
-		set := &eventSet{EventSet: stuck, scope: scope{tracker: r.Tracker, gpu: eventSets}}
+		set := &eventSet{EventSet: stuck, tracker: r.Tracker, gpu: eventSets}
 		var event nvml.EventData
 		wait := func() (ret nvml.Return) {
 			event, ret = set.Wait(1000)

@@ -140,7 +140,7 @@ type scope struct {
 // begin notes a change that the caller is about to make.
 func (s scope) begin(name string) *pending {
 	t := s.tracker
-	c := &pending{Call: Call{Name: name, GPU: s.gpu}, work: t.work.Add(changeCPU), done: make(chan struct{})}
+	c := &pending{Name: name, GPU: s.gpu, work: t.work.Add(changeCPU), done: make(chan struct{})}
 	c.work.Begin()
 	t.add(c)
 

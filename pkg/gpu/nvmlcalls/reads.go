@@ -107,7 +107,7 @@ func (s scope) abandon(name string) (end func()) {
 	logger := klog.Background().WithValues("call", name, "gpu", s.gpu)
 	logger.Info("A call to NVML does not return, and is no longer waited for")
 	release := t.installed.Retain()
-	call := &pending{Call: Call{Name: name, GPU: s.gpu}, abandoned: true}
+	call := &pending{Name: name, GPU: s.gpu, abandoned: true}
 	t.add(call)
 
 	return func() {

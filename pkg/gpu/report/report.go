@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -22,8 +21,9 @@ import (
 // Table is what a node would publish, with a line for each GPU and each partition that an
 // administrator made.
 func Table(nodeName string, node inventory.Node, model *devicemodel.Model) string {
-	text := fmt.Sprintf("Node %s, driver %s, CUDA %s\n", nodeName,
-		display.OrDash(node.DriverVersion.Raw), display.OrDash(node.CUDADriverVersion.Raw))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("Node %s, driver %s, CUDA %s\n", nodeName,
+		display.OrDash(node.DriverVersion.Raw), display.OrDash(node.CUDADriverVersion.Raw)))
 	gpus := map[string]inventory.GPU{}
 	for _, gpu := range node.GPUs {
 		gpus[gpu.UUID] = gpu
@@ -59,18 +59,18 @@ func Table(nodeName string, node inventory.Node, model *devicemodel.Model) strin
 		})
 	}
 	if len(rows) == 1 {
-		text += "No devices\n"
+		text.WriteString("No devices\n")
 	} else {
-		text += display.Table(rows)
+		text.WriteString(display.Table(rows))
 	}
-	text += replicas(model)
+	text.WriteString(replicas(model))
 	for _, s := range model.Skipped {
-		text += fmt.Sprintf("Not published: GPU %s: %s\n", cmp.Or(s.UUID, s.PCIBusID, "-"), s.Reason)
+		text.WriteString(fmt.Sprintf("Not published: GPU %s: %s\n", cmp.Or(s.UUID, s.PCIBusID, "-"), s.Reason))
 	}
 	for _, s := range model.Unpartitioned {
-		text += fmt.Sprintf("Not published: partitions of GPU %s: %s\n", s.UUID, s.Reason)
+		text.WriteString(fmt.Sprintf("Not published: partitions of GPU %s: %s\n", s.UUID, s.Reason))
 	}
-	return text
+	return text.String()
 }
 
 // replicas has a line for each GPU, and for each profile of its partitions, that has replicas.
@@ -136,9 +136,9 @@ func Slices(driver, nodeName string, model *devicemodel.Model) []resourceapi.Res
 	var objects []resourceapi.ResourceSlice
 	for i, slice := range slices {
 		objects = append(objects, resourceapi.ResourceSlice{
-			TypeMeta: metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice"},
+			APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice",
 			// The API server adds a random suffix.
-			ObjectMeta: metav1.ObjectMeta{GenerateName: fmt.Sprintf("%05x-%s-%s-", i, driver, nodeName), Annotations: slice.Annotations},
+			GenerateName: fmt.Sprintf("%05x-%s-%s-", i, driver, nodeName), Annotations: slice.Annotations,
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:         driver,
 				Pool:           resourceapi.ResourcePool{Name: nodeName, Generation: 1, ResourceSliceCount: int64(len(slices))},

@@ -38,7 +38,7 @@ func TestPodsOfAJobShareAnExplanationOnlyIfTheyAskForTheSame(t *testing.T) {
 // memoryQuota is enforced in the namespace default.
 func memoryQuota(limit string) *corev1.ResourceQuota {
 	const key = "limits.apportion.dev/gpu-memory"
-	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "guarantee"}}
+	quota := &corev1.ResourceQuota{Namespace: "default", Name: "guarantee"}
 	quota.Spec.Hard = corev1.ResourceList{key: resource.MustParse(limit)}
 	quota.Status.Used = corev1.ResourceList{key: {}}
 	return quota

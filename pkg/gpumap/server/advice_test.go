@@ -16,7 +16,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
@@ -24,7 +23,6 @@ import (
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
-	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/room"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -32,7 +30,7 @@ import (
 	"apportion.dev/apportion/pkg/protocol/reservation"
 )
 
-var noGPUs = []*simulate.InstanceType{{InstanceType: allocator.InstanceType{Name: "m"}}}
+var noGPUs = []*simulate.InstanceType{{Name: "m"}}
 
 // The priorities of another tenant's pods, which no other number in an answer contains.
 const secretLow, secretHigh = -424242, 989898
@@ -211,7 +209,7 @@ func TestATenantIsSentNothingOfOtherTenantsPods(t *testing.T) {
 		"a DaemonSet's port": {shown: "secret-agent", objects: func(c *plantest.Cluster) []runtime.Object {
 			c.Remove("urgent")
 			c.AddPod(plantest.Pod{Namespace: "own", Name: "urgent", ExtendedGPUs: 1, Edit: func(pod *corev1.Pod) { pod.Spec.Containers[0].Ports = port }})
-			set := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Namespace: "secret", Name: "secret-agent", UID: "secret-uid"}}
+			set := &appsv1.DaemonSet{Namespace: "secret", Name: "secret-agent", UID: "secret-uid"}
 			set.Spec.Template.Spec.Containers = []corev1.Container{{Name: "c", Ports: port}}
 			return []runtime.Object{set}
 		}},
@@ -295,7 +293,7 @@ func TestTheMapSaysWhenItsAnswersAreOutdated(t *testing.T) {
 		}
 		// After the first change the explainer rests for a second. Neither change shows on a tile.
 		for _, name := range []string{"first", "second"} {
-			if err := client.Tracker().Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}); err != nil {
+			if err := client.Tracker().Add(&corev1.Namespace{Name: name}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(300 * time.Millisecond)

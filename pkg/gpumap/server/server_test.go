@@ -31,7 +31,6 @@ import (
 	"apportion.dev/apportion/pkg/gpumap"
 	"apportion.dev/apportion/pkg/gpumap/feed"
 	"apportion.dev/apportion/pkg/gpumap/server"
-	"apportion.dev/apportion/pkg/plan/allocator"
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
@@ -39,8 +38,8 @@ import (
 // the last node has.
 func cluster() *fake.Clientset {
 	objects := []runtime.Object{
-		&resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "gpu"}, Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("nvidia.com/gpu")}},
-		&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "waits", UID: "u"}, Spec: corev1.PodSpec{Containers: []corev1.Container{
+		&resourceapi.DeviceClass{Name: "gpu", Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("nvidia.com/gpu")}},
+		&corev1.Pod{Namespace: "team", Name: "waits", UID: "u", Spec: corev1.PodSpec{Containers: []corev1.Container{
 			{Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}}},
 		}}},
 	}
@@ -62,7 +61,7 @@ func follow(t *testing.T, test func(*testing.T, *fake.Clientset, *feed.Feed), pr
 		for _, step := range prepare {
 			step(client)
 		}
-		options := feed.Options{Client: client, Driver: "d", InstanceTypes: []*simulate.InstanceType{{InstanceType: allocator.InstanceType{Name: "m"}}}}
+		options := feed.Options{Client: client, Driver: "d", InstanceTypes: []*simulate.InstanceType{{Name: "m"}}}
 		if err := feed.Run(t.Context(), options, func(_ context.Context, f *feed.Feed) error { test(t, client, f); return nil }); err != nil {
 			t.Error(err)
 		}

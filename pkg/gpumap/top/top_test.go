@@ -12,8 +12,8 @@ import (
 
 var example = &gpumap.Map{
 	Nodes: []*gpumap.Node{{Name: "n", GPUs: []gpumap.GPU{{Name: "gpu-0", Product: "NVIDIA L4", State: gpumap.Free}, {
-		Name: "gpu-1", UUID: "u", State: gpumap.Partial, MemoryBytes: 80 << 30, Parts: gpumap.Parts{Used: 0.25}, Fragments: []gpumap.Span{{Start: 0.875, Size: 0.125}},
-		Holds: []gpumap.Hold{{Span: gpumap.Span{Start: 0.5, Size: 0.25}, Profile: "2g.20gb", Holder: gpumap.Holder{Namespace: "a", Pods: []gpumap.Pod{{Name: "p\x1b[2J"}}}}},
+		Name: "gpu-1", UUID: "u", State: gpumap.Partial, MemoryBytes: 80 << 30, Used: 0.25, Fragments: []gpumap.Span{{Start: 0.875, Size: 0.125}},
+		Holds: []gpumap.Hold{{Start: 0.5, Size: 0.25, Profile: "2g.20gb", Namespace: "a", Pods: []gpumap.Pod{{Name: "p\x1b[2J"}}}},
 	}}}},
 	Usage: map[string]gpumap.Usage{"u": {Utilization: new(0.5), MemoryBytes: new(float64(3 << 29))}},
 }
@@ -32,14 +32,14 @@ n     gpu-0  L4       free     ........  0%    -     -         -
 }
 
 func TestAdminAccessDoesNotChangeHowAGPUIsDrawn(t *testing.T) {
-	if got := layout(gpumap.GPU{Holds: []gpumap.Hold{{Kind: "admin"}, {Span: gpumap.Span{Size: 1}}}}); got != "########" {
+	if got := layout(gpumap.GPU{Holds: []gpumap.Hold{{Kind: "admin"}, {Size: 1}}}); got != "########" {
 		t.Error(got)
 	}
 }
 
 func TestKeys(t *testing.T) {
 	for keys, want := range map[string]string{"": "gpu-0", "s": "gpu-1", "ssss": "gpu-0", "/A/p": "gpu-1", "/q\b2g": "gpu-1", "/2g\x1b": "gpu-0"} {
-		s := &screen{View: View{Order: "node"}}
+		s := &screen{Order: "node"}
 		for _, key := range keys {
 			if s.press(tcell.NewEventKey(tcell.KeyRune, string(key), 0)) {
 				t.Errorf("%q quits", keys)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
@@ -27,19 +26,19 @@ func fullNode(owners int) (*Exporter, gpumetrics.Sample) {
 	containers := map[int]string{}
 	for n := range 8 {
 		d := gpu(n)
-		d.SMUtil, d.EnergyMillijoules = ptr.To(0.5), ptr.To(uint64(123456789))
+		d.SMUtil, d.EnergyMillijoules = new(0.5), new(uint64(123456789))
 		for i := range fields {
 			d.Values = append(d.Values, number(float64(n*100+i)+0.25))
 		}
 		for i := range owners {
 			name := fmt.Sprintf("training-%d-%d-7d9f8b6c5d-x2x4z", n, i)
 			o := share(n, name, 1/float64(owners), name)
-			o.MemoryLimitBytes = ptr.To(int64(5 << 30))
+			o.MemoryLimitBytes = new(int64(5 << 30))
 			o.Consumers[0].Workload = &ownership.Workload{APIVersion: "apps/v1", Kind: "Deployment", Name: "training"}
 			held = append(held, o)
 			pid := 1000*n + i
 			containers[pid] = name
-			d.Processes = append(d.Processes, gpumetrics.Process{PID: pid, UsedBytes: 4<<30 + uint64(i), SMUtil: ptr.To(0.5 / float64(owners))})
+			d.Processes = append(d.Processes, gpumetrics.Process{PID: pid, UsedBytes: 4<<30 + uint64(i), SMUtil: new(0.5 / float64(owners))})
 		}
 		sample.Devices = append(sample.Devices, d)
 	}

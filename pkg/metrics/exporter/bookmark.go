@@ -51,7 +51,7 @@ func (e *Exporter) bookmark() *bookmark {
 		return nil
 	}
 
-	b := &bookmark{Header: stored.Header{Version: stored.First}, Moment: e.o.Journal.Clock.Moment(e.charger.now), Pod: e.o.Pod}
+	b := &bookmark{Version: stored.First, Moment: e.o.Journal.Clock.Moment(e.charger.now), Pod: e.o.Pod}
 	for k, t := range e.charger.totals {
 		if k.namespace != "" && t.seconds > 0 && e.charger.servesZero(t.firstTimed) {
 			b.Owed = append(b.Owed, owed{k.model, k.namespace, k.priorityClass, k.ofWorkload, k.workload, t.seconds})

@@ -101,7 +101,7 @@ func TestWhatIsChargedAfterAnOutage(t *testing.T) {
 		"a damaged one": {func(n *node) { n.must(os.WriteFile(n.plugin.BookmarkFile(), []byte("{"), 0o600)) }, 3900, "200"},
 		"an old plugin": {func(n *node) { n.must(os.Chmod(n.plugin.Socket, 0o600)) }, 3900, "200"},
 		"a reboot": {func(n *node) {
-			n.plugin = journal.Writer{Journal: journal.Journal{Socket: n.plugin.Socket, Clock: uptime.Clock{Boot: "second", Booted: at(3000)}}}
+			n.plugin = journal.Writer{Socket: n.plugin.Socket, Clock: uptime.Clock{Boot: "second", Booted: at(3000)}}
 			n.holds(3100, n.held...)
 		}, 3900, "1000"},
 	} {

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -149,15 +147,15 @@ func TestInitContainersUseADeviceWhileTheyRun(t *testing.T) {
 func TestSharesHaveWhatIsMeasuredOfThemAndNothingOfTheWhole(t *testing.T) {
 	r := newRig(t)
 	a, b, c := share(0, "a", 0.25, "a"), share(0, "b", 0.25, "b"), share(0, "c", 0.5, "c")
-	a.MemoryLimitBytes = ptr.To(int64(10000))
+	a.MemoryLimitBytes = new(int64(10000))
 	b.Consumers[0].Workload = &ownership.Workload{APIVersion: "apps/v1", Kind: "Deployment", Name: "web"}
 	c.Consumers[0].Containers[0].ID = "" // It has not started.
 	r.owners(0, a, b, c)
 	d := gpu(0, values(40, 9000)...)
-	d.SMUtil = ptr.To(0.8)
-	r.process(&d, 1, "a", 1000, ptr.To(0.5))
-	r.process(&d, 2, "a", 500, ptr.To(0.25))
-	r.process(&d, 3, "", 250, ptr.To(0.05)) // A process of the node.
+	d.SMUtil = new(0.8)
+	r.process(&d, 1, "a", 1000, new(0.5))
+	r.process(&d, 2, "a", 500, new(0.25))
+	r.process(&d, 3, "", 250, new(0.05)) // A process of the node.
 	r.process(&d, 4, "elsewhere", 125, nil)
 	r.Update(sample(1, d))
 
@@ -191,7 +189,7 @@ func TestWhatIsNotMeasuredIsAbsent(t *testing.T) {
 		}, nil},
 		{"utilization is not measured", func(r *rig, d *gpumetrics.Device) { r.process(d, 1, "a", 10, nil) }, []string{shareMemoryUsed.name + " 10"}},
 		{"nor of an idle container", func(*rig, *gpumetrics.Device) {}, []string{shareMemoryUsed.name + " 0"}},
-		{"all is", func(r *rig, d *gpumetrics.Device) { r.process(d, 1, "a", 10, ptr.To(0.5)) }, []string{shareMemoryUsed.name + " 10", shareSMUtil.name + " 0.5"}},
+		{"all is", func(r *rig, d *gpumetrics.Device) { r.process(d, 1, "a", 10, new(0.5)) }, []string{shareMemoryUsed.name + " 10", shareSMUtil.name + " 0.5"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := newRig(t)
@@ -216,10 +214,10 @@ func TestWhatIsNotMeasuredIsAbsent(t *testing.T) {
 func TestAContainerWithTwoClaimsOnADeviceCountsOnce(t *testing.T) {
 	r := newRig(t)
 	a, b := share(0, "a", 0.25, "p"), share(0, "b", 0.25, "p")
-	a.MemoryLimitBytes, b.MemoryLimitBytes = ptr.To(int64(1)), ptr.To(int64(2))
+	a.MemoryLimitBytes, b.MemoryLimitBytes = new(int64(1)), new(int64(2))
 	r.owners(0, a, b)
 	d := gpu(0)
-	r.process(&d, 1, "p", 700, ptr.To(0.5))
+	r.process(&d, 1, "p", 700, new(0.5))
 	r.Update(sample(1, d))
 	if got := r.lines(shareMemoryUsed.name); len(got) != 1 || !strings.HasSuffix(got[0], " 700") || strings.Contains(got[0], "claim") {
 		t.Errorf("memory: %v", got)
@@ -291,7 +289,7 @@ func TestLabelsFollowTheHardwareWhileTheOwnerStays(t *testing.T) {
 	d := gpu(0, number(40), number(1), text("580"), absent)
 	r.Update(sample(1, d))
 	d = gpu(0, number(40), number(1), text("590"), absent)
-	d.GPU.Index, d.GPU.Minor = 3, ptr.To(5)
+	d.GPU.Index, d.GPU.Minor = 3, new(5)
 	r.Update(sample(2, d))
 	r.expect([]string{temperature}, `DCGM_FI_DEV_GPU_TEMP{DCGM_FI_DRIVER_VERSION="590",Hostname="node-a",UUID="GPU-0",container="main",device="nvidia5",gpu="3",modelName="NVIDIA T",namespace="team",pci_bus_id="00000000:1B:00.0",pod="a"} 40`)
 	for _, m := range []string{ownerInfo.name, allocatedTime.name, unallocatedTime.name} {
@@ -370,7 +368,7 @@ func TestPCIAddressesAreWrittenAsDCGMDoes(t *testing.T) {
 func TestTheMinorNumberNamesTheDeviceNode(t *testing.T) {
 	r := newRig(t)
 	d, e := gpu(0, values(40, 0)...), gpu(1, values(41, 0)...)
-	d.GPU.Minor, e.GPU.Minor = ptr.To(5), nil
+	d.GPU.Minor, e.GPU.Minor = new(5), nil
 	r.Update(gpumetrics.Sample{Time: start.Add(2 * time.Second), Devices: []gpumetrics.Device{d, e}})
 	lines := strings.Join(r.lines(temperature), "\n")
 	if !strings.Contains(lines, `device="nvidia5",gpu="0"`) || !strings.Contains(lines, `device="nvidia1",gpu="1"`) {

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/utils/ptr"
-
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -86,13 +84,13 @@ func (m *modelGPU) sample(r *rig, random *rand.Rand, n int, pid *int) []gpumetri
 		switch {
 		case o.Device.ShareID != "":
 			*pid++
-			r.process(&d, *pid, claim, 1, ptr.To(busy))
+			r.process(&d, *pid, claim, 1, new(busy))
 			measured[claim] = busy
 		case o.Device.ParentUUID != "":
 			in := instance(d, *o.Device.GPUInstanceID, "p")
 			measured[claim] = 1
 			if random.IntN(2) == 0 {
-				in.SMUtil = ptr.To(busy)
+				in.SMUtil = new(busy)
 				measured[claim] = busy
 			}
 			devices = append(devices, in)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/metrics/gpumetrics"
 	"apportion.dev/apportion/pkg/ownership"
@@ -42,14 +41,14 @@ func gpu(n int, values ...gpumetrics.Value) gpumetrics.Device {
 	uuid := fmt.Sprintf("GPU-%d", n)
 	return gpumetrics.Device{
 		Kind: gpumetrics.GPU, UUID: uuid, Values: values, Processes: []gpumetrics.Process{},
-		GPU: gpumetrics.GPUIdentity{Index: n, Minor: ptr.To(n), UUID: uuid, PCIBusID: fmt.Sprintf("0000:%02x:00.0", 0x1b+n), ModelName: "NVIDIA T"},
+		GPU: gpumetrics.GPUIdentity{Index: n, Minor: new(n), UUID: uuid, PCIBusID: fmt.Sprintf("0000:%02x:00.0", 0x1b+n), ModelName: "NVIDIA T"},
 	}
 }
 
 // instance is a partition of a GPU.
 func instance(of gpumetrics.Device, id int, profile string, values ...gpumetrics.Value) gpumetrics.Device {
 	return gpumetrics.Device{
-		Kind: gpumetrics.Instance, UUID: fmt.Sprintf("MIG-%d-%d", of.GPU.Index, id), GPU: of.GPU, GPUInstanceID: ptr.To(id),
+		Kind: gpumetrics.Instance, UUID: fmt.Sprintf("MIG-%d-%d", of.GPU.Index, id), GPU: of.GPU, GPUInstanceID: new(id),
 		Profile: profile, Values: values, Processes: []gpumetrics.Process{},
 	}
 }
@@ -90,7 +89,7 @@ func partition(n, id int, profile, claim string, fraction float64, pods ...strin
 	o := whole(n, claim, pods...)
 	o.Device = ownership.Device{
 		Driver: "gpu.apportion.dev", Pool: "node-a", Name: fmt.Sprintf("gpu-%d-mig-%d", n, id), Type: "mig", UUID: fmt.Sprintf("MIG-%d-%d", n, id),
-		ParentUUID: fmt.Sprintf("GPU-%d", n), Profile: profile, GPUInstanceID: ptr.To(id), Fraction: fraction,
+		ParentUUID: fmt.Sprintf("GPU-%d", n), Profile: profile, GPUInstanceID: new(id), Fraction: fraction,
 	}
 	return o
 }

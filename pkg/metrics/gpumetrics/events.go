@@ -85,7 +85,7 @@ func (s *xidState) hear(gpu *inventory.GPU, driverVersion string, now time.Time)
 		}
 	}
 	s.heard = gpu.XIDs
-	s.health = health.Step(s.health, health.Facts{GPU: gpu, DriverVersion: driverVersion, Setting: health.Setting{BootID: thisBoot}}, now)
+	s.health = health.Step(s.health, health.Facts{GPU: gpu, DriverVersion: driverVersion, BootID: thisBoot}, now)
 }
 
 // lastXID is the last error that nothing has cured, or 0. A GPU that is lost cannot be

@@ -33,16 +33,16 @@ func (f field) by(label string) field {
 }
 
 func gauge(name, help string, s source) field {
-	return field{Field: Field{Name: name, Help: help, Type: Gauge}, source: s}
+	return field{Name: name, Help: help, Type: Gauge, source: s}
 }
 
 func counter(name, help string, s source) field {
-	return field{Field: Field{Name: name, Help: help, Type: Counter}, source: s}
+	return field{Name: name, Help: help, Type: Counter, source: s}
 }
 
 // text is a label, which a GPU's partitions have as well.
 func text(name, help string, s source) field {
-	return field{Field: Field{Name: name, Help: help, Type: Label, PerInstance: true}, source: s}
+	return field{Name: name, Help: help, Type: Label, PerInstance: true, source: s}
 }
 
 // allFields are all known fields, by name.

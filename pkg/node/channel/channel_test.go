@@ -14,7 +14,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	"tags.cncf.io/container-device-interface/specs-go"
@@ -53,7 +52,7 @@ func newRig(t *testing.T) *rig {
 	r.must(err)
 	r.Plugin = &Plugin{
 		Enabled: true, Namespace: "ours", NodeName: "a", BootID: "1", DriverDir: dir, Node: func() inventory.Node { return inventory.Node{GPUs: r.gpus} },
-		Client: fake.NewSimpleClientset(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "ours", Name: "apportion-channels"}, Data: map[string]string{"record.json": record}}),
+		Client: fake.NewSimpleClientset(&corev1.ConfigMap{Namespace: "ours", Name: "apportion-channels", Data: map[string]string{"record.json": record}}),
 	}
 	r.Specs, err = cdi.New(cdi.Options{Vendor: computedomain.Driver, Dir: dir, DriverRoot: machine.DriverRoot()})
 	r.must(err)
@@ -84,8 +83,8 @@ func (r *rig) restart(wantSpecs int) {
 // want prepares a claim for a domain, and checks its error or what it gets.
 func (r *rig) want(namespace string, domain types.UID, want string) {
 	r.t.Helper()
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, UID: types.UID(namespace) + domain}}
-	claim.Spec = (&computedomain.Domain{ObjectMeta: metav1.ObjectMeta{UID: domain}}).Template().Spec.Spec
+	claim := &resourceapi.ResourceClaim{Namespace: namespace, UID: types.UID(namespace) + domain}
+	claim.Spec = (&computedomain.Domain{UID: domain}).Template().Spec.Spec
 	claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{Driver: computedomain.Driver}}}}
 	results, err := r.PrepareResourceClaims(r.t.Context(), []*resourceapi.ResourceClaim{claim})
 	r.must(err)

@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"k8s.io/client-go/kubernetes"
 
@@ -111,12 +110,12 @@ func (p apiProbe) askGates(ctx context.Context) (follow.Gates, error) {
 func (p apiProbe) gateProbe() *resourceapi.ResourceSlice {
 	one := *resource.NewQuantity(1, resource.DecimalSI)
 	return &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "apportion-probe-"},
+		GenerateName: "apportion-probe-",
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: p.driverName, NodeName: &p.nodeName,
 			Pool: resourceapi.ResourcePool{Name: p.nodeName, ResourceSliceCount: 1},
 			Devices: []resourceapi.Device{{
-				Name: "probe", AllowMultipleAllocations: ptr.To(true),
+				Name: "probe", AllowMultipleAllocations: new(true),
 				Taints: []resourceapi.DeviceTaint{{Key: p.driverName + "/probe", Effect: resourceapi.DeviceTaintEffectNoSchedule}},
 				Capacity: map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{"probe": {
 					Value: one, RequestPolicy: &resourceapi.CapacityRequestPolicy{Default: &one, ValidValues: []resource.Quantity{one}},

@@ -9,7 +9,7 @@ import (
 )
 
 func classOf(name, resource string, created int64) *resourceapi.DeviceClass {
-	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: metav1.Unix(created, 0)}}
+	class := &resourceapi.DeviceClass{Name: name, CreationTimestamp: metav1.Unix(created, 0)}
 	if resource != "" {
 		class.Spec.ExtendedResourceName = &resource
 	}

@@ -100,12 +100,12 @@ func (n *endingsNode) run(uid types.UID, h portion, gpus ...int) {
 	}
 	if h.config != "" {
 		opaque := &resourceapi.OpaqueDeviceConfiguration{Driver: n.config.DriverName, Parameters: runtime.RawExtension{Raw: []byte(h.config)}}
-		devices.Config = []resourceapi.DeviceAllocationConfiguration{{Source: resourceapi.AllocationConfigSourceClaim, DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: opaque}}}
+		devices.Config = []resourceapi.DeviceAllocationConfiguration{{Source: resourceapi.AllocationConfigSourceClaim, Opaque: opaque}}
 	}
 
 	n.must(n.plugin.claims.prepareClaim(n.ctx, &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: string(uid), UID: uid},
-		Status:     resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{Devices: devices}},
+		Namespace: "team", Name: string(uid), UID: uid,
+		Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{Devices: devices}},
 	}).Err)
 }
 

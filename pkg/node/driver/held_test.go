@@ -8,7 +8,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
@@ -55,7 +54,7 @@ func TestRecordsSayWhatIsHeld(t *testing.T) {
 	placement := &prepare.Placement{Profile: "3g.40gb", Start: 4, Size: 4}
 	partition := ownership.Device{
 		Driver: "gpu.apportion.dev", Pool: "node-a", Name: whole + "-mig-3g-40gb-4", Type: "mig",
-		UUID: "MIG-1", ParentUUID: gpu, Profile: "3g.40gb", GPUInstanceID: ptr.To(2), Fraction: 0.5,
+		UUID: "MIG-1", ParentUUID: gpu, Profile: "3g.40gb", GPUInstanceID: new(2), Fraction: 0.5,
 	}
 	tests := []struct {
 		name   string
@@ -77,7 +76,7 @@ func TestRecordsSayWhatIsHeld(t *testing.T) {
 				MemoryLimit: &prepare.MemoryLimit{Soft: 1, Hard: 8351641600},
 			},
 			// 8155900 KiB are 81559/10.24 MiB.
-			ownership.Device{Name: whole, Type: "gpu", UUID: gpu, ShareID: "share-1", Fraction: 1 / 10.24}, ptr.To(int64(8351641600)),
+			ownership.Device{Name: whole, Type: "gpu", UUID: gpu, ShareID: "share-1", Fraction: 1 / 10.24}, new(int64(8351641600)),
 		},
 		{
 			"a partition", prepare.Device{Device: partition.Name, GPU: gpu, Placement: placement, MIG: &mig.Instance{UUID: "MIG-1", GPUInstance: 2}},
@@ -95,7 +94,7 @@ func TestRecordsSayWhatIsHeld(t *testing.T) {
 				Device: partition.Name, GPU: gpu, MIG: &mig.Instance{UUID: "MIG-given"},
 				Placement: &prepare.Placement{Profile: "3g.40gb", Start: 4, Size: 4, Given: true},
 			},
-			with(partition, func(d *ownership.Device) { d.UUID, d.GPUInstanceID = "MIG-given", ptr.To(5) }), nil,
+			with(partition, func(d *ownership.Device) { d.UUID, d.GPUInstanceID = "MIG-given", new(5) }), nil,
 		},
 		{
 			"an administrator's partition that is gone", prepare.Device{
@@ -209,7 +208,7 @@ func checkFractions(t *testing.T, node inventory.Node, model *devicemodel.Model)
 			record := &prepare.Record{Claim: prepare.ClaimRef{Namespace: "team", Name: "claim", UID: "c1"}, Devices: []prepare.Device{recorded}}
 			status := statusDevices(config, record, model)[0]
 			claim := &resourceapi.ResourceClaim{
-				ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "claim", UID: "c1"},
+				Namespace: "team", Name: "claim", UID: "c1",
 				Status: resourceapi.ResourceClaimStatus{
 					Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{
 						Results: []resourceapi.DeviceRequestAllocationResult{{

@@ -24,7 +24,6 @@ import (
 	"apportion.dev/apportion/pkg/node/current"
 	"apportion.dev/apportion/pkg/node/follow"
 	"apportion.dev/apportion/pkg/node/prepare"
-	"apportion.dev/apportion/pkg/protocol/stored"
 	"apportion.dev/apportion/pkg/testing/samples"
 )
 
@@ -76,7 +75,7 @@ func (s scheduler) trySelector(published []devicemodel.Slice, uid, selector stri
 	}
 	var objects []*resourceapi.ResourceSlice
 	for i, slice := range published {
-		objects = append(objects, &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, Spec: resourceapi.ResourceSliceSpec{
+		objects = append(objects, &resourceapi.ResourceSlice{Name: fmt.Sprint(i), Spec: resourceapi.ResourceSliceSpec{
 			Driver: "gpu.apportion.dev", NodeName: new("node-a"), Pool: resourceapi.ResourcePool{Name: "node-a", ResourceSliceCount: int64(len(published))},
 			Devices: slice.Devices, SharedCounters: slice.SharedCounters,
 		}})
@@ -86,12 +85,12 @@ func (s scheduler) trySelector(published []devicemodel.Slice, uid, selector stri
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "claim-" + uid, UID: types.UID(uid)}}
+	claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "claim-" + uid, UID: types.UID(uid)}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "any", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1,
 		Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `cel.bind(a, device.attributes["gpu.apportion.dev"], ` + selector + `)`}}},
 	}}}
-	results, err := allocator.Allocate(s.t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a"}}, []*resourceapi.ResourceClaim{claim})
+	results, err := allocator.Allocate(s.t.Context(), &corev1.Node{Name: "node-a"}, []*resourceapi.ResourceClaim{claim})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -422,7 +421,7 @@ func TestTheFileOfWaitingClaimsLoadsWholeOrNotAtAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		loaded := waitingContent{Header: stored.Header{Version: 1}}
+		loaded := waitingContent{Version: 1}
 		for _, uid := range slices.Sorted(maps.Keys(all)) {
 			loaded.Claims = append(loaded.Claims, all[uid])
 		}

@@ -35,10 +35,10 @@ func (r *rig) hostClaim(uid, gpu, ofClass, ofClaim string) *drapb.Claim {
 	claim, err := claims.Get(r.t.Context(), ref.Name, metav1.GetOptions{})
 	r.must(err)
 	add := func(source resourceapi.AllocationConfigSource, fields string) {
-		config := resourceapi.DeviceAllocationConfiguration{Source: source}
-		config.Opaque = &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.apportion.dev", Parameters: runtime.RawExtension{
-			Raw: []byte(`{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","hostDevices":{` + fields + `}}`),
-		}}
+		config := resourceapi.DeviceAllocationConfiguration{Source: source,
+			Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.apportion.dev", Parameters: runtime.RawExtension{
+				Raw: []byte(`{"apiVersion":"resource.apportion.dev/v1alpha1","kind":"GPUConfig","hostDevices":{` + fields + `}}`),
+			}}}
 		claim.Status.Allocation.Devices.Config = append(claim.Status.Allocation.Devices.Config, config)
 	}
 	add(resourceapi.AllocationConfigSourceClass, ofClass)

@@ -110,17 +110,17 @@ func metadata(model *devicemodel.Model, device prepare.Device) *kubeletplugin.De
 		attributes[string(name)] = value
 	}
 	if device.MIG != nil {
-		attributes[devicemodel.AttributeUUID] = resourceapi.DeviceAttribute{StringValue: ptr.To(device.MIG.UUID)}
+		attributes[devicemodel.AttributeUUID] = resourceapi.DeviceAttribute{StringValue: new(device.MIG.UUID)}
 	}
 	if device.ShareID != nil {
-		attributes["shareID"] = resourceapi.DeviceAttribute{StringValue: ptr.To(string(*device.ShareID))}
+		attributes["shareID"] = resourceapi.DeviceAttribute{StringValue: new(string(*device.ShareID))}
 	}
 	for name, value := range devicemodel.WithoutTurn(device.Consumed) {
 		q, err := resource.ParseQuantity(value)
 		if err != nil {
 			continue // Checked when the claim was prepared.
 		}
-		attributes[shareAmount(name)] = resourceapi.DeviceAttribute{IntValue: ptr.To(q.Value())}
+		attributes[shareAmount(name)] = resourceapi.DeviceAttribute{IntValue: new(q.Value())}
 	}
 	return &kubeletplugin.DeviceMetadata{Attributes: attributes}
 }

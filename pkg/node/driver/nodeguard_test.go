@@ -71,7 +71,7 @@ func TestWhichLabelsTheGuardSets(t *testing.T) {
 		if test.change != nil {
 			test.change(&guard)
 		}
-		if got := guard.missingLabels(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: test.has}}); !maps.Equal(got, test.want) {
+		if got := guard.missingLabels(&corev1.Node{Labels: test.has}); !maps.Equal(got, test.want) {
 			t.Errorf("%s: got %v, want %v", name, got, test.want)
 		}
 	}
@@ -104,7 +104,7 @@ func TestOnlyOurOwnProtectionEnds(t *testing.T) {
 		"a site's stays":             {sites, fence.State{Phase: fence.Migrated}, 0},
 		"a site's is not taken over": {sites, held, 0},
 	} {
-		changes := scaleDownChanges(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: test.annotations}}, test.state)
+		changes := scaleDownChanges(&corev1.Node{Annotations: test.annotations}, test.state)
 		if len(changes) != test.removed || changes[noScaleDown] != nil {
 			t.Errorf("%s: the changes are %v", name, changes)
 		}

@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -105,7 +104,7 @@ func TestAReservedClaimIsAnOrphanOnlyIfNoneOfItsGPUsIsHere(t *testing.T) {
 	for pool, orphan := range map[string]bool{"node-a": false, "node-b": true} {
 		card := resourceapi.DeviceRequestAllocationResult{Driver: "network", Pool: "node-a"}
 		results := []resourceapi.DeviceRequestAllocationResult{card, {Driver: "gpu", Pool: pool}, card}
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "c"}, Status: resourceapi.ResourceClaimStatus{
+		claim := &resourceapi.ResourceClaim{Namespace: "team", Name: "c", Status: resourceapi.ResourceClaimStatus{
 			Allocation:  &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: results}},
 			ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "pod"}},
 		}}
@@ -129,7 +128,7 @@ func TestAPrepareThatWaitedForTheAPIServerDoesNotOutliveAnUnprepare(t *testing.T
 	devices := r.published(1)
 	claim := r.claimOf("c1", devices[len(devices)-1].Name, "10Gi")
 	waits, goesOn := make(chan struct{}), make(chan struct{})
-	r.beforeClaim.Store(ptr.To(func() { waits <- struct{}{}; <-goesOn }))
+	r.beforeClaim.Store(new(func() { waits <- struct{}{}; <-goesOn }))
 	stale := make(chan string, 1)
 	go func() { stale <- r.prepare(claim)["c1"].Error }()
 	<-waits

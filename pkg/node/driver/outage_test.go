@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -24,8 +23,8 @@ func TestSlicesAreWrittenSoonAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = 12 * time.Minute
 		config := Config{DriverName: "gpu.apportion.dev", NodeName: "a"}
-		client := fake.NewClientset(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a", UID: "a"}}, &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: "00000-gpu.apportion.dev-a-x", ResourceVersion: "1"},
+		client := fake.NewClientset(&corev1.Node{Name: "a", UID: "a"}, &resourceapi.ResourceSlice{
+			Name: "00000-gpu.apportion.dev-a-x", ResourceVersion: "1",
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: config.DriverName, NodeName: &config.NodeName, Devices: []resourceapi.Device{{Name: "gpu-0"}},
 				Pool: resourceapi.ResourcePool{Name: "a", Generation: 1, ResourceSliceCount: 1},

@@ -90,8 +90,8 @@ func killJob(t *testing.T, pids map[string]int, container string) (killed []stri
 	logger := ktesting.NewLogger(t, ktesting.NewConfig(ktesting.BufferLogs(true), ktesting.Verbosity(0)))
 	user := overrun.Container{Pod: overrun.Pod{Namespace: "team", Name: "trainer"}, Name: "main", ID: container}
 	killer.kill(klog.NewContext(t.Context(), logger), overrun.Kill{
-		Overrun: overrun.Overrun{Shares: []overrun.Hold{{Device: "gpu-1", Bytes: 19 << 30}}, Users: []overrun.User{{Container: user, Bytes: 70 << 30}}},
-		PID:     pids["job"], Bytes: 60 << 30, GPUProcesses: []int{pids["job"], pids["gpuProcess"]},
+		Shares: []overrun.Hold{{Device: "gpu-1", Bytes: 19 << 30}}, Users: []overrun.User{{Container: user, Bytes: 70 << 30}},
+		PID: pids["job"], Bytes: 60 << 30, GPUProcesses: []int{pids["job"], pids["gpuProcess"]},
 		DeviceReserved: 38 << 30, DeviceUsed: 71 << 30, DeviceUsable: 80 << 30,
 	})
 

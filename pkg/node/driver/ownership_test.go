@@ -25,7 +25,6 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/klog/v2/ktesting"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/ownership"
 	"apportion.dev/apportion/pkg/ownership/client"
@@ -163,10 +162,10 @@ func describeOwners(s ownership.Snapshot) []string {
 // newPod is a pod of node-a with two containers, of which "main" uses its claim.
 func newPod(name, claim string) *corev1.Pod {
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID("uid-" + name)},
+		Namespace: "team", Name: name, UID: types.UID("uid-" + name),
 		Spec: corev1.PodSpec{
 			NodeName:       "node-a",
-			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: ptr.To(claim)}},
+			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: new(claim)}},
 			Containers: []corev1.Container{
 				{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}},
 				{Name: "logs"},

@@ -334,7 +334,7 @@ func TestWhereNvidiaComGPUIsNotServedAnEventSaysWhyPodsStayPending(t *testing.T)
 	r := newRigConfigured(t, nil, func(c *Config) { c.ExtendedResource = "nvidia.com/gpu" }, "t4")
 	r.published(1)
 	// The class is made after the driver, and the API server has dropped the field.
-	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "gpu.apportion.dev"}}
+	class := &resourceapi.DeviceClass{Name: "gpu.apportion.dev"}
 	if _, err := r.client.ResourceV1().DeviceClasses().Create(t.Context(), class, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}

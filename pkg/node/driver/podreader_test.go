@@ -38,7 +38,7 @@ func TestTheStatusSaysWhetherAShareHasTheLibrary(t *testing.T) {
 			}, "a100-sxm4-40gb")
 			share := r.claimOf("first", r.published(1)[0].Name, "8Gi")
 
-			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "first", UID: types.UID("pod")}}
+			pod := &corev1.Pod{Namespace: "team", Name: "first", UID: types.UID("pod")}
 			pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &share.Name}}
 			pod.Spec.Containers = []corev1.Container{{
 				Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}},

@@ -44,7 +44,7 @@ func TestWhichNodesHaveAnEmptyPool(t *testing.T) {
 	leftBehind := func(devices ...resourceapi.Device) func(*rig) {
 		return func(r *rig) {
 			r.must(r.machine.SetDriverVersion("none"))
-			slice := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "00000-earlier", ResourceVersion: "1"}, Spec: resourceapi.ResourceSliceSpec{
+			slice := &resourceapi.ResourceSlice{Name: "00000-earlier", ResourceVersion: "1", Spec: resourceapi.ResourceSliceSpec{
 				Driver: r.config.DriverName, NodeName: &r.config.NodeName, Devices: devices,
 				Pool: resourceapi.ResourcePool{Name: r.config.NodeName, Generation: 1, ResourceSliceCount: 1},
 			}}

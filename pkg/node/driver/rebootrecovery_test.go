@@ -45,8 +45,8 @@ func TestOnePodThatMustStayKeepsAllPodsOfAReplacedGPU(t *testing.T) {
 			}
 
 			for _, uid := range []types.UID{"1", "2", "3"} {
-				pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: uid, OwnerReferences: []metav1.OwnerReference{{Controller: new(true)}}}}
-				claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: uid}, Status: resourceapi.ResourceClaimStatus{
+				pod := &corev1.Pod{UID: uid, OwnerReferences: []metav1.OwnerReference{{Controller: new(true)}}}
+				claim := &resourceapi.ResourceClaim{UID: uid, Status: resourceapi.ResourceClaimStatus{
 					Allocation:  &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{Device: "old"}}}},
 					ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", UID: uid}},
 				}}

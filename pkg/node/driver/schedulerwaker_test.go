@@ -68,7 +68,7 @@ func TestWhenTheSchedulerIsWoken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "slice"}})
+				client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{Name: "slice"})
 				client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{GitVersion: cmp.Or(test.release, "v1.37.2")}
 				start := time.Now()
 				written := make(chan int, 10)
@@ -77,11 +77,11 @@ func TestWhenTheSchedulerIsWoken(t *testing.T) {
 					return false, nil, nil
 				})
 
-				waker := newSchedulerWaker(inputs{Providers: Providers{Client: client}, config: r.config, publisher: newPublisher(r.config, client), view: view})
+				waker := newSchedulerWaker(inputs{Client: client, config: r.config, publisher: newPublisher(r.config, client), view: view})
 				ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 				defer stop()
 				for _, s := range test.shares {
-					claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: s.name}}
+					claim := &resourceapi.ResourceClaim{UID: s.name}
 					claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{
 						Driver: cmp.Or(test.driver, r.config.DriverName), Device: gpu, ShareID: &s.name,
 						ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse(cmp.Or(test.memory, "4Gi"))},
@@ -107,13 +107,13 @@ func TestAWakeDoesNotFailThePublication(t *testing.T) {
 	// The stored slice has the resource version 2, and the helper still has version 1 of generation 1.
 	for generation, wantConflict := range map[int64]bool{1: false, 2: true} {
 		t.Run(fmt.Sprint("generation ", generation), func(t *testing.T) {
-			client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "slice", ResourceVersion: "2", Generation: generation}})
+			client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{Name: "slice", ResourceVersion: "2", Generation: generation})
 			client.PrependReactor("update", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 				slice := action.(clienttesting.UpdateAction).GetObject().(*resourceapi.ResourceSlice)
 				return slice.ResourceVersion != "2", nil, apierrors.NewConflict(resourceapi.Resource("resourceslices"), slice.Name, errors.New("changed"))
 			})
 
-			update := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "slice", ResourceVersion: "1", Generation: 1}}
+			update := &resourceapi.ResourceSlice{Name: "slice", ResourceVersion: "1", Generation: 1}
 			update.Spec.Devices = []resourceapi.Device{{Name: "gpu-0"}}
 			stored, err := observedClient{client, &sliceWrites{}}.ResourceV1().ResourceSlices().Update(t.Context(), update, metav1.UpdateOptions{})
 			if apierrors.IsConflict(err) != wantConflict || (!wantConflict && len(stored.Spec.Devices) != 1) {
@@ -132,7 +132,7 @@ func TestAFailedWakeIsTriedAgain(t *testing.T) {
 	// The API server fails requests of one kind for the first five seconds.
 	for _, verb := range []string{"get", "list", "update"} {
 		synctest.Test(t, func(t *testing.T) {
-			client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "slice"}})
+			client := fake.NewSimpleClientset(&resourceapi.ResourceSlice{Name: "slice"})
 			client.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{GitVersion: "v1.37.2"}
 			start := time.Now()
 			woken := 0
@@ -146,12 +146,12 @@ func TestAFailedWakeIsTriedAgain(t *testing.T) {
 				return false, nil, nil
 			})
 
-			claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: "a"}}
+			claim := &resourceapi.ResourceClaim{UID: "a"}
 			claim.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{
 				Driver: r.config.DriverName, Device: gpu, ShareID: new(types.UID("a")),
 				ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"memory": resource.MustParse("4Gi")},
 			}}}}
-			waker := newSchedulerWaker(inputs{Providers: Providers{Client: client}, config: r.config, publisher: newPublisher(r.config, client), view: view})
+			waker := newSchedulerWaker(inputs{Client: client, config: r.config, publisher: newPublisher(r.config, client), view: view})
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 			defer stop()
 			waker.note(claim)

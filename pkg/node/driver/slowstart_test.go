@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -26,7 +25,7 @@ func TestNoWaitingClaimIsForgottenBeforeTheFirstReading(t *testing.T) {
 	}
 	h.load(t.Context())
 
-	h.noteWaiting(&resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: "prepared"}, Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{
+	h.noteWaiting(&resourceapi.ResourceClaim{UID: "prepared", Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{
 		Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{{Driver: config.DriverName, Pool: "a", Device: device}}},
 	}}})
 	if waiting := h.look(t.Context()).Waiting; !waiting[device] {

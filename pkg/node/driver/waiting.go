@@ -130,7 +130,7 @@ func (f *waitingFile) save(all allocations) error {
 		return os.RemoveAll(f.path)
 	}
 	claims := slices.SortedFunc(maps.Values(all), func(a, b allocation) int { return cmp.Compare(a.UID, b.UID) })
-	data, err := json.Marshal(waitingContent{Header: stored.Header{Version: waitingVersion}, Claims: claims})
+	data, err := json.Marshal(waitingContent{Version: waitingVersion, Claims: claims})
 	if err != nil || bytes.Equal(data, f.data) {
 		return err
 	}

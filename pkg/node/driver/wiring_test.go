@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/fake/fakeroot"
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
@@ -44,12 +43,12 @@ func TestAPodWithTheHostsChannelGetsNoChannelOfADomain(t *testing.T) {
 	r.config.Ownership = true
 	gpu := r.hostClaim("gpu", "gpu-4f3a1b2c", `"use":["IMEX"]`, ``)
 	r.must(r.client.Tracker().Add(&corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "p", UID: "p"},
-		Spec:       corev1.PodSpec{NodeName: "node-a", ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &gpu.Name}}},
+		Namespace: "team", Name: "p", UID: "p",
+		Spec: corev1.PodSpec{NodeName: "node-a", ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &gpu.Name}}},
 	}))
 	r.start()
 
-	channel := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}}
+	channel := &resourceapi.ResourceClaim{Namespace: "team"}
 	channel.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "p", UID: "p"}}
 	check := r.active().channels.CheckPods
 	r.eventually("the refusal", func() bool {

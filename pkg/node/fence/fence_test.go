@@ -133,7 +133,7 @@ func TestNVIDIAsMPSDaemonKeepsTheFenceClosed(t *testing.T) {
 	if seen := (Options{}).inCluster(Cluster{Pods: []*corev1.Pod{daemon}}); seen.Plugin != "" {
 		t.Errorf("a name alone closes the fence: %s", seen.Plugin)
 	}
-	daemon.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/run/nvidia/mps"}}}}
+	daemon.Spec.Volumes = []corev1.Volume{{HostPath: &corev1.HostPathVolumeSource{Path: "/run/nvidia/mps"}}}
 	s := Step(State{Phase: Migrated}, Options{}.inCluster(Cluster{Pods: []*corev1.Pod{daemon}}), time.Now())
 	if s.Phase != Fenced || !strings.Contains(s.Reason, daemon.Name) {
 		t.Errorf("the fence is %+v", s)

@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	podresources "k8s.io/kubelet/pkg/apis/podresources/v1"
 )
@@ -53,9 +52,9 @@ func claimed(driver, device string) *kubelet {
 }
 
 func pod(name, uid string, phase corev1.PodPhase, hostPaths ...string) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID(uid)}, Status: corev1.PodStatus{Phase: phase}}
+	p := &corev1.Pod{Namespace: "team", Name: name, UID: types.UID(uid), Status: corev1.PodStatus{Phase: phase}}
 	for _, path := range hostPaths {
-		p.Spec.Volumes = append(p.Spec.Volumes, corev1.Volume{VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}}})
+		p.Spec.Volumes = append(p.Spec.Volumes, corev1.Volume{HostPath: &corev1.HostPathVolumeSource{Path: path}})
 	}
 	return p
 }
@@ -137,7 +136,7 @@ func TestWhatIsSeenOnANode(t *testing.T) {
 		plugin    = "nvidia-device-plugin-daemonset-x7k2p"
 		pluginDir = "/var/lib/kubelet/device-plugins"
 	)
-	annotated := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{"apportion.dev/fence": "true"}}}
+	annotated := &corev1.Node{Annotations: map[string]string{"apportion.dev/fence": "true"}}
 	for name, test := range map[string]struct {
 		machine machine
 		phase   Phase
@@ -189,7 +188,7 @@ func TestWhoClosesTheFence(t *testing.T) {
 		draining = `{"phase":"Draining","holders":{"team/old":["gpu-1"]}}`
 	)
 	labelled := func(key, value string) Cluster {
-		return Cluster{Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{key: value}}}}
+		return Cluster{Node: &corev1.Node{Labels: map[string]string{key: value}}}
 	}
 	renamed, until := pods(pod("accel-plugin-x7k2p", "p", corev1.PodRunning, "/var/lib/kubelet/device-plugins")), Options{UntilLabel: "example.com/plugin=off"}
 	old := Holders{"team/old": {"gpu-1"}}
@@ -244,7 +243,7 @@ func TestWhoClosesTheFence(t *testing.T) {
 
 func TestAFenceStaysClosedForAPluginThatIsExpectedBack(t *testing.T) {
 	paused := func(label, value string) Cluster {
-		return Cluster{Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"nvidia.com/gpu.deploy." + label: value}}}}
+		return Cluster{Node: &corev1.Node{Labels: map[string]string{"nvidia.com/gpu.deploy." + label: value}}}
 	}
 	for name, test := range map[string]struct {
 		machine machine

@@ -64,7 +64,7 @@ func TestAGPUNodeIsNotReadyFromOnePluginsEndToTheNextOnesReport(t *testing.T) {
 			t.Errorf("the GPUNode is %q, want %q", got, line)
 		}
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
+	node := &corev1.Node{Name: "a"}
 	healthy := fleet.GPUNodeStatus{Product: "T4", Conditions: []metav1.Condition{fleet.InOrder.Condition(fleet.StagePlugin, metav1.ConditionTrue, "")}}
 	want(client.ReportEnd(ctx, "a", Problem{Reason: fleet.PluginStopped}), "missing")
 	want(client.Write(ctx, node, healthy), "Ready  T4")
@@ -119,7 +119,7 @@ func wantHeard(t *testing.T, event, condition string) {
 
 // The server refuses a change of owners, as with OwnerReferencesPermissionEnforcement.
 func TestAGPUNodeWithoutAnOwnerIsWrittenOnlyForItsStatus(t *testing.T) {
-	stored := fleet.GPUNode{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
+	stored := fleet.GPUNode{Name: "a"}
 	var writes atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut {
@@ -144,7 +144,7 @@ func TestAGPUNodeWithoutAnOwnerIsWrittenOnlyForItsStatus(t *testing.T) {
 	}
 
 	for _, want := range []int32{2, 0} {
-		err := client.Write(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, fleet.GPUNodeStatus{Product: "T4"})
+		err := client.Write(t.Context(), &corev1.Node{Name: "a"}, fleet.GPUNodeStatus{Product: "T4"})
 		if got := writes.Swap(0); err != nil || got != want {
 			t.Errorf("got %d writes and %v, want %d writes", got, err, want)
 		}

@@ -13,7 +13,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/gpu/kernellog"
-	"apportion.dev/apportion/pkg/node/follow"
 )
 
 func TestAProblemOfTheKernelsLogIsReportedAndBlocksNothing(t *testing.T) {
@@ -35,7 +34,7 @@ func TestAProblemOfTheKernelsLogIsReportedAndBlocksNothing(t *testing.T) {
 		node.KernelLog = test.log
 		records = health.StepAll(records, node, setting, start)
 
-		status := Status(Facts{View: follow.View{Node: node, Health: records, Model: &devicemodel.Model{}}, Now: start.Add(test.later)})
+		status := Status(Facts{Node: node, Health: records, Model: &devicemodel.Model{}, Now: start.Add(test.later)})
 		var got fleet.Reason
 		if condition := meta.FindStatusCondition(status.Conditions, fleet.ConditionKernelLog); condition != nil {
 			got = fleet.Reason(condition.Reason)

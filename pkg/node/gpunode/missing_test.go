@@ -54,7 +54,7 @@ func TestWhichGPUsAreMissing(t *testing.T) {
 		"the NVIDIA driver is unreadable": {node: inventory.Node{Problem: "not loaded"}, records: lost, want: "Hardware 0 NoGPUs 0"},
 	} {
 		model := devicemodel.Build(test.node, devicemodel.Policy{Health: test.records, Exclude: strings.Fields(test.exclude)})
-		s := Status(Facts{View: follow.View{Node: test.node, Health: test.records, Model: model}, OnBus: len(test.node.GPUs)})
+		s := Status(Facts{Node: test.node, Health: test.records, Model: model, OnBus: len(test.node.GPUs)})
 
 		if got := fmt.Sprintf("%s %d %s %d", s.Stage, s.HealthyGPUs, s.BlockedBy, len(model.Skipped)); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	fleet "apportion.dev/apportion/api/fleet/v1alpha1"
 	"apportion.dev/apportion/pkg/node/fence"
@@ -15,15 +14,15 @@ import (
 
 func TestOnlyBlockersThatArePodsAreBlockingPods(t *testing.T) {
 	facts := Facts{
-		Object: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{fleet.AnnotationUpgrade: "{}"}}},
+		Object: &corev1.Node{Annotations: map[string]string{fleet.AnnotationUpgrade: "{}"}},
 		Fence:  &fence.State{Phase: fence.Draining, Holders: fence.Holders{"team/old": nil, "team/unlisted": nil, "4f3a1b2c": nil}},
 		Claimants: func() []string {
 			return []string{"team/new", "team/new", "claim team/idle", "a claim that is being prepared"}
 		},
 		Pods: []*corev1.Pod{
-			{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "old", UID: "1"}},
-			{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "new", UID: "2"}},
-			{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "idle", UID: "3"}},
+			{Namespace: "team", Name: "old", UID: "1"},
+			{Namespace: "team", Name: "new", UID: "2"},
+			{Namespace: "team", Name: "idle", UID: "3"},
 		},
 	}
 	var got fleet.GPUNodeStatus
@@ -48,7 +47,7 @@ func TestAFencedNodeIsSwitchingOnlyIfItsLabelRemovesWhatFencesIt(t *testing.T) {
 	} {
 		var got fleet.GPUNodeStatus
 		Facts{
-			Object: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: test.labels}}, OffLabel: test.offLabel,
+			Object: &corev1.Node{Labels: test.labels}, OffLabel: test.offLabel,
 			Fence: &fence.State{Phase: fence.Fenced, By: test.by},
 		}.migration(&got)
 		if got.Migration != test.want || got.FencedBy != test.by {

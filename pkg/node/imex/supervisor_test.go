@@ -69,10 +69,9 @@ func newNode(t *testing.T, host int, version string) *node {
 		t.Skip("needs root for mount namespaces: ", err)
 	}
 	dir, err := os.MkdirTemp("/var/tmp", "imex")
-	n := &node{t: t, Options: Options{
+	n := &node{t: t,
 		Driver: driverfiles.Search{Dir: dir}, DriverDir: dir, CDIRoot: dir, StateDir: dir, PeersFile: dir + "/peers", HostSocket: "/host.sock",
-		Proc: fstest.MapFS{}, Address: loopback(host), Port: 20000 + os.Getpid()%10000, Self: []string{"/proc/self/exe", "enter"},
-	}}
+		Proc: fstest.MapFS{}, Address: loopback(host), Port: 20000 + os.Getpid()%10000, Self: []string{"/proc/self/exe", "enter"}}
 	n.must(err)
 	t.Cleanup(func() { n.must(os.RemoveAll(dir)) })
 	n.must(os.MkdirAll(dir+"/usr/bin", 0o755), os.MkdirAll(dir+"/usr/lib64", 0o755), os.Mkdir(string(release.In(dir)), 0o755), os.WriteFile(n.PeersFile, nil, 0o644),
@@ -103,8 +102,8 @@ func (n *node) run() *node {
 }
 
 func (n *node) tell(clique string, slot int, hosts ...int) *node {
-	peers := computedomain.Peers{Clique: clique, Slot: slot}
-	peers.Version = 1
+	peers := computedomain.Peers{Clique: clique, Slot: slot,
+		Version: 1}
 	for _, host := range hosts {
 		peers.Addresses = append(peers.Addresses, loopback(host))
 	}

@@ -10,7 +10,6 @@ import (
 	"apportion.dev/apportion/pkg/gpu/health"
 	"apportion.dev/apportion/pkg/gpu/inventory"
 	"apportion.dev/apportion/pkg/node/current"
-	"apportion.dev/apportion/pkg/node/follow"
 )
 
 func TestOnlyAKnownGPUThatIsNotExcludedGetsTheNodeReplaced(t *testing.T) {
@@ -40,7 +39,7 @@ func TestOnlyAKnownGPUThatIsNotExcludedGetsTheNodeReplaced(t *testing.T) {
 		"bound to VFIO":                 {node: inventory.Node{PCI: []inventory.PCIDevice{{PCIBusID: address, OnVFIO: true}}}, records: lost, want: "True"},
 	} {
 		model := devicemodel.Build(test.node, devicemodel.Policy{Health: test.records, Exclude: strings.Fields(test.exclude)})
-		got := conditionOf(&current.Version{View: follow.View{Node: test.node, Health: test.records, Model: model}}, test.outOfService)
+		got := conditionOf(&current.Version{Node: test.node, Health: test.records, Model: model}, test.outOfService)
 		if got.Status != test.want {
 			t.Errorf("%s: the condition is %s (%s), want %s", name, got.Status, got.Message, test.want)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 func numbered(value string) *corev1.Node {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "gpu-7"}}
+	node := &corev1.Node{Name: "gpu-7"}
 	if value != "" {
 		node.Labels = map[string]string{packing.FillOrderLabel: value}
 	}

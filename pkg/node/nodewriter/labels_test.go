@@ -12,7 +12,7 @@ import (
 
 func TestALabelThatAnotherManagerHasTooFreezesNoOther(t *testing.T) {
 	const major, full = "nvidia.com/cuda.driver-version.major", "nvidia.com/cuda.driver-version.full"
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", UID: "node-uid"}}
+	node := &corev1.Node{Name: "node-a", UID: "node-uid"}
 	// This client tracks field managers with the API server's code.
 	w := Labels{Nodes: fake.NewClientset(node).CoreV1().Nodes()}
 	if err := w.applyAs(t.Context(), labelManager, node, map[string]string{major: "580", full: "580.95.05"}); err != nil {

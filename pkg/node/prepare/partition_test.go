@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -21,7 +20,7 @@ func newMIGNode(t *testing.T, dir string) *node {
 	t.Helper()
 	n := newNode(t, dir)
 	whole := n.targets["gpu-a"]
-	whole.API.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"migCapable": {BoolValue: ptr.To(true)}}
+	whole.API.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"migCapable": {BoolValue: new(true)}}
 	n.targets["gpu-a"] = whole
 	n.targets["gpu-a-mig-3g-20gb-0"] = partitionOfA("3g.20gb", 0, 4, "")
 	n.targets["gpu-a-mig-3g-20gb-4"] = partitionOfA("3g.20gb", 4, 4, "")
@@ -276,7 +275,7 @@ func TestAdministratorsPartitionThatWasMadeAgainReachesTheClaim(t *testing.T) {
 func TestAdminLooksAtAPartitionThatIsInUse(t *testing.T) {
 	n := newMIGNode(t, t.TempDir())
 	watch := share("gpu-a-mig-3g-20gb-0", "s0", "0")
-	watch.AdminAccess = ptr.To(true)
+	watch.AdminAccess = new(true)
 	_, err := n.Prepare(t.Context(), claim("admin", watch))
 	wantError(t, err, "does not exist while no claim uses it")
 	n.mustPrepare(t, claim("owner", result("gpu-a-mig-3g-20gb-0")))

@@ -24,7 +24,7 @@ func (p *Preparer) planLoan(d *Device, claim *resourceapi.ResourceClaim, result 
 		return fmt.Errorf("request %s has admin access to device %s, which would take its GPU from others; select only devices whose type is not vfio", d.Request, d.Device)
 	}
 	backend, err := configapi.BackendFor(p.Driver, claim.Status.Allocation.Devices.Config, result)
-	d.Loan = &passthrough.Loan{Group: vfio.Group{GPU: d.planned.target.PCIBusID}, IOMMUFD: backend == nvidiav1beta1.PreferIommuFD}
+	d.Loan = &passthrough.Loan{GPU: d.planned.target.PCIBusID, IOMMUFD: backend == nvidiav1beta1.PreferIommuFD}
 	if !d.planned.target.Bound {
 		d.Loan.UUID = d.GPU
 	}

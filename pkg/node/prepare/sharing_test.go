@@ -18,9 +18,8 @@ import (
 
 func config(source resourceapi.AllocationConfigSource, kind, spec string, requests ...string) resourceapi.DeviceAllocationConfiguration {
 	raw := fmt.Sprintf(`{"apiVersion":"resource.apportion.dev/v1alpha1","kind":%q,%s}`, kind, spec)
-	return resourceapi.DeviceAllocationConfiguration{Source: source, Requests: requests, DeviceConfiguration: resourceapi.DeviceConfiguration{
-		Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.apportion.dev", Parameters: runtime.RawExtension{Raw: []byte(raw)}},
-	}}
+	return resourceapi.DeviceAllocationConfiguration{Source: source, Requests: requests,
+		Opaque: &resourceapi.OpaqueDeviceConfiguration{Driver: "gpu.apportion.dev", Parameters: runtime.RawExtension{Raw: []byte(raw)}}}
 }
 
 const (

@@ -59,7 +59,8 @@ func in(namespace string, c ownership.Consumer) ownership.Consumer {
 	return c
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 func TestWrite(t *testing.T) {
 	admin := owned(gpu(uuid0), pod("watcher", "main"))
@@ -114,7 +115,7 @@ func TestWrite(t *testing.T) {
 		}, {
 			name: "partitions have their own files",
 			owners: []ownership.Owner{
-				owned(partition(uuid1, ptr(0)), pod("a", "main")), owned(partition(uuid1, ptr(13)), pod("b", "main")),
+				owned(partition(uuid1, new(0)), pod("a", "main")), owned(partition(uuid1, new(13)), pod("b", "main")),
 			},
 			want: map[string]string{"11.0": "team/a/main\n", "11.13": "team/b/main\n"},
 		}, {
@@ -122,7 +123,7 @@ func TestWrite(t *testing.T) {
 			owners: []ownership.Owner{
 				owned(partition(uuid1, nil), pod("a", "main")),
 				owned(gpu("GPU-22222222"), pod("b", "main")),
-				owned(partition("GPU-33333333", ptr(1)), pod("c", "main")),
+				owned(partition("GPU-33333333", new(1)), pod("c", "main")),
 				owned(gpu(uuid0), pod("d", "main")),
 			},
 			want: map[string]string{"0": "team/d/main\n"},
@@ -193,8 +194,8 @@ func write(t *testing.T, w *Writer, owners ...ownership.Owner) {
 func TestFilesOfDevicesWithoutOwnersAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	w := New(dir)
-	write(t, w, owned(gpu(uuid0), pod("a", "main")), owned(partition(uuid1, ptr(3)), pod("b", "main")))
-	write(t, w, owned(partition(uuid1, ptr(4)), pod("c", "main")))
+	write(t, w, owned(gpu(uuid0), pod("a", "main")), owned(partition(uuid1, new(3)), pod("b", "main")))
+	write(t, w, owned(partition(uuid1, new(4)), pod("c", "main")))
 	if got, want := exporterReads(t, dir), map[string]string{"11.4": "team/c/main\n"}; !maps.Equal(got, want) {
 		t.Errorf("the exporter reads %q, want %q", got, want)
 	}

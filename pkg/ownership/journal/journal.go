@@ -113,7 +113,7 @@ func (w *Writer) add(owners []ownership.Owner, now time.Time) error {
 		}
 	}
 
-	e := entry{Header: stored.Header{Version: stored.First}, Moment: w.Clock.Moment(now), Whole: w.noted == nil}
+	e := entry{Version: stored.First, Moment: w.Clock.Moment(now), Whole: w.noted == nil}
 	e.Changed, e.Removed = ownership.Diff(w.noted, owners)
 	line, err := json.Marshal(e)
 	if err != nil {

@@ -27,7 +27,7 @@ func must(tb testing.TB, err error) {
 
 func newWriter(tb testing.TB) *Writer {
 	tb.Helper()
-	return &Writer{Journal: Journal{Socket: filepath.Join(tb.TempDir(), "s"), Clock: uptime.Clock{Boot: "first", Booted: booted}}}
+	return &Writer{Socket: filepath.Join(tb.TempDir(), "s"), Clock: uptime.Clock{Boot: "first", Booted: booted}}
 }
 
 func holding(claims ...string) (owners []ownership.Owner) {

@@ -106,7 +106,7 @@ func (c *Claims) Learn(claim *resourceapi.ResourceClaim) {
 	defer c.mu.Unlock()
 	k := c.claims[claim.UID]
 	if k == nil {
-		k = &knownClaim{Expected: Expected{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}}
+		k = &knownClaim{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
 		c.claims[claim.UID] = k
 	}
 	k.learned = time.Now()

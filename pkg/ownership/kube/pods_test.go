@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clienttesting "k8s.io/client-go/testing"
 
 	"apportion.dev/apportion/pkg/ownership"
@@ -19,8 +18,8 @@ func TestPodsOfTheNodeAreFollowed(t *testing.T) {
 	elsewhere := newPod("elsewhere")
 	elsewhere.Spec.NodeName = "node-b"
 	noClaims := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "no-claims", UID: "uid-no-claims"},
-		Spec:       corev1.PodSpec{NodeName: "node-a"},
+		Namespace: "team", Name: "no-claims", UID: "uid-no-claims",
+		Spec: corev1.PodSpec{NodeName: "node-a"},
 	}
 	r := newRig(t, newPod("first"), elsewhere, noClaims, withTemplate(newPod("made"), "made-gpu-x7x7x"))
 	r.start()

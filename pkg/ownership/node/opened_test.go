@@ -43,8 +43,8 @@ func newSlowServer(t *testing.T) *slowServer {
 	mux.HandleFunc("GET /apis/resource.k8s.io/v1/namespaces/team/resourceclaims/{name}", func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
 		claim := &resourceapi.ResourceClaim{
-			TypeMeta:   metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaim"},
-			ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID("claim-" + name), ResourceVersion: "1"},
+			APIVersion: "resource.k8s.io/v1", Kind: "ResourceClaim",
+			Namespace: "team", Name: name, UID: types.UID("claim-" + name), ResourceVersion: "1",
 		}
 		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: name, UID: types.UID("pod-" + name)}}
 		w.Header().Set("Content-Type", "application/json")
@@ -82,7 +82,7 @@ func (s *slowServer) watchPods(w http.ResponseWriter, r *http.Request) {
 	w.(http.Flusher).Flush()
 	select {
 	case <-s.expire:
-		expired := metav1.Status{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}, Status: metav1.StatusFailure, Reason: metav1.StatusReasonExpired, Code: http.StatusGone}
+		expired := metav1.Status{APIVersion: "v1", Kind: "Status", Status: metav1.StatusFailure, Reason: metav1.StatusReasonExpired, Code: http.StatusGone}
 		_ = json.NewEncoder(w).Encode(map[string]any{"type": "ERROR", "object": expired})
 	case <-r.Context().Done():
 	}
@@ -91,10 +91,10 @@ func (s *slowServer) watchPods(w http.ResponseWriter, r *http.Request) {
 // podNamed is a pod that runs on node-a with a claim of its name.
 func podNamed(name string) *corev1.Pod {
 	return &corev1.Pod{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, UID: types.UID("pod-" + name), ResourceVersion: "1"},
-		Spec:       corev1.PodSpec{NodeName: "node-a", ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}}},
-		Status:     corev1.PodStatus{Phase: corev1.PodRunning},
+		APIVersion: "v1", Kind: "Pod",
+		Namespace: "team", Name: name, UID: types.UID("pod-" + name), ResourceVersion: "1",
+		Spec:   corev1.PodSpec{NodeName: "node-a", ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}}},
+		Status: corev1.PodStatus{Phase: corev1.PodRunning},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/ownership"
 )
@@ -29,7 +28,7 @@ func TestReplicasInTheTable(t *testing.T) {
 	} {
 		d := *test.device.DeepCopy()
 		d.AllowMultipleAllocations, d.Capacity["shares"] = new(true), resourceapi.DeviceCapacity{Value: resource.MustParse("4")}
-		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: "1"}}
+		claim := &resourceapi.ResourceClaim{UID: "1"}
 		result := resourceapi.DeviceRequestAllocationResult{
 			Driver: testDriver, Pool: "node-a", Device: d.Name, ShareID: &claim.UID,
 			ConsumedCapacity: map[resourceapi.QualifiedName]resource.Quantity{"shares": resource.MustParse(test.shares)},

@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"apportion.dev/apportion/pkg/ownership"
@@ -52,7 +51,7 @@ func partitionDevice(name, parent, profile, memory string) resourceapi.Device {
 
 func sliceOf(node string, devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	return &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: node},
+		Name: node,
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: testDriver, NodeName: &node, Devices: devices,
 			Pool: resourceapi.ResourcePool{Name: node, Generation: 1, ResourceSliceCount: 1},

@@ -33,7 +33,7 @@ func full() ownership.Snapshot {
 		Containers: []ownership.Container{{Name: "init", Kind: ownership.Sidecar, ID: "id", Started: true}, {Name: "main", Kind: ownership.RegularContainer}},
 	}, ownership.Consumer{Namespace: "ns", Name: "pod-2", UID: "p2", State: ownership.Gone})
 	share.Device.Type, share.Device.UUID, share.Device.ParentUUID = "mig", "MIG-1", "GPU-1"
-	share.Device.Profile, share.Device.GPUInstanceID, share.Device.ShareID, share.Device.Fraction = "1g.10gb", ptr.To(0), "s", 0.0625
+	share.Device.Profile, share.Device.GPUInstanceID, share.Device.ShareID, share.Device.Fraction = "1g.10gb", new(0), "s", 0.0625
 	share.AdminAccess, share.Consumed, share.MemoryLimitBytes = true, map[string]string{"memory": "5Gi", "shares": "1"}, ptr.To[int64](5<<30)
 	share.Since = noon.Add(-time.Hour)
 	return ownership.Snapshot{

@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
@@ -65,7 +64,7 @@ func (t bruteType) object() *allocator.InstanceType {
 }
 
 func (c bruteClaim) object() *resourceapi.ResourceClaim {
-	o := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: c.name, UID: types.UID(c.name)}}
+	o := &resourceapi.ResourceClaim{Namespace: "default", Name: c.name, UID: types.UID(c.name)}
 	for i, r := range c.requests {
 		var change []func(*resourceapi.ExactDeviceRequest)
 		if r.model != "" {

@@ -7,19 +7,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
 
 // exampleClass selects every device.
-var exampleClass = &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "gpu"}}
+var exampleClass = &resourceapi.DeviceClass{Name: "gpu"}
 
 // exampleClaim asks for a number of devices.
 func exampleClaim(count int64) *resourceapi.ResourceClaim {
 	return &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "train"},
+		Namespace: "default", Name: "train",
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{Requests: []resourceapi.DeviceRequest{{
 			Name: "gpus",
 			Exactly: &resourceapi.ExactDeviceRequest{
@@ -63,11 +61,11 @@ func ExampleAllocator_Allocate_existingNode() {
 	a, err := allocator.New(allocator.Options{
 		Classes: []*resourceapi.DeviceClass{exampleClass},
 		Slices: []*resourceapi.ResourceSlice{{
-			ObjectMeta: metav1.ObjectMeta{Name: "node-1-gpus"},
+			Name: "node-1-gpus",
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:   "gpu.example.com",
 				Pool:     resourceapi.ResourcePool{Name: "node-1", Generation: 1, ResourceSliceCount: 1},
-				NodeName: ptr.To("node-1"),
+				NodeName: new("node-1"),
 				Devices:  exampleDevices(4),
 			},
 		}},
@@ -75,7 +73,7 @@ func ExampleAllocator_Allocate_existingNode() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-1"}}
+	node := &corev1.Node{Name: "node-1"}
 	result, err := a.Allocate(context.Background(), allocator.Target{ID: "node-1", Node: node}, []*resourceapi.ResourceClaim{exampleClaim(2)})
 	if err != nil {
 		log.Fatal(err)

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -17,14 +16,14 @@ import (
 func TestAnEvaluationThatWasCutShortIsNoResult(t *testing.T) {
 	list := "[" + strings.Repeat("1,", 39) + "1]"
 	slow := list + ".all(a, " + list + ".all(b, " + list + ".all(c, a+b+c > 0)))"
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: "slow"}}
+	claim := &resourceapi.ResourceClaim{Name: "slow"}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: rigClass, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1,
 		Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: slow}}},
 	}}}
 	claims := []*resourceapi.ResourceClaim{claim}
 	a := newInputs().slices(rigSlice("node", rigOnNode("node"), rigModel("gpu-0", "a"), rigModel("gpu-1", "b"))).new(t)
-	on := allocator.Target{ID: "node", Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node"}}}
+	on := allocator.Target{ID: "node", Node: &corev1.Node{Name: "node"}}
 	// Deadlines come before, during and after the evaluations.
 	for deadline := 100 * time.Microsecond; ; deadline *= 2 {
 		ctx, cancel := context.WithTimeout(t.Context(), deadline)

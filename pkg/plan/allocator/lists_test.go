@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/dynamic-resource-allocation/structured"
 
@@ -40,7 +39,7 @@ func withLists(r *rand.Rand, node string) (*resourceapi.ResourceSlice, *resource
 		}
 		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: fmt.Sprint("d", i), Attributes: attributes})
 	}
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+	claim := &resourceapi.ResourceClaim{Name: "c"}
 	devices := &claim.Spec.Devices
 	for i := range 1 + r.IntN(3) {
 		devices.Requests = append(devices.Requests, resourceapi.DeviceRequest{Name: fmt.Sprint("r", i), Exactly: &resourceapi.ExactDeviceRequest{
@@ -62,7 +61,7 @@ func withLists(r *rand.Rand, node string) (*resourceapi.ResourceSlice, *resource
 }
 
 func TestConstraintsOnListsGiveWhatKubeSchedulerGives(t *testing.T) {
-	node, class := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "any"}}
+	node, class := &corev1.Node{Name: "a"}, &resourceapi.DeviceClass{Name: "any"}
 	selectors, cache, allocated := cel.NewCache(10, cel.Features{EnableConsumableCapacity: true, EnableListTypeAttributes: true}), allocator.NewCache(), 0
 	for seed := range uint64(1500) {
 		slice, claim := withLists(rand.New(rand.NewPCG(seed, 0)), node.Name)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -17,11 +16,11 @@ func TestHeldDevicesOfTemplatesAreNotGivenOut(t *testing.T) {
 		return &allocator.InstanceType{Name: name, Templates: []allocator.Template{{Driver: "example.com", Slices: []allocator.TemplateSlice{{Devices: devices}}, Held: held}}}
 	}
 	first, second := allocator.HeldDevice{Name: "first"}, allocator.HeldDevice{Name: "second"}
-	a, err := allocator.New(allocator.Options{Classes: []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: "any"}}}})
+	a, err := allocator.New(allocator.Options{Classes: []*resourceapi.DeviceClass{{Name: "any"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+	wanted := &resourceapi.ResourceClaim{Name: "c"}
 	wanted.Spec.Devices.Requests = []resourceapi.DeviceRequest{
 		{Name: "r", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "any", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1}},
 	}

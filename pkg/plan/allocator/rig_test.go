@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -30,7 +29,7 @@ type inputs struct {
 }
 
 func newInputs() *inputs {
-	return &inputs{Options: allocator.Options{Classes: []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: rigClass}}}}}
+	return &inputs{Classes: []*resourceapi.DeviceClass{{Name: rigClass}}}
 }
 
 func (r *inputs) slices(s ...*resourceapi.ResourceSlice) *inputs {
@@ -74,7 +73,7 @@ func rigModel(name, model string) resourceapi.Device {
 func rigShared(name, memory string) resourceapi.Device {
 	return resourceapi.Device{
 		Name:                     name,
-		AllowMultipleAllocations: ptr.To(true),
+		AllowMultipleAllocations: new(true),
 		Capacity:                 map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{rigMemory: {Value: resource.MustParse(memory)}},
 	}
 }
@@ -98,7 +97,7 @@ func rigCounters(set, memory string) resourceapi.CounterSet {
 // rigSlice is a pool of one slice. Place says where.
 func rigSlice(pool string, place func(*resourceapi.ResourceSliceSpec), devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	s := &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: pool + "-slice"},
+		Name: pool + "-slice",
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver:  rigDriver,
 			Pool:    resourceapi.ResourcePool{Name: pool, Generation: 1, ResourceSliceCount: 1},
@@ -109,7 +108,7 @@ func rigSlice(pool string, place func(*resourceapi.ResourceSliceSpec), devices .
 	return s
 }
 
-func rigEverywhere(s *resourceapi.ResourceSliceSpec) { s.AllNodes = ptr.To(true) }
+func rigEverywhere(s *resourceapi.ResourceSliceSpec) { s.AllNodes = new(true) }
 
 func rigOnNode(name string) func(*resourceapi.ResourceSliceSpec) {
 	return func(s *resourceapi.ResourceSliceSpec) { s.NodeName = &name }
@@ -139,7 +138,7 @@ func rigNamed(operator corev1.NodeSelectorOperator, name string) *corev1.NodeSel
 }
 
 func rigNode(name string, labels ...string) *corev1.Node {
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{}}}
+	n := &corev1.Node{Name: name, Labels: map[string]string{}}
 	for i := 0; i < len(labels); i += 2 {
 		n.Labels[labels[i]] = labels[i+1]
 	}
@@ -179,7 +178,7 @@ func rigClaim(name string, count int64, change ...func(*resourceapi.ExactDeviceR
 		c(exactly)
 	}
 	return &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)},
+		Namespace: "default", Name: name, UID: types.UID(name),
 		Spec: resourceapi.ResourceClaimSpec{Devices: resourceapi.DeviceClaim{
 			Requests: []resourceapi.DeviceRequest{{Name: "r", Exactly: exactly}},
 		}},
@@ -200,7 +199,7 @@ func rigWithMemory(amount string) func(*resourceapi.ExactDeviceRequest) {
 	}
 }
 
-func rigAdmin(e *resourceapi.ExactDeviceRequest) { e.AdminAccess = ptr.To(true) }
+func rigAdmin(e *resourceapi.ExactDeviceRequest) { e.AdminAccess = new(true) }
 
 // rigAllocated is the claim with devices "pool/device" or, with an amount of memory as
 // share, "pool/device=10Gi".
@@ -211,7 +210,7 @@ func rigAllocated(claim *resourceapi.ResourceClaim, selector *corev1.NodeSelecto
 		pool, device, _ := strings.Cut(text, "/")
 		result := resourceapi.DeviceRequestAllocationResult{Request: "r", Driver: rigDriver, Pool: pool, Device: device}
 		if share {
-			result.ShareID = ptr.To(types.UID(fmt.Sprintf("%s-%d", claim.Name, i)))
+			result.ShareID = new(types.UID(fmt.Sprintf("%s-%d", claim.Name, i)))
 			result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{rigMemory: resource.MustParse(memory)}
 		}
 		claim.Status.Allocation.Devices.Results = append(claim.Status.Allocation.Devices.Results, result)

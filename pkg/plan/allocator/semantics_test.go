@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
 	"k8s.io/utils/ptr"
@@ -60,7 +59,7 @@ func consuming(memory string) func(*resourceapi.Device) {
 	}
 }
 
-func shareable(device *resourceapi.Device) { device.AllowMultipleAllocations = ptr.To(true) }
+func shareable(device *resourceapi.Device) { device.AllowMultipleAllocations = new(true) }
 
 // instanceType publishes devices of the driver gpu.example.com.
 func instanceType(name string, devices ...resourceapi.Device) *allocator.InstanceType {
@@ -71,7 +70,7 @@ func instanceType(name string, devices ...resourceapi.Device) *allocator.Instanc
 
 // request makes a claim of one request for count devices.
 func request(name string, count int64, edits ...func(*resourceapi.DeviceClaim)) *resourceapi.ResourceClaim {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}}
+	claim := &resourceapi.ResourceClaim{Namespace: "default", Name: name, UID: types.UID(name)}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: "gpu", Exactly: &resourceapi.ExactDeviceRequest{
 		DeviceClassName: "any", AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: count,
 	}}}
@@ -96,7 +95,7 @@ func selecting(expression string) func(*resourceapi.DeviceClaim) {
 }
 
 func asAdmin(devices *resourceapi.DeviceClaim) {
-	devices.Requests[0].Exactly.AdminAccess = ptr.To(true)
+	devices.Requests[0].Exactly.AdminAccess = new(true)
 }
 
 func all(devices *resourceapi.DeviceClaim) {
@@ -113,7 +112,7 @@ type rig struct {
 func newRig(t *testing.T, options allocator.Options) rig {
 	t.Helper()
 	if options.Classes == nil {
-		options.Classes = []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: "any"}}}
+		options.Classes = []*resourceapi.DeviceClass{{Name: "any"}}
 	}
 	a, err := allocator.New(options)
 	if err != nil {
@@ -276,7 +275,7 @@ func TestDistinctAttribute(t *testing.T) {
 // driver name alone, "fabric.example.com" would come before "gpu.example.com".
 func TestDevicesWithBindingConditionsComeLast(t *testing.T) {
 	fabric := allocator.Template{Driver: "fabric.example.com", Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{
-		{Name: "f0", BindsToNode: ptr.To(true), BindingConditions: []string{"example.com/attached"}, BindingFailureConditions: []string{"example.com/failed"}},
+		{Name: "f0", BindsToNode: new(true), BindingConditions: []string{"example.com/attached"}, BindingFailureConditions: []string{"example.com/failed"}},
 	}}}}
 	local := allocator.Template{Driver: gpuDriver, Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{gpu("g0")}}}}
 	both := &allocator.InstanceType{Name: "both", Templates: []allocator.Template{fabric, local}}
@@ -289,7 +288,7 @@ func TestDevicesWithBindingConditionsComeLast(t *testing.T) {
 // slice is one of count slices of a pool, for one node or, if node is empty, for all.
 func slice(pool, node string, count int64, devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	s := &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: "slice-of-" + pool},
+		Name: "slice-of-" + pool,
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: gpuDriver, Pool: resourceapi.ResourcePool{Name: pool, Generation: 1, ResourceSliceCount: count}, Devices: devices,
 		},
@@ -297,15 +296,15 @@ func slice(pool, node string, count int64, devices ...resourceapi.Device) *resou
 	if node != "" {
 		s.Spec.NodeName = &node
 	} else {
-		s.Spec.AllNodes = ptr.To(true)
+		s.Spec.AllNodes = new(true)
 	}
 	return s
 }
 
 func TestAllDevicesBesideAnotherNodesIncompletePool(t *testing.T) {
 	pair := instanceType("pair", gpu("g0"), gpu("g1"))
-	mine := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "mine"}}
-	other := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "other"}}
+	mine := &corev1.Node{Name: "mine"}
+	other := &corev1.Node{Name: "other"}
 	r := newRig(t, allocator.Options{Slices: []*resourceapi.ResourceSlice{
 		slice("mine", "mine", 1, gpu("m0"), gpu("m1"), gpu("m2")),
 		slice("other", "other", 2, gpu("o0")),
@@ -356,7 +355,7 @@ func TestASearchThatExhaustedTheBudgetIsNotRepeated(t *testing.T) {
 		}
 		return claims(claim)
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "starting"}}
+	node := &corev1.Node{Name: "starting"}
 
 	for _, step := range []struct {
 		name              string
@@ -393,8 +392,8 @@ func puzzle() []resourceapi.Device {
 		for column := range int64(8) {
 			devices = append(devices, gpu(fmt.Sprintf("g%d%d", row, column), func(device *resourceapi.Device) {
 				device.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
-					"column": {IntValue: ptr.To(column)}, "row": {IntValue: ptr.To(row)},
-					"up": {IntValue: ptr.To(row + column)}, "down": {IntValue: ptr.To(row - column)},
+					"column": {IntValue: new(column)}, "row": {IntValue: new(row)},
+					"up": {IntValue: new(row + column)}, "down": {IntValue: new(row - column)},
 				}
 			}))
 		}
@@ -405,7 +404,7 @@ func puzzle() []resourceapi.Device {
 func puzzleConstraints() []resourceapi.DeviceConstraint {
 	var constraints []resourceapi.DeviceConstraint
 	for _, name := range []resourceapi.FullyQualifiedName{"column", "row", "up", "down"} {
-		constraints = append(constraints, resourceapi.DeviceConstraint{DistinctAttribute: ptr.To(gpuDriver + "/" + name), Requests: []string{"gpu/puzzle"}})
+		constraints = append(constraints, resourceapi.DeviceConstraint{DistinctAttribute: new(gpuDriver + "/" + name), Requests: []string{"gpu/puzzle"}})
 	}
 	return constraints
 }

@@ -88,7 +88,7 @@ func (s *stock) add(devices []resourceapi.Device, sets []resourceapi.CounterSet)
 	}
 	for _, set := range sets {
 		for name, counter := range set.Counters {
-			s.counters[[2]string{set.Name, name}] = ptr.To(counter.Value.DeepCopy())
+			s.counters[[2]string{set.Name, name}] = new(counter.Value.DeepCopy())
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -34,7 +33,7 @@ func VolumeClaims(in *simulate.Input) (warnings []string) {
 				continue
 			}
 			name := types.NamespacedName{Namespace: pod.Namespace, Name: volume.PersistentVolumeClaim.ClaimName}
-			standIn := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name}}
+			standIn := &corev1.PersistentVolumeClaim{Namespace: name.Namespace, Name: name.Name}
 			switch i, exists := claims[name]; {
 			case !exists:
 				claims[name] = len(in.VolumeClaims)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/allocator/gate"
@@ -23,7 +22,7 @@ func TestANodeIsReadyInEitherOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node"}}
+	node := &corev1.Node{Name: "node"}
 	for _, promisedFirst := range []bool{false, true} {
 		templates, err := catalog.Templates(instanceType, catalog.Policy{Devices: devicemodel.Policy{WholeGPUsFirst: promisedFirst}})
 		if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -25,11 +24,9 @@ func Objects(instanceType string, t allocator.Template) ([]*resourceapi.Resource
 	var objects []*resourceapi.ResourceSlice
 	for i, slice := range t.Slices {
 		objects = append(objects, &resourceapi.ResourceSlice{
-			TypeMeta: metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice"},
-			ObjectMeta: metav1.ObjectMeta{
-				Name:   fmt.Sprintf("%s-%s-%d", objectName(instanceType), t.Driver, i),
-				Labels: map[string]string{corev1.LabelInstanceTypeStable: instanceType},
-			},
+			APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceSlice",
+			Name:   fmt.Sprintf("%s-%s-%d", objectName(instanceType), t.Driver, i),
+			Labels: map[string]string{corev1.LabelInstanceTypeStable: instanceType},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver:         t.Driver,
 				Pool:           resourceapi.ResourcePool{Name: t.Pool, Generation: 1, ResourceSliceCount: int64(len(t.Slices))},

@@ -82,8 +82,8 @@ func policies() map[string]devicemodel.Policy {
 		"by product": {
 			Exclude: []string{"NVIDIA L4*"},
 			Products: []devicemodel.ProductPolicy{
-				{Product: "*h100*", SharingPolicy: devicemodel.SharingPolicy{Disabled: true}},
-				{Product: "*", SharingPolicy: devicemodel.SharingPolicy{MaxShares: 2}},
+				{Product: "*h100*", Disabled: true},
+				{Product: "*", MaxShares: 2},
 			},
 		},
 	}

@@ -65,7 +65,7 @@ func (n *node) readGPUs(pool []*resourceapi.ResourceSlice) {
 			name := deviceset.GPUOf(d.Name)
 			g := n.gpu(name)
 			if g == nil {
-				g = &gpu{GPU: GPU{Node: n.Name, Name: name}, node: n, counters: counters[name]}
+				g = &gpu{Node: n.Name, Name: name, node: n, counters: counters[name]}
 				n.gpus = append(n.gpus, g)
 			}
 			g.devices = append(g.devices, d)

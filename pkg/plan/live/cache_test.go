@@ -42,7 +42,7 @@ func h100Slices(t testing.TB, nodes int) []*resourceapi.ResourceSlice {
 		for i, slice := range ofOne {
 			spec := slice.Spec.DeepCopy()
 			spec.NodeName, spec.Pool.Name = &node, node
-			all = append(all, &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%02d", node, i), ResourceVersion: "7"}, Spec: *spec})
+			all = append(all, &resourceapi.ResourceSlice{Name: fmt.Sprintf("%s-%02d", node, i), ResourceVersion: "7", Spec: *spec})
 		}
 	}
 	return all
@@ -124,8 +124,8 @@ func TestSlicesAreCompressedOnceThereIsADictionary(t *testing.T) {
 
 func TestOnlyChangesThatMatterAreReported(t *testing.T) {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "p", Annotations: map[string]string{"note": "secret"}},
-		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Env: []corev1.EnvVar{{Name: "PASSWORD", Value: "secret"}}}}},
+		Namespace: "a", Name: "p", Annotations: map[string]string{"note": "secret"},
+		Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Env: []corev1.EnvVar{{Name: "PASSWORD", Value: "secret"}}}}},
 	}
 	withCache(t, []apiruntime.Object{pod.DeepCopy()}, func(t *testing.T, client *fake.Clientset, c *Cache, changes func() []string) {
 		if got := objectsOf(t, c, Unplaced).Pods; len(got) != 1 || strings.Contains(got[0].String(), "secret") {

@@ -14,7 +14,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/noderules"
 	"apportion.dev/apportion/pkg/plan/plantest"
@@ -106,7 +105,7 @@ func TestTheCacheKeepsWhichNamespacesMayUseClaims(t *testing.T) {
 		cluster.AddNode(plantest.Node{Name: "a", Product: plantest.L4, GPUs: 1})
 		cluster.AddPod(plantest.Pod{Name: "web", Wants: plantest.Share("1Gi")})
 		in := cluster.Input()
-		in.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "default"}}}
+		in.Namespaces = []*corev1.Namespace{{Name: "default"}}
 		class := slices.IndexFunc(in.Classes, func(c *resourceapi.DeviceClass) bool { return c.Name == plantest.Driver })
 		in.Classes[class].Annotations = map[string]string{"apportion.dev/claim-namespaces": "labeled", "apportion.dev/release-namespace": own}
 		in.Classes = pruned(in.Classes)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestTheTaintRulesOfKubernetes136AreListedAndWatched(t *testing.T) {
-	rule := &v1beta2.DeviceTaintRule{ObjectMeta: metav1.ObjectMeta{Name: "repair"}}
+	rule := &v1beta2.DeviceTaintRule{Name: "repair"}
 	rule.Spec.DeviceSelector = &v1beta2.DeviceTaintSelector{Pool: new("a"), Device: new("gpu-0")}
 	rule.Spec.Taint = v1beta2.DeviceTaint{Key: "k", Value: "v", Effect: v1beta2.DeviceTaintEffectNoSchedule}
 	client := fake.NewClientset(rule)

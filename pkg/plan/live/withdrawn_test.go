@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 
@@ -19,7 +18,7 @@ func TestTheCacheKeepsWhatANodeSaysOfItsGPUs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects := []runtime.Object{&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "full", Annotations: map[string]string{cordon.Annotation: "{}"}}}}
+	objects := []runtime.Object{&corev1.Node{Name: "full", Annotations: map[string]string{cordon.Annotation: "{}"}}}
 	var way busynodes.Way
 	for _, slice := range way.Objects("full", way.Slices(gpus, slices.Repeat([]busynodes.Use{{Whole: true}}, busynodes.GPUs))) {
 		objects = append(objects, slice)

@@ -50,7 +50,7 @@ var Cases = map[string]func(*Case){
 	},
 	"volumeLimits": func(c *Case) {
 		full := storagev1.CSINodeDriver{Name: c.mountDisk().Provisioner, Allocatable: &storagev1.VolumeNodeResources{Count: new(int32(0))}}
-		c.CSINodes = []*storagev1.CSINode{{ObjectMeta: metav1.ObjectMeta{Name: c.Node.Name}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{full}}}}
+		c.CSINodes = []*storagev1.CSINode{{Name: c.Node.Name, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{full}}}}
 	},
 	"declaredFeatures": func(c *Case) {
 		c.Node.Status.DeclaredFeatures = []string{"UserNamespacesHostNetworkSupport"}
@@ -62,7 +62,7 @@ var Cases = map[string]func(*Case){
 
 // New returns the case of a rule. Pod is planned first, so that Plain would inherit its refusal.
 func New(rule string) *Case {
-	c := &Case{Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node"}}}
+	c := &Case{Node: &corev1.Node{Name: "node"}}
 	c.Node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}
 	c.Nodes = []*corev1.Node{c.Node}
 	c.Pod = c.addPod("a-refused")
@@ -73,7 +73,7 @@ func New(rule string) *Case {
 }
 
 func (c *Case) addPod(name string) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}, Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "work"}}}}
+	pod := &corev1.Pod{Namespace: "default", Name: name, UID: types.UID(name), Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "work"}}}}
 	c.Pods = append(c.Pods, pod)
 	return pod
 }
@@ -90,8 +90,8 @@ func (c *Case) takePort() {
 }
 
 func (c *Case) mountDisk() *storagev1.StorageClass {
-	c.StorageClasses = []*storagev1.StorageClass{{ObjectMeta: metav1.ObjectMeta{Name: "disk"}, Provisioner: "disk.example.com"}}
+	c.StorageClasses = []*storagev1.StorageClass{{Name: "disk", Provisioner: "disk.example.com"}}
 	claim := &corev1.PersistentVolumeClaimTemplate{Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("disk")}}
-	c.Pod.Spec.Volumes = []corev1.Volume{{Name: "disk", VolumeSource: corev1.VolumeSource{Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: claim}}}}
+	c.Pod.Spec.Volumes = []corev1.Volume{{Name: "disk", Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: claim}}}
 	return c.StorageClasses[0]
 }

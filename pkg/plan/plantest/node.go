@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/gpu/inventory"
@@ -174,8 +173,8 @@ func (c *Cluster) slices(n *node) []*resourceapi.ResourceSlice {
 	published := make([]*resourceapi.ResourceSlice, len(contents))
 	for i, content := range contents {
 		published[i] = &resourceapi.ResourceSlice{
-			TypeMeta:   typeMeta(resourceapi.SchemeGroupVersion.String(), "ResourceSlice"),
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%05x-%s-%s", i, Driver, n.object.Name), Annotations: content.Annotations},
+			TypeMeta: typeMeta(resourceapi.SchemeGroupVersion.String(), "ResourceSlice"),
+			Name:     fmt.Sprintf("%05x-%s-%s", i, Driver, n.object.Name), Annotations: content.Annotations,
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: Driver, NodeName: &n.object.Name, SharedCounters: content.SharedCounters, Devices: content.Devices,
 				Pool: resourceapi.ResourcePool{Name: n.object.Name, Generation: 1, ResourceSliceCount: int64(len(contents))},

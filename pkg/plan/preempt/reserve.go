@@ -3,6 +3,7 @@ package preempt
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -63,11 +64,12 @@ func (pl *plan) hold(q question, found *choice) {
 
 // pretend says what would be done: once for each node and set of victims.
 func (pl *plan) pretend(pod *corev1.Pod, found *choice) {
-	topic := found.Node
+	var topic strings.Builder
+	topic.WriteString(found.Node)
 	for _, victim := range found.victims {
-		topic += " " + string(victim.UID)
+		topic.WriteString(" " + string(victim.UID))
 	}
-	if !pl.once(topic, wouldPreempt(pod, found.Node, found.victims)) {
+	if !pl.once(topic.String(), wouldPreempt(pod, found.Node, found.victims)) {
 		return
 	}
 	pl.tell.WouldEvict += len(found.victims)

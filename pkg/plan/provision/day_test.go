@@ -68,7 +68,7 @@ func newSite(t *testing.T) *site {
 // pod adds a pod with a new UID. Its owner is a kind and a name, or nothing.
 func (c *site) pod(namespace, name string, milliCPU int, owner ...string) *corev1.Pod {
 	c.made++
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(fmt.Sprintf("uid-%05d", c.made))}}
+	pod := &corev1.Pod{Namespace: namespace, Name: name, UID: types.UID(fmt.Sprintf("uid-%05d", c.made))}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "c", ResourceClaimTemplateName: new("one")}}
 	pod.Spec.Containers = []corev1.Container{{Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{"cpu": *resource.NewMilliQuantity(int64(milliCPU), resource.DecimalSI)}}}}
 	pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable}}
@@ -112,7 +112,7 @@ func (c *site) karpenter() {
 }
 
 func (c *site) boot(claim *karpenterv1.NodeClaim) {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: claim.Name}, Spec: corev1.NodeSpec{ProviderID: claim.Name, Taints: slices.Concat(claim.Spec.Taints, claim.Spec.StartupTaints)}}
+	node := &corev1.Node{Name: claim.Name, Spec: corev1.NodeSpec{ProviderID: claim.Name, Taints: slices.Concat(claim.Spec.Taints, claim.Spec.StartupTaints)}}
 	node.Status.Allocatable = corev1.ResourceList{"cpu": resource.MustParse("4"), "pods": resource.MustParse("9")}
 	slice := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
 		Driver: "d", NodeName: &node.Name, Pool: resourceapi.ResourcePool{Name: node.Name, ResourceSliceCount: 1}, Devices: []resourceapi.Device{{Name: "g0"}, {Name: "g1"}},

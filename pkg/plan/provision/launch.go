@@ -133,7 +133,7 @@ func (p *Provisioner) observe(at look) (steps []Step) {
 		}
 		listed[claim.Name] = claim
 		if p.reserved[claim.Name] == nil {
-			p.reserved[claim.Name] = &launch{launchRecord: launchRecord{Name: claim.Name, Since: at.Now, Launched: claim.Is(karpenterv1.Launched)}}
+			p.reserved[claim.Name] = &launch{Name: claim.Name, Since: at.Now, Launched: claim.Is(karpenterv1.Launched)}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.reserved)) {

@@ -52,14 +52,12 @@ func (r *round) nameOf(planned *simulate.NodeClaim, pods []*corev1.Pod) string {
 func nodeClaim(name string, pool *poolView, planned *simulate.NodeClaim, pods []*corev1.Pod) *karpenterv1.NodeClaim {
 	template, version := pool.Spec.Template, karpenterv1.GroupVersion.String()
 	claim := &karpenterv1.NodeClaim{
-		TypeMeta: metav1.TypeMeta{APIVersion: version, Kind: "NodeClaim"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name:            name,
-			Labels:          labels.Merge(template.Labels, labels.Set{karpenterv1.NodePoolLabel: pool.Name, OwnLabel: "true", ReservedLabel: "true"}),
-			Annotations:     labels.Merge(template.Annotations, labels.Set{PodsAnnotation: uids(pods), simulate.DoNotDisrupt: "true"}),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: version, Kind: "NodePool", Name: pool.Name, UID: pool.UID}},
-		},
-		Spec: template.Spec,
+		APIVersion: version, Kind: "NodeClaim",
+		Name:            name,
+		Labels:          labels.Merge(template.Labels, labels.Set{karpenterv1.NodePoolLabel: pool.Name, OwnLabel: "true", ReservedLabel: "true"}),
+		Annotations:     labels.Merge(template.Annotations, labels.Set{PodsAnnotation: uids(pods), simulate.DoNotDisrupt: "true"}),
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: version, Kind: "NodePool", Name: pool.Name, UID: pool.UID}},
+		Spec:            template.Spec,
 	}
 	if template.Annotations[simulate.DoNotDisrupt] == "true" {
 		claim.Annotations[KeepAnnotation] = "true"

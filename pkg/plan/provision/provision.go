@@ -185,7 +185,7 @@ func (p *Provisioner) Done(step Step) {
 	switch {
 	case step.Create != nil:
 		// Karpenter may delete it before it is ever listed.
-		l := &launch{launchRecord: launchRecord{Name: step.Create.Name, Since: p.now}}
+		l := &launch{Name: step.Create.Name, Since: p.now}
 		l.see(p.now, step.Create)
 		l.expect(step.pods)
 		p.reserved[l.Name] = l

@@ -51,7 +51,7 @@ func (k offeringKey) stored() storedOffering {
 // Record returns the pauses and the launches under way as JSON of at most a MiB. The caller stores
 // it whenever it changes, before it takes steps, where nobody else can write it.
 func (p *Provisioner) Record() ([]byte, error) {
-	r := record{Header: stored.Header{Version: recordVersion}}
+	r := record{Version: recordVersion}
 	for key, pause := range p.pauses.offerings {
 		r.Offerings = append(r.Offerings, offeringPause{key.stored(), pause})
 	}

@@ -51,7 +51,7 @@ func TestTheRecordFitsInAConfigMap(t *testing.T) {
 	p, now := New(Options{}), time.Date(2026, 7, 1, 12, 0, 0, 123456789, time.FixedZone("", 3600))
 	label := func(i int) string { return fmt.Sprintf("%063d", i) }
 	for i := range 2000 {
-		l := &launch{launchRecord: launchRecord{Name: label(i), Since: now, Launched: true, Ready: true, Used: true, Failed: true}}
+		l := &launch{Name: label(i), Since: now, Launched: true, Ready: true, Used: true, Failed: true}
 		l.Offering = storedOffering{label(i), label(i), label(i), "on-demand"}
 		for j := range 5 {
 			l.Pods = append(l.Pods, identity{label(i), types.UID(strings.Repeat("u", 36)), shortHash([]byte{byte(j)}), shortHash(nil)})
@@ -70,7 +70,7 @@ func TestTheRecordFitsInAConfigMap(t *testing.T) {
 func TestOneNamespaceCannotPushOthersOutOfTheRecord(t *testing.T) {
 	p := New(Options{})
 	fail := func(id identity) {
-		p.pauses.failed(noon, &launch{launchRecord: launchRecord{Since: noon}}, id, refusedNode, nil)
+		p.pauses.failed(noon, &launch{Since: noon}, id, refusedNode, nil)
 	}
 	fail(identity{Namespace: "team", Pod: "pod"})
 	for i := range 2000 {

@@ -22,7 +22,7 @@ func TestWhoIsEvictedForWhom(t *testing.T) {
 			name := metav1.ObjectMeta{Namespace: "default", Name: "disk"}
 			in.StorageClasses = []*storagev1.StorageClass{{ObjectMeta: name, Provisioner: provisioner, VolumeBindingMode: new(storagev1.VolumeBindingWaitForFirstConsumer)}}
 			in.VolumeClaims = []*corev1.PersistentVolumeClaim{{ObjectMeta: name, Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: &name.Name}}}
-			podNamed(in, "urgent").Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name.Name}}}}
+			podNamed(in, "urgent").Spec.Volumes = []corev1.Volume{{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name.Name}}}
 		}
 	}
 

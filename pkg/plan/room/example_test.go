@@ -21,14 +21,14 @@ func Example() {
 	}
 	in := &simulate.Input{}
 	for _, name := range []string{"node-a", "node-b"} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NodeStatus{Allocatable: gpus(2)}}
+		node := &corev1.Node{Name: name, Status: corev1.NodeStatus{Allocatable: gpus(2)}}
 		node.Status.Allocatable[corev1.ResourcePods] = resource.MustParse("110")
 		in.Nodes = append(in.Nodes, node)
 	}
 	pod := func(name, node string, priority int32, count int64) *corev1.Pod {
 		return &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name), OwnerReferences: []metav1.OwnerReference{{Kind: "ReplicaSet", Controller: new(true)}}},
-			Spec:       corev1.PodSpec{NodeName: node, Priority: &priority, Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{Requests: gpus(count)}}}},
+			Name: name, UID: types.UID(name), OwnerReferences: []metav1.OwnerReference{{Kind: "ReplicaSet", Controller: new(true)}},
+			Spec: corev1.PodSpec{NodeName: node, Priority: &priority, Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{Requests: gpus(count)}}}},
 		}
 	}
 	in.Pods = []*corev1.Pod{pod("serve", "node-a", 10, 1), pod("notebook", "node-b", 0, 1)}

@@ -79,13 +79,13 @@ func (s *Search) familyOf(ctx context.Context, pod *corev1.Pod) (_ *family, err 
 
 // podRequestsOn returns what a family wants of a node's devices. The error is the context's.
 func (s *Search) podRequestsOn(ctx context.Context, f *family, node *corev1.Node) (*ledger.PodRequests, error) {
-	var served string
+	var served strings.Builder
 	for _, name := range f.resources {
 		if amount := node.Status.Allocatable[name]; !amount.IsZero() {
-			served += string(name) + " "
+			served.WriteString(string(name) + " ")
 		}
 	}
-	if known := f.podRequests[served]; known != nil {
+	if known := f.podRequests[served.String()]; known != nil {
 		return known, nil
 	}
 	podRequests, err := s.reader.PodRequests(ctx, s.trial.Wants(f.pod, node))
@@ -95,7 +95,7 @@ func (s *Search) podRequestsOn(ctx context.Context, f *family, node *corev1.Node
 	if err != nil {
 		f.problem, podRequests = err.Error(), &ledger.PodRequests{}
 	}
-	f.podRequests[served] = podRequests
+	f.podRequests[served.String()] = podRequests
 	return podRequests, nil
 }
 

@@ -28,7 +28,7 @@ var now = metav1.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
 // newInput has one class for all devices.
 func newInput(its ...*simulate.InstanceType) *simulate.Input {
 	return &simulate.Input{
-		Classes:       []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: "gpu"}}},
+		Classes:       []*resourceapi.DeviceClass{{Name: "gpu"}},
 		InstanceTypes: its,
 	}
 }
@@ -141,14 +141,14 @@ func profile(name string) string {
 
 // addTemplate adds a ResourceClaimTemplate.
 func addTemplate(in *simulate.Input, name string, requests ...resourceapi.DeviceRequest) {
-	template := &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}
+	template := &resourceapi.ResourceClaimTemplate{Namespace: "default", Name: name}
 	template.Spec.Spec.Devices.Requests = requests
 	in.ClaimTemplates = append(in.ClaimTemplates, template)
 }
 
 // addClaim adds a ResourceClaim.
 func addClaim(in *simulate.Input, name string, requests ...resourceapi.DeviceRequest) *resourceapi.ResourceClaim {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID("claim/" + name)}}
+	claim := &resourceapi.ResourceClaim{Namespace: "default", Name: name, UID: types.UID("claim/" + name)}
 	claim.Spec.Devices.Requests = requests
 	in.Claims = append(in.Claims, claim)
 	return claim
@@ -156,7 +156,7 @@ func addClaim(in *simulate.Input, name string, requests ...resourceapi.DeviceReq
 
 // addPod adds a pending pod with claims: "template:name", or "claim:name".
 func addPod(in *simulate.Input, name string, claims ...string) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID("pod/" + name)}}
+	pod := &corev1.Pod{Namespace: "default", Name: name, UID: types.UID("pod/" + name)}
 	pod.Status.Phase = corev1.PodPending
 	pod.Spec.Containers = []corev1.Container{{Name: "main"}}
 	for i, claim := range claims {
@@ -180,7 +180,7 @@ func requests(pod *corev1.Pod, cpu string) *corev1.Pod {
 
 // addNode adds a node with devices.
 func addNode(in *simulate.Input, name, cpu string, devices ...resourceapi.Device) *corev1.Node {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}}
+	node := &corev1.Node{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}
 	node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}
 	if cpu != "" {
 		node.Status.Allocatable[corev1.ResourceCPU] = resource.MustParse(cpu)
@@ -196,7 +196,7 @@ func addNode(in *simulate.Input, name, cpu string, devices ...resourceapi.Device
 
 func poolSlice(name, pool string, devices ...resourceapi.Device) *resourceapi.ResourceSlice {
 	return &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: driver, Devices: devices, Pool: resourceapi.ResourcePool{Name: pool, Generation: 1, ResourceSliceCount: 1},
 		},

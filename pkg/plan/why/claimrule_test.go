@@ -42,7 +42,7 @@ func TestNothingIsPlannedForClaimsThatANamespaceMayNotUse(t *testing.T) {
 		c.AddPod(holder)
 		c.AddPod(urgent)
 		in := c.Input()
-		in.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: test.namespace, Labels: map[string]string{"apportion.dev/allow-claims": test.label}}}}
+		in.Namespaces = []*corev1.Namespace{{Name: test.namespace, Labels: map[string]string{"apportion.dev/allow-claims": test.label}}}
 		for _, class := range in.Classes {
 			if class.Name == driver {
 				metav1.SetMetaDataAnnotation(&class.ObjectMeta, "apportion.dev/claim-namespaces", test.choice)
@@ -95,7 +95,7 @@ func TestWhatTheSchedulerHasDoneDecidesAboutAClaim(t *testing.T) {
 		c := newCluster(t)
 		c.node("a", l4, "free")
 		c.asks(whole(1))
-		c.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "ml"}}}
+		c.Namespaces = []*corev1.Namespace{{Name: "ml"}}
 		for _, class := range c.Classes {
 			if class.Name == driver {
 				metav1.SetMetaDataAnnotation(&class.ObjectMeta, "apportion.dev/claim-namespaces", "labeled")
@@ -129,7 +129,7 @@ func TestAMemberReadsTheWholeRefusalOfClaims(t *testing.T) {
 	message := forbidden + needsLabel
 	c.urgent.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: message}}
 	c.urgent.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "other", ResourceClaimTemplateName: new("share")}}
-	events := []*corev1.Event{{ObjectMeta: metav1.ObjectMeta{Namespace: "ml"}, Reason: "FailedResourceClaimCreation", Message: message}}
+	events := []*corev1.Event{{Namespace: "ml", Reason: "FailedResourceClaimCreation", Message: message}}
 
 	answer, err := why.InNamespace(&why.Namespace{Input: c.Input, Driver: driver, Events: events}, c.urgent)
 	if err != nil {

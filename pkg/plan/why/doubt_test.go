@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/why"
@@ -19,8 +18,8 @@ func TestAPodWithRoomThatIsNotBoundHearsKubeScheduler(t *testing.T) {
 	in := c.Input()
 	in.Pods[0].Status.Conditions[0].Message = "running PreBind plugin: exceeded quota"
 	in.Quotas = []*corev1.ResourceQuota{{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "q"},
-		Status:     corev1.ResourceQuotaStatus{Hard: corev1.ResourceList{"gpu.apportion.dev.deviceclass.resource.k8s.io/devices": resource.MustParse("1")}},
+		Namespace: "default", Name: "q",
+		Status: corev1.ResourceQuotaStatus{Hard: corev1.ResourceList{"gpu.apportion.dev.deviceclass.resource.k8s.io/devices": resource.MustParse("1")}},
 	}}
 	_, answer, err := why.Explain(t.Context(), in, why.Options{}, in.Pods[0])
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 
 // protect gives all pods of namespace lab a budget that allows no disruption.
 func (c *cluster) protect() {
-	budget := &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: "lab", Name: "secret-budget"}}
+	budget := &policyv1.PodDisruptionBudget{Namespace: "lab", Name: "secret-budget"}
 	budget.Spec.Selector = &metav1.LabelSelector{}
 	c.DisruptionBudgets = append(c.DisruptionBudgets, budget)
 }

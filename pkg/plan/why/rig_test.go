@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/gpu/devicemodel"
 	"apportion.dev/apportion/pkg/plan/catalog"
@@ -77,12 +76,12 @@ func (c *cluster) plainNode(name string) *corev1.Node { return c.node(name, l4, 
 
 // nics gives a node devices of another driver, and adds their class.
 func (c *cluster) nics(node string, count int) {
-	slice := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: node + "-nics"}}
+	slice := &resourceapi.ResourceSlice{Name: node + "-nics"}
 	slice.Spec = resourceapi.ResourceSliceSpec{Driver: "nic.example.com", NodeName: &node, Pool: resourceapi.ResourcePool{Name: node, ResourceSliceCount: 1}}
 	for i := range count {
 		slice.Spec.Devices = append(slice.Spec.Devices, resourceapi.Device{Name: fmt.Sprint("nic-", i)})
 	}
-	class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "nic"}}
+	class := &resourceapi.DeviceClass{Name: "nic"}
 	class.Spec.Selectors = selectors(`device.driver == "nic.example.com"`)
 	c.Slices, c.Classes = append(c.Slices, slice), append(c.Classes, class)
 }

@@ -93,17 +93,16 @@ func AddToScheme(scheme *runtime.Scheme) error {
 
 // Template is the ResourceClaimTemplate that the domain's pods name. It is deleted with the domain.
 func (d *Domain) Template() *resourceapi.ResourceClaimTemplate {
-	template := &resourceapi.ResourceClaimTemplate{ObjectMeta: metav1.ObjectMeta{
+	template := &resourceapi.ResourceClaimTemplate{
 		Namespace: d.Namespace, Name: d.Spec.Channel.ResourceClaimTemplate.Name,
-		OwnerReferences: []metav1.OwnerReference{{APIVersion: Kind.GroupVersion().String(), Kind: Kind.Kind, Name: d.Name, UID: d.UID, Controller: new(true)}},
-	}}
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: Kind.GroupVersion().String(), Kind: Kind.Kind, Name: d.Name, UID: d.UID, Controller: new(true)}}}
 	template.Spec.Spec.Devices = resourceapi.DeviceClaim{
 		Requests: []resourceapi.DeviceRequest{{Name: Request, Exactly: &resourceapi.ExactDeviceRequest{
 			DeviceClassName: Class, AllocationMode: resourceapi.DeviceAllocationModeExactCount, Count: 1,
 		}}},
-		Config: []resourceapi.DeviceClaimConfiguration{{DeviceConfiguration: resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{
+		Config: []resourceapi.DeviceClaimConfiguration{{Opaque: &resourceapi.OpaqueDeviceConfiguration{
 			Driver: Driver, Parameters: runtime.RawExtension{Raw: fmt.Appendf(nil, `{"domainUID":%q}`, d.UID)},
-		}}}},
+		}}},
 	}
 	return template
 }
@@ -144,7 +143,7 @@ func Device() resourceapi.Device {
 
 // DeviceClass is [Class] as the chart creates it.
 func DeviceClass() *resourceapi.DeviceClass {
-	return &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: Class}, Spec: resourceapi.DeviceClassSpec{
+	return &resourceapi.DeviceClass{Name: Class, Spec: resourceapi.DeviceClassSpec{
 		Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: `device.driver == "` + Driver + `"`}}},
 	}}
 }

@@ -57,7 +57,7 @@ func (in *Installation) Admit(pod *corev1.Pod, counts bool, stored Stored) (Admi
 // restoreTemplates returns the generated templates that a pod already names. A backup cannot restore them,
 // because their names are reserved.
 func (in *Installation) restoreTemplates(pod *corev1.Pod, counts bool, stored Stored) (Admitted, error) {
-	a := Admitted{Result: Result{Pod: pod}}
+	a := Admitted{Pod: pod}
 	generated := 0
 	for i, claim := range pod.Spec.ResourceClaims {
 		if !in.Generated(claim) {

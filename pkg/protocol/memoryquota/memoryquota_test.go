@@ -55,7 +55,7 @@ func fromLimit(t *testing.T, uid types.UID, limit string) *resourceapi.ResourceC
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: uid}, Spec: result.Template.Spec.Spec}
+	return &resourceapi.ResourceClaim{UID: uid, Spec: result.Template.Spec.Spec}
 }
 
 func at(version string, claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
@@ -224,7 +224,7 @@ func TestAMistakeNeverTurnsTheQuotaOff(t *testing.T) {
 	} {
 		n := &namespace{T: t, quota: quotaOf(t, test.hard, test.annotations)}
 		warnings := Warnings(installation(t), n.quota, "kubectl", func() (*corev1.Namespace, error) {
-			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{Label: test.label}}}, nil
+			return &corev1.Namespace{Labels: map[string]string{Label: test.label}}, nil
 		})
 		if !regexp.MustCompile(test.warning).MatchString(strings.Join(warnings, "\n")) {
 			t.Errorf("%+v: the warnings are %q", test, warnings)
@@ -282,7 +282,7 @@ func TestANewLimitNeedsTheNamespacesLabel(t *testing.T) {
 		{none, none, "", ""},
 	} {
 		got := Unlabeled(test.before, test.after, func() (*corev1.Namespace, error) {
-			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: map[string]string{Label: test.label}}}, nil
+			return &corev1.Namespace{Name: "team", Labels: map[string]string{Label: test.label}}, nil
 		})
 		if got != test.want {
 			t.Errorf("from %v to %v with the label %q: got %q", test.before.Spec.Hard, test.after.Spec.Hard, test.label, got)

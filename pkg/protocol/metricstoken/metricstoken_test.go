@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -73,7 +72,7 @@ func TestWhoGetsNamesAndWhoIsReported(t *testing.T) {
 }
 
 func TestOnlyAnEmptySecretGetsAToken(t *testing.T) {
-	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: "token", ResourceVersion: "1"}, Data: map[string][]byte{"token": []byte("mine")}}
+	secret := &corev1.Secret{Namespace: "system", Name: "token", ResourceVersion: "1", Data: map[string][]byte{"token": []byte("mine")}}
 	client, written := fake.NewClientset(secret), make(chan *corev1.Secret, 1)
 	client.PrependReactor("update", "secrets", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		update, _ := action.(clienttesting.UpdateAction)

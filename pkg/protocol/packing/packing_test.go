@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 )
 
@@ -28,7 +27,7 @@ func score(t *testing.T, need Need, labels map[string]string) int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return terms.Score(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: labels}})
+	return terms.Score(&corev1.Node{Labels: labels})
 }
 
 func TestOnlyARemainderThatSufficesScoresAndATighterNoLess(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -26,7 +25,7 @@ func write(t *testing.T, node *corev1.Node, r Record) *corev1.Node {
 }
 
 func TestOnePatchHasTheTaintTheRecordAndThePrecondition(t *testing.T) {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "7"}, Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: "other", Effect: "NoExecute"}}}}
+	node := &corev1.Node{ResourceVersion: "7", Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: "other", Effect: "NoExecute"}}}}
 	reserved := write(t, node, record)
 	for want, nodes := range map[string][2]*corev1.Node{
 		`{"metadata":{"annotations":{"apportion.dev/preemption":"{\"version\":1,\"pods\":[{\"namespace\":\"a\",\"name\":\"urgent\",\"uid\":\"u\",\"victims\":[\"v\"]}],` +
@@ -49,7 +48,7 @@ func TestKarpenterLeavesAReservedNodeAloneAndGetsItBack(t *testing.T) {
 		"Karpenter's":       {labels: map[string]string{karpenterLabel: "pool"}, want: "true"},
 		"protected already": {map[string]string{karpenterLabel: "pool"}, map[string]string{doNotDisrupt: "true"}, "true"},
 	} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: test.labels, Annotations: test.annotations}}
+		node := &corev1.Node{Labels: test.labels, Annotations: test.annotations}
 		reserved := write(t, write(t, node, record), record)
 		if _, held := Held(reserved); !held || reserved.Annotations[doNotDisrupt] != test.want || len(reserved.Spec.Taints) != 1 {
 			t.Errorf("%s: the reserved node is %v", name, reserved)
@@ -72,7 +71,7 @@ func TestRecordsThatAreNotRead(t *testing.T) {
 		`{"failures":[{"namespace":"a","name":"../b"}]}`: "no pod can have",
 		`{"failures":[` + strings.Repeat(failure+",", MaxPods) + failure + `]}`: "more than 64",
 	} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{Annotation: text}}}
+		node := &corev1.Node{Annotations: map[string]string{Annotation: text}}
 		if _, err := Read(node); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: got %v, want %q", text, err, want)
 		}

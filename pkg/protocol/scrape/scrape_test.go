@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestASidecarDoesNotHideTheExporter(t *testing.T) {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Labels: map[string]string{"app.kubernetes.io/component": "exporter"}},
+		Namespace: "system", Labels: map[string]string{"app.kubernetes.io/component": "exporter"},
 		Spec: corev1.PodSpec{Containers: []corev1.Container{
 			{Name: "proxy", Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: 15020}}},
 			{Name: "exporter", Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: 9400}}},

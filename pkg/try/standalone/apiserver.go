@@ -203,7 +203,7 @@ func (a *API) answer(info *request.RequestInfo, contentType string, body []byte,
 		return a.put(info.Resource, o)
 	case "delete":
 		a.drop(info.Resource, name)
-		return encode(&metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess})
+		return encode(&metav1.Status{Kind: "Status", APIVersion: "v1", Status: metav1.StatusSuccess})
 	}
 	a.mu.Lock()
 	is, there := a.objects[info.Resource][name]

@@ -46,7 +46,7 @@ func TestAClientFollowsThePodsOfItsNode(t *testing.T) {
 	api, config := serve(t)
 	pods := kubernetes.NewForConfigOrDie(config).CoreV1().Pods("team")
 	on := func(node string) *corev1.Pod {
-		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "on-" + node}, Spec: corev1.PodSpec{NodeName: node}}
+		return &corev1.Pod{Namespace: "team", Name: "on-" + node, Spec: corev1.PodSpec{NodeName: node}}
 	}
 	foreign := on("a")
 	foreign.Namespace = "other"

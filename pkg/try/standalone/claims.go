@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	"k8s.io/utils/ptr"
@@ -34,7 +33,7 @@ func (p *Plugin) AllocateAnnotated(uid types.UID, device resourceapi.Device, ann
 		}
 	}
 	claim := &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: "claim-" + string(uid), UID: uid},
+		Namespace: Namespace, Name: "claim-" + string(uid), UID: uid,
 		Status: resourceapi.ResourceClaimStatus{
 			Allocation: &resourceapi.AllocationResult{
 				Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
@@ -50,7 +49,7 @@ func (p *Plugin) AllocateAnnotated(uid types.UID, device resourceapi.Device, ann
 		return nil, err
 	}
 	_, err := p.api.put("pods", &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: claim.Name, UID: uid, Annotations: annotations},
+		Namespace: Namespace, Name: claim.Name, UID: uid, Annotations: annotations,
 		Spec: corev1.PodSpec{
 			NodeName: p.Node(), ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &claim.Name}},
 			Containers: []corev1.Container{{Name: "main", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "gpu"}}}}},

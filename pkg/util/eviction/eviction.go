@@ -29,8 +29,8 @@ func post(ctx context.Context, core rest.Interface, pod *corev1.Pod, dryRun []st
 		// Admission webhooks learn of a dry run only from the request's options.
 		VersionedParams(&metav1.CreateOptions{DryRun: dryRun}, scheme.ParameterCodec).
 		Body(&policyv1.Eviction{
-			TypeMeta:      metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"},
-			ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
+			APIVersion: "policy/v1", Kind: "Eviction",
+			Namespace: pod.Namespace, Name: pod.Name,
 			DeleteOptions: options,
 		}).
 		MaxRetries(0). // A refusal may ask for a retry after 10 seconds, which would hold up the caller.

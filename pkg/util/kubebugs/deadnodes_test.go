@@ -12,9 +12,9 @@ import (
 func TestTheRemedyForADeadNodeNeedsAQuotaAndAnAbandonedPod(t *testing.T) {
 	deleted := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "hub", DeletionTimestamp: &metav1.Time{Time: deleted}, DeletionGracePeriodSeconds: new(int64(30))},
-		Spec:       corev1.PodSpec{NodeName: "c"},
-		Status:     corev1.PodStatus{ExtendedResourceClaimStatus: &corev1.PodExtendedResourceClaimStatus{}},
+		Namespace: "team", Name: "hub", DeletionTimestamp: &metav1.Time{Time: deleted}, DeletionGracePeriodSeconds: new(int64(30)),
+		Spec:   corev1.PodSpec{NodeName: "c"},
+		Status: corev1.PodStatus{ExtendedResourceClaimStatus: &corev1.PodExtendedResourceClaimStatus{}},
 	}
 	for _, test := range []struct {
 		key          corev1.ResourceName
@@ -29,8 +29,8 @@ func TestTheRemedyForADeadNodeNeedsAQuotaAndAnAbandonedPod(t *testing.T) {
 	} {
 		holders := AbandonedPods{}
 		holders.Add(pod, deleted.Add(test.after))
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}, Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{test.key: {}}}}
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+		quota := &corev1.ResourceQuota{Namespace: "team", Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{test.key: {}}}}
+		node := &corev1.Node{Name: "c"}
 		if test.ready {
 			node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		}

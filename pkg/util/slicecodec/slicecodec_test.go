@@ -29,9 +29,9 @@ func sample() *resourceapi.ResourceSliceList {
 		}
 	}
 	return &resourceapi.ResourceSliceList{
-		TypeMeta: metav1.TypeMeta{APIVersion: "resource.k8s.io/v1", Kind: "ResourceSliceList"}, ListMeta: metav1.ListMeta{Continue: "next"},
+		APIVersion: "resource.k8s.io/v1", Kind: "ResourceSliceList", Continue: "next",
 		Items: []resourceapi.ResourceSlice{
-			{ObjectMeta: metav1.ObjectMeta{Name: "a"}, Spec: resourceapi.ResourceSliceSpec{Driver: "d", Devices: []resourceapi.Device{device("x", "1g"), device("y", "2g"), {Name: "bare"}}}},
+			{Name: "a", Spec: resourceapi.ResourceSliceSpec{Driver: "d", Devices: []resourceapi.Device{device("x", "1g"), device("y", "2g"), {Name: "bare"}}}},
 			{Spec: resourceapi.ResourceSliceSpec{NodeName: new("n"), Devices: []resourceapi.Device{device("z", "1g")}, SharedCounters: []resourceapi.CounterSet{{Name: "s"}}}},
 		},
 	}

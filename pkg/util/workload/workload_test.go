@@ -9,9 +9,8 @@ import (
 
 func TestAnObjectBelongsToAWorkloadByItsOwnerOrItsExactName(t *testing.T) {
 	ownedBy := func(name, kind, owner string, labels map[string]string) *corev1.Pod {
-		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: kind, Name: owner, Controller: new(true)}},
-		}}
+		return &corev1.Pod{
+			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: kind, Name: owner, Controller: new(true)}}}
 	}
 	pods := []*corev1.Pod{
 		ownedBy("llama-bbbbb-x7k2p", "ReplicaSet", "llama-bbbbb", nil),

@@ -10,7 +10,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator"
 )
@@ -20,7 +19,7 @@ const (
 	nics = "nic.example.com"
 )
 
-var node1 = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-1", UID: "uid-1"}}
+var node1 = &corev1.Node{Name: "node-1", UID: "uid-1"}
 
 // named makes devices dev-0, dev-1, ...
 func named(count int) []resourceapi.Device {
@@ -46,7 +45,7 @@ func slice(driver, pool string, generation, of int64, devices int, changes ...fu
 	s := &resourceapi.ResourceSlice{Spec: resourceapi.ResourceSliceSpec{
 		Driver:   driver,
 		Pool:     resourceapi.ResourcePool{Name: pool, Generation: generation, ResourceSliceCount: of},
-		NodeName: ptr.To("node-1"),
+		NodeName: new("node-1"),
 		Devices:  named(devices),
 	}}
 	s.OwnerReferences = []metav1.OwnerReference{nodeOwner("node-1", "uid-1")}
@@ -79,7 +78,7 @@ func partitioned(perGPU ...int) *resourceapi.ResourceSlice {
 }
 
 func nodeOwner(name string, uid types.UID) metav1.OwnerReference {
-	return metav1.OwnerReference{APIVersion: "v1", Kind: "Node", Name: name, UID: uid, Controller: ptr.To(true)}
+	return metav1.OwnerReference{APIVersion: "v1", Kind: "Node", Name: name, UID: uid, Controller: new(true)}
 }
 
 func ownedBy(owners ...metav1.OwnerReference) func(*resourceapi.ResourceSlice) {
@@ -88,13 +87,13 @@ func ownedBy(owners ...metav1.OwnerReference) func(*resourceapi.ResourceSlice) {
 
 func ofNode(name string) func(*resourceapi.ResourceSlice) {
 	return func(s *resourceapi.ResourceSlice) {
-		s.Spec.NodeName = ptr.To(name)
+		s.Spec.NodeName = new(name)
 		s.OwnerReferences = []metav1.OwnerReference{nodeOwner(name, types.UID("uid-of-"+name))}
 	}
 }
 
 func ofAllNodes(s *resourceapi.ResourceSlice) {
-	s.Spec.NodeName, s.Spec.AllNodes, s.OwnerReferences = nil, ptr.To(true), nil
+	s.Spec.NodeName, s.Spec.AllNodes, s.OwnerReferences = nil, new(true), nil
 }
 
 func bySelector(s *resourceapi.ResourceSlice) {
@@ -108,12 +107,12 @@ func bySelector(s *resourceapi.ResourceSlice) {
 func perDevice(nodes ...string) func(*resourceapi.ResourceSlice) {
 	return func(s *resourceapi.ResourceSlice) {
 		s.Spec.NodeName, s.OwnerReferences = nil, nil
-		s.Spec.PerDeviceNodeSelection = ptr.To(true)
+		s.Spec.PerDeviceNodeSelection = new(true)
 		for i := range s.Spec.Devices {
 			if name := nodes[i%len(nodes)]; name != "" {
 				s.Spec.Devices[i].NodeName = &name
 			} else {
-				s.Spec.Devices[i].AllNodes = ptr.To(true)
+				s.Spec.Devices[i].AllNodes = new(true)
 			}
 		}
 	}
@@ -353,16 +352,16 @@ var pools = []readyCase{
 	{
 		name: "promised devices that are other nodes', too",
 		templates: []allocator.Template{{Driver: nics, Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{
-			{Name: "a", AllNodes: ptr.To(true)},
+			{Name: "a", AllNodes: new(true)},
 			{Name: "b", NodeSelector: &corev1.NodeSelector{}},
-			{Name: "c", NodeName: ptr.To("node-2")},
+			{Name: "c", NodeName: new("node-2")},
 		}}}}},
 	},
 	{
 		name: "one promised device is the node's",
 		templates: []allocator.Template{{Driver: nics, Slices: []allocator.TemplateSlice{{Devices: []resourceapi.Device{
-			{Name: "a", AllNodes: ptr.To(true)},
-			{Name: "b", NodeName: ptr.To("node-1")},
+			{Name: "a", AllNodes: new(true)},
+			{Name: "b", NodeName: new("node-1")},
 		}}}}},
 		slices:  []*resourceapi.ResourceSlice{slice(nics, "node-1", 1, 1, 0)},
 		waiting: []string{"driver nic.example.com: pool node-1: 0 of 1 devices"},

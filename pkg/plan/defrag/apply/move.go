@@ -136,7 +136,7 @@ func (r *run) evict(ctx context.Context, m defrag.Move, ask func(context.Context
 	// Were the request interrupted, nobody would know whether the pod was evicted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), evictTime)
 	defer cancel()
-	err := ask(ctx, r.client.CoreV1().RESTClient(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name, UID: m.UID}})
+	err := ask(ctx, r.client.CoreV1().RESTClient(), &corev1.Pod{Namespace: m.Namespace, Name: m.Name, UID: m.UID})
 	switch {
 	case err == nil:
 		return nil
@@ -155,7 +155,7 @@ func (r *run) record(ctx context.Context, pod *corev1.Pod, step defrag.Step) {
 		why = purpose(step.Gains, nil)
 	}
 	_, err := r.client.CoreV1().Events(pod.Namespace).Create(ctx, &corev1.Event{
-		ObjectMeta:     metav1.ObjectMeta{Namespace: pod.Namespace, Name: fmt.Sprintf("%s.%x", pod.UID, now.UnixNano())},
+		Namespace: pod.Namespace, Name: fmt.Sprintf("%s.%x", pod.UID, now.UnixNano()),
 		InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
 		Type:           corev1.EventTypeNormal, Reason: podevent.Defragmenting, Message: "Evicted by apportion defrag to " + why,
 		Source: corev1.EventSource{Component: "apportion-defrag"}, FirstTimestamp: now, LastTimestamp: now, Count: 1,

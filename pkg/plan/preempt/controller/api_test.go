@@ -45,7 +45,7 @@ func serve(t *testing.T, status int, answer string) (*apiServer, *[]string) {
 
 func TestWritesToPodsHavePreconditions(t *testing.T) {
 	a, requests := serve(t, http.StatusOK, "{}")
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: "p", UID: "u", ResourceVersion: "7"}, Spec: corev1.PodSpec{Tolerations: []corev1.Toleration{{Key: "k"}}}}
+	pod := &corev1.Pod{Namespace: "n", Name: "p", UID: "u", ResourceVersion: "7", Spec: corev1.PodSpec{Tolerations: []corev1.Toleration{{Key: "k"}}}}
 	if err := errors.Join(a.tolerate(t.Context(), pod, false), a.evict(t.Context(), pod, true), a.evict(t.Context(), pod, false)); err != nil {
 		t.Fatal(err)
 	}

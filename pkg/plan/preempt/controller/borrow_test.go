@@ -42,7 +42,7 @@ func (q teamQuotas) addTo(in *simulate.Input) {
 
 	add := func(name string, operator corev1.ScopeSelectorOperator, mebibytes int64) {
 		const key = "limits.apportion.dev/gpu-memory"
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
+		quota := &corev1.ResourceQuota{Namespace: "team", Name: name}
 		quota.Spec.Hard = corev1.ResourceList{key: *resource.NewQuantity(mebibytes<<20, resource.BinarySI)}
 		quota.Spec.ScopeSelector = &corev1.ScopeSelector{MatchExpressions: []corev1.ScopedResourceSelectorRequirement{
 			{ScopeName: corev1.ResourceQuotaScopePriorityClass, Operator: operator, Values: []string{"borrowed"}},

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/plantest"
 	"apportion.dev/apportion/pkg/plan/simulate"
@@ -28,18 +27,18 @@ func quotaOf(namespace string, hard, used int) *corev1.ResourceQuota {
 	amount := func(n int) corev1.ResourceList {
 		return corev1.ResourceList{deviceQuota: *resource.NewQuantity(int64(n), resource.DecimalSI)}
 	}
-	return &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "q"}, Status: corev1.ResourceQuotaStatus{Hard: amount(hard), Used: amount(used)}}
+	return &corev1.ResourceQuota{Namespace: namespace, Name: "q", Status: corev1.ResourceQuotaStatus{Hard: amount(hard), Used: amount(used)}}
 }
 
 func withVolume(pod *corev1.Pod) {
-	pod.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}
+	pod.Spec.Volumes = []corev1.Volume{{Name: "v", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}
 }
 
 // addVolume adds the claim of [withVolume], which is bound unless it has no access mode.
 func addVolume(in *simulate.Input, namespace string, modes ...corev1.PersistentVolumeAccessMode) {
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "data"}, Spec: corev1.PersistentVolumeClaimSpec{AccessModes: modes}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: namespace, Name: "data", Spec: corev1.PersistentVolumeClaimSpec{AccessModes: modes}}
 	if in.VolumeClaims = append(in.VolumeClaims, claim); len(modes) > 0 {
-		claim.Spec.VolumeName, in.Volumes = namespace, append(in.Volumes, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
+		claim.Spec.VolumeName, in.Volumes = namespace, append(in.Volumes, &corev1.PersistentVolume{Name: namespace})
 	}
 }
 

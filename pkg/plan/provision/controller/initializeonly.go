@@ -55,7 +55,7 @@ func keepNodeOfHolder(object any) (any, error) {
 		return object, nil
 	}
 
-	pruned := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, ResourceVersion: pod.ResourceVersion}}
+	pruned := &corev1.Pod{Namespace: pod.Namespace, Name: pod.Name, ResourceVersion: pod.ResourceVersion}
 	if provision.MayHoldGPU(pod) {
 		pruned.Spec.NodeName = pod.Spec.NodeName
 	}

@@ -83,7 +83,7 @@ func (s *store) write(ctx context.Context) error {
 	}
 	request, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	state := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: StateName}, Data: map[string]string{stateKey: string(record)}}
+	state := &corev1.ConfigMap{Name: StateName, Data: map[string]string{stateKey: string(record)}}
 	if !s.exists {
 		_, err = s.client.Create(request, state, metav1.CreateOptions{})
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/gpu"
@@ -52,7 +51,7 @@ func ExtendedClasses(driver string) []*resourceapi.DeviceClass {
 	class := func(name, resource string) *resourceapi.DeviceClass {
 		expression := fmt.Sprintf(`device.driver == %[1]q && device.attributes[%[1]q].?extendedResource.orValue("nvidia.com/" + device.attributes[%[1]q].type) == %[2]q`, driver, resource)
 		return &resourceapi.DeviceClass{
-			ObjectMeta: metav1.ObjectMeta{Name: name},
+			Name: name,
 			Spec: resourceapi.DeviceClassSpec{
 				Selectors:            []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{Expression: expression}}},
 				ExtendedResourceName: &resource,

@@ -87,7 +87,7 @@ func TestAnEditedExportIsPlannedAsItWasWritten(t *testing.T) {
 }
 
 func TestARemovedPriorityClassIsAChange(t *testing.T) {
-	usual := &schedulingv1.PriorityClass{ObjectMeta: metav1.ObjectMeta{Name: "usual"}, GlobalDefault: true}
+	usual := &schedulingv1.PriorityClass{Name: "usual", GlobalDefault: true}
 	for live, want := range map[string]string{"usual": "2 stay", "borrowed": "0 stay"} {
 		in := serving(t, "ReplicaSet", "priorityClassName: "+live).Input()
 		files, err := load(t, serve("Deployment", "serve", plainSpec, ""), manifests.Options{Namespace: "team-a", LivePods: in.Pods, PriorityClasses: []*schedulingv1.PriorityClass{usual}})

@@ -121,7 +121,7 @@ func DriverClasses(driver string) []*resourceapi.DeviceClass {
 
 func classOfType(driver, name, deviceType string, extended *string) *resourceapi.DeviceClass {
 	return &resourceapi.DeviceClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: resourceapi.DeviceClassSpec{
 			Selectors: []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{
 				Expression: `device.driver == "` + driver + `" && device.attributes["` + driver + `"].type == "` + deviceType + `"`,

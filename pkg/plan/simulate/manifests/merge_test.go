@@ -14,7 +14,7 @@ import (
 func TestAClassFromTheFilesServesAResourceAsIfItWereApplied(t *testing.T) {
 	class := func(name string, created metav1.Time) *resourceapi.DeviceClass {
 		return &resourceapi.DeviceClass{
-			ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: created}, Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("nvidia.com/gpu")},
+			Name: name, CreationTimestamp: created, Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("nvidia.com/gpu")},
 		}
 	}
 	for applied, want := range map[string]string{"new": "new", "first": "second", "second": "second"} {

@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 )
 
 func TestANamespaceFromAFileKeepsItsLabelsInTheCluster(t *testing.T) {
 	team := func(labels map[string]string) []*corev1.Namespace {
-		return []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "team", Labels: labels}}}
+		return []*corev1.Namespace{{Name: "team", Labels: labels}}
 	}
 	in := &simulate.Input{Namespaces: team(map[string]string{"apportion.dev/allow-claims": "true", "tier": "old"})}
 	files := &Objects{}

@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/simulate/manifests"
@@ -337,7 +336,7 @@ func TestWhatAsksForGPUsAndIsNotPlannedIsNamed(t *testing.T) {
 func TestTheClassesOfAClusterCountForWhatIsNotPlanned(t *testing.T) {
 	o := mustLoad(t, object("Widget", "w", "spec: {limits: {example.com/card: 1}}"))
 	o.MergeInto(&simulate.Input{Classes: []*resourceapi.DeviceClass{
-		{ObjectMeta: metav1.ObjectMeta{Name: "c"}, Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("example.com/card")}},
+		{Name: "c", Spec: resourceapi.DeviceClassSpec{ExtendedResourceName: new("example.com/card")}},
 	}})
 	if len(o.Unplanned) != 1 || len(o.Ignored) != 0 {
 		t.Errorf("unplanned: %v, ignored: %v", o.Unplanned, o.Ignored)

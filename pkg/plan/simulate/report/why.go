@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"apportion.dev/apportion/pkg/plan/simulate"
 	"apportion.dev/apportion/pkg/plan/why"
@@ -12,32 +13,34 @@ import (
 // Answer writes why a pod waits, in lines of at most width characters.
 func Answer(out io.Writer, a *why.Answer, width int) error {
 	t := a.Text()
-	text := display.Wrap(t.Summary, "", "", width) + body(t, "", "\n", width)
+	var text strings.Builder
+	text.WriteString(display.Wrap(t.Summary, "", "", width) + body(t, "", "\n", width))
 	if len(a.NotChecked) > 0 {
-		text += "\nNot checked:\n"
+		text.WriteString("\nNot checked:\n")
 	}
 	for _, line := range a.NotChecked {
-		text += display.Wrap(line, "- ", "  ", width)
+		text.WriteString(display.Wrap(line, "- ", "  ", width))
 	}
 
-	_, err := io.WriteString(out, text)
+	_, err := io.WriteString(out, text.String())
 	return err
 }
 
 // body is a text without its summary. gap comes before each heading.
 func body(t why.Text, indent, gap string, width int) string {
-	text := display.Wrap(t.Asks, indent, indent, width)
+	var text strings.Builder
+	text.WriteString(display.Wrap(t.Asks, indent, indent, width))
 	part := func(heading string, sentences []why.Sentence) {
 		if len(sentences) > 0 {
-			text += gap + indent + heading + ":\n"
+			text.WriteString(gap + indent + heading + ":\n")
 		}
 		for _, s := range sentences {
-			text += display.Wrap(s.Text, indent+"- ", indent+"  ", width)
+			text.WriteString(display.Wrap(s.Text, indent+"- ", indent+"  ", width))
 		}
 	}
 	part(why.HeadingObstacles, t.Obstacles)
 	part(why.HeadingHelp, t.Help)
-	return text
+	return text.String()
 }
 
 // PlanWithAnswers is [Plan] with the answers of [why.ExplainPlan] for the pods without a place.

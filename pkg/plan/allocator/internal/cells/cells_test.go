@@ -511,7 +511,7 @@ func randomRequirement(r *rand.Rand) corev1.NodeSelectorRequirement {
 
 // allNodes have the labels that the instance type specifies, or any labels.
 func allNodes(labels map[string][]string) []*corev1.Node {
-	nodes := []*corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "a-new-one"}}}
+	nodes := []*corev1.Node{{Name: "a-new-one"}}
 	for _, key := range keys {
 		values, known := labels[key]
 		if !known {

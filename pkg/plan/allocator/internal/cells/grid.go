@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Fixed are requirements that hold for all regions of an instance type, label by label: for
@@ -157,7 +156,7 @@ func (s *Space) cell(g *Grid, asks map[*Selector][][]ask, signatures map[string]
 
 // node returns a node whose labels are the first point of each class.
 func (g *Grid) node(at []int) *corev1.Node {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: NewNodeName}}
+	node := &corev1.Node{Name: NewNodeName}
 	for i, d := range g.domains {
 		if p := d.points[d.classes[at[i]][0]]; p.kind != absent {
 			if node.Labels == nil {

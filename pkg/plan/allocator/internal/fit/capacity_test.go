@@ -6,7 +6,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 )
 
 // quantity is nil for an empty text.
@@ -14,7 +13,7 @@ func quantity(text string) *resource.Quantity {
 	if text == "" {
 		return nil
 	}
-	return ptr.To(resource.MustParse(text))
+	return new(resource.MustParse(text))
 }
 
 func rangePolicy(fallback, least, most, step string) *resourceapi.CapacityRequestPolicy {

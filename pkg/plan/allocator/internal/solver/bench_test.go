@@ -7,8 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
@@ -55,7 +53,7 @@ func BenchmarkCluster(b *testing.B) {
 	for _, named := range []bool{true, false} {
 		slices := clusterSlices(5000, named)
 		claim := claimOf("train", exactly("gpu", 8, selecting(`device.attributes["gpu.example.com"].model == "h100"`)), matchAll("gpu.example.com/zone"))
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-17", Labels: map[string]string{"zone": "z2"}}}
+		node := &corev1.Node{Name: "node-17", Labels: map[string]string{"zone": "z2"}}
 		b.Run(fmt.Sprintf("named=%v", named), func(b *testing.B) {
 			// CEL's own startup is slow.
 			if _, err := newRig(claimOf("c", exactly("a", 1, selecting("true")))).pool("p", devices(1, "d-%d")).solve(); err != nil {
@@ -106,7 +104,7 @@ func BenchmarkCluster(b *testing.B) {
 func BenchmarkClusterWithout(b *testing.B) {
 	slices := clusterSlices(5000, false)
 	for _, s := range slices {
-		s.Spec.NodeSelector, s.Spec.AllNodes = nil, ptr.To(true)
+		s.Spec.NodeSelector, s.Spec.AllNodes = nil, new(true)
 	}
 	r := newRig(claimOf("train", exactly("gpu", 8, selecting(`device.attributes["gpu.example.com"].model == "h100"`)), matchAll("gpu.example.com/zone")),
 		claimOf("net", exactly("nic", 1, selecting(`device.attributes["gpu.example.com"].model == "nic"`))))
@@ -123,7 +121,7 @@ func clusterSlices(nodes int, named bool) []*resourceapi.ResourceSlice {
 			attribute("uuid", fmt.Sprintf("%d-%d", i, k))(&gpus[k])
 		}
 		s := slicesOf(fmt.Sprintf("node-%d", i), gpus)[0]
-		s.Spec.NodeName = ptr.To(fmt.Sprintf("node-%d", i))
+		s.Spec.NodeName = new(fmt.Sprintf("node-%d", i))
 		if !named {
 			s.Spec.NodeName = nil
 			s.Spec.NodeSelector = &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{

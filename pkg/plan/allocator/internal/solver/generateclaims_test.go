@@ -5,9 +5,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 )
 
 func (g *generator) request(name string) resourceapi.DeviceRequest {
@@ -28,7 +26,7 @@ func (g *generator) request(name string) resourceapi.DeviceRequest {
 		Capacity:        g.capacityRequests(),
 	}
 	if g.admin {
-		request.Exactly.AdminAccess = pick(g, nil, ptr.To(true), ptr.To(true), ptr.To(false))
+		request.Exactly.AdminAccess = pick(g, nil, new(true), new(true), new(false))
 	}
 	return request
 }
@@ -177,15 +175,15 @@ func (g *generator) hold(one generatedDevice) {
 		shared = !shared
 	}
 	if shared {
-		result.ShareID = ptr.To(types.UID(fmt.Sprintf("share-%d", index)))
+		result.ShareID = new(types.UID(fmt.Sprintf("share-%d", index)))
 		result.ConsumedCapacity = g.consumed(one.device)
 	}
 	if oneIn(g, 8) {
-		result.AdminAccess = ptr.To(true)
+		result.AdminAccess = new(true)
 	}
 	name := fmt.Sprintf("held-%d", index)
 	g.out.AllocatedClaims = append(g.out.AllocatedClaims, &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)},
+		Namespace: "default", Name: name, UID: types.UID(name),
 		Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{
 			Devices: resourceapi.DeviceAllocationResult{Results: []resourceapi.DeviceRequestAllocationResult{result}},
 		}},

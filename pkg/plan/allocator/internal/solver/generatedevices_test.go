@@ -6,7 +6,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 )
 
 // parsed caches parsed literals: parsing would otherwise take most of the time.
@@ -94,7 +93,7 @@ func (g *generator) device(p *poolDraft, name string) resourceapi.Device {
 		}
 	}
 	if g.binding && g.Intn(2) == 1 {
-		device.BindsToNode = ptr.To(true)
+		device.BindsToNode = new(true)
 		device.BindingConditions = []string{"example.com/attached"}
 		device.BindingFailureConditions = []string{"example.com/failed"}
 	}
@@ -110,17 +109,17 @@ func (g *generator) attributes(driver string) map[resourceapi.QualifiedName]reso
 		attributes[name] = value
 	}
 	text := func(values ...string) resourceapi.DeviceAttribute {
-		return resourceapi.DeviceAttribute{StringValue: ptr.To(pick(g, values...))}
+		return resourceapi.DeviceAttribute{StringValue: new(pick(g, values...))}
 	}
 	set("type", text("whole", "part"))
 	numa := resourceapi.QualifiedName("numa")
 	if oneIn(g, 6) {
 		numa = resourceapi.QualifiedName(driver + "/numa")
 	}
-	value := resourceapi.DeviceAttribute{IntValue: ptr.To(int64(g.Intn(2)))}
+	value := resourceapi.DeviceAttribute{IntValue: new(int64(g.Intn(2)))}
 	root := text("root-0", "root-1", "root-0", "root-1", "root-2")
 	if g.puzzle { // so many that the first device often has no partner
-		value.IntValue = ptr.To(int64(g.Intn(4)))
+		value.IntValue = new(int64(g.Intn(4)))
 		root = text("root-0", "root-1", "root-2", "root-3")
 	}
 	if oneIn(g, 25) {
@@ -129,16 +128,16 @@ func (g *generator) attributes(driver string) map[resourceapi.QualifiedName]reso
 	set(numa, value)
 	set(pcieRoot, root)
 	if g.Intn(3) == 1 {
-		set("ecc", resourceapi.DeviceAttribute{BoolValue: ptr.To(g.Intn(2) == 0)})
+		set("ecc", resourceapi.DeviceAttribute{BoolValue: new(g.Intn(2) == 0)})
 	}
 	if g.Intn(3) == 1 {
-		set("version", resourceapi.DeviceAttribute{VersionValue: ptr.To(pick(g, "1.0.0", "2.0.0-rc.1", "2.0.0"))})
+		set("version", resourceapi.DeviceAttribute{VersionValue: new(pick(g, "1.0.0", "2.0.0-rc.1", "2.0.0"))})
 	}
 	if g.Intn(4) == 1 {
 		set("other.example.com/link", text("up", "down"))
 	}
 	if driver != gpuDriver && oneIn(g, 5) {
-		set(gpuDriver+"/numa", resourceapi.DeviceAttribute{IntValue: ptr.To(int64(g.Intn(2)))})
+		set(gpuDriver+"/numa", resourceapi.DeviceAttribute{IntValue: new(int64(g.Intn(2)))})
 	}
 	return attributes
 }
@@ -191,17 +190,17 @@ func (g *generator) policy() *resourceapi.CapacityRequestPolicy {
 		return out
 	}
 	span := func(low, high, step string) *resourceapi.CapacityRequestPolicyRange {
-		r := &resourceapi.CapacityRequestPolicyRange{Min: ptr.To(quantity(low))}
+		r := &resourceapi.CapacityRequestPolicyRange{Min: new(quantity(low))}
 		if high != "" {
-			r.Max = ptr.To(quantity(high))
+			r.Max = new(quantity(high))
 		}
 		if step != "" {
-			r.Step = ptr.To(quantity(step))
+			r.Step = new(quantity(step))
 		}
 		return r
 	}
 	policy := func(standard string) *resourceapi.CapacityRequestPolicy {
-		return &resourceapi.CapacityRequestPolicy{Default: ptr.To(quantity(standard))}
+		return &resourceapi.CapacityRequestPolicy{Default: new(quantity(standard))}
 	}
 	switch g.Intn(9) {
 	case 0:

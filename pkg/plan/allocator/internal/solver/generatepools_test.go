@@ -5,8 +5,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 )
 
 // poolDraft is a pool while it is made.
@@ -111,9 +109,7 @@ func (g *generator) poolDevices(p *poolDraft, n int) []resourceapi.Device {
 // about when it was made.
 func (g *generator) slice(p *poolDraft) *resourceapi.ResourceSlice {
 	slice := &resourceapi.ResourceSlice{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%s-%s-%s-%d", pick(g, "b", "a", "c"), p.driver, p.name, len(p.slices)),
-		},
+		Name: fmt.Sprintf("%s-%s-%s-%d", pick(g, "b", "a", "c"), p.driver, p.name, len(p.slices)),
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: p.driver,
 			Pool:   resourceapi.ResourcePool{Name: p.name, Generation: p.generation},
@@ -139,22 +135,22 @@ func (g *generator) setReach(r reach, slice *resourceapi.ResourceSlice) {
 	spec := &slice.Spec
 	switch r {
 	case reachAll:
-		spec.AllNodes = ptr.To(true)
+		spec.AllNodes = new(true)
 	case reachSelector:
 		spec.NodeSelector = g.nodeSelector(true)
 	case reachOther:
 		if g.Intn(2) == 0 {
-			spec.NodeName = ptr.To("node-b")
+			spec.NodeName = new("node-b")
 		} else {
 			spec.NodeSelector = g.nodeSelector(false)
 		}
 	case reachDevices:
-		spec.PerDeviceNodeSelection = ptr.To(true)
+		spec.PerDeviceNodeSelection = new(true)
 		for i := range spec.Devices {
 			g.deviceReach(&spec.Devices[i])
 		}
 	default:
-		spec.NodeName = ptr.To("node-a")
+		spec.NodeName = new("node-a")
 	}
 }
 
@@ -162,15 +158,15 @@ func (g *generator) deviceReach(device *resourceapi.Device) {
 	device.NodeName, device.AllNodes, device.NodeSelector = nil, nil, nil
 	switch g.Intn(5) {
 	case 0:
-		device.NodeName = ptr.To("node-a")
+		device.NodeName = new("node-a")
 	case 1:
-		device.AllNodes = ptr.To(true)
+		device.AllNodes = new(true)
 	case 2:
 		device.NodeSelector = g.nodeSelector(true)
 	case 3:
 		device.NodeSelector = g.nodeSelector(false)
 	default:
-		device.NodeName = ptr.To("node-b")
+		device.NodeName = new("node-b")
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -119,12 +118,12 @@ func node(name, zone, rack string) *corev1.Node {
 	if rack != "" {
 		labels[rackLabel] = rack
 	}
-	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+	return &corev1.Node{Name: name, Labels: labels}
 }
 
 func (g *generator) classes() {
 	add := func(name string, expressions ...string) {
-		class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		class := &resourceapi.DeviceClass{Name: name}
 		for _, expression := range expressions {
 			class.Spec.Selectors = append(class.Spec.Selectors, selector(expression))
 		}
@@ -143,11 +142,10 @@ func (g *generator) claimCount() int {
 }
 
 func (g *generator) claim(index int) *resourceapi.ResourceClaim {
-	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
+	claim := &resourceapi.ResourceClaim{
 		Namespace: "default",
 		Name:      fmt.Sprintf("claim-%d", index),
-		UID:       types.UID(fmt.Sprintf("claim-%d", index)),
-	}}
+		UID:       types.UID(fmt.Sprintf("claim-%d", index))}
 	spec := &claim.Spec.Devices
 	requests := pick(g, 1, 1, 2, 3)
 	switch {

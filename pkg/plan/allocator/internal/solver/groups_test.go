@@ -8,9 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 )
 
 // farm makes up nodes with several GPUs, their partitions and NICs that are alike or
@@ -56,9 +54,9 @@ func newFarm(seed uint64) *farm {
 func (f *farm) one(n int) bool { return f.IntN(n) == 0 }
 
 func (f *farm) generate() Case {
-	c := Case{Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n"}}}
+	c := Case{Node: &corev1.Node{Name: "n"}}
 	for _, name := range []string{"any", "gpu", "mig", "nic"} {
-		class := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		class := &resourceapi.DeviceClass{Name: name}
 		if name != "any" {
 			class.Spec.Selectors = celSelectors(`device.attributes["d"].type == "` + name + `"`)
 		}
@@ -103,9 +101,9 @@ func (f *farm) pool(c *Case, name string, gpus int) {
 	}
 	contents[len(contents)-1].Devices = devices
 	for i, spec := range contents {
-		spec.Driver, spec.NodeName = "d", ptr.To("n")
+		spec.Driver, spec.NodeName = "d", new("n")
 		spec.Pool = resourceapi.ResourcePool{Name: name, Generation: 1, ResourceSliceCount: int64(len(contents))}
-		c.Slices = append(c.Slices, &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%d", name, i)}, Spec: spec})
+		c.Slices = append(c.Slices, &resourceapi.ResourceSlice{Name: fmt.Sprintf("%s-%d", name, i), Spec: spec})
 	}
 	c.AllocatedClaims = append(c.AllocatedClaims, f.allocated(name, devices))
 }
@@ -134,11 +132,11 @@ func (f *farm) whole(set string) resourceapi.Device {
 	d := f.device("gpu-"+set, "gpu")
 	memory := resourceapi.DeviceCapacity{Value: number(f.memory)}
 	if f.share && !f.one(4) {
-		d.AllowMultipleAllocations = ptr.To(true)
+		d.AllowMultipleAllocations = new(true)
 		if f.one(2) {
 			memory.RequestPolicy = &resourceapi.CapacityRequestPolicy{
-				Default:    ptr.To(number(f.memory)),
-				ValidRange: &resourceapi.CapacityRequestPolicyRange{Min: ptr.To(number(1)), Step: ptr.To(number(1))},
+				Default:    new(number(f.memory)),
+				ValidRange: &resourceapi.CapacityRequestPolicyRange{Min: new(number(1)), Step: new(number(1))},
 			}
 		}
 	}
@@ -155,10 +153,10 @@ func (f *farm) whole(set string) resourceapi.Device {
 func (f *farm) device(name, kind string) resourceapi.Device {
 	d := resourceapi.Device{Name: name, Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"type": {StringValue: &kind}}}
 	if !f.one(8) {
-		d.Attributes["root"] = resourceapi.DeviceAttribute{IntValue: ptr.To(int64(f.IntN(f.roots)))}
+		d.Attributes["root"] = resourceapi.DeviceAttribute{IntValue: new(int64(f.IntN(f.roots)))}
 	}
 	if !f.failing || !f.one(8) {
-		d.Attributes["kind"] = resourceapi.DeviceAttribute{IntValue: ptr.To(int64(f.IntN(2)))}
+		d.Attributes["kind"] = resourceapi.DeviceAttribute{IntValue: new(int64(f.IntN(2)))}
 	}
 	return d
 }
@@ -172,7 +170,7 @@ func (f *farm) allocated(pool string, devices []resourceapi.Device) *resourceapi
 		}
 		result := resourceapi.DeviceRequestAllocationResult{Driver: "d", Pool: pool, Device: d.Name}
 		if d.AllowMultipleAllocations != nil {
-			result.ShareID = ptr.To(types.UID(d.Name))
+			result.ShareID = new(types.UID(d.Name))
 			result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{"memory": number(1 + f.IntN(3))}
 		}
 		allocation.Devices.Results = append(allocation.Devices.Results, result)
@@ -181,7 +179,7 @@ func (f *farm) allocated(pool string, devices []resourceapi.Device) *resourceapi
 }
 
 func (f *farm) claim(name string) *resourceapi.ResourceClaim {
-	c := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"}}
+	c := &resourceapi.ResourceClaim{Name: name, Namespace: "default"}
 	var names []string
 	for i := range 1 + f.IntN(3) {
 		names = append(names, fmt.Sprintf("r%d", i))
@@ -199,7 +197,7 @@ func (f *farm) claim(name string) *resourceapi.ResourceClaim {
 				Tolerations: a.Tolerations, Capacity: a.Capacity,
 			}
 			if f.one(15) {
-				r.Exactly.AdminAccess = ptr.To(true)
+				r.Exactly.AdminAccess = new(true)
 			}
 		}
 		c.Spec.Devices.Requests = append(c.Spec.Devices.Requests, r)

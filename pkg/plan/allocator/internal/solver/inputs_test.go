@@ -6,8 +6,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 )
 
 // devices returns n devices, each changed by edits.
@@ -25,7 +23,7 @@ func devices(prefix string, n int, edits ...func(i int, device *resourceapi.Devi
 
 func intAttribute(name resourceapi.QualifiedName, value func(i int) int) func(int, *resourceapi.Device) {
 	return func(i int, device *resourceapi.Device) {
-		device.Attributes[name] = resourceapi.DeviceAttribute{IntValue: ptr.To(int64(value(i)))}
+		device.Attributes[name] = resourceapi.DeviceAttribute{IntValue: new(int64(value(i)))}
 	}
 }
 
@@ -41,7 +39,7 @@ func consumes(set func(i int) int, memory string) func(int, *resourceapi.Device)
 
 func shareable(memory string) func(int, *resourceapi.Device) {
 	return func(_ int, device *resourceapi.Device) {
-		device.AllowMultipleAllocations = ptr.To(true)
+		device.AllowMultipleAllocations = new(true)
 		device.Capacity = map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{"memory": {Value: resource.MustParse(memory)}}
 	}
 }
@@ -61,7 +59,7 @@ func counterSets(memory ...string) []resourceapi.CounterSet {
 func published(node string, sets []resourceapi.CounterSet, groups ...[]resourceapi.Device) []*resourceapi.ResourceSlice {
 	var out []*resourceapi.ResourceSlice
 	add := func(edit func(*resourceapi.ResourceSliceSpec)) {
-		slice := &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%d", node, len(out))}}
+		slice := &resourceapi.ResourceSlice{Name: fmt.Sprintf("%s-%d", node, len(out))}
 		slice.Spec = resourceapi.ResourceSliceSpec{
 			Driver: "gpu.example.com", NodeName: &node, Pool: resourceapi.ResourcePool{Name: node, Generation: 1},
 		}
@@ -108,7 +106,7 @@ func times(n int, request resourceapi.DeviceRequest) []resourceapi.DeviceRequest
 
 // claim gives requests names.
 func claim(requests ...resourceapi.DeviceRequest) *resourceapi.ResourceClaim {
-	c := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "claim"}}
+	c := &resourceapi.ResourceClaim{Namespace: "default", Name: "claim"}
 	for i, request := range requests {
 		request.Name = fmt.Sprintf("r%d", i)
 		c.Spec.Devices.Requests = append(c.Spec.Devices.Requests, request)

@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
@@ -27,9 +26,9 @@ type row struct {
 
 func (r row) input() Case {
 	return Case{
-		Node:    &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-a", Labels: map[string]string{"zone": "a"}}},
+		Node:    &corev1.Node{Name: "node-a", Labels: map[string]string{"zone": "a"}},
 		Slices:  r.slices,
-		Classes: []*resourceapi.DeviceClass{{ObjectMeta: metav1.ObjectMeta{Name: "any"}}},
+		Classes: []*resourceapi.DeviceClass{{Name: "any"}},
 		Claims:  r.claims,
 	}
 }

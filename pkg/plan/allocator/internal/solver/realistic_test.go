@@ -6,7 +6,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 	"apportion.dev/apportion/pkg/plan/allocator/internal/solver"
@@ -53,7 +52,7 @@ func partitionable(gpus int) []*resourceapi.ResourceSlice {
 				group = append(group, resourceapi.Device{
 					Name: fmt.Sprintf("gpu-%d-%s-%d", g, p.name, start),
 					Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
-						"type": {StringValue: ptr.To(p.name)}, "uuid": {StringValue: ptr.To(fmt.Sprint("GPU-", g))},
+						"type": {StringValue: new(p.name)}, "uuid": {StringValue: new(fmt.Sprint("GPU-", g))},
 					},
 					ConsumesCounters: []resourceapi.DeviceCounterConsumption{{CounterSet: set.Name, Counters: counters}},
 				})
@@ -92,8 +91,8 @@ func partitions() []row {
 func rooted() []*resourceapi.ResourceSlice {
 	root := func(per int) func(int, *resourceapi.Device) {
 		return func(i int, device *resourceapi.Device) {
-			device.Attributes["resource.kubernetes.io/pcieRoot"] = resourceapi.DeviceAttribute{StringValue: ptr.To(fmt.Sprintf("pci0000:%02d", i/per))}
-			device.Attributes["uuid"] = resourceapi.DeviceAttribute{StringValue: ptr.To(device.Name)}
+			device.Attributes["resource.kubernetes.io/pcieRoot"] = resourceapi.DeviceAttribute{StringValue: new(fmt.Sprintf("pci0000:%02d", i/per))}
+			device.Attributes["uuid"] = resourceapi.DeviceAttribute{StringValue: new(device.Name)}
 		}
 	}
 	return published("node-a", nil, devices("gpu", 8, root(2)), devices("nic", 4, root(1)))

@@ -214,25 +214,26 @@ func (s *search) countersAllow(open []*candidate) int {
 
 // explain writes a reason, with the causes in a fixed order.
 func (s *search) explain(a *alternative, what string, rejected rejections, limit string) string {
-	text := s.claims.describe(a) + ": " + what
+	var text strings.Builder
+	text.WriteString(s.claims.describe(a) + ": " + what)
 	slices.SortStableFunc(rejected, func(x, y rejection) int {
 		return cmp.Or(cmp.Compare(x.because, y.because), cmp.Compare(x.at, y.at))
 	})
 	for _, why := range rejected {
-		text += fmt.Sprintf("; %s %d", s.phrase(a, why), why.devices)
+		text.WriteString(fmt.Sprintf("; %s %d", s.phrase(a, why), why.devices))
 	}
 	if limit != "" {
-		text += "; " + limit
+		text.WriteString("; " + limit)
 	}
 	for _, p := range s.pools {
 		if p.incomplete {
-			text += fmt.Sprintf("; pool %s is incomplete", p.id)
+			text.WriteString(fmt.Sprintf("; pool %s is incomplete", p.id))
 		}
 	}
 	if len(s.pools) == 0 {
-		text += "; there are no devices"
+		text.WriteString("; there are no devices")
 	}
-	return text
+	return text.String()
 }
 
 // phrase says why devices are rejected; the caller appends how many.

@@ -10,11 +10,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/dynamic-resource-allocation/structured/schedulerapi"
-	"k8s.io/utils/ptr"
 
 	"apportion.dev/apportion/pkg/plan/allocator/internal/fit"
 )
@@ -54,7 +52,7 @@ func attribute(name string, v any) deviceOption {
 		case string:
 			a.StringValue = &v
 		case int:
-			a.IntValue = ptr.To(int64(v))
+			a.IntValue = new(int64(v))
 		case bool:
 			a.BoolValue = &v
 		case []string:
@@ -77,7 +75,7 @@ func capacityOf(name, value string, policies ...*resourceapi.CapacityRequestPoli
 	}
 }
 
-func shared(d *resourceapi.Device) { d.AllowMultipleAllocations = ptr.To(true) }
+func shared(d *resourceapi.Device) { d.AllowMultipleAllocations = new(true) }
 
 // consumes takes amounts of the counters of a set, given as "name=amount".
 func consumes(set string, counters ...string) deviceOption {
@@ -115,9 +113,9 @@ func slicesOf(pool string, devices []resourceapi.Device, counters ...resourceapi
 	result := make([]*resourceapi.ResourceSlice, len(contents))
 	for i, spec := range contents {
 		spec.Driver = testDriver
-		spec.NodeName = ptr.To(testNode)
+		spec.NodeName = new(testNode)
 		spec.Pool = resourceapi.ResourcePool{Name: pool, Generation: 1, ResourceSliceCount: int64(len(contents))}
-		result[i] = &resourceapi.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%d-%s", i, pool)}, Spec: spec}
+		result[i] = &resourceapi.ResourceSlice{Name: fmt.Sprintf("%d-%s", i, pool), Spec: spec}
 	}
 	return result
 }
@@ -163,7 +161,7 @@ func all(r *resourceapi.ExactDeviceRequest) {
 	r.AllocationMode, r.Count = resourceapi.DeviceAllocationModeAll, 0
 }
 
-func admin(r *resourceapi.ExactDeviceRequest) { r.AdminAccess = ptr.To(true) }
+func admin(r *resourceapi.ExactDeviceRequest) { r.AdminAccess = new(true) }
 
 // asking asks for capacities, given as "name=amount".
 func asking(capacities ...string) requestOption {
@@ -184,7 +182,7 @@ func tolerating(key string) requestOption {
 
 // claimOf is a claim with requests and constraints.
 func claimOf(name string, parts ...any) *resourceapi.ResourceClaim {
-	c := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}
+	c := &resourceapi.ResourceClaim{Namespace: "default", Name: name}
 	for _, part := range parts {
 		switch part := part.(type) {
 		case resourceapi.DeviceRequest:
@@ -197,11 +195,11 @@ func claimOf(name string, parts ...any) *resourceapi.ResourceClaim {
 }
 
 func matchAll(attribute string, requests ...string) resourceapi.DeviceConstraint {
-	return resourceapi.DeviceConstraint{Requests: requests, MatchAttribute: ptr.To(resourceapi.FullyQualifiedName(attribute))}
+	return resourceapi.DeviceConstraint{Requests: requests, MatchAttribute: new(resourceapi.FullyQualifiedName(attribute))}
 }
 
 func distinct(attribute string, requests ...string) resourceapi.DeviceConstraint {
-	return resourceapi.DeviceConstraint{Requests: requests, DistinctAttribute: ptr.To(resourceapi.FullyQualifiedName(attribute))}
+	return resourceapi.DeviceConstraint{Requests: requests, DistinctAttribute: new(resourceapi.FullyQualifiedName(attribute))}
 }
 
 // rig is a problem in the making.
@@ -233,7 +231,7 @@ func newRig(claims ...*resourceapi.ResourceClaim) *rig {
 }
 
 func (r *rig) class(name string, expressions ...string) *rig {
-	c := &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	c := &resourceapi.DeviceClass{Name: name}
 	for _, e := range expressions {
 		c.Spec.Selectors = append(c.Spec.Selectors, celSelector(e))
 	}
@@ -266,7 +264,7 @@ func (r *rig) inUse(devices ...string) *rig {
 
 // share takes a share of a device, given as "pool/device".
 func (r *rig) share(device, id string, capacities ...string) *rig {
-	r.allocated.AllocatedSharedDeviceIDs.Insert(schedulerapi.MakeSharedDeviceID(deviceID(device), ptr.To(types.UID(id))))
+	r.allocated.AllocatedSharedDeviceIDs.Insert(schedulerapi.MakeSharedDeviceID(deviceID(device), new(types.UID(id))))
 	consumed := make(map[resourceapi.QualifiedName]resource.Quantity)
 	for _, c := range capacities {
 		name, value, _ := strings.Cut(c, "=")
@@ -284,7 +282,7 @@ func deviceID(name string) schedulerapi.DeviceID {
 }
 
 func (r *rig) node() *corev1.Node {
-	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: testNode, Labels: r.labels}}
+	return &corev1.Node{Name: testNode, Labels: r.labels}
 }
 
 // problem prepares everything.

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/utils/ptr"
 )
 
 // sliceOf changes the only slice of a pool with one device.
@@ -56,7 +55,7 @@ func generation(number, slices int64) func(*resourceapi.ResourceSlice) {
 	}
 }
 
-func elsewhere(s *resourceapi.ResourceSlice) { s.Spec.NodeName = ptr.To("other") }
+func elsewhere(s *resourceapi.ResourceSlice) { s.Spec.NodeName = new("other") }
 
 func both(changes ...func(*resourceapi.ResourceSlice)) func(*resourceapi.ResourceSlice) {
 	return func(s *resourceapi.ResourceSlice) {
@@ -72,7 +71,7 @@ func selectedBy(selector *corev1.NodeSelector) func(*resourceapi.ResourceSlice) 
 
 func eachFor(selector *corev1.NodeSelector) func(*resourceapi.ResourceSlice) {
 	return func(s *resourceapi.ResourceSlice) {
-		s.Spec.NodeName, s.Spec.PerDeviceNodeSelection = nil, ptr.To(true)
+		s.Spec.NodeName, s.Spec.PerDeviceNodeSelection = nil, new(true)
 		s.Spec.Devices[0].NodeSelector = selector
 	}
 }
@@ -232,7 +231,7 @@ func TestManyOtherNodesDoNotMatter(t *testing.T) {
 	r := newRig(claimOf("c", exactly("a", 1))).pool("p", devices(1, "d-%d"))
 	for i := range 100 {
 		r.slices = append(r.slices, sliceOf(fmt.Sprintf("o-%d", i), "x", func(s *resourceapi.ResourceSlice) {
-			s.Spec.NodeName = ptr.To(fmt.Sprintf("other-%d", i))
+			s.Spec.NodeName = new(fmt.Sprintf("other-%d", i))
 		}))
 	}
 	r.check(t, []string{"a=p/d-0"})
@@ -249,7 +248,7 @@ func TestEachNodeSeesTheCountersOfItsGeneration(t *testing.T) {
 		result := slicesOf("p", []resourceapi.Device{device("d", consumes("s", want))}, counterSet("s", have))
 		for _, s := range result {
 			s.Name += "-" + node
-			s.Spec.NodeName, s.Spec.Pool.Generation = ptr.To(node), generation
+			s.Spec.NodeName, s.Spec.Pool.Generation = new(node), generation
 		}
 		return result
 	}

@@ -273,7 +273,7 @@ func (s *nodeSearch) reprieve() *Solution {
 func (s *nodeSearch) trim(pods []int32) *Solution {
 	for before := math.MaxInt; len(pods) < before; {
 		before = len(pods)
-		for i := len(pods) - 1; i >= 0; i-- {
+		for i := range slices.Backward(pods) {
 			if fewer := slices.Concat(pods[:i], pods[i+1:]); s.Judge.Try(fewer) == Works {
 				pods = fewer
 			}

@@ -222,7 +222,7 @@ func (p *Planner) familyFits(ctx context.Context, pod *PendingPod, t *Target) (b
 func (p *Planner) NewNodeClaim(options []*newnodes.Option) *Target {
 	for i := len(p.NodeClaims) + 1; ; i++ {
 		if name := fmt.Sprintf("new-%d", i); p.byName[name] == nil && !p.Cluster.takenNames[name] {
-			return &Target{NodeInfo: snapshot.NodeInfo{Index: len(p.byName), Name: name}, Options: options, budget: newnodes.UnknownPrice}
+			return &Target{Index: len(p.byName), Name: name, Options: options, budget: newnodes.UnknownPrice}
 		}
 	}
 }

@@ -127,12 +127,10 @@ func (index *Index) create(pod *corev1.Pod, suffix string, meta metav1.ObjectMet
 	}
 	isController := true
 	claim := &resourceapi.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: name.Namespace, Name: name.Name, UID: types.UID("simulated/" + name.String()),
-			Labels: meta.Labels, Annotations: meta.Annotations,
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: &isController}},
-		},
-		Spec: spec,
+		Namespace: name.Namespace, Name: name.Name, UID: types.UID("simulated/" + name.String()),
+		Labels: meta.Labels, Annotations: meta.Annotations,
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: &isController}},
+		Spec:            spec,
 	}
 	index.claims[name] = claim
 	return claim

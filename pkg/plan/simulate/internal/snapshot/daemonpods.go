@@ -48,7 +48,7 @@ func (p *DaemonPlacer) Allocate(ctx context.Context, d *Daemon, on allocator.Tar
 	own := slices.Clone(claims)
 	for i, claim := range claims {
 		if claim.Status.Allocation == nil { // Each node has a claim of its own.
-			own[i] = &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace, Name: claim.Name + "-" + on.ID}, Spec: claim.Spec}
+			own[i] = &resourceapi.ResourceClaim{Namespace: claim.Namespace, Name: claim.Name + "-" + on.ID, Spec: claim.Spec}
 		}
 	}
 	var result *allocator.Result

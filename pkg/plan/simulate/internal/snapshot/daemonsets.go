@@ -62,10 +62,9 @@ func (s *Snapshot) readDaemonSets() {
 // daemonPod is a pod as the DaemonSet controller makes it, but for no node in particular.
 func daemonPod(set *appsv1.DaemonSet) *corev1.Pod {
 	template := set.Spec.Template.DeepCopy()
-	pod := &corev1.Pod{Spec: template.Spec, ObjectMeta: metav1.ObjectMeta{
+	pod := &corev1.Pod{Spec: template.Spec,
 		Namespace: set.Namespace, Name: set.Name + "-daemon", UID: types.UID("daemon/" + podclaims.NameOf(set).String()), Labels: template.Labels,
-		OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "DaemonSet", Name: set.Name, UID: set.UID, Controller: new(true)}},
-	}}
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "DaemonSet", Name: set.Name, UID: set.UID, Controller: new(true)}}}
 	// Whoever sets a scheduling gate is expected to lift it.
 	pod.Spec.NodeName, pod.Spec.SchedulingGates = "", nil
 	DefaultRequests(pod)

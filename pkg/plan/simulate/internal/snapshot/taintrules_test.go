@@ -8,7 +8,6 @@ import (
 
 	diff "github.com/google/go-cmp/cmp"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes/fake"
@@ -18,7 +17,7 @@ import (
 
 func taintRule(name string, selector *resourceapi.DeviceTaintSelector) *resourceapi.DeviceTaintRule {
 	return &resourceapi.DeviceTaintRule{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: resourceapi.DeviceTaintRuleSpec{
 			DeviceSelector: selector,
 			Taint:          resourceapi.DeviceTaint{Key: "example.com/" + name, Effect: resourceapi.DeviceTaintEffectNoSchedule},
@@ -31,7 +30,7 @@ func TestTaintRulesAsTheTrackerAppliesThem(t *testing.T) {
 	var published []*resourceapi.ResourceSlice
 	for _, name := range []string{"a", "b"} {
 		published = append(published, &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: name},
+			Name: name,
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: "gpu.example.com", Pool: resourceapi.ResourcePool{Name: "pool-" + name},
 				Devices: []resourceapi.Device{{Name: "gpu-0"}, {Name: "gpu-1", Taints: []resourceapi.DeviceTaint{{Key: "own"}}}},

@@ -23,7 +23,7 @@ type ruled struct {
 func randomRuled(t *testing.T, r *rand.Rand) *ruled {
 	pick := func(from ...string) string { return from[r.IntN(len(from))] }
 	p := &ruled{rule: pick("", "spread", "spread", "beside", "apart"), key: pick("zone", corev1.LabelHostname), about: pick("x", "y"), minDomains: 1 + r.IntN(3)}
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: pick("a", "a", "b"), Labels: map[string]string{"app": pick("x", "y")}}}
+	pod := &corev1.Pod{Namespace: pick("a", "a", "b"), Labels: map[string]string{"app": pick("x", "y")}}
 	if r.IntN(3) == 0 {
 		pod.Spec.NodeSelector = map[string]string{"disk": "ssd"}
 	}
@@ -101,7 +101,7 @@ func TestCountsThatAreKeptAgreeWithARecount(t *testing.T) {
 		node := func(name string) *corev1.Node {
 			labels := map[string]string{corev1.LabelHostname: name, "zone": fmt.Sprint(r.IntN(3)), "disk": "ssd"}
 			delete(labels, []string{"zone", "disk", "disk", "", "", ""}[r.IntN(6)])
-			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+			return &corev1.Node{Name: name, Labels: labels}
 		}
 		c, pods := topology.New(nil), map[*topology.Host][]*ruled{}
 		var hosts []*topology.Host

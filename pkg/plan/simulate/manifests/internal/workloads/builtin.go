@@ -49,7 +49,7 @@ func withOwnVolumes(template corev1.PodTemplateSpec, claims []corev1.PersistentV
 	var volumes []corev1.Volume
 	for _, claim := range claims {
 		source := &corev1.EphemeralVolumeSource{VolumeClaimTemplate: &corev1.PersistentVolumeClaimTemplate{Spec: claim.Spec}}
-		volumes = append(volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{Ephemeral: source}})
+		volumes = append(volumes, corev1.Volume{Name: claim.Name, Ephemeral: source})
 	}
 	template.Spec.Volumes = mergeVolumes(template.Spec.Volumes, volumes)
 	return template

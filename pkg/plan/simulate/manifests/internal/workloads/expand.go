@@ -319,8 +319,8 @@ func (s missingPods) pods(r *reading) (pods []*corev1.Pod) {
 	owner := []metav1.OwnerReference{{APIVersion: r.APIVersion, Kind: r.Kind, Name: r.Name, UID: r.UID, Controller: new(true)}}
 	for i := int64(0); int64(len(pods)) < s.count && i < s.count+int64(len(s.existing)) && r.ok(); i++ {
 		pod := &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Labels: union(s.template.Labels), Annotations: s.template.Annotations, OwnerReferences: owner},
-			Spec:       s.template.Spec, Status: corev1.PodStatus{Phase: corev1.PodPending},
+			Namespace: r.Namespace, Labels: union(s.template.Labels), Annotations: s.template.Annotations, OwnerReferences: owner,
+			Spec: s.template.Spec, Status: corev1.PodStatus{Phase: corev1.PodPending},
 		}
 		s.each(i, pod)
 		if len(pod.Name) > len(r.Name)+validation.DNS1123SubdomainMaxLength {

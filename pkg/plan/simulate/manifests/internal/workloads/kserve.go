@@ -144,8 +144,8 @@ func (r *reading) componentPods(role string, c *component) []podSet {
 	}
 	name := r.Name + "-" + role
 	pods := func(name string, spec corev1.PodSpec, runtimeLabels labels, count int64) podSet {
-		template := corev1.PodTemplateSpec{Spec: spec}
-		template.Labels = union(runtimeLabels, r.Labels, c.Labels, labels{kserveName: r.Name, "component": role, "app": "isvc." + name})
+		template := corev1.PodTemplateSpec{Spec: spec,
+			Labels: union(runtimeLabels, r.Labels, c.Labels, labels{kserveName: r.Name, "component": role, "app": "isvc." + name})}
 		set := r.deploymentPods(name, template, count)
 		set.role, set.members = strings.TrimPrefix(name, r.Name+"-"), labels{"component": role}
 		return set
