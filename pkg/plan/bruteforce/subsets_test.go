@@ -37,6 +37,8 @@ func (c choice) cost() cost {
 type way struct {
 	name    string
 	compare func(a, b cost) int
+	// inTurn says that each pod is replaced before the next one leaves.
+	inTurn bool
 	// may says whether a pod may leave for the urgent one.
 	may func(p, urgent pod) bool
 	// works says whether there is room if those pods leave.
@@ -56,6 +58,7 @@ var eviction = way{
 
 var move = way{
 	name:    "move",
+	inTurn:  true,
 	compare: func(a, b cost) int { return cmp.Or(cmp.Compare(a.count, b.count), eviction.compare(a, b)) },
 	may:     func(p, _ pod) bool { return p.movable() },
 	works: func(w *world, c choice) bool {
@@ -70,7 +73,8 @@ func (y way) order(a, b choice) int {
 }
 
 func (y way) allows(w *world, pods []pod) bool {
-	return w.budgetsAllow(pods) && !slices.ContainsFunc(pods, func(p pod) bool { return !y.may(p, *w.pod(urgent)) })
+	return (y.inTurn || w.budgetsAllow(pods)) &&
+		!slices.ContainsFunc(pods, func(p pod) bool { return !y.may(p, *w.pod(urgent)) || !w.budgetsAllow([]pod{p}) })
 }
 
 // best tries every subset of every node's pods, cheapest first, and returns the first that works, or nil.
