@@ -96,7 +96,7 @@ func (f *bookmarkFile) save(j *journal.Journal, b *bookmark) (ok bool) {
 	if err != nil {
 		// With an older bookmark, the next process would charge this time again.
 		if err = errors.Join(err, j.DropBookmark()); !f.failing {
-			klog.ErrorS(err, "The bookmark cannot be saved, so a restart of the exporter will lose GPU time")
+			klog.Background().Error(err, "The bookmark cannot be saved, so a restart of the exporter will lose GPU time")
 		}
 		f.failing = true
 		return false

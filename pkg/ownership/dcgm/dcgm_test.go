@@ -59,9 +59,6 @@ func in(namespace string, c ownership.Consumer) ownership.Consumer {
 	return c
 }
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 func TestWrite(t *testing.T) {
 	admin := owned(gpu(uuid0), pod("watcher", "main"))
 	admin.AdminAccess = true

@@ -67,7 +67,7 @@ func (g *Gate) admits(r *http.Request) bool {
 	}
 
 	if last := g.marked.Load(); g.Mark != "" && (last == nil || time.Since(*last) > markLasts/2) && g.marked.CompareAndSwap(last, new(time.Now())) {
-		klog.InfoS("A client scrapes without the token, so it gets no names and no bill", "client", r.RemoteAddr, "problem", errors.Join(err, g.Mark.set()))
+		klog.FromContext(r.Context()).Info("A client scrapes without the token, so it gets no names and no bill", "client", r.RemoteAddr, "problem", errors.Join(err, g.Mark.set()))
 	}
 	return false
 }
