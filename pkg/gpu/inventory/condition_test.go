@@ -26,33 +26,33 @@ func TestConditionIsWhatTheDriverSays(t *testing.T) {
 		want    Condition
 	}{
 		{"H100 in order", h100, nil, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
 			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"L4 in order", l4, nil, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
 			RepairPending: new(false), RepairFailed: new(false),
 		}},
 		{"T4 with pages to retire", t4, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) { c.MemoryRepair = "pending" })}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false), RepairPending: new(true),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false), RepairPending: new(true),
 		}},
 		{"XID 48 with an old driver", old, []func(m *fakegpu.Machine) error{func(m *fakegpu.Machine) error { return m.RaiseXID("0", 48) }}, Condition{
 			ResetRequired: new(false), DrainAndReset: new(true), RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"XID 95", h100, []func(m *fakegpu.Machine) error{func(m *fakegpu.Machine) error { return m.RaiseXID("0", 95) }}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_GPU_RESET), ResetRequired: new(true), DrainAndReset: new(false),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_GPU_RESET), ResetRequired: new(true), DrainAndReset: new(false),
 			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 		{"memory that failed, and a fabric still in progress", h100, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) {
 			c.RecoveryAction, c.MemoryRepair, c.UnitRepairPending, c.Fabric = "system-reboot", "failed", true, "in-progress"
 		})}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_SYSTEM_REBOOT), ResetRequired: new(false), DrainAndReset: new(false),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_SYSTEM_REBOOT), ResetRequired: new(false), DrainAndReset: new(false),
 			RepairPending: new(true), RepairFailed: new(true), FabricReady: new(false),
 		}},
 		{"after a reset", h100, []func(m *fakegpu.Machine) error{set(func(c *fakegpu.Condition) {
 			c.RecoveryAction, c.MemoryRepair, c.UnitRepairPending = "gpu-reset", "pending", true
 		}), reset}, Condition{
-			RecoveryAction: ptr(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
+			RecoveryAction: new(nvml.GPU_RECOVERY_ACTION_NONE), ResetRequired: new(false), DrainAndReset: new(false),
 			RepairPending: new(false), RepairFailed: new(false), FabricReady: new(true),
 		}},
 	} {

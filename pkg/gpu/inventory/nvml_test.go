@@ -12,9 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 func snapshot(t *testing.T, n *NVML) Node {
 	t.Helper()
 	node, err := n.Snapshot(t.Context())

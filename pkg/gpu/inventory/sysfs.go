@@ -14,9 +14,12 @@ import (
 // access.
 func SysFS(driverRoot string) fs.ReadLinkFS { return sysfs(filepath.Join(driverRoot, "sys")) }
 
-// KernelLog returns a function for [Options.KernelLog]. A driver root with a sysfs of its own never gets this
-// machine's log, in which the same PCI addresses may mean other GPUs.
-func KernelLog(driverRoot string) func() string {
+// kernelLogOf returns what finds the path of the kernel's log, or nil without a root. A driver root with a sysfs
+// of its own never gets this machine's log, in which the same PCI addresses may mean other GPUs.
+func kernelLogOf(driverRoot string) func() string {
+	if driverRoot == "" {
+		return nil
+	}
 	return func() string {
 		own := filepath.Join(driverRoot, "dev/kmsg")
 		if _, err := os.Lstat(own); err == nil || sysfs(filepath.Join(driverRoot, "sys")).exists() {

@@ -126,13 +126,13 @@ func TestFakeGPUsNeverGetTheHostsLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := KernelLog(machine.DriverRoot())(); got != machine.DriverRoot()+"/dev/kmsg" {
+		if got := kernelLogOf(machine.DriverRoot())(); got != machine.DriverRoot()+"/dev/kmsg" {
 			t.Errorf("a fake machine with the GPUs %q has the log %s", gpus, got)
 		}
 	}
 
 	// A driver root with only the driver's files, as on GKE.
-	if got := KernelLog(t.TempDir())(); got != "/dev/kmsg" {
+	if got := kernelLogOf(t.TempDir())(); got != "/dev/kmsg" {
 		t.Errorf("got the log %s", got)
 	}
 }
