@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"apportion.dev/apportion/e2e/cluster"
@@ -94,6 +95,7 @@ func (p plane) stored(pod *corev1.Pod) (devices string) {
 	pod.ResourceVersion, pod.Spec.SchedulingGates = "", []corev1.PodSchedulingGate{{Name: "example.com/test"}}
 	text, err := json.Marshal(pod)
 	p.must(err)
+	defer p.kubectl("", "delete pod --ignore-not-found -n "+pod.Namespace+" "+pod.Name)
 	if _, err := p.central.RunKubectl(p.Context(), text, "create", "--warnings-as-errors", "-f", "-"); err != nil {
 		p.Log(err)
 		return isRefused
@@ -103,6 +105,9 @@ func (p plane) stored(pod *corev1.Pod) (devices string) {
 	p.must(err)
 	for _, entry := range got.Spec.ResourceClaims {
 		template, err := p.client.ResourceV1().ResourceClaimTemplates(pod.Namespace).Get(p.Context(), *entry.ResourceClaimTemplateName, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			return isRefused // The pod would wait for ever.
+		}
 		p.must(err)
 		request := template.Spec.Spec.Devices.Requests[0].Exactly
 		devices += strings.Repeat(new(request.Capacity.Requests["memory"]).String()+" ", int(request.Count))

@@ -89,7 +89,7 @@ func (in *Installation) restoreTemplates(pod *corev1.Pod, counts bool, stored St
 // keepTemplate accepts a template that cannot be generated here, if it still exists.
 func (in *Installation) keepTemplate(a *Admitted, claim corev1.PodResourceClaim, stored Stored) error {
 	ofCounts, err := in.Rebuild(a.Pod, claim, true)
-	if ofCounts == nil {
+	if ofCounts == nil && a.Pod.Annotations[RecordAnnotation] != "" {
 		a.Mismatch = fmt.Sprintf("its annotation %s does not match its ResourceClaimTemplate %.253s", RecordAnnotation, *claim.ResourceClaimTemplateName)
 	}
 
