@@ -197,9 +197,10 @@ func TestTheGPUOperatorCannotDeleteTheLabelsThatKeepItsDevicePluginOff(t *testin
 	p.addNode("ours", map[string]string{plugin: "false", manager: "off-for-claims", "other": "a", host: "a"})
 	p.addNode("theirs", map[string]string{plugin: "true", manager: "true", host: "a"})
 	const onlyHost = `^{"` + host + `":"a"}$`
-	remove := " " + plugin + "- " + manager + "- other- -o jsonpath={.metadata.labels}"
+	// kubectl label would print its own copy, and not what the API server returns.
+	const remove = ` -p {"metadata":{"labels":{"` + plugin + `":null,"` + manager + `":null,"other":null}}} -o jsonpath={.metadata.labels}`
 
-	p.await(`^{"`+host+`":"a","`+plugin+`":"false","`+manager+`":"off-for-claims"}$`, "", "label --dry-run=server --as="+account+" node ours"+remove)
-	p.want(onlyHost, "", "label --as="+account+" node theirs"+remove)
-	p.want(onlyHost, "", "label node ours"+remove)
+	p.await(`^{"`+host+`":"a","`+plugin+`":"false","`+manager+`":"off-for-claims"}$`, "", "patch --dry-run=server --as="+account+" node ours"+remove)
+	p.want(onlyHost, "", "patch --as="+account+" node theirs"+remove)
+	p.want(onlyHost, "", "patch node ours"+remove)
 }
