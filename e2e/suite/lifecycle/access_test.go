@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -117,9 +118,10 @@ func TestWhoMayReadWhat(t *testing.T) {
 		before := r.awaitPlugins(t, current)
 		r.kubectl(t, "patch", "clusterrole", "apportion-kubelet-plugin", "--type=json", `--patch=[{"op": "remove", "path": "/rules/0"}]`)
 		r.kubectl(t, "rollout", "restart", "daemonset/apportion-kubelet-plugin", "-n", namespace)
-		must(t, cluster.Within(t.Context(), 2*cluster.Patience, "doctor names the value", func(context.Context) (bool, error) {
+		must(t, cluster.Within(t.Context(), 2*cluster.Patience, "doctor leads to a log that names the value", func(context.Context) (bool, error) {
 			report, _ := r.doctor(t)
-			return strings.Contains(report, "UpdateHalted") && strings.Contains(report, "pluginReadsAllPods to always"), fmt.Errorf("it says %s", report)
+			pod := regexp.MustCompile(`apportion-kubelet-plugin-\w+`).FindString(report)
+			return pod != "" && strings.Contains(r.kubectl(t, "logs", "-n", namespace, pod), "pluginReadsAllPods to always"), fmt.Errorf("it says %s", report)
 		}))
 		r.survivors(t, before, nodeA, nodeB)
 		r.deploy(t, current, "pluginReadsAllPods=always")

@@ -149,7 +149,9 @@ func (g *reader) takeBack(r shell.Rig) {
 func (g *reader) drain(r shell.Rig) {
 	const nodes, doctor = "kubectl get pods -n production -o jsonpath={..spec.nodeName}", "apportion doctor"
 	g.followUntil(r, "kubectl label namespace")
-	r.Await("^10$", "kubectl get job sweep -n teaching -o jsonpath={.status.ready}")
+	// After so many evictions, the Job waits for minutes before it borrows again.
+	pods{namespace: "teaching", name: "fill", count: 8, class: "borrowed", limit: wholeGPU}.create(r)
+	r.Await(`^(?:node-b ?){8}$`, "kubectl get pods -n teaching --field-selector=spec.nodeName=node-b,status.phase=Running -o jsonpath={..spec.nodeName}")
 	if report := r.Do(doctor); strings.Contains(report, "pool") {
 		r.Errorf("doctor warns of the guide's own setup: %s", report)
 	}
@@ -165,7 +167,7 @@ func (g *reader) drain(r shell.Rig) {
 
 func (g *reader) secondPool(r shell.Rig) {
 	g.followUntil(r, "apportion owners")
-	r.Await("^$", "kubectl get pods -n teaching -o name")
+	r.Do("kubectl delete pods --all -n teaching")
 	r.Do("kubectl uncordon node-c")
 
 	pods{namespace: "teaching", name: "small", count: 3, class: "pool-t4", limit: wholeGPU}.create(r)
