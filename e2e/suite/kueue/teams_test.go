@@ -35,7 +35,7 @@ func TestTeamsBorrowAutomatically(t *testing.T) {
 	r.shell("kubectl apply -n production -f demo/kueue/sweep.yaml")
 	r.hold("production", "two borrowers divide the spare GPUs", 6+4)
 	r.hold("teaching", "two borrowers divide the spare GPUs", 2+4)
-	r.explains("teaching", `kubectl describe workloads.kueue.x-k8s.io`)
+	r.explains("production", `kubectl describe workloads.kueue.x-k8s.io`)
 
 	r.shell("kubectl apply -f demo/teams/train.yaml")
 	r.says("^node-b$", "get pods -n research --field-selector=status.phase=Running -o jsonpath={..nodeName}")
