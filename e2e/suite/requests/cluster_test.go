@@ -13,7 +13,7 @@ import (
 
 func TestPods(t *testing.T) {
 	r := shell.Start(t, "req", cluster.NodeSpec{Name: "node-a", FakeGPUs: "h100-sxm5-80gb:4"}, cluster.NodeSpec{Name: "nvl", FakeGPUs: "h100-nvl-94gb:4"},
-		cluster.NodeSpec{Name: "mixed", FakeGPUs: "t4:1,l40s:1,l4:1,a100-sxm4-40gb:1,a100-sxm4-80gb:1"})
+		cluster.NodeSpec{Name: "mixed", FakeGPUs: "t4:1,l40s:1,l4:1,h100-sxm5-80gb:1,h200-sxm5-141gb:1"})
 	step := func(name string, run func(shell.Rig)) {
 		r.Step(name, run)
 		r.Do("kubectl delete deployments,pods --all --cascade=foreground")
@@ -85,8 +85,8 @@ func deployments(r shell.Rig) {
 func namedModels(r shell.Rig) {
 	for name, test := range map[string]struct{ models, limits, want string }{
 		"whole":     {"l4", "nvidia.com/gpu: 1", `^GPU 0: NVIDIA L4 \(`},
-		"share":     {"H100, NVIDIA-L40S", share, `^GPU 0: NVIDIA L40S \(`},
-		"partition": {"A100 80GB", "apportion.dev/partition-memory: 5Gi", `^GPU 0: NVIDIA A100-SXM4-80GB .*\s+MIG 1g.10gb`},
+		"share":     {"A100 80GB, NVIDIA-L40S", share, `^GPU 0: NVIDIA L40S \(`},
+		"partition": {"H200", "apportion.dev/partition-memory: 10Gi", `^GPU 0: NVIDIA H200 .*\s+MIG 1g.18gb`},
 	} {
 		r.Apply(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: default, annotations: {apportion.dev/gpu-model: %q}}, spec: %s}`, name, test.models, spec("mixed", test.limits))
 		r.Await(test.want, "kubectl exec "+name+" -- nvidia-smi -L")
