@@ -28,7 +28,7 @@ func exportedObjects(r rig) {
 	r.asideSays("0 not placed, 2 staying on their nodes")
 
 	r.must(r.page.Drop(export("pod/waiting")))
-	r.asideSays("of its pods, 1 stay, 0 go and 0 come")
+	r.asideSays("exists as it is given, and is still pending")
 	r.until("$('#verdict').textContent.includes(', 1 not placed') && !/staying on their nodes/.test($('aside').textContent)")
 
 	pod := export("pod/" + r.kubectl("", "get", "pods", "-l", "app=exported", "-o=jsonpath={.items[0].metadata.name}"))

@@ -241,6 +241,8 @@ func whatIf(r rig) {
 	r.until(`$('.block.planned[title^="default/embed-0: share of 6Gi"]')`)
 	r.click("[aria-label=node-b] .name")
 	r.click("#drain")
+	r.until("$('textarea').value === '' && $('#verdict').textContent.includes('placed')")
+	r.must(r.page.Drop(string(manifests)))
 	compare("--drain=node-b")
 }
 

@@ -22,6 +22,7 @@ import (
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/pkg/plan/live"
 	"apportion.dev/apportion/pkg/plan/simulate"
+	"apportion.dev/apportion/pkg/plan/simulate/manifests"
 	"apportion.dev/apportion/pkg/protocol/gpurequest"
 )
 
@@ -164,7 +165,9 @@ func namedModel(r kwok.Rig) {
 	pod := s.Pod("pod", "")
 	pod.Annotations = map[string]string{gpurequest.ModelAnnotation: "A100, H100"}
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}
-	s.Create(converted(s, gpurequest.Assumed("gpu.apportion.dev"), pod))
+	installation, err := gpurequest.Find("", manifests.DriverClasses("gpu.apportion.dev"))
+	r.Must(err)
+	s.Create(converted(s, installation, pod))
 	s.UntilPods(1)
 	s.WantNodes("p5.4xlarge zone-a on-demand")
 }
