@@ -124,6 +124,8 @@ func TestWhoMayReadWhat(t *testing.T) {
 			return pod != "" && strings.Contains(r.kubectl(t, "logs", "-n", namespace, pod), "pluginReadsAllPods to always"), fmt.Errorf("it says %s", report)
 		}))
 		r.survivors(t, before, nodeA, nodeB)
+		// Helm does not overwrite rules that somebody else has changed.
+		r.kubectl(t, "delete", "clusterrole", "apportion-kubelet-plugin")
 		r.deploy(t, current, "pluginReadsAllPods=always")
 		r.serves(t, nodeA, nodeB)
 	})

@@ -165,7 +165,9 @@ func namedModel(r kwok.Rig) {
 	pod := s.Pod("pod", "")
 	pod.Annotations = map[string]string{gpurequest.ModelAnnotation: "A100, H100"}
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}
-	installation, err := gpurequest.Find("", manifests.DriverClasses("gpu.apportion.dev"))
+	classes := manifests.DriverClasses("gpu.apportion.dev")
+	classes[0].UID = "class" // It owns the template.
+	installation, err := gpurequest.Find("", classes)
 	r.Must(err)
 	s.Create(converted(s, installation, pod))
 	s.UntilPods(1)
