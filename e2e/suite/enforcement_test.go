@@ -137,11 +137,12 @@ func sharesOfAGPU(t *testing.T, gpu string) {
 	s.start(
 		probes("ten", "ten", probe(work, "", gpu, "9Gi", "2Gi")),
 		probes("cheat", "cheat", cheat),
-		probes("neighbour", "neighbour", probe(work, "", gpu, "4Gi", "6Gi")),
+		// The rest of its share is its part of what the NVIDIA driver keeps.
+		probes("neighbour", "neighbour", probe(work, "", gpu, "4Gi", "6000Mi")),
 	)
 	s.wantProbe("ten", work, outOfMemory, "allocated 9Gi", noMemory)
 	s.wantProbe("cheat", work, outOfMemory, "allocated 9Gi", noMemory)
-	s.wantProbe("neighbour", work, 0, "allocated 4Gi", "allocated 6Gi")
+	s.wantProbe("neighbour", work, 0, "allocated 4Gi", "allocated 6000Mi")
 }
 
 // sharesOfTwoGPUs has containers with a share of each GPU: each has both limits.
