@@ -17,6 +17,7 @@ import (
 	"apportion.dev/apportion/e2e/cluster"
 	"apportion.dev/apportion/e2e/gpumodel"
 	"apportion.dev/apportion/e2e/workload"
+	"apportion.dev/apportion/pkg/gpu/products"
 )
 
 // look compares what there is now with the model.
@@ -63,7 +64,11 @@ func (l *look) addMachine(node *cluster.Node) error {
 		return err
 	}
 	for _, g := range summary.GPUs {
-		l.gpus[g.UUID] = gpuFacts{memory: int64(g.MemoryTotalBytes), deviceNode: fmt.Sprintf("/dev/nvidia%d", g.Minor)}
+		product, err := products.Lookup(g.Product)
+		if err != nil {
+			return err
+		}
+		l.gpus[g.UUID] = gpuFacts{memory: int64(g.MemoryTotalBytes), kept: int64(product.Memory.ReservedMiB << 20), deviceNode: fmt.Sprintf("/dev/nvidia%d", g.Minor)}
 		for _, m := range g.MIG {
 			l.found.Insert(gpumodel.Place(node.Name, g.UUID, m.Profile, m.Start))
 			if g.UUID == l.lost {

@@ -37,8 +37,9 @@ func used(node, device string, claim, pod types.UID) string {
 
 // gpuFacts are what the model knows of a GPU. The device node is "/dev/nvidia0".
 type gpuFacts struct {
-	memory     int64
-	deviceNode string
+	// kept is the part of the memory that the NVIDIA driver keeps.
+	memory, kept int64
+	deviceNode   string
 }
 
 // look is what was seen of a cluster at one time.
@@ -100,7 +101,9 @@ func (l *look) expected(claim resourceapi.ResourceClaim) []string {
 		all = append(all, recorded(node, claim.UID, result.Device), owned(node, result.Device, claim.UID))
 		memory := result.ConsumedCapacity["memory"]
 		if !gpumodel.IsPartition(device) && gpumodel.IsLimited(device) && memory.Value() < l.gpus[gpu].memory {
-			limits[gpu] += memory.Value()
+			// Each share bears its part of what the driver keeps, and the rest is rounded down to a MiB.
+			total, kept := l.gpus[gpu].memory>>20, l.gpus[gpu].kept>>20
+			limits[gpu] += memory.Value() >> 20 * (total - kept) / total << 20
 		}
 		for _, reserved := range claim.Status.ReservedFor {
 			all = append(all, used(node, result.Device, claim.UID, reserved.UID))

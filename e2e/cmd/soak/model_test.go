@@ -44,7 +44,7 @@ func healthy() *look {
 		deviceWith("gpu-2-mig-1g-5gb-3", "4864Mi", "type", "mig", "parentUUID", "GPU-2", "profile", "1g.5gb"),
 	}}}})
 	return &look{
-		gpus:      map[string]gpuFacts{"GPU-1": {40 << 30, "/dev/nvidia0"}, "GPU-2": {40 << 30, "/dev/nvidia1"}},
+		gpus:      map[string]gpuFacts{"GPU-1": {40 << 30, 0, "/dev/nvidia0"}, "GPU-2": {40 << 30, 0, "/dev/nvidia1"}},
 		published: published, running: sets.New[types.UID]("p1", "p2"),
 		claims: []resourceapi.ResourceClaim{
 			claimOf("c1", "p1", "gpu-1", "10Gi"), claimOf("c2", "p2", "gpu-2-mig-1g-5gb-3", "4864Mi"), claimOf("c3", "p3", "gpu-1", "10Gi"),
