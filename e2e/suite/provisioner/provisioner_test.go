@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"apportion.dev/apportion/e2e/kwok"
 	"apportion.dev/apportion/pkg/plan/live"
@@ -166,7 +167,8 @@ func namedModel(r kwok.Rig) {
 	pod.Annotations = map[string]string{gpurequest.ModelAnnotation: "A100, H100"}
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}
 	classes := manifests.DriverClasses("gpu.apportion.dev")
-	classes[0].UID = "class" // It owns the template.
+	// This class owns the template, which the garbage collector would delete if the owner were not the cluster's.
+	classes[0].UID = types.UID(r.Kubectl("", "get", "deviceclass", classes[0].Name, "-o=jsonpath={.metadata.uid}"))
 	installation, err := gpurequest.Find("", classes)
 	r.Must(err)
 	s.Create(converted(s, installation, pod))
